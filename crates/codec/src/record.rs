@@ -299,11 +299,12 @@ pub fn may_begin_record(bytes: &[u8], segment: u64) -> bool {
 pub fn find_head(bytes: &[u8], segment: u64) -> Option<usize> {
     let mut from = 0;
     loop {
-        // Compares one number in each step, because nearly all of a long search is this loop.
-        let starts = bytes.get(from..)?.chunks_exact(RECORD_ALIGNMENT);
-        let magic = MAGIC.to_le_bytes();
-        let skipped = starts.into_iter().position(|start| start[..4] == magic)?;
-        from += skipped * RECORD_ALIGNMENT;
+        // Nearly all of a long search is here. The test of a block has no branch, so it is vectorized.
+        let (starts, _) = bytes.get(from..)?.as_chunks::<RECORD_ALIGNMENT>();
+        let is_magic = |start: &[u8; RECORD_ALIGNMENT]| get_u32(start, 0) == MAGIC;
+        let has_none = |block: &&[_; 64]| !block.iter().fold(false, |any, it| any | is_magic(it));
+        let skipped = starts.as_chunks().0.iter().take_while(has_none).count() * 64;
+        from += (skipped + starts[skipped..].iter().position(is_magic)?) * RECORD_ALIGNMENT;
         if may_begin_record(&bytes[from..], segment) {
             return Some(from);
         }

@@ -1,7 +1,7 @@
 //! The real disk: files in a directory that is locked by one process.
 
 use driftless_node::log::{Disk, DiskFile, OpenError};
-use rustix::fs::{FlockOperation, flock, statvfs};
+use rustix::fs::{FlockOperation, flock, fstatvfs};
 use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
@@ -140,7 +140,7 @@ impl Disk for RealDisk {
     }
 
     fn available(&self) -> io::Result<u64> {
-        let stats = statvfs(self.path())?;
+        let stats = fstatvfs(&self.directory.root)?;
         Ok(stats.f_bavail.saturating_mul(stats.f_frsize))
     }
 }

@@ -127,7 +127,11 @@ impl<D: Disk> Log<D> {
             return Ok(Vec::new());
         };
         let from = begin.offset;
-        let mut payloads = vec![0; end.offset + end.length - from];
+        let length = end.offset + end.length - from;
+        // Not `vec![0; length]`: allocators get large zeroed buffers from the kernel, with a fault for
+        // each page. The spare byte keeps the compiler from doing the same.
+        let mut payloads = Vec::with_capacity(length + 1);
+        payloads.resize(length, 0);
         let file = &self.segments[self.segment_at(place.segment)].file;
         match file.read_at(&mut payloads, body + from as u64) {
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {

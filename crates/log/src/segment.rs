@@ -19,6 +19,7 @@ pub(crate) const FILLING: &str = "filling";
 const ID_MAX: u64 = 1 << 62;
 /// Bytes written in one step. An append may have to wait for it, so it is short.
 const FILL_SLICE: usize = 256 << 10;
+static ZEROS: [u8; FILL_SLICE] = [0; FILL_SLICE];
 
 /// An open segment.
 pub(crate) struct Segment<F> {
@@ -165,7 +166,7 @@ impl<F: DiskFile> Filling<F> {
     /// Writes and syncs the next slice of zeros.
     pub(crate) fn advance(&mut self) -> io::Result<()> {
         let slice = (self.len - self.written).min(FILL_SLICE as u64) as usize;
-        self.file.write_at(&vec![0; slice], self.written)?;
+        self.file.write_at(&ZEROS[..slice], self.written)?;
         self.file.sync()?;
         self.written += slice as u64;
         Ok(())
