@@ -103,6 +103,13 @@ impl<M: StateMachine> Handle<M> {
         &self.shared.reader
     }
 
+    /// Wakes the node if one of its timers is due, and returns whether one is. A task on the node's
+    /// [own thread](crate::Builder::start_on_current) should then yield. Otherwise, a heartbeat waits
+    /// for all tasks that are ready.
+    pub fn wake_if_due(&self) -> bool {
+        self.shared.inbox.wake_if_due(self.shared.clock.now())
+    }
+
     /// The status of the node at the end of its last turn. Still available after the node has
     /// [`ended`](Self::ended).
     pub fn status(&self) -> Status {

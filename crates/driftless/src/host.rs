@@ -1,9 +1,11 @@
 //! The interface between the shard and the node.
 
+use crate::apply_thread::ApplyWork;
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::{Moment, NodeId, Time};
 use driftless_node::{
-    Action, ApplyJob, Event, FullDisks, Members, Node, Status, VersionStatus, apply_inline,
+    Action, ApplyJob, Event, FullDisks, Members, Node, Status, VersionStatus, apply_detached,
+    try_apply_inline,
 };
 use std::collections::BTreeMap;
 
@@ -30,8 +32,14 @@ pub(crate) trait Host: Send + 'static {
         let _ = now;
         FullDisks::default()
     }
-    /// Applies commands to the state machine.
-    fn apply<M: StateMachine>(&self, machine: &mut M, job: &ApplyJob) -> Event;
+    /// When the next heartbeat is due, if this member sends any.
+    fn next_heartbeat(&self) -> Option<Time> {
+        None
+    }
+    /// Applies commands to the state machine, unless it declines them.
+    fn try_apply<M: StateMachine>(&self, machine: &mut M, job: &ApplyJob) -> Option<Event>;
+    /// Prepares declined commands for another thread.
+    fn detach<M: StateMachine>(&self, job: ApplyJob) -> ApplyWork<M>;
 }
 
 impl Host for Node {
@@ -71,7 +79,15 @@ impl Host for Node {
         Node::full_disks(self, now)
     }
 
-    fn apply<M: StateMachine>(&self, machine: &mut M, job: &ApplyJob) -> Event {
-        apply_inline(self, machine, job)
+    fn next_heartbeat(&self) -> Option<Time> {
+        self.raft().next_heartbeat()
+    }
+
+    fn try_apply<M: StateMachine>(&self, machine: &mut M, job: &ApplyJob) -> Option<Event> {
+        try_apply_inline(self, machine, job)
+    }
+
+    fn detach<M: StateMachine>(&self, job: ApplyJob) -> ApplyWork<M> {
+        Box::new(apply_detached(self, job))
     }
 }

@@ -6,9 +6,11 @@
 use crate::answers::AnswerSender;
 use crate::application::RequestHandler;
 use bytes::Bytes;
+use driftless_node::raft::Time;
 use driftless_node::{ClientRequest, Event, Frame, LinkId, RequestError, RequestToken};
 use parking_lot::Mutex;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::task::{Context, Poll, Waker};
 use std::time::{Duration, Instant};
 use tokio::runtime;
@@ -69,6 +71,8 @@ pub(crate) type MakeRequest = Box<dyn FnOnce(RequestToken) -> ClientRequest + Se
 pub(crate) struct Inbox {
     state: Mutex<State>,
     client_bytes_max: usize,
+    /// The node's deadline at the end of its last turn; `u64::MAX`: none.
+    deadline: AtomicU64,
 }
 
 struct State {
@@ -108,6 +112,7 @@ impl Inbox {
                 closed: false,
             }),
             client_bytes_max,
+            deadline: AtomicU64::new(u64::MAX),
         }
     }
 
@@ -193,6 +198,23 @@ impl Inbox {
         Poll::Pending
     }
 
+    /// Publishes the node's deadline.
+    pub(crate) fn set_deadline(&self, deadline: Option<Time>) {
+        self.deadline.store(deadline.map_or(u64::MAX, |deadline| deadline.0), Relaxed);
+    }
+
+    /// Wakes the shard if the node's deadline has passed. Returns whether it has.
+    pub(crate) fn wake_if_due(&self, now: Time) -> bool {
+        if now.0 < self.deadline.load(Relaxed) {
+            return false;
+        }
+        let shard = self.state.lock().shard.take();
+        if let Some(shard) = shard {
+            shard.wake();
+        }
+        true
+    }
+
     /// Moves all messages to `batch`, which must be empty.
     pub(crate) fn take(&self, batch: &mut Vec<Message>) {
         debug_assert!(batch.is_empty());
@@ -205,6 +227,7 @@ impl Inbox {
 
     /// Drops all messages, and accepts no more.
     pub(crate) fn close(&self) {
+        self.set_deadline(None);
         let dropped = {
             let mut state = self.state.lock();
             state.closed = true;

@@ -69,6 +69,10 @@ pub struct Metrics {
     pub commit_us: Histogram,
     /// How late the node's timers ran, such as heartbeats, in microseconds.
     pub timer_delay_us: Histogram,
+    /// How late this member began its heartbeats as the leader, in microseconds.
+    pub heartbeat_delay_us: Histogram,
+    /// Batches that were applied on another thread, because they could take long.
+    pub long_batches: u64,
     /// Commands of clients of this node that are waiting for their reply.
     pub proposals_pending: u64,
     /// Commands of clients of this node that failed.
@@ -164,6 +168,8 @@ pub(crate) struct Counters {
     pub(crate) snapshots_received: AtomicU64,
     pub(crate) commit_us: AtomicHistogram,
     pub(crate) timer_delay_us: AtomicHistogram,
+    pub(crate) heartbeat_delay_us: AtomicHistogram,
+    pub(crate) long_batches: AtomicU64,
     pub(crate) proposals_pending: AtomicU64,
     pub(crate) proposals_failed: AtomicU64,
     peers: Mutex<BTreeMap<NodeId, PeerCounters>>,
@@ -277,6 +283,8 @@ impl Counters {
             snapshots_received: self.snapshots_received.load(Relaxed),
             commit_us: self.commit_us.read(),
             timer_delay_us: self.timer_delay_us.read(),
+            heartbeat_delay_us: self.heartbeat_delay_us.read(),
+            long_batches: self.long_batches.load(Relaxed),
             proposals_pending: self.proposals_pending.load(Relaxed),
             proposals_failed: self.proposals_failed.load(Relaxed),
             peers: self.peers.lock().iter().map(|(id, peer)| (*id, peer.read())).collect(),

@@ -6,7 +6,9 @@
 
 use crate::answers::{AnswerSender, AnsweredThreads};
 use crate::application::Application;
+use crate::apply_thread::ApplyThread;
 use crate::clock::{Clock, Reading};
+use crate::deadline_timer::DeadlineTimer;
 use crate::host::Host;
 use crate::inbox::{Inbox, Message, PeerLink};
 use crate::links::Dialler;
@@ -18,18 +20,17 @@ use crate::views::StatusPublishers;
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::{Moment, Time};
 use driftless_node::{
-    Action, Answer, ClientRequest, Event, LinkId, LogDone, LogJob, Report, RequestError,
+    Action, Answer, ApplyJob, ClientRequest, Event, LinkId, LogDone, LogJob, Report, RequestError,
     RequestToken, SnapshotDone, SnapshotJob, StopReason,
 };
 use slab::Slab;
 use std::collections::{BTreeMap, VecDeque};
 use std::future::poll_fn;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
-use std::task::{Context, Poll};
+use std::task::Poll;
 use std::time::{Duration, Instant};
-use tokio::time::{Sleep, timeout};
+use tokio::time::timeout;
 
 /// How long a failed node waits for its disk before it reports the failure.
 const FAILED_DISK_TIMEOUT: Duration = Duration::from_secs(10);
@@ -37,11 +38,15 @@ const FAILED_DISK_TIMEOUT: Duration = Duration::from_secs(10);
 /// After applying for this long, sockets and timers are served before the rest is applied.
 const APPLY_TIME_MAX: Duration = Duration::from_millis(2);
 
+const PRESENT: &str = "the node does not use the state machine before its last job is done";
+
 /// The state of a shard.
 pub(crate) struct Shard<H, M> {
     host: H,
-    /// `None` while it loads a snapshot on the other thread.
+    /// `None` while it loads a snapshot or applies a long batch on another thread.
     machine: Option<M>,
+    /// Started for the first long batch.
+    apply_thread: Option<ApplyThread<M>>,
     inbox: Arc<Inbox>,
     log: LogWorker,
     snapshots: SnapshotThread<M>,
@@ -124,6 +129,7 @@ impl<H: Host, M: StateMachine> Shard<H, M> {
         Self {
             host,
             machine: Some(machine),
+            apply_thread: None,
             application: Application::new(inbox.clone()),
             inbox,
             log: log.into(),
@@ -182,8 +188,11 @@ impl<H: Host, M: StateMachine> Shard<H, M> {
         for link in self.links.values() {
             link.close();
         }
-        let Self { log, snapshots, .. } = self;
+        let Self { log, snapshots, apply_thread, .. } = self;
         let threads_end = async {
+            if let Some(thread) = apply_thread {
+                thread.finish().await;
+            }
             snapshots.finish().await;
             log.finish().await;
         };
@@ -230,6 +239,9 @@ impl<H: Host, M: StateMachine> Shard<H, M> {
         let now = self.clock.now();
         if let Some(deadline) = self.host.deadline().filter(|deadline| *deadline <= now) {
             self.counters.timer_delay_us.add(now.since(deadline));
+            if let Some(due) = self.host.next_heartbeat().filter(|due| *due <= now) {
+                self.counters.heartbeat_delay_us.add(now.since(due));
+            }
             self.handle_event(now, Event::Wake);
         }
         self.finish_turn()
@@ -242,6 +254,10 @@ impl<H: Host, M: StateMachine> Shard<H, M> {
                 match &*event {
                     Event::Closed { link } => {
                         self.links.remove(link);
+                    }
+                    Event::Applied { .. } => {
+                        self.machine =
+                            self.apply_thread.as_ref().and_then(ApplyThread::take_machine);
                     }
                     Event::Snapshot(done) => {
                         if matches!(done, SnapshotDone::Loaded { .. }) {
@@ -394,15 +410,8 @@ impl<H: Host, M: StateMachine> Shard<H, M> {
 
     /// Applies commands, or submits a snapshot job.
     fn run_deferred(&mut self, action: Action) {
-        const PRESENT: &str = "the node does not use the state machine while it loads a snapshot";
         match action {
-            Action::Apply(job) => {
-                let machine = self.machine.as_mut().expect(PRESENT);
-                add(&self.counters.applied, job.commands.len() as u64);
-                let applied = self.host.apply(machine, &job);
-                let now = self.clock.now();
-                self.handle_event(now, applied);
-            }
+            Action::Apply(job) => self.apply(job),
             Action::Snapshot(job) => self.snapshots.submit(match job {
                 SnapshotJob::Save { meta, sidecar, maker } => {
                     add(&self.counters.snapshots_begun, 1);
@@ -418,8 +427,32 @@ impl<H: Host, M: StateMachine> Shard<H, M> {
         }
     }
 
+    /// Applies commands now, or on another thread if they could take long.
+    fn apply(&mut self, job: ApplyJob) {
+        add(&self.counters.applied, job.commands.len() as u64);
+        let machine = self.machine.as_mut().expect(PRESENT);
+        if let Some(applied) = self.host.try_apply(machine, &job) {
+            return self.handle_event(self.clock.now(), applied);
+        }
+        add(&self.counters.long_batches, 1);
+        let work = self.host.detach(job);
+        if self.apply_thread.is_none() {
+            let name = format!("apply-{}", self.host.status().node_id);
+            let started = ApplyThread::start(name, self.inbox.clone());
+            let warn = |error| log::warn!("cannot start a thread for long batches: {error}");
+            self.apply_thread = started.map_err(warn).ok();
+        }
+        if let Some(thread) = &self.apply_thread {
+            thread.submit(self.machine.take().expect(PRESENT), work);
+        } else {
+            let applied = work(machine);
+            self.handle_event(self.clock.now(), applied);
+        }
+    }
+
     /// Publishes the status. Watchers are notified only of changes of role, term and leader.
     fn publish(&mut self) {
+        self.inbox.set_deadline(self.host.deadline());
         let status = self.host.status();
         self.counters.reads_by_lease.store(self.host.reads_by_lease(), Relaxed);
         let changed = std::mem::take(&mut self.status_changed);
@@ -458,47 +491,6 @@ async fn yield_to_other_tasks() {
         Poll::Pending
     })
     .await;
-}
-
-/// The timer for the node's deadline. If the deadline moves later, the timer is not changed:
-/// it fires once too early and is then set again, which costs less than moving it in every
-/// turn.
-struct DeadlineTimer {
-    clock: Clock,
-    sleep: Option<Pin<Box<Sleep>>>,
-    set_for: Time,
-}
-
-impl DeadlineTimer {
-    fn new(clock: Clock) -> Self {
-        Self { clock, sleep: None, set_for: Time(0) }
-    }
-
-    fn poll(&mut self, deadline: Option<Time>, context: &mut Context<'_>) -> Poll<()> {
-        let Some(deadline) = deadline else { return Poll::Pending };
-        loop {
-            if deadline <= self.clock.now() {
-                return Poll::Ready(());
-            }
-            let sleep = match &mut self.sleep {
-                Some(sleep) => {
-                    if deadline < self.set_for || sleep.is_elapsed() {
-                        sleep.as_mut().reset(self.clock.instant(deadline).into());
-                        self.set_for = deadline;
-                    }
-                    sleep
-                }
-                none => {
-                    self.set_for = deadline;
-                    let until = self.clock.instant(deadline).into();
-                    none.insert(Box::pin(tokio::time::sleep_until(until)))
-                }
-            };
-            if sleep.as_mut().poll(context).is_pending() {
-                return Poll::Pending;
-            }
-        }
-    }
 }
 
 /// Closes the inbox even if the node panics, so that no client waits forever.

@@ -1,6 +1,7 @@
 //! The shard's event loop, with a scripted node.
 
 use super::*;
+use crate::apply_thread::ApplyWork;
 use crate::error::NodeFailure;
 use crate::handle::{Handle, Shared};
 use crate::links::LocalNetwork;
@@ -126,13 +127,17 @@ impl Host for ScriptedNode {
         0
     }
 
-    fn apply<M: StateMachine>(&self, machine: &mut M, job: &ApplyJob) -> Event {
+    fn detach<M: StateMachine>(&self, _: ApplyJob) -> ApplyWork<M> {
+        unreachable!("no batch is declined")
+    }
+
+    fn try_apply<M: StateMachine>(&self, machine: &mut M, job: &ApplyJob) -> Option<Event> {
         let batch = Batch {
             through: AppliedPosition::default(),
             commands: &job.commands,
             sidecar: &|_| Bytes::new(),
         };
-        Event::Applied { replies: machine.apply(&batch) }
+        Some(Event::Applied { replies: machine.apply(&batch) })
     }
 }
 

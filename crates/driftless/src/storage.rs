@@ -6,11 +6,10 @@ use crate::error::StartError;
 use crate::log_thread::LogWork;
 use crate::metered::Metered;
 use crate::metrics::Counters;
-use crate::read_ahead::read_ahead;
 use crate::snapshot_thread::{SnapshotFiles, SnapshotOutcome, SnapshotWork};
 use driftless_node::log::{Disk, SnapshotStore};
 use driftless_node::log::{Identity, KnownPeer, Log, OpenError, Opened, Options, Owner, Recovered};
-use driftless_node::machine::{RestoreError, StateMachine};
+use driftless_node::machine::StateMachine;
 use driftless_node::raft::{GroupId, Membership, NodeId};
 use driftless_node::{LogDone, LogJob, SnapshotDone, SnapshotJob, SnapshotPort, run_log_jobs};
 use std::collections::{BTreeMap, VecDeque};
@@ -204,10 +203,7 @@ where
                 (Some(port.save(&meta, &sidecar, maker, frozen.as_mut())), None)
             }
             SnapshotWork::Load { meta, mut machine } => {
-                let restore = |state| {
-                    read_ahead(state, |state| machine.restore(state)).map_err(RestoreError::Io)?
-                };
-                (Some(port.load_with(&meta, restore)), Some(machine))
+                (Some(port.load(&meta, &mut machine)), Some(machine))
             }
             SnapshotWork::Files(job) => (files(port, job), None),
         };

@@ -120,9 +120,18 @@ pub trait StateMachine: Send + 'static {
     /// atomically, and batches in order. Its disk may lag behind the log, which is then
     /// applied again from that position.
     ///
-    /// This runs on the member's own thread. A batch that takes longer than an election
-    /// timeout costs the member its leadership: see `NodeOptions::apply_bytes_max`.
+    /// By default, this runs on the member's own thread. A batch that takes longer than an election
+    /// timeout then costs the member its leadership: see [`StateMachine::try_apply`].
     fn apply(&mut self, batch: &Batch<'_>) -> Vec<Bytes>;
+
+    /// Applies the batch like [`StateMachine::apply`], unless that could take long. Then it changes
+    /// nothing and returns `None`, and the member calls `apply` on another thread. That costs two
+    /// wake-ups, but heartbeats and replication continue meanwhile.
+    ///
+    /// The decision need not be deterministic. By default, all batches are accepted.
+    fn try_apply(&mut self, batch: &Batch<'_>) -> Option<Vec<Bytes>> {
+        Some(self.apply(batch))
+    }
 
     /// Returns a handle for reads.
     fn reader(&self) -> Self::Reader;
@@ -159,6 +168,13 @@ pub trait StateMachine: Send + 'static {
     /// [`StateMachine::apply`]. Never use [`StateMachine::newest_version`] there.
     fn use_version(&mut self, version: u32) {
         let _ = version;
+    }
+
+    /// Whether the member must verify a whole snapshot before it calls [`StateMachine::restore`].
+    /// Otherwise, the snapshot is read only once, and the read of a damaged part fails. Return false
+    /// only if `restore` reads to the end, and changes nothing if a read fails.
+    fn needs_verified_snapshot(&self) -> bool {
+        true
     }
 
     /// Replaces the state with that of a snapshot, atomically, even if the process crashes.

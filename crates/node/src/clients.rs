@@ -259,6 +259,7 @@ impl Node {
             self.step(moment, Input::Wake, actions);
             self.serve_reads(actions);
         }
+        self.send_due_notices(moment.now, actions);
         self.check_disk_stall(moment, actions);
         if self.lifecycle.housekeeping_at.is_some_and(|at| at <= moment.now) {
             self.lifecycle.housekeeping_at = None;

@@ -34,7 +34,11 @@ impl Node {
         match effect {
             Effect::Persist(persist) => self.persist(moment.now, &persist, actions),
             Effect::Send { to, message } => {
-                self.links.send(to, &PeerFrame::Raft(message), actions);
+                for message in
+                    self.replication.notices.send(to, message, moment.now).into_iter().flatten()
+                {
+                    self.links.send(to, &PeerFrame::Raft(message), actions);
+                }
             }
             Effect::SendEntries {
                 to,
@@ -117,6 +121,15 @@ impl Node {
         }
     }
 
+    /// Sends the commit notices that no entries have replaced in time.
+    pub(crate) fn send_due_notices(&mut self, now: Time, actions: &mut Vec<Action>) {
+        if self.replication.notices.deadline().is_some_and(|deadline| deadline <= now) {
+            for (to, message) in self.replication.notices.take_all() {
+                self.links.send(to, &PeerFrame::Raft(message), actions);
+            }
+        }
+    }
+
     fn persist(&mut self, now: Time, persist: &Persist, actions: &mut Vec<Action>) {
         let ticket = persist.ticket;
         self.stalls.submitted(ticket, now);
@@ -145,6 +158,7 @@ impl Node {
             let bytes = entries.bytes();
             let frame = self.replication.frame((head, last, witness), entries.iter());
             self.links.send_frame(to, frame, actions);
+            self.replication.notices.entries_sent(to, (term, head.round), moment.now);
             self.steps.then(Input::Sent { to, term, last, bytes });
         } else {
             let id = self.replication.begin_read(ReadPurpose::Send(permission));

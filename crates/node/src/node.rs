@@ -26,7 +26,6 @@ use crate::snapshots::Snapshots;
 use crate::stall_detector::StallDetector;
 use crate::steps::Steps;
 use crate::versions::VersionAgreement;
-use bytes::Bytes;
 use driftless_codec::frame::{ForwardRefusal, Setup};
 use driftless_log::{Identity, KnownPeer, Recovered};
 use driftless_machine::Durable;
@@ -358,6 +357,7 @@ impl Node {
             return None;
         }
         let own = self.lifecycle.housekeeping_at.into_iter().chain(self.stalls.deadline());
+        let own = own.chain(self.replication.notices.deadline());
         self.raft.deadline().filter(|_| !self.is_repairing()).into_iter().chain(own).min()
     }
 
@@ -420,15 +420,6 @@ impl Node {
     /// The last entry that the state machine has applied.
     pub fn applied_position(&self) -> Position {
         self.applier.applied
-    }
-
-    /// The sidecar as of the end of the batch that is being applied, for [`crate::apply_inline`].
-    pub(crate) fn sidecar_after(&self, replies: &[Bytes]) -> Bytes {
-        let mut sessions = self.sessions.clone();
-        if let Some((_, admitted)) = &self.applier.outstanding {
-            sessions.settle(admitted, replies);
-        }
-        sidecar::encode(&sessions, &self.applied_members)
     }
 
     /// Adapts the links to changes of members and addresses. If this member was removed, it stops

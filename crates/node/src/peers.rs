@@ -75,6 +75,7 @@ impl Node {
                     self.links_changed(moment, change, actions);
                     return;
                 }
+                self.replication.notices.forwarded(peer, moment.now);
                 let entries = entries.into_iter();
                 self.forwarded.add(entries.map(|(kind, payload)| (peer, kind, payload)));
                 if self.raft.role() != Role::Leader {

@@ -1,6 +1,7 @@
 //! Entries for followers: when they were sent, reads of them from the log, and the frame that
 //! several followers share.
 
+use crate::commit_notices::CommitNotices;
 use crate::port::Frame;
 use driftless_codec::Entry;
 use driftless_codec::frame::AppendHead;
@@ -39,6 +40,7 @@ pub(crate) struct Replication {
     reads: BTreeMap<u64, ReadPurpose>,
     last_read: u64,
     encoded: Option<Encoded>,
+    pub(crate) notices: CommitNotices,
 }
 
 /// Identifies the content of a frame with entries, which is the same for all followers that keep
@@ -60,6 +62,7 @@ impl Replication {
             reads: BTreeMap::new(),
             last_read: 0,
             encoded: None,
+            notices: CommitNotices::default(),
         }
     }
 

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use driftless_log::{
     Disk, SnapshotError, SnapshotMeta, SnapshotReader, SnapshotStore, SnapshotWriter,
 };
-use driftless_machine::{RestoreError, Snapshot, StateMachine};
+use driftless_machine::{Snapshot, StateMachine};
 use driftless_raft::{GroupId, NodeId, Position};
 use std::collections::BTreeMap;
 use std::io::{self, Read};
@@ -78,33 +78,25 @@ impl<D: Disk + Clone> SnapshotPort<D> {
         }
     }
 
-    /// Verifies the whole snapshot at `meta.last`, then loads it into the state machine.
+    /// Loads the snapshot at `meta.last` into the state machine.
     pub fn load<M: StateMachine>(&self, meta: &SnapshotMeta, machine: &mut M) -> SnapshotDone {
-        self.load_with(meta, |mut state| machine.restore(&mut state))
-    }
-
-    /// The same with `restore`, which loads the data of the state machine.
-    pub fn load_with(
-        &self,
-        meta: &SnapshotMeta,
-        restore: impl FnOnce(SnapshotReader<D::File>) -> Result<(), RestoreError>,
-    ) -> SnapshotDone {
-        SnapshotDone::Loaded { result: self.try_load(meta, restore) }
+        SnapshotDone::Loaded { result: self.try_load(meta, machine) }
     }
 
     fn try_load(
         &self,
         meta: &SnapshotMeta,
-        restore: impl FnOnce(SnapshotReader<D::File>) -> Result<(), RestoreError>,
+        machine: &mut impl StateMachine,
     ) -> Result<Option<Bytes>, String> {
         let mut reader = match self.store.read(self.group, meta.last) {
             Err(SnapshotError::NotFound) => return Ok(None),
             opened => opened.map_err(|error| error.to_string())?,
         };
-        // So that no state machine loads a part of a damaged snapshot.
-        reader.verify().map_err(|error| error.to_string())?;
+        if machine.needs_verified_snapshot() {
+            reader.verify().map_err(|error| error.to_string())?;
+        }
         let sidecar = read_sidecar(&mut reader).map_err(|error| error.to_string())?;
-        restore(reader).map_err(|error| error.to_string())?;
+        machine.restore(&mut reader).map_err(|error| error.to_string())?;
         Ok(Some(sidecar))
     }
 

@@ -186,13 +186,19 @@ impl Raft {
             RoleState::PreCandidate(candidacy) => Some(candidacy.election_deadline),
             RoleState::Candidate(candidacy) => Some(candidacy.election_deadline),
             RoleState::Leader(leader) => {
-                let sends_heartbeats =
-                    !leader.followers.is_empty() && !leader.quiescence.is_quiesced;
-                let heartbeat = sends_heartbeats.then_some(leader.heartbeat_due);
+                let heartbeat = self.next_heartbeat();
                 let transfer = leader.transfer.as_ref().map(|transfer| transfer.deadline);
                 heartbeat.into_iter().chain(transfer).chain(leader.reads.deadline()).min()
             }
         }
+    }
+
+    /// When the next heartbeat is due. `None` if this member sends none.
+    #[inline]
+    pub fn next_heartbeat(&self) -> Option<Time> {
+        let RoleState::Leader(leader) = &self.role else { return None };
+        let sends_heartbeats = !leader.followers.is_empty() && !leader.quiescence.is_quiesced;
+        sends_heartbeats.then_some(leader.heartbeat_due)
     }
 
     /// Checks all deadlines.

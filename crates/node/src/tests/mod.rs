@@ -3,6 +3,7 @@
 
 mod cluster;
 mod commands;
+mod commit_notices;
 mod delegated;
 mod disk;
 mod founding;
