@@ -4,7 +4,9 @@ use crate::auth::AuthTable;
 use crate::command::MemberAttributes;
 use crate::history::Version;
 use crate::machine::{Pinned, Store};
-use crate::store::arena::{Kind, REVISION_MAX, Record, SEGMENT_BYTES};
+use crate::store::arena::{Kind, SEGMENT_BYTES};
+use crate::store::record::{REVISION_MAX, Record};
+use crate::store::value::Value;
 use crate::store::{At, State};
 use std::fmt;
 use std::sync::Arc;
@@ -102,8 +104,8 @@ impl StoreBuilder {
             return Err(BuildError::NotSorted { revision });
         }
         let record = match value {
-            Some(_) => {
-                let (main, sub) = at;
+            Some(value) => {
+                let ((main, sub), value) = (at, Some(Value::Resident(value)));
                 Record { main, sub, create_revision, version, lease, key, value }
             }
             None => Record::tombstone(revision, sub_revision, key),

@@ -6,11 +6,14 @@
 //! record before that revision. So the work depends on the number of compacted revisions, not
 //! on the number of keys.
 
+use crate::cost::BYTES_PER_KEY;
 use crate::machine::Pinned;
 use crate::reply::{ApplyError, CompactionResponse};
 use crate::store::State;
-use crate::store::arena::{Cursor, Kind, Record};
+use crate::store::arena::{Cursor, Kind};
 use crate::store::index::Packing;
+use crate::store::record::Record;
+use crate::store::value::ValueBuffer;
 
 /// Maximum number of versions of one key that are removed in one step.
 const TRIM_MAX: usize = 64;
@@ -103,12 +106,12 @@ impl State {
             return false;
         };
         let mut key = std::mem::take(&mut self.sweep.key);
-        let mut bytes = Vec::new();
+        let mut bytes = ValueBuffer::default();
         while *budget > 0 && !self.versioned.arena.is_garbage(segment) {
             let arena = &mut self.versioned.arena;
             let (location, record, next) =
                 arena.record_at(segment, offset).expect("the segment has more readable records");
-            *budget -= 1;
+            *budget = budget.saturating_sub(1 + record.payload_bytes() / BYTES_PER_KEY);
             offset = next;
             let order = (record.main, record.sub);
             key.clear();
@@ -119,9 +122,10 @@ impl State {
                 if n == versioned.len(entry) || versioned.get(entry, n) != location {
                     return (Some(entry), ());
                 }
-                bytes.clear();
+                bytes.bytes_mut().clear();
                 versioned.arena.record(location).encode(&mut bytes);
-                let (record, _) = Record::decode(&bytes).expect("the record was encoded above");
+                let (record, _) =
+                    Record::decode(bytes.load()).expect("the record was encoded above");
                 let moved = versioned.arena.append(Kind::Settled, &record);
                 versioned.arena.mark_obsolete(location);
                 (Some(versioned.relocate(entry, n, moved)), ())

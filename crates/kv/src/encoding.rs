@@ -79,7 +79,8 @@ pub(crate) fn put_varint(out: &mut Vec<u8>, mut value: u64) {
 
 /// Reads a number at `at` and advances it. `None` if the data ends too early or the number is
 /// too long.
-#[inline]
+#[inline(always)]
+#[expect(clippy::inline_always, reason = "every access to a record reads three numbers")]
 pub(crate) fn get_varint(bytes: &[u8], at: &mut usize) -> Option<u64> {
     let first = *bytes.get(*at)?;
     if first < 0x80 {

@@ -10,8 +10,10 @@ use crate::lease::{LeaseState, lease_states};
 use crate::machine::{Pin, Shared};
 use crate::reader::Reader;
 use crate::store::State;
-use crate::store::arena::{Cursor, Location, Record};
+use crate::store::arena::{Cursor, Location};
 use crate::store::index::RangeEnd;
+use crate::store::record::Record;
+use crate::store::value::Value;
 use std::fmt;
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -42,11 +44,11 @@ pub struct Version<'a> {
     pub lease: i64,
 }
 
-impl<'a> From<Record<'a>> for Version<'a> {
-    fn from(record: Record<'a>) -> Self {
-        let Record { main, sub, create_revision, version, lease, key, value } = record;
-        Self { revision: main, sub_revision: sub, key, value, create_revision, version, lease }
-    }
+fn visit_record(record: Record<'_>, visit: &mut dyn FnMut(Version<'_>)) {
+    let Record { main, sub, create_revision, version, lease, key, value } = record;
+    let value = value.map(Value::load);
+    let (revision, sub_revision, value) = (main, sub, value.as_deref());
+    visit(Version { revision, sub_revision, key, value, create_revision, version, lease });
 }
 
 /// The state was replaced by a restored snapshot. Begin again.
@@ -253,7 +255,7 @@ impl History {
             }
             let record = state.versioned.arena.record(*location);
             bytes += record.payload_bytes();
-            visit(record.into());
+            visit_record(record, visit);
         }
         match (self.scan.until, self.scan.found.last()) {
             (Some(_), Some(last)) => {
@@ -279,7 +281,7 @@ impl History {
             }
             bytes += record.payload_bytes();
             records += 1;
-            visit(record.into());
+            visit_record(record, visit);
             cursor = next;
         }
         Next::End

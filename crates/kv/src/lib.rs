@@ -36,7 +36,9 @@ pub mod check;
 mod command;
 mod command_bytes;
 mod compact;
+mod cost;
 mod encoding;
+mod eviction;
 mod history;
 pub mod lease;
 mod machine;
@@ -58,6 +60,7 @@ pub use command::{
     SortTarget, TXN_DEPTH_MAX, TxnRequest,
 };
 pub use encoding::DecodeError;
+pub use eviction::{StoredValues, ValueStorage};
 pub use history::{History, StateReplaced, Version};
 pub use machine::{RevisionHook, Store};
 pub use range_parts::{RangePart, RangeParts};

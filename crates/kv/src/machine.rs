@@ -4,8 +4,11 @@
 //! limited step. A reader that needs several steps reads the same revision in each of them,
 //! which is pinned.
 
-use crate::auth::TokenKey;
+use crate::auth::{Caller, TokenKey};
 use crate::command::Command;
+use crate::cost::{self, Budget};
+use crate::encoding::DecodeError;
+use crate::eviction::{Eviction, ValueStorage};
 use crate::lease::LeaseHook;
 use crate::reader::Reader;
 use crate::reply::{ApplyError, Reply, Response};
@@ -18,8 +21,9 @@ use driftless_machine::{Batch, Durable, RestoreError, Snapshot, StateMachine};
 use parking_lot::{Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicI64, AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 /// Readers can get the lock after this many commands of a batch.
 const COMMANDS_PER_LOCK: usize = 64;
@@ -29,6 +33,22 @@ const COMMANDS_PER_LOCK: usize = 64;
 const SWEEP_PER_BATCH: u64 = 16;
 const SWEEP_PER_WRITE: u64 = 4;
 const SWEEP_MAX: u64 = 4096;
+const SWEEP_SHORT_MAX: u64 = 1024;
+
+/// How long a writer that must not block waits for the lock: longer than a step of a read.
+pub(crate) const LOCK_TIMEOUT: Duration = Duration::from_micros(500);
+
+/// A command, and the user who sent it.
+type Decoded = Result<(Command, Option<Caller>), DecodeError>;
+
+/// Whether a batch may take long.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Pace {
+    /// It keeps the lock, because a reader could hold it for long.
+    Short,
+    /// Readers get the lock between its commands.
+    Long,
+}
 
 /// Called with the new revision of the store after a change.
 pub type RevisionHook = Box<dyn Fn(i64) + Send + Sync>;
@@ -65,11 +85,59 @@ impl Store {
         self.shared.hooks.write().push(hook);
     }
 
+    /// Keeps only the newest `resident_bytes_max` of values in memory, and older ones in `storage`.
+    /// Only the first call has an effect.
+    pub fn evict_values_to(&self, storage: Arc<dyn ValueStorage>, resident_bytes_max: usize) {
+        self.shared.eviction.get_or_init(|| Eviction { storage, resident_bytes_max });
+    }
+
     /// Replaces the key for tokens, if authentication is enabled. Only for a store that is not
     /// replicated yet, because all members need the same key.
     pub fn replace_token_key(&mut self, token_key: TokenKey) {
         let mut state = self.shared.state.write();
         Arc::make_mut(&mut state.auth.table).replace_token_key(token_key);
+    }
+
+    fn apply_if_short(&self, commands: &[Bytes]) -> Option<Vec<Bytes>> {
+        if !cost::is_small(commands) {
+            return None;
+        }
+        let commands: Vec<Decoded> = commands.iter().map(Command::decode_with_caller).collect();
+        let state = self.shared.state.try_write_for(LOCK_TIMEOUT)?;
+        let mut budget = Budget::new(&state);
+        commands.iter().flatten().try_for_each(|(command, _)| budget.command(command))?;
+        Some(self.apply_locked(state, commands.into_iter(), Pace::Short))
+    }
+
+    fn apply_locked(
+        &self,
+        mut state: RwLockWriteGuard<'_, State>,
+        commands: impl ExactSizeIterator<Item = Decoded>,
+        pace: Pace,
+    ) -> Vec<Bytes> {
+        let mut replies = Vec::with_capacity(commands.len());
+        let (written, lease_commands) = (state.written, state.leases.commands);
+        for (n, command) in commands.enumerate() {
+            if pace == Pace::Long && n > 0 && n % COMMANDS_PER_LOCK == 0 {
+                RwLockWriteGuard::bump(&mut state);
+            }
+            replies.push(apply(&mut state, command).encode());
+            if std::mem::take(&mut state.is_cleared) {
+                self.shared.generation.fetch_add(1, Ordering::Release);
+            }
+        }
+        let sweep = SWEEP_PER_BATCH + (state.written - written) * SWEEP_PER_WRITE;
+        let sweep_max = if pace == Pace::Long { SWEEP_MAX } else { SWEEP_SHORT_MAX };
+        self.shared.sweep(&mut state, sweep.min(sweep_max) as usize);
+        let revision = state.revision;
+        let clock_ms = state.leases.records.clock_ms;
+        let has_lease_commands = state.leases.commands != lease_commands;
+        drop(state);
+        self.shared.publish_revision(revision);
+        if has_lease_commands {
+            self.shared.publish_leases(clock_ms);
+        }
+        replies
     }
 }
 
@@ -93,27 +161,17 @@ impl StateMachine for Store {
     }
 
     fn apply(&mut self, batch: &Batch<'_>) -> Vec<Bytes> {
-        let mut replies = Vec::with_capacity(batch.commands.len());
-        let mut state = self.shared.state.write();
-        let (written, lease_commands) = (state.written, state.leases.commands);
-        for (n, bytes) in batch.commands.iter().enumerate() {
-            if n > 0 && n % COMMANDS_PER_LOCK == 0 {
-                RwLockWriteGuard::bump(&mut state);
-            }
-            replies.push(apply(&mut state, bytes).encode());
-            if std::mem::take(&mut state.is_cleared) {
-                self.shared.generation.fetch_add(1, Ordering::Release);
-            }
-        }
-        let sweep = SWEEP_PER_BATCH + (state.written - written) * SWEEP_PER_WRITE;
-        state.sweep(sweep.min(SWEEP_MAX) as usize, self.shared.pinned());
-        let revision = state.revision;
-        let clock_ms = state.leases.records.clock_ms;
-        let has_lease_commands = state.leases.commands != lease_commands;
-        drop(state);
-        self.shared.publish_revision(revision);
-        if has_lease_commands {
-            self.shared.publish_leases(clock_ms);
+        let commands = batch.commands.iter().map(Command::decode_with_caller);
+        let replies = self.apply_locked(self.shared.state.write(), commands, Pace::Long);
+        let steps = &self.shared.long_batch_steps;
+        steps.store(steps.load(Ordering::Relaxed).next_multiple_of(2), Ordering::Relaxed);
+        replies
+    }
+
+    fn try_apply(&mut self, batch: &Batch<'_>) -> Option<Vec<Bytes>> {
+        let replies = self.apply_if_short(batch.commands);
+        if replies.is_none() {
+            self.shared.long_batch_steps.fetch_or(1, Ordering::Relaxed);
         }
         replies
     }
@@ -134,8 +192,12 @@ impl StateMachine for Store {
         Box::new(FrozenState::new(Arc::clone(&self.shared)))
     }
 
+    fn needs_verified_snapshot(&self) -> bool {
+        false
+    }
+
     fn restore(&mut self, snapshot: &mut dyn std::io::Read) -> Result<(), RestoreError> {
-        let mut state = restore(snapshot, self.shared.segment_bytes)?;
+        let mut state = restore(snapshot, self.shared.segment_bytes, self.shared.eviction.get())?;
         let (revision, clock_ms) = (state.revision, state.leases.records.clock_ms);
         let old = {
             let mut current = self.shared.state.write();
@@ -154,8 +216,8 @@ impl StateMachine for Store {
     }
 }
 
-fn apply(state: &mut State, command: &Bytes) -> Reply {
-    let Ok((command, caller)) = Command::decode_with_caller(command) else {
+fn apply(state: &mut State, command: Decoded) -> Reply {
+    let Ok((command, caller)) = command else {
         return Reply(Err(ApplyError::Malformed));
     };
     if let Err(error) = state.check_command(caller.as_ref(), &command) {
@@ -191,6 +253,9 @@ fn apply(state: &mut State, command: &Bytes) -> Reply {
 /// The state shared by the store and its readers.
 pub(crate) struct Shared {
     pub(crate) state: RwLock<State>,
+    pub(crate) eviction: OnceLock<Eviction>,
+    /// Increases when a batch is declined, and again when it is applied. So it is odd in between.
+    pub(crate) long_batch_steps: AtomicU64,
     segment_bytes: usize,
     /// The revision after the last complete batch. It can be read without the lock.
     revision: AtomicI64,
@@ -211,6 +276,8 @@ impl Shared {
         Self {
             revision: AtomicI64::new(state.revision),
             state: RwLock::new(state),
+            eviction: OnceLock::new(),
+            long_batch_steps: AtomicU64::new(0),
             segment_bytes,
             generation: AtomicI64::new(0),
             pins: Mutex::new(BTreeMap::new()),
@@ -250,8 +317,17 @@ impl Shared {
         self.lease_hooks.write().push(hook);
     }
 
+    /// Checks about `records` records for removal. Returns whether there may be more.
+    pub(crate) fn sweep(&self, state: &mut State, records: usize) -> bool {
+        let has_more = state.sweep(records, self.pinned());
+        if let Some(eviction) = self.eviction.get() {
+            eviction.check(state);
+        }
+        has_more
+    }
+
     /// What is being read. To be called under the write lock.
-    pub(crate) fn pinned(&self) -> Pinned {
+    fn pinned(&self) -> Pinned {
         let oldest_revision = self.pins.lock().keys().next().copied().unwrap_or(i64::MAX);
         let has_locations = self.location_pins.load(Ordering::Acquire) > 0;
         Pinned { oldest_revision, has_locations }

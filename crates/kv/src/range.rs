@@ -5,10 +5,12 @@
 
 use crate::command::{KeyValue, RangeRequest, SortOrder, SortTarget};
 use crate::reply::{RangeResponse, ReadError};
-use crate::store::arena::Record;
 use crate::store::index::RangeEnd;
+use crate::store::record::Record;
+use crate::store::value::Value;
 use crate::store::{At, Copier, State};
 use bytes::Bytes;
+use std::borrow::Cow;
 use std::ops::ControlFlow;
 
 /// Approximate number of keys in a step.
@@ -87,11 +89,24 @@ impl State {
         at: At,
         header_revision: i64,
     ) -> RangeResponse {
+        self.range_point_with(request, at, header_revision, |value| Some(value.load()))
+            .expect("the value is always loaded")
+    }
+
+    /// The same with a function that loads the value. `None` if it does not.
+    #[inline]
+    pub(crate) fn range_point_with<'a>(
+        &'a self,
+        request: &RangeRequest,
+        at: At,
+        header_revision: i64,
+        load: impl FnOnce(Value<'a>) -> Option<Cow<'a, [u8]>>,
+    ) -> Option<RangeResponse> {
         let mut response = RangeResponse { revision: header_revision, ..RangeResponse::default() };
-        let Some(record) = self.get(&request.key, at) else { return response };
+        let Some(record) = self.get(&request.key, at) else { return Some(response) };
         response.count = 1;
         if request.count_only || !matches_filters(request, &record) {
-            return response;
+            return Some(response);
         }
         let value = record.value.filter(|_| !request.keys_only).unwrap_or_default();
         response.kvs.push(KeyValue {
@@ -99,10 +114,10 @@ impl State {
             create_revision: record.create_revision,
             mod_revision: record.main,
             version: record.version,
-            value: Bytes::copy_from_slice(value),
+            value: Bytes::from(load(value)?.into_owned()),
             lease: record.lease,
         });
-        response
+        Some(response)
     }
 }
 
@@ -219,6 +234,11 @@ impl<'a> Scan<'a> {
         if self.copier.len() > 0 {
             self.kvs.extend(self.copier.take());
         }
+    }
+
+    /// Reads the evicted values of the last step. Returns false if it would have to wait for one.
+    pub(crate) fn load_if_cached(&mut self) -> bool {
+        self.copier.load_if_cached()
     }
 
     /// Limits the approximate number of bytes that a step copies.

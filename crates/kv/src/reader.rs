@@ -2,22 +2,24 @@
 
 use crate::auth::Caller;
 use crate::command::{KeyValue, MemberAttributes, RangeRequest, TxnRequest};
+use crate::cost::Budget;
 use crate::encoding::Encoder;
-use crate::machine::{RevisionHook, Shared};
+use crate::machine::{LOCK_TIMEOUT, RevisionHook, Shared};
 use crate::range::Scan;
 use crate::range_parts::RangeParts;
 use crate::reply::{RangeResponse, ReadError, TxnResponse};
 use crate::standby::StandbyStatus;
-use crate::store::arena::Record;
 use crate::store::index::RangeEnd;
-use crate::store::{At, State, key_value};
+use crate::store::record::Record;
+use crate::store::value::Value;
+use crate::store::{At, Copier, State};
 use crate::watch::{self, Compacted, Event, Events, Follower};
 use parking_lot::RwLockReadGuard;
 use std::collections::BTreeSet;
 use std::fmt;
 use std::ops::ControlFlow;
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 /// The result of [`Reader::hash`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,7 +35,7 @@ pub struct StateHash {
 /// The result of [`Reader::size`]: an estimate, which differs between members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Size {
-    /// The size in memory, including obsolete versions that have not been removed.
+    /// The size including evicted values, and obsolete versions that have not been removed.
     pub total_bytes: u64,
     /// The size of the readable data.
     pub in_use_bytes: u64,
@@ -72,8 +74,8 @@ impl Reader {
     pub fn sweep(&self) -> bool {
         const RECORDS: usize = 500;
         // If a long read holds the lock, try again later.
-        let state = self.shared.state.try_write();
-        state.is_some_and(|mut state| state.sweep(RECORDS, self.shared.pinned()))
+        let state = self.shared.state.try_write_for(LOCK_TIMEOUT);
+        state.is_some_and(|mut state| self.shared.sweep(&mut state, RECORDS))
     }
 
     /// The published attributes of the members, by ID.
@@ -97,7 +99,7 @@ impl Reader {
     }
 
     /// Executes a range request if it takes a single step, which is a fraction of a millisecond.
-    /// `None` if there are more keys.
+    /// `None` if there are more keys, or if it would have to wait for an evicted value.
     pub fn range_if_short(
         &self,
         request: &RangeRequest,
@@ -109,14 +111,14 @@ impl Reader {
         };
         let now = state.revision;
         if request.range_end.is_empty() {
-            return Some(Ok(state.range_point(request, at, now)));
+            return state.range_point_with(request, at, now, Value::load_if_cached).map(Ok);
         }
         let mut scan = Scan::new(request);
         if scan.needs_steps(&state) || scan.step(&state, at).is_continue() {
             return None;
         }
         drop(state);
-        Some(Ok(scan.finish(now)))
+        scan.load_if_cached().then(|| Ok(scan.finish(now)))
     }
 
     /// Checks that the user may read this range, and that its revision is readable.
@@ -135,8 +137,11 @@ impl Reader {
             Ok(At::Revision(revision)) => revision,
             Err(error) => return Some(Err(error)),
         };
-        if request.range_end.is_empty() {
-            return Some(Ok(state.range_point(request, read_at(&state, at), now)));
+        if request.range_end.is_empty()
+            && let Some(response) =
+                state.range_point_with(request, read_at(&state, at), now, Value::load_if_cached)
+        {
+            return Some(Ok(response));
         }
         let mut scan = Scan::new(request);
         let mut pin = None;
@@ -161,7 +166,25 @@ impl Reader {
     /// Executes a read-only transaction on a single state. `None` if one of its branches could
     /// write, so that it must be replicated.
     pub fn txn(&self, txn: &TxnRequest) -> Option<Result<TxnResponse, ReadError>> {
+        self.txn_in(&self.shared.state.read(), txn)
+    }
+
+    /// The same if it reads so little that it takes about a millisecond at most. `None` otherwise.
+    pub fn txn_if_short(&self, txn: &TxnRequest) -> Option<Result<TxnResponse, ReadError>> {
         let state = self.shared.state.read();
+        Budget::new(&state).txn(txn)?;
+        self.txn_in(&state, txn)
+    }
+
+    /// The number of batches that the store has declined in
+    /// [`try_apply`](driftless_machine::StateMachine::try_apply). `None` until the last one is
+    /// applied: reads may wait for long meanwhile.
+    pub fn long_batches(&self) -> Option<u64> {
+        let steps = self.shared.long_batch_steps.load(Ordering::Relaxed);
+        steps.is_multiple_of(2).then_some(steps / 2)
+    }
+
+    fn txn_in(&self, state: &State, txn: &TxnRequest) -> Option<Result<TxnResponse, ReadError>> {
         match state.rights(self.caller()).and_then(|rights| rights.txn(txn)) {
             Ok(()) => state.read_txn(txn),
             Err(error) => Some(Err(error.into())),
@@ -189,7 +212,7 @@ impl Reader {
         self.shared.state.read().live_keys as u64
     }
 
-    /// The approximate size of the store in memory.
+    /// The approximate size of the store.
     pub fn size(&self) -> Size {
         let state = self.shared.state.read();
         let (held, live) = state.versioned.arena.bytes();
@@ -264,7 +287,9 @@ impl Reader {
         if from_revision > self.shared.revision() {
             return Ok(Events { revisions: Vec::new(), next_revision: from_revision });
         }
-        watch::events(&self.shared.state.read(), from_revision, revisions_max, bytes_max)
+        let copied =
+            watch::events(&self.shared.state.read(), from_revision, revisions_max, bytes_max)?;
+        Ok(copied.finish())
     }
 
     /// Reads all events from the current revision on.
@@ -283,7 +308,10 @@ impl Reader {
         if before < state.compact_revision.max(1) || before > state.revision {
             return None;
         }
-        state.get(&event.kv.key, At::Revision(before)).map(|record| key_value(&record))
+        let mut copier = Copier::default();
+        copier.push(&state.get(&event.kv.key, At::Revision(before))?, true);
+        drop(state);
+        copier.take().next()
     }
 
     /// See [`crate::Store::on_revision`].
@@ -398,7 +426,7 @@ impl Hashing {
         self.word(record.lease as u64);
         self.bytes(record.key);
         self.word(u64::from(record.value.is_some()));
-        self.bytes(record.value.unwrap_or_default());
+        self.bytes(&record.value.unwrap_or_default().load());
     }
 
     fn word(&mut self, word: u64) {

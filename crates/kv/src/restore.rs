@@ -3,6 +3,7 @@
 use crate::auth::AuthTable;
 use crate::command::MemberAttributes;
 use crate::encoding::{Decoder, get_varint, unzigzag};
+use crate::eviction::Eviction;
 use crate::lease::table::{Lease, LeaseRecords};
 use crate::snapshot::{
     AUTH, BLOCK_BYTES, BLOCK_HEAD_BYTES, END, LEASES, LOG, MAGIC, META, SETTLED, STANDBY, VERSION,
@@ -10,14 +11,19 @@ use crate::snapshot::{
 };
 use crate::standby::StandbyState;
 use crate::store::State;
-use crate::store::arena::{Kind, REVISION_MAX, Record};
+use crate::store::arena::Kind;
+use crate::store::record::{REVISION_MAX, Record};
 use bytes::Bytes;
 use driftless_machine::RestoreError;
 use std::io::{self, Read};
 use std::sync::Arc;
 
 /// Reads a snapshot and returns its state. The content is checked.
-pub(crate) fn restore(input: &mut dyn Read, segment_bytes: usize) -> Result<State, RestoreError> {
+pub(crate) fn restore(
+    input: &mut dyn Read,
+    segment_bytes: usize,
+    mut eviction: Option<&Eviction>,
+) -> Result<State, RestoreError> {
     let mut blocks = Blocks::new(input);
     let version = blocks.start()?;
     if blocks.next()? != META {
@@ -49,6 +55,7 @@ pub(crate) fn restore(input: &mut dyn Read, segment_bytes: usize) -> Result<Stat
             _ => Err("the first block is repeated"),
         };
         loaded.map_err(|what| blocks.damaged(what))?;
+        eviction = eviction.filter(|eviction| eviction.evict_now(&mut loading.state));
     }
 }
 

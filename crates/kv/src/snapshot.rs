@@ -41,8 +41,10 @@ use crate::encoding::{Encoder, put_varint, zigzag};
 use crate::lease::table::LeaseRecords;
 use crate::machine::{Pin, Shared};
 use crate::standby::StandbyState;
-use crate::store::arena::{Cursor, Record};
+use crate::store::arena::Cursor;
 use crate::store::index::RangeEnd;
+use crate::store::record::Record;
+use crate::store::value::ValueBuffer;
 use driftless_machine::Snapshot;
 use std::collections::BTreeSet;
 use std::io;
@@ -86,7 +88,7 @@ pub(crate) struct FrozenState {
     standby: Option<StandbyState>,
     next: Next,
     /// The records of the current block.
-    block: Vec<u8>,
+    block: ValueBuffer,
     blocks: u64,
     records: u64,
     /// Encoded bytes that have not been read, from `ready_from` on.
@@ -129,7 +131,7 @@ impl FrozenState {
             auth,
             standby,
             next: Next::Meta,
-            block: Vec::new(),
+            block: ValueBuffer::default(),
             blocks: 0,
             records: 0,
             ready: Vec::new(),
@@ -154,8 +156,8 @@ impl FrozenState {
                 let version = self.version();
                 self.ready.extend_from_slice(&MAGIC);
                 self.ready.extend_from_slice(&version.to_le_bytes());
-                put_varint(&mut self.block, zigzag(self.revision));
-                put_varint(&mut self.block, zigzag(self.compact_revision));
+                put_varint(self.block.bytes_mut(), zigzag(self.revision));
+                put_varint(self.block.bytes_mut(), zigzag(self.compact_revision));
                 let mut members = Encoder::with_capacity(64);
                 members.count(self.members.len());
                 for attributes in &self.members {
@@ -169,7 +171,7 @@ impl FrozenState {
                     self.leases.encode_head(&mut members);
                     members.count(self.leases.len());
                 }
-                self.block.extend_from_slice(&members.finish());
+                self.block.bytes_mut().extend_from_slice(&members.finish());
                 self.close_block(META);
                 Next::Leases(0)
             }
@@ -178,13 +180,13 @@ impl FrozenState {
                 if self.version() > VERSION_WITHOUT_AUTH {
                     let mut auth = Encoder::with_capacity(1024);
                     self.auth.encode(&mut auth);
-                    self.block.extend_from_slice(&auth.finish());
+                    self.block.bytes_mut().extend_from_slice(&auth.finish());
                     self.close_block(AUTH);
                 }
                 if let Some(state) = &self.standby {
                     let mut standby = Encoder::with_capacity(64);
                     state.encode(&mut standby);
-                    self.block.extend_from_slice(&standby.finish());
+                    self.block.bytes_mut().extend_from_slice(&standby.finish());
                     self.close_block(STANDBY);
                 }
                 // The first write has revision 2.
@@ -200,7 +202,7 @@ impl FrozenState {
             }
             Next::Log(cursor) => self.log(cursor)?,
             Next::End => {
-                put_varint(&mut self.block, self.records);
+                put_varint(self.block.bytes_mut(), self.records);
                 self.close_block(END);
                 Next::Nothing
             }
@@ -227,7 +229,7 @@ impl FrozenState {
             };
             let mut encoded = Encoder::with_capacity(0);
             leases.for_each(|(grant, lease)| lease.encode(grant.id, &mut encoded));
-            self.block.extend_from_slice(&encoded.finish());
+            self.block.bytes_mut().extend_from_slice(&encoded.finish());
             shard += 1;
         }
         self.close_block(LEASES);
@@ -243,7 +245,7 @@ impl FrozenState {
         let mut stopped_at = None;
         state.index.visit(&state.versioned, from, RangeEnd::Open, |entries| {
             for entry in entries {
-                if budget == 0 || self.ready.len() >= BLOCK_BYTES {
+                if budget == 0 || self.block.len() >= BLOCK_BYTES {
                     stopped_at = Some(*entry);
                     return ControlFlow::Break(());
                 }
@@ -256,16 +258,17 @@ impl FrozenState {
                 let location = state.versioned.get(*entry, retained.start);
                 let record = state.versioned.arena.record(location);
                 if record.main < self.compact_revision {
-                    self.push(SETTLED, &record);
+                    self.push(&record);
                 }
             }
             ControlFlow::Continue(())
         });
-        if let Some(entry) = stopped_at {
-            return Ok(Next::Settled(state.versioned.key(entry).to_vec()));
+        let next_key = stopped_at.map(|entry| state.versioned.key(entry).to_vec());
+        drop(state);
+        if next_key.is_none() || self.block.len() >= BLOCK_BYTES {
+            self.close_block(SETTLED);
         }
-        self.close_block(SETTLED);
-        Ok(Next::SeekLog)
+        Ok(next_key.map_or(Next::SeekLog, Next::Settled))
     }
 
     /// Adds records from the compacted revision on.
@@ -273,37 +276,39 @@ impl FrozenState {
         let shared = Arc::clone(&self.shared);
         let state = shared.state.read();
         self.check_pin()?;
+        let mut after = Next::End;
         while let Some((_, record, next)) = state.versioned.arena.log_record(cursor)
             && record.main <= self.revision
         {
-            if self.ready.len() >= BLOCK_BYTES {
-                return Ok(Next::Log(cursor));
+            if self.block.len() >= BLOCK_BYTES {
+                after = Next::Log(cursor);
+                break;
             }
-            self.push(LOG, &record);
+            self.push(&record);
             cursor = next;
         }
+        drop(state);
         self.close_block(LOG);
-        Ok(Next::End)
+        Ok(after)
     }
 
-    fn push(&mut self, kind: u8, record: &Record<'_>) {
+    fn push(&mut self, record: &Record<'_>) {
         record.encode(&mut self.block);
         self.records += 1;
-        if self.block.len() >= BLOCK_BYTES {
-            self.close_block(kind);
-        }
     }
 
+    /// To be called without the lock, because it reads the evicted values.
     fn close_block(&mut self, kind: u8) {
-        if self.block.is_empty() {
+        let block = self.block.load();
+        if block.is_empty() {
             return;
         }
-        let length = (self.block.len() as u64).to_le_bytes();
-        let checksum = checksum(self.blocks, kind, length, &self.block);
+        let length = (block.len() as u64).to_le_bytes();
+        let checksum = checksum(self.blocks, kind, length, block);
         self.ready.push(kind);
         self.ready.extend_from_slice(&length);
         self.ready.extend_from_slice(&checksum.to_le_bytes());
-        self.ready.append(&mut self.block);
+        self.ready.append(block);
         self.blocks += 1;
     }
 }

@@ -11,8 +11,8 @@ use crate::range::ResponseSpace;
 use crate::reply::{
     ApplyError, DeleteRangeResponse, PutResponse, ReadError, ResponseOp, TxnResponse,
 };
-use crate::store::arena::Record;
 use crate::store::index::RangeEnd;
+use crate::store::record::Record;
 use crate::store::{At, Copier, Revision, State, key_value};
 use std::cmp::Ordering;
 use std::ops::ControlFlow;
@@ -238,7 +238,7 @@ impl State {
                 lease = previous.lease;
             }
             if put.ignore_value {
-                kept = previous.value.map(<[u8]>::to_vec);
+                kept = previous.value.map(|value| value.load().into_owned());
             }
             prev_kv = put.prev_kv.then(|| key_value(&previous));
         }
@@ -277,7 +277,7 @@ fn is_satisfied(compare: &Compare, stored: &Record<'_>) -> bool {
         CompareTarget::Version(given) => stored.version.cmp(given),
         CompareTarget::CreateRevision(given) => stored.create_revision.cmp(given),
         CompareTarget::ModRevision(given) => stored.main.cmp(given),
-        CompareTarget::Value(given) => stored.value.unwrap_or_default().cmp(given),
+        CompareTarget::Value(given) => stored.value.unwrap_or_default().load()[..].cmp(given),
         CompareTarget::Lease(given) => stored.lease.cmp(given),
     };
     match compare.result {

@@ -106,7 +106,8 @@ impl Follower {
             Err(_) => state.revision + 1,
         };
         self.pin = self.shared.pin(&state, self.next_revision - 1);
-        read
+        drop(state);
+        read.map(CopiedEvents::finish)
     }
 
     /// Continues from the current revision.
@@ -133,7 +134,7 @@ pub(crate) fn events(
     from_revision: i64,
     revisions_max: usize,
     bytes_max: usize,
-) -> Result<Events, Compacted> {
+) -> Result<CopiedEvents, Compacted> {
     if from_revision < state.compact_revision {
         return Err(Compacted { compact_revision: state.compact_revision });
     }
@@ -146,7 +147,7 @@ fn events_left(
     from_revision: i64,
     revisions_max: usize,
     bytes_max: usize,
-) -> Events {
+) -> CopiedEvents {
     // This is the next revision unless some events are left.
     let mut next_revision = from_revision.max(state.revision + 1);
     let mut heads: Vec<(i64, Vec<EventKind>)> = Vec::new();
@@ -169,13 +170,28 @@ fn events_left(
         }
         copier.push(&record, true);
     }
-    let mut kvs = copier.take();
-    let revisions = heads
-        .into_iter()
-        .map(|(revision, kinds)| {
-            let events = kinds.into_iter().zip(&mut kvs).map(|(kind, kv)| Event { kind, kv });
-            Arc::new(RevisionEvents { revision, events: events.collect() })
-        })
-        .collect();
-    Events { revisions, next_revision }
+    CopiedEvents { heads, copier, next_revision }
+}
+
+/// Events that were copied under the lock.
+pub(crate) struct CopiedEvents {
+    heads: Vec<(i64, Vec<EventKind>)>,
+    copier: Copier,
+    next_revision: i64,
+}
+
+impl CopiedEvents {
+    /// To be called without the lock, because it reads the evicted values.
+    pub(crate) fn finish(self) -> Events {
+        let Self { heads, mut copier, next_revision } = self;
+        let mut kvs = copier.take();
+        let revisions = heads
+            .into_iter()
+            .map(|(revision, kinds)| {
+                let events = kinds.into_iter().zip(&mut kvs).map(|(kind, kv)| Event { kind, kv });
+                Arc::new(RevisionEvents { revision, events: events.collect() })
+            })
+            .collect();
+        Events { revisions, next_revision }
+    }
 }

@@ -5,7 +5,9 @@ use crate::auth::AuthTable;
 use crate::command::{Command, KeyValue};
 use crate::lease::LeaseCommand;
 use crate::reply::{ApplyError, Response};
-use crate::store::arena::{Kind, REVISION_MAX, Record};
+use crate::store::arena::Kind;
+use crate::store::record::{REVISION_MAX, Record};
+use crate::store::value::Value;
 use crate::store::{At, State};
 use crate::watch::{Event, EventKind};
 use bytes::Bytes;
@@ -154,7 +156,7 @@ impl State {
                 EventKind::Delete => Record::tombstone(main, sub, &kv.key),
                 EventKind::Put => {
                     let KeyValue { create_revision, version, lease, .. } = *kv;
-                    let (key, value) = (&kv.key[..], Some(&kv.value[..]));
+                    let (key, value) = (&kv.key[..], Some(Value::Resident(&kv.value)));
                     // The source may have granted it just now.
                     self.leases.copy_if_missing(lease);
                     Record { main, sub, create_revision, version, lease, key, value }

@@ -7,12 +7,18 @@
 //! segment that mostly contains obsolete records is evacuated (its other records are moved)
 //! and released.
 //!
-//! A record consists of a byte of flags, the revision and optional fields as LEB128, the
-//! lengths of key and value, the key, and the value. Usually it is seven bytes longer than key
-//! and value.
+//! A segment stores the heads of its records and their values separately. The heads are always in
+//! memory. The values of a closed segment can be [evicted](crate::eviction).
 
-use crate::encoding::{get_varint, put_varint, unzigzag, zigzag};
-use std::collections::VecDeque;
+mod transfer;
+
+use super::record::Record;
+use super::value::{Value, Values};
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+/// Each head is followed by the offset of its value, in this many bytes.
+const VALUE_OFFSET_BYTES: usize = size_of::<u32>();
 
 /// Bits of a [`Location`] for the offset in the segment.
 const OFFSET_BITS: u32 = 20;
@@ -25,7 +31,7 @@ pub(crate) const LOCATION_BITS: u32 = OFFSET_BITS + SEGMENT_BITS;
 pub(crate) const SEGMENT_BYTES: usize = (1 << OFFSET_BITS) - 64;
 
 /// The distance between the marks that help to find a revision in a segment.
-const MARK_BYTES: usize = 8 << 10;
+const MARK_BYTES: usize = 1 << 10;
 
 /// The location of a record. Valid until the state changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -55,131 +61,6 @@ impl Location {
     }
 }
 
-/// A version of a key, or its deletion.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Record<'a> {
-    /// The revision that wrote it.
-    pub(crate) main: i64,
-    /// Its position within the writes of that revision, from 0.
-    pub(crate) sub: i64,
-    pub(crate) create_revision: i64,
-    pub(crate) version: i64,
-    pub(crate) lease: i64,
-    pub(crate) key: &'a [u8],
-    /// `None` for a deletion.
-    pub(crate) value: Option<&'a [u8]>,
-}
-
-/// No store can reach this revision, so higher numbers mean damage.
-pub(crate) const REVISION_MAX: i64 = i64::MAX / 2;
-
-const DELETED: u8 = 1;
-const HAS_SUB: u8 = 1 << 1;
-/// It is not the key's first version: create revision and version follow.
-const NOT_FIRST: u8 = 1 << 2;
-const HAS_LEASE: u8 = 1 << 3;
-const KNOWN_FLAGS: u8 = DELETED | HAS_SUB | NOT_FIRST | HAS_LEASE;
-
-impl<'a> Record<'a> {
-    /// A deletion.
-    pub(crate) fn tombstone(main: i64, sub: i64, key: &'a [u8]) -> Self {
-        Self { main, sub, create_revision: 0, version: 0, lease: 0, key, value: None }
-    }
-
-    /// Whether a store at this revision can contain the record.
-    pub(crate) fn is_possible_at(&self, revision: i64) -> bool {
-        // The first write has revision 2.
-        (2..=revision).contains(&self.main)
-            && (0..=REVISION_MAX).contains(&self.sub)
-            && (self.value.is_none()
-                || (1..=self.main).contains(&self.create_revision)
-                    && (1..=REVISION_MAX).contains(&self.version))
-    }
-
-    /// The lease that the key is attached to after this version; 0: none.
-    pub(crate) fn attached_lease(&self) -> i64 {
-        if self.value.is_some() { self.lease } else { 0 }
-    }
-
-    /// The length of key and value.
-    pub(crate) fn payload_bytes(&self) -> usize {
-        self.key.len() + self.value.map_or(0, <[u8]>::len)
-    }
-
-    /// Encodes the part before the key.
-    fn encode_header(&self, out: &mut Vec<u8>) {
-        let first = self.version == 1 && self.create_revision == self.main;
-        let mut flags = 0;
-        if self.value.is_none() {
-            flags |= DELETED;
-        } else if !first {
-            flags |= NOT_FIRST;
-        }
-        if self.sub != 0 {
-            flags |= HAS_SUB;
-        }
-        if self.lease != 0 {
-            flags |= HAS_LEASE;
-        }
-        out.push(flags);
-        put_varint(out, self.main as u64);
-        if flags & HAS_SUB != 0 {
-            put_varint(out, self.sub as u64);
-        }
-        if flags & NOT_FIRST != 0 {
-            put_varint(out, self.create_revision as u64);
-            put_varint(out, self.version as u64);
-        }
-        if flags & HAS_LEASE != 0 {
-            put_varint(out, zigzag(self.lease));
-        }
-        put_varint(out, self.key.len() as u64);
-        if let Some(value) = self.value {
-            put_varint(out, value.len() as u64);
-        }
-    }
-
-    /// Appends the record to `out`.
-    pub(crate) fn encode(&self, out: &mut Vec<u8>) {
-        self.encode_header(out);
-        out.extend_from_slice(self.key);
-        out.extend_from_slice(self.value.unwrap_or_default());
-    }
-
-    /// Decodes the record at the start of `bytes`, and returns its length. `None` if it is
-    /// invalid, which is possible in snapshots.
-    #[inline]
-    pub(crate) fn decode(bytes: &'a [u8]) -> Option<(Self, usize)> {
-        let flags = *bytes.first()?;
-        if flags & !KNOWN_FLAGS != 0 {
-            return None;
-        }
-        let mut at = 1;
-        let main = get_varint(bytes, &mut at)? as i64;
-        let sub = if flags & HAS_SUB == 0 { 0 } else { get_varint(bytes, &mut at)? as i64 };
-        let (create_revision, version) = if flags & NOT_FIRST != 0 {
-            (get_varint(bytes, &mut at)? as i64, get_varint(bytes, &mut at)? as i64)
-        } else if flags & DELETED != 0 {
-            (0, 0)
-        } else {
-            (main, 1)
-        };
-        let lease = if flags & HAS_LEASE == 0 { 0 } else { unzigzag(get_varint(bytes, &mut at)?) };
-        let key_bytes = usize::try_from(get_varint(bytes, &mut at)?).ok()?;
-        let value_bytes = if flags & DELETED == 0 {
-            usize::try_from(get_varint(bytes, &mut at)?).ok()?
-        } else {
-            0
-        };
-        let key_until = at.checked_add(key_bytes)?;
-        let until = key_until.checked_add(value_bytes)?;
-        let key = bytes.get(at..key_until)?;
-        let value = bytes.get(key_until..until)?;
-        let value = if flags & DELETED == 0 { Some(value) } else { None };
-        Some((Self { main, sub, create_revision, version, lease, key, value }, until))
-    }
-}
-
 /// The kind of a segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
@@ -188,7 +69,13 @@ pub(crate) enum Kind {
 }
 
 struct Segment {
-    bytes: Vec<u8>,
+    heads: Vec<u8>,
+    values: Values,
+    value_bytes: usize,
+    /// The size of all records, as in a snapshot.
+    size: usize,
+    /// Segments that were created later have higher numbers.
+    serial: u64,
     kind: Kind,
     /// The size of the readable records.
     live: usize,
@@ -221,11 +108,20 @@ pub(crate) struct Arena {
     open_settled: Option<u32>,
     /// Settled segments to evacuate, in the order in which they were found.
     sparse: VecDeque<u32>,
+    /// Segments to evacuate whose values must be read back first.
+    sparse_evicted: VecDeque<u32>,
+    /// The closed segments whose values can be evicted, by their serial numbers.
+    evictable: BTreeMap<u64, u32>,
+    next_serial: u64,
+    /// Buffers of evicted values, for the next segments. New memory costs a fault for each page.
+    spare: Vec<Vec<u8>>,
+    /// The size of the values in memory.
+    resident: usize,
     segment_bytes: usize,
     /// The size of all records, including obsolete ones.
     total: usize,
     live: usize,
-    header: Vec<u8>,
+    head: Vec<u8>,
 }
 
 impl Arena {
@@ -239,10 +135,15 @@ impl Arena {
             open_log: None,
             open_settled: None,
             sparse: VecDeque::new(),
+            sparse_evicted: VecDeque::new(),
+            evictable: BTreeMap::new(),
+            next_serial: 0,
+            spare: Vec::new(),
+            resident: 0,
             segment_bytes,
             total: 0,
             live: 0,
-            header: Vec::new(),
+            head: Vec::new(),
         }
     }
 
@@ -267,40 +168,56 @@ impl Arena {
     /// The record at a location.
     #[inline]
     pub(crate) fn record(&self, location: Location) -> Record<'_> {
-        self.record_and_bytes(location).0
+        self.record_and_head_bytes(location).0
+    }
+
+    /// The key of the record at a location.
+    #[inline]
+    pub(crate) fn key(&self, location: Location) -> &[u8] {
+        let head = &self.segment(location.segment()).heads[location.offset()..];
+        let decoded = Record::decode_head(head, |_, _| Some(Value::default()));
+        decoded.expect("all records in memory are valid").0.key
     }
 
     #[inline]
-    fn record_and_bytes(&self, location: Location) -> (Record<'_>, usize) {
-        Record::decode(&self.segment(location.segment()).bytes[location.offset()..])
-            .expect("all records in memory are valid")
+    fn record_and_head_bytes(&self, location: Location) -> (Record<'_>, usize) {
+        let segment = self.segment(location.segment());
+        Record::decode_head(&segment.heads[location.offset()..], |rest, length| {
+            Some(segment.values.get(u32::from_le_bytes(*rest.first_chunk()?) as usize, length))
+        })
+        .expect("all records in memory are valid")
     }
 
     /// Stores a record. Records in the log must be in the order of their revisions.
     pub(crate) fn append(&mut self, kind: Kind, record: &Record<'_>) -> Location {
-        let mut header = std::mem::take(&mut self.header);
-        header.clear();
-        record.encode_header(&mut header);
-        let parts = [&header, record.key, record.value.unwrap_or_default()];
-        let location = self.append_encoded(kind, record.main, parts);
-        self.header = header;
+        let mut head = std::mem::take(&mut self.head);
+        head.clear();
+        record.encode_head(&mut head);
+        let value = record.value.unwrap_or_default().load();
+        let location = self.append_encoded(kind, record.main, (&head, &value));
+        self.head = head;
         location
     }
 
-    /// Stores a valid record of revision `main` that is already encoded, in one or several parts.
-    pub(crate) fn append_encoded<const PARTS: usize>(
+    /// Stores a valid record of revision `main` whose head is already encoded.
+    pub(crate) fn append_encoded(
         &mut self,
         kind: Kind,
         main: i64,
-        parts: [&[u8]; PARTS],
+        (head, value): (&[u8], &[u8]),
     ) -> Location {
-        let size = parts.iter().map(|part| part.len()).sum();
-        let number = self.segment_with_space(kind, size);
+        let size = head.len() + value.len();
+        let (number, is_exclusive) = self.segment_with_space(kind, size);
         let segment = self.segment_mut(number);
-        let offset = segment.bytes.len();
-        for part in parts {
-            segment.bytes.extend_from_slice(part);
-        }
+        let Values::Open(values) = &mut segment.values else {
+            unreachable!("a segment with space is open");
+        };
+        let offset = segment.heads.len();
+        segment.heads.extend_from_slice(head);
+        segment.heads.extend_from_slice(&(values.len() as u32).to_le_bytes());
+        values.extend_from_slice(value);
+        segment.value_bytes += value.len();
+        segment.size += size;
         segment.live += size;
         if kind == Kind::Log {
             assert!(segment.last <= main, "revisions in the log do not decrease");
@@ -312,27 +229,40 @@ impl Arena {
         segment.last = segment.last.max(main);
         self.total += size;
         self.live += size;
+        self.resident += value.len();
+        if is_exclusive {
+            self.close(number);
+        }
         Location::new(number, offset)
     }
 
-    /// A segment with space for `size` more bytes.
-    fn segment_with_space(&mut self, kind: Kind, size: usize) -> u32 {
+    /// A segment with space for a record of `size` bytes, and whether it is only for this one.
+    fn segment_with_space(&mut self, kind: Kind, size: usize) -> (u32, bool) {
         let open = match kind {
             Kind::Log => self.open_log,
             Kind::Settled => self.open_settled,
         };
         if let Some(number) = open {
             let segment = self.segment(number);
-            if segment.bytes.len() + size <= self.segment_bytes {
-                return number;
+            if segment.heads.len() + segment.value_bytes + size <= self.segment_bytes {
+                return (number, false);
             }
             self.close(number);
         }
         // A large record gets its own segment.
-        let capacity = self.segment_bytes.max(size);
-        let capacity = if size > self.segment_bytes / 16 { size } else { capacity };
+        let is_exclusive = size > self.segment_bytes / 16;
+        let values = if is_exclusive {
+            Vec::with_capacity(size)
+        } else {
+            self.spare.pop().unwrap_or_else(|| Vec::with_capacity(self.segment_bytes))
+        };
+        self.next_serial += 1;
         let segment = Segment {
-            bytes: Vec::with_capacity(capacity),
+            heads: Vec::new(),
+            values: Values::Open(values),
+            value_bytes: 0,
+            size: 0,
+            serial: self.next_serial,
             kind,
             live: 0,
             last: i64::MIN,
@@ -346,7 +276,7 @@ impl Arena {
             self.segments.push(Some(segment));
             self.segments.len() as u32 - 1
         };
-        let open = if capacity == self.segment_bytes { Some(number) } else { None };
+        let open = Some(number);
         match kind {
             Kind::Log => {
                 self.log.push_back(number);
@@ -354,12 +284,24 @@ impl Arena {
             }
             Kind::Settled => self.open_settled = open,
         }
-        number
+        (number, is_exclusive)
     }
 
     /// Closes a segment for further records.
     fn close(&mut self, number: u32) {
-        self.segment_mut(number).bytes.shrink_to_fit();
+        let segment = self.segment_mut(number);
+        segment.heads.shrink_to_fit();
+        if let Values::Open(values) = &mut segment.values {
+            // A buffer that is nearly full keeps its size, so that it can be reused.
+            if values.len() < values.capacity() / 8 * 7 {
+                values.shrink_to_fit();
+            }
+            segment.values = Values::Closed(Arc::new(std::mem::take(values)));
+        }
+        if segment.value_bytes > 0 {
+            let serial = segment.serial;
+            self.evictable.insert(serial, number);
+        }
         if self.open_log == Some(number) {
             self.open_log = None;
         }
@@ -371,7 +313,8 @@ impl Arena {
 
     /// Marks a record as obsolete.
     pub(crate) fn mark_obsolete(&mut self, location: Location) {
-        let (_, size) = self.record_and_bytes(location);
+        let (record, head_bytes) = self.record_and_head_bytes(location);
+        let size = head_bytes + record.value.map_or(0, Value::len);
         self.segment_mut(location.segment()).live -= size;
         self.live -= size;
         self.evacuate_if_sparse(location.segment());
@@ -381,10 +324,16 @@ impl Arena {
     fn evacuate_if_sparse(&mut self, number: u32) {
         let open = self.open_settled == Some(number);
         let segment = self.segment_mut(number);
-        let sparse = segment.live * 2 <= segment.bytes.len();
+        let sparse = segment.live * 2 <= segment.size;
         if segment.kind == Kind::Settled && sparse && !segment.evacuates && !open {
             segment.evacuates = true;
-            self.sparse.push_back(number);
+            if matches!(segment.values, Values::Evicted(_)) {
+                self.sparse_evicted.push_back(number);
+            } else {
+                let serial = segment.serial;
+                self.evictable.remove(&serial);
+                self.sparse.push_back(number);
+            }
         }
     }
 
@@ -404,12 +353,12 @@ impl Arena {
         number: u32,
         offset: usize,
     ) -> Option<(Location, Record<'_>, usize)> {
-        if offset >= self.segment(number).bytes.len() {
+        if offset >= self.segment(number).heads.len() {
             return None;
         }
         let location = Location::new(number, offset);
-        let (record, size) = self.record_and_bytes(location);
-        Some((location, record, offset + size))
+        let (record, head_bytes) = self.record_and_head_bytes(location);
+        Some((location, record, offset + head_bytes + VALUE_OFFSET_BYTES))
     }
 
     /// Releases the memory of a segment.
@@ -417,7 +366,10 @@ impl Arena {
         let segment =
             self.segments[number as usize].take().expect("a segment is released only once");
         assert_eq!(segment.live, 0, "a released segment has no readable records");
-        self.total -= segment.bytes.len();
+        self.total -= segment.size;
+        if !matches!(segment.values, Values::Evicted(_)) {
+            self.resident -= segment.value_bytes;
+        }
         self.free.push(number);
     }
 
@@ -460,7 +412,7 @@ impl Arena {
         while let Some(&number) = self.log.front() {
             let passed = self.log_from < cursor.sequence
                 || self.log_from == cursor.sequence
-                    && cursor.offset == self.segment(number).bytes.len();
+                    && cursor.offset == self.segment(number).heads.len();
             if !passed || self.segment(number).last >= horizon || self.open_log == Some(number) {
                 return;
             }

@@ -8,7 +8,8 @@
 //! An entry also has fifteen bits of the key's hash. A lookup compares these first, and so
 //! rarely reads a record of another key, which would be a cache miss.
 
-use super::arena::{Arena, LOCATION_BITS, Location, Record};
+use super::arena::{Arena, LOCATION_BITS, Location};
+use super::record::Record;
 use std::borrow::Borrow;
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -113,7 +114,7 @@ impl Versioned {
     }
 
     pub(crate) fn key(&self, entry: Entry) -> &[u8] {
-        self.arena.record(self.newest(entry)).key
+        self.arena.key(self.newest(entry))
     }
 
     /// The number of versions.
@@ -363,6 +364,9 @@ impl Index {
         if let Some(entry) = entry {
             self.entries += 1;
             if leaf.0.len() < LEAF_MAX {
+                if is_after_all {
+                    leaf.0.reserve_exact(LEAF_MAX - leaf.0.len());
+                }
                 leaf.insert(at, entry);
             } else {
                 let (separator, right) = leaf.split(versioned, at, entry);

@@ -5,16 +5,20 @@
 
 pub(crate) mod arena;
 pub(crate) mod index;
+pub(crate) mod record;
+pub(crate) mod value;
 
 use crate::auth::AuthState;
 use crate::command::{KeyValue, MemberAttributes, MemberIntent};
 use crate::lease::table::LeaseTable;
 use crate::standby::StandbyState;
-use arena::{Arena, Kind, Location, Record};
+use arena::{Arena, Kind, Location};
 use bytes::Bytes;
 use index::{Entry, Index, RangeEnd, Versioned, Versions};
+use record::Record;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
+use value::{Value, ValueBuffer};
 
 /// The state that a read sees.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -148,8 +152,8 @@ impl State {
                 None => (main, 1),
             };
             let old_lease = previous.map(|previous| previous.lease);
-            let record =
-                Record { main, sub, create_revision, version, lease, key, value: Some(value) };
+            let value = Some(Value::Resident(value));
+            let record = Record { main, sub, create_revision, version, lease, key, value };
             let location = versioned.arena.append(Kind::Log, &record);
             let entry = match entry {
                 Some(entry) => versioned.push(entry, location, false),
@@ -210,7 +214,8 @@ impl State {
 
     /// The same for a record that is already encoded, as in a snapshot.
     pub(crate) fn load_encoded(&mut self, kind: Kind, record: &Record<'_>, encoded: &[u8]) -> bool {
-        self.load_with(kind, record, |arena| arena.append_encoded(kind, record.main, [encoded]))
+        let parts = encoded.split_at(encoded.len() - record.value.map_or(0, Value::len));
+        self.load_with(kind, record, |arena| arena.append_encoded(kind, record.main, parts))
     }
 
     fn load_with(
@@ -251,7 +256,7 @@ impl State {
 /// Copies versions out of the arena. Many of them share one allocation.
 #[derive(Default)]
 pub(crate) struct Copier {
-    buffer: Vec<u8>,
+    buffer: ValueBuffer,
     heads: Vec<Head>,
 }
 
@@ -276,10 +281,10 @@ impl Copier {
     pub(crate) fn push(&mut self, record: &Record<'_>, with_value: bool) {
         let value = record.value.filter(|_| with_value).unwrap_or_default();
         if self.heads.is_empty() {
-            self.buffer.reserve_exact(record.key.len() + value.len());
+            self.buffer.bytes_mut().reserve_exact(record.key.len() + value.len());
         }
-        self.buffer.extend_from_slice(record.key);
-        self.buffer.extend_from_slice(value);
+        self.buffer.bytes_mut().extend_from_slice(record.key);
+        self.buffer.push(value);
         self.heads.push(Head {
             main: record.main,
             create_revision: record.create_revision,
@@ -290,9 +295,14 @@ impl Copier {
         });
     }
 
-    /// Returns the copied versions in order, and starts again.
+    /// Reads the evicted values. Returns false if it would have to wait for one.
+    pub(crate) fn load_if_cached(&mut self) -> bool {
+        self.buffer.load_if_cached()
+    }
+
+    /// Returns the copied versions in order, and starts again. This may wait for evicted values.
     pub(crate) fn take(&mut self) -> impl Iterator<Item = KeyValue> + use<> {
-        let buffer = Bytes::from(std::mem::take(&mut self.buffer));
+        let buffer = Bytes::from(std::mem::take(self.buffer.load()));
         let mut at = 0;
         std::mem::take(&mut self.heads).into_iter().map(move |head| {
             let key = buffer.slice(at..at + head.key_bytes);

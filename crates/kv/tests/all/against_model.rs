@@ -1,11 +1,13 @@
 //! Random histories: every reply, every read at every revision and every event must match the
 //! model.
 
+use crate::eviction::{evicting, transfer_all};
 use crate::model::Model;
 use crate::random::Random;
 use crate::support::{all_events, apply, apply_all, snapshot};
 use driftless_kv::{ApplyError, Command, RangeRequest, Reader, Store};
 use driftless_machine::StateMachine;
+use std::sync::atomic::Ordering::Relaxed;
 
 fn check_reads(random: &mut Random, reader: &Reader, model: &Model, context: &str) {
     for _ in 0..4 {
@@ -42,12 +44,14 @@ fn check_events(reader: &Reader, model: &Model, context: &str) {
 
 #[test]
 fn random_histories_match_the_model() {
-    let (mut applied, mut refused, mut compactions) = (0, 0, 0);
+    let (mut applied, mut refused, mut compactions, mut evicted_reads) = (0, 0, 0, 0);
     for seed in 0..3_000 {
         let mut random = Random(seed);
         // With small segments a history spans several, which are freed while it runs.
         let segment_bytes = random.pick(&[96, 256, 4096]);
-        let mut store = Store::with_segment_bytes(segment_bytes);
+        let resident_bytes = if seed % 2 == 0 { 0 } else { usize::MAX };
+        let (mut store, disk) = evicting(segment_bytes, resident_bytes);
+        disk.is_uncached.store(seed % 4 == 0, Relaxed);
         let mut batched = Store::new();
         let reader = store.reader();
         let mut model = Model::new();
@@ -63,6 +67,9 @@ fn random_histories_match_the_model() {
             assert_eq!(apply(&mut store, command.clone()), expected, "{command:?}, {context}");
             assert_eq!(reader.revision(), model.revision, "{context}");
             assert_eq!(reader.compact_revision(), model.compacted, "{context}");
+            if step % 3 == 0 {
+                transfer_all(&store);
+            }
             if random.one_in(8) {
                 check_reads(&mut random, &reader, &model, &context);
             }
@@ -78,7 +85,8 @@ fn random_histories_match_the_model() {
         assert_eq!(batched.reader().hash(0), reader.hash(0), "{context}");
         let bytes = snapshot(&mut store, 100);
         assert_eq!(snapshot(&mut batched, 1 << 20), bytes, "{context}");
-        let mut restored = Store::with_segment_bytes(segment_bytes);
+        evicted_reads += disk.reads.load(Relaxed);
+        let (mut restored, _) = evicting(segment_bytes, resident_bytes);
         restored.restore(&mut &bytes[..]).expect("a whole snapshot");
         let reader = restored.reader();
         assert_eq!(reader.hash(0), batched.reader().hash(0), "{context}");
@@ -92,6 +100,7 @@ fn random_histories_match_the_model() {
             assert_eq!(apply(&mut restored, command.clone()), expected, "{command:?}, {context}");
         }
     }
+    assert!(evicted_reads > 10_000, "{evicted_reads} reads of evicted values");
     assert!(applied > 30_000, "{applied} were applied");
     assert!(refused > 3_000, "{refused} were refused");
     assert!(compactions > 500, "{compactions} compactions");

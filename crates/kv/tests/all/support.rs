@@ -10,11 +10,13 @@ use driftless_machine::{AppliedPosition, Batch, StateMachine};
 /// Applies commands as one batch.
 pub fn apply_all(store: &mut Store, commands: &[Command]) -> Vec<Result<Response, ApplyError>> {
     let commands: Vec<Bytes> = commands.iter().map(Command::encode).collect();
-    let replies = store.apply(&Batch {
+    let batch = Batch {
         through: AppliedPosition { term: 1, index: 1 },
         commands: &commands,
         sidecar: &|_| Bytes::new(),
-    });
+    };
+    // Like a member.
+    let replies = store.try_apply(&batch).unwrap_or_else(|| store.apply(&batch));
     assert_eq!(replies.len(), commands.len(), "one reply each");
     replies.iter().map(|reply| Reply::decode(reply).expect("our own reply").0).collect()
 }

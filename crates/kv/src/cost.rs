@@ -1,0 +1,131 @@
+//! Estimates whether commands take long, before they are executed. The estimate only selects the
+//! thread that executes them, so it may differ between members.
+
+use crate::command::{Command, CompareTarget, PutRequest, RequestOp, TxnRequest};
+use crate::lease::LeaseCommand;
+use crate::store::index::{Entry, RangeEnd};
+use crate::store::value::Value;
+use crate::store::{At, State};
+use bytes::Bytes;
+use std::ops::ControlFlow;
+
+/// Short work reads or writes this many keys at most. Each takes about a microsecond.
+const KEYS_MAX: usize = 1024;
+/// Copying this many bytes takes as long as finding a key.
+pub(crate) const BYTES_PER_KEY: usize = 2 << 10;
+/// To decode more than this can take long by itself.
+const ENCODED_BYTES_MAX: usize = 512 << 10;
+
+/// Whether a batch is small enough to be decoded for an estimate.
+pub(crate) fn is_small(commands: &[Bytes]) -> bool {
+    commands.len() <= KEYS_MAX
+        && commands.iter().map(Bytes::len).sum::<usize>() <= ENCODED_BYTES_MAX
+}
+
+/// The number of keys that short work may still use. The methods return `None` when it is exceeded.
+pub(crate) struct Budget<'a> {
+    state: &'a State,
+    left: usize,
+    /// The cost of all puts so far, and of the largest one. The state does not contain their keys
+    /// yet, but later commands may find them.
+    all_puts: usize,
+    largest_put: usize,
+}
+
+impl<'a> Budget<'a> {
+    pub(crate) fn new(state: &'a State) -> Self {
+        Self { state, left: KEYS_MAX, all_puts: 0, largest_put: 0 }
+    }
+
+    pub(crate) fn command(&mut self, command: &Command) -> Option<()> {
+        match command {
+            Command::Put(put) => self.put(put),
+            Command::DeleteRange(delete) => {
+                self.keys(&delete.key, &delete.range_end, delete.prev_kv.then_some(At::Latest))
+            }
+            Command::Txn(txn) => self.txn(txn),
+            Command::Lease(LeaseCommand::Revoke { id }) => {
+                self.spend(self.all_puts)?;
+                self.lease(*id)
+            }
+            Command::Lease(LeaseCommand::Expire(expire)) => {
+                self.spend(self.all_puts)?;
+                expire.leases.iter().try_for_each(|grant| self.lease(grant.id))
+            }
+            Command::Lease(LeaseCommand::Checkpoint(checkpoint)) => {
+                self.spend(1 + checkpoint.records.len())
+            }
+            Command::Lease(LeaseCommand::Grant { .. } | LeaseCommand::TakeOver { .. })
+            | Command::Compact(_)
+            | Command::Publish(_)
+            | Command::Declare { .. } => self.spend(1),
+            // They are rare, and can copy all users or remove all keys.
+            Command::Auth(_) | Command::Standby(_) => None,
+        }
+    }
+
+    /// Counts both branches.
+    pub(crate) fn txn(&mut self, txn: &TxnRequest) -> Option<()> {
+        for compare in &txn.compare {
+            let values = matches!(compare.target, CompareTarget::Value(_)).then_some(At::Latest);
+            self.keys(&compare.key, &compare.range_end, values)?;
+        }
+        txn.success.iter().chain(&txn.failure).try_for_each(|op| match op {
+            RequestOp::Put(put) => self.put(put),
+            RequestOp::DeleteRange(delete) => {
+                self.keys(&delete.key, &delete.range_end, delete.prev_kv.then_some(At::Latest))
+            }
+            RequestOp::Range(range) => {
+                let at = self.state.readable(range.revision).unwrap_or(At::Latest);
+                self.keys(&range.key, &range.range_end, (!range.count_only).then_some(at))
+            }
+            RequestOp::Txn(nested) => self.spend(1).and_then(|()| self.txn(nested)),
+        })
+    }
+
+    fn put(&mut self, put: &PutRequest) -> Option<()> {
+        if put.prev_kv || put.ignore_value {
+            self.keys(&put.key, &[], Some(At::Latest))?;
+        }
+        let cost = 1 + (put.key.len() + put.value.len()) / BYTES_PER_KEY;
+        self.all_puts += cost;
+        self.largest_put = self.largest_put.max(cost);
+        self.spend(cost)
+    }
+
+    fn lease(&mut self, id: i64) -> Option<()> {
+        let state = self.state;
+        self.spend(1)?;
+        state.leases.keys(id).try_for_each(|key| self.spend(1 + key.len() / BYTES_PER_KEY))
+    }
+
+    /// Counts the keys of a range, and their `values` in this state if they are read.
+    fn keys(&mut self, key: &[u8], range_end: &[u8], values: Option<At>) -> Option<()> {
+        let end = RangeEnd::from_range_end(range_end);
+        match (end, values) {
+            (RangeEnd::Point, None) => return self.spend(1),
+            (RangeEnd::Point, Some(_)) => self.spend(self.largest_put.max(1))?,
+            _ => self.spend(1 + self.all_puts)?,
+        }
+        let (state, mut result) = (self.state, Some(()));
+        state.index.visit(&state.versioned, key, end, |entries| {
+            result = entries.iter().try_for_each(|entry| self.entry(*entry, values));
+            result.map_or(ControlFlow::Break(()), ControlFlow::Continue)
+        });
+        result
+    }
+
+    fn entry(&mut self, entry: Entry, values: Option<At>) -> Option<()> {
+        let state = self.state;
+        let location = values.and_then(|at| state.visible(entry, at));
+        let value = location.and_then(|location| state.versioned.arena.record(location).value);
+        let bytes = state.versioned.key(entry).len() + value.map_or(0, Value::len);
+        self.spend(1 + bytes / BYTES_PER_KEY)?;
+        value.unwrap_or_default().load_if_cached().map(drop)
+    }
+
+    fn spend(&mut self, keys: usize) -> Option<()> {
+        self.left = self.left.checked_sub(keys)?;
+        Some(())
+    }
+}

@@ -1,0 +1,114 @@
+//! Moves the values of segments between memory and the storage.
+//!
+//! A transfer is selected under the read lock, executed without a lock, and completed under the
+//! write lock. It has no effect if its segment has changed meanwhile.
+
+use super::Arena;
+use crate::eviction::{StoredValues, ValueStorage};
+use crate::store::value::Values;
+use std::sync::Arc;
+
+/// No values are read back while this many segments wait for their evacuation.
+const SPARSE_MAX: usize = 4;
+/// The number of buffers that are kept for reuse.
+const SPARE_MAX: usize = 4;
+
+/// The values of a segment that must move.
+pub(crate) enum Transfer {
+    Evict {
+        segment: u32,
+        values: Arc<Vec<u8>>,
+    },
+    /// Before an evacuation. `length` is `None` if no value is needed any more.
+    ReadBack {
+        segment: u32,
+        stored: Arc<dyn StoredValues>,
+        length: Option<usize>,
+    },
+}
+
+impl Transfer {
+    /// Returns the values in their new place. `None` if the storage has no space.
+    pub(crate) fn execute(&self, storage: &dyn ValueStorage) -> Option<Values> {
+        Some(match self {
+            Self::Evict { values, .. } => Values::Evicted(storage.write(values)?),
+            Self::ReadBack { stored, length: None, .. } => Values::Evicted(Arc::clone(stored)),
+            Self::ReadBack { stored, length: Some(length), .. } => {
+                Values::Closed(Arc::new(stored.read(0..*length)))
+            }
+        })
+    }
+}
+
+impl Arena {
+    /// The size of the values in memory.
+    pub(crate) fn resident_bytes(&self) -> usize {
+        self.resident
+    }
+
+    /// Whether a segment waits for its evacuation.
+    pub(crate) fn has_sparse(&self) -> bool {
+        !self.sparse.is_empty()
+    }
+
+    /// The next transfer, if one is needed. Evacuations come first, because they release space.
+    pub(crate) fn next_transfer(&self, resident_bytes_max: usize) -> Option<Transfer> {
+        let number = match self.sparse_evicted.front() {
+            Some(number) if self.sparse.len() < SPARSE_MAX => *number,
+            _ if self.resident > resident_bytes_max => *self.evictable.first_key_value()?.1,
+            _ => return None,
+        };
+        Some(self.transfer(number))
+    }
+
+    /// The eviction of the newest values, if too many are in memory.
+    pub(crate) fn evict_newest(&self, resident_bytes_max: usize) -> Option<Transfer> {
+        let (_, number) = self.evictable.last_key_value()?;
+        (self.resident > resident_bytes_max).then(|| self.transfer(*number))
+    }
+
+    fn transfer(&self, number: u32) -> Transfer {
+        let segment = self.segment(number);
+        match &segment.values {
+            Values::Closed(values) => {
+                Transfer::Evict { segment: number, values: Arc::clone(values) }
+            }
+            Values::Evicted(stored) => {
+                let length = (segment.live > 0).then_some(segment.value_bytes);
+                Transfer::ReadBack { segment: number, stored: Arc::clone(stored), length }
+            }
+            Values::Open(_) => unreachable!("an open segment is neither evicted nor evacuated"),
+        }
+    }
+
+    /// Completes a transfer with the result of [`Transfer::execute`].
+    pub(crate) fn complete_transfer(&mut self, transfer: Transfer, moved: Values) {
+        let (Transfer::Evict { segment: number, .. } | Transfer::ReadBack { segment: number, .. }) =
+            &transfer;
+        let Some(Some(segment)) = self.segments.get_mut(*number as usize) else { return };
+        match (&transfer, &segment.values) {
+            (Transfer::Evict { values, .. }, Values::Closed(current))
+                if Arc::ptr_eq(values, current) && !segment.evacuates =>
+            {
+                self.evictable.remove(&segment.serial);
+                self.resident -= segment.value_bytes;
+            }
+            (Transfer::ReadBack { stored, length, .. }, Values::Evicted(current))
+                if Arc::ptr_eq(stored, current) && self.sparse_evicted.front() == Some(number) =>
+            {
+                self.sparse.extend(self.sparse_evicted.pop_front());
+                self.resident += length.unwrap_or(0);
+            }
+            _ => return,
+        }
+        segment.values = moved;
+        if let Transfer::Evict { values, .. } = transfer
+            && values.capacity() == self.segment_bytes
+            && self.spare.len() < SPARE_MAX
+            && let Some(mut buffer) = Arc::into_inner(values)
+        {
+            buffer.clear();
+            self.spare.push(buffer);
+        }
+    }
+}

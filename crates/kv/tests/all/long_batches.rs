@@ -1,0 +1,66 @@
+//! The store declines batches that could delay consensus.
+
+use crate::eviction::{evicting, transfer_all};
+use crate::support::{apply, apply_all, delete, do_put, put, range, then};
+use bytes::Bytes;
+use driftless_kv::lease::LeaseCommand;
+use driftless_kv::{Command, PutRequest, RequestOp, Store};
+use driftless_machine::{AppliedPosition, Batch, StateMachine};
+use std::sync::atomic::Ordering::Relaxed;
+
+fn accepts(store: &mut Store, commands: &[Command]) -> bool {
+    let commands: Vec<Bytes> = commands.iter().map(Command::encode).collect();
+    let through = AppliedPosition::default();
+    store.try_apply(&Batch { through, commands: &commands, sidecar: &|_| Bytes::new() }).is_some()
+}
+
+#[test]
+fn commands_with_many_keys_are_declined_without_an_effect() {
+    let mut store = Store::new();
+    let reader = store.reader();
+    apply(&mut store, Command::Lease(LeaseCommand::Grant { id: 1, ttl: 60 })).unwrap();
+    let leased = |key| Command::Put(PutRequest { lease: 1, ..put(&format!("k{key:04}"), "v") });
+    apply_all(&mut store, &(0..2000).map(leased).collect::<Vec<_>>());
+    let list = |end| then(vec![RequestOp::Range(range("k", end))]);
+    assert!(reader.txn_if_short(&list("k001")).is_some());
+    assert!(reader.txn_if_short(&list("l")).is_none());
+    assert!(accepts(&mut store, &[Command::DeleteRange(delete("k", "k001")), leased(0)]));
+    assert_eq!((reader.key_count(), reader.long_batches()), (1991, Some(1)));
+
+    let hash = reader.hash_all();
+    for long in [
+        Command::DeleteRange(delete("k", "l")),
+        Command::Txn(then(vec![RequestOp::Txn(list("l"))])),
+        Command::Lease(LeaseCommand::Revoke { id: 1 }),
+        Command::Put(put("large", &"v".repeat(1 << 20))),
+    ] {
+        assert!(!accepts(&mut store, &[leased(1), long]));
+        assert_eq!(reader.hash_all(), hash);
+    }
+    assert_eq!(reader.long_batches(), None);
+    apply(&mut store, Command::DeleteRange(delete("k", "l"))).unwrap();
+    assert_eq!(reader.long_batches(), Some(2));
+}
+
+#[test]
+fn a_batch_does_not_wait_for_a_reader() {
+    let mut store = Store::new();
+    do_put(&mut store, "k", "v");
+    let (mut history, mut accepted) = (store.reader().history(), None);
+    let write = [Command::Put(put("k", "w"))];
+    // The function runs under the read lock.
+    while history.read(&mut |_| accepted = Some(accepts(&mut store, &write))).unwrap() {}
+    assert_eq!(accepted, Some(false));
+}
+
+#[test]
+fn a_batch_does_not_wait_for_the_disk() {
+    let (mut store, disk) = evicting(96, 0);
+    for (prev_kv, is_uncached) in [(false, true), (true, false), (true, true)] {
+        do_put(&mut store, "k", "an evicted value");
+        transfer_all(&store);
+        disk.is_uncached.store(is_uncached, Relaxed);
+        let write = Command::Put(PutRequest { prev_kv, ..put("k", "v") });
+        assert_eq!(accepts(&mut store, &[write]), !(prev_kv && is_uncached));
+    }
+}
