@@ -1,17 +1,17 @@
 //! Measures how much expensive clients delay heartbeats:
 //!
 //! ```sh
-//! driftless serve --quota-backend-bytes=-1 &
-//! cargo run --release -p driftless-server --example heavy_clients -- [127.0.0.1:2379 [60]]
+//! driftless up &
+//! cargo run --release -p driftless-server --example heavy_clients -- LEADER [CLIENTS [SECONDS [VALUE_BYTES]]]
 //! ```
 //!
-//! The member gets a million small keys. Then, for 20 seconds, 60 clients (or the given number) list all
-//! keys again and again; every tenth one reads slowly. Meanwhile, 2,000 connections are opened at once, with
-//! five watchers each, and a key that all of them watch is written every 100 ms. After ten seconds, all of
-//! them disconnect and connect again. Another client renews a lease every second.
+//! The cluster gets a million keys. Then, for 110 seconds, 60 clients list all keys again
+//! and again; every tenth one reads slowly. Meanwhile, 2,000 connections are opened at once, with five
+//! watchers each, and a key that all of them watch is written every 100 ms. Every ten seconds, all of them
+//! disconnect and connect again. Another client renews a lease every second.
 //!
-//! The result is the delay of the member's timers, which send the heartbeats, its memory, and the number of
-//! leadership changes, all from the member's metrics.
+//! The result is the delay of the leader's heartbeats, its memory, and the number of leadership changes,
+//! all from its metrics.
 
 use bytes::Bytes;
 use driftless_server::pb;
@@ -41,7 +41,11 @@ const LIST_BYTES_MIN: usize = 1 << 20;
 const LEASE_TTL_S: i64 = 5;
 const CONNECTIONS: usize = 2_000;
 const WATCHERS_PER_CONNECTION: usize = 5;
-const DURATION: Duration = Duration::from_secs(20);
+/// Long enough for a thousand heartbeats.
+const SECONDS: u64 = 110;
+const RECONNECT_INTERVAL: Duration = Duration::from_secs(10);
+/// With small values, the most lists are completed.
+const VALUE_BYTES: usize = 5;
 const WATCHED: &str = "watched";
 
 #[tokio::main(flavor = "current_thread")]
@@ -59,8 +63,10 @@ async fn run() -> Result<()> {
     let mut arguments = std::env::args().skip(1);
     let address = arguments.next().unwrap_or_else(|| "127.0.0.1:2379".to_owned());
     let listing_clients = arguments.next().map_or(Ok(LISTING_CLIENTS), |count| count.parse())?;
+    let duration = Duration::from_secs(arguments.next().map_or(Ok(SECONDS), |it| it.parse())?);
+    let value_bytes = arguments.next().map_or(Ok(VALUE_BYTES), |bytes| bytes.parse())?;
     let mut client = KvClient::new(connect(&address).await?);
-    load(&mut client).await?;
+    load(&mut client, vec![b'v'; value_bytes].into()).await?;
     let before = Figures::read(&address).await?;
 
     let counts = Arc::new(Counts::default());
@@ -75,10 +81,10 @@ async fn run() -> Result<()> {
     let mut watching = watch_all();
     clients.spawn(renew(LeaseClient::new(connect(&address).await?), Arc::clone(&counts)));
     let began = Instant::now();
-    let (mut slowest, mut memory, mut has_reconnected) = (Duration::ZERO, 0.0_f64, false);
-    while began.elapsed() < DURATION {
-        if began.elapsed() > DURATION / 2 && !has_reconnected {
-            has_reconnected = true;
+    let (mut slowest, mut memory, mut connected) = (Duration::ZERO, 0.0_f64, began);
+    while began.elapsed() < duration {
+        if connected.elapsed() > RECONNECT_INTERVAL {
+            connected = Instant::now();
             watching = watch_all();
             memory = memory.max(Figures::read(&address).await?.memory);
         }
@@ -98,9 +104,10 @@ async fn run() -> Result<()> {
     println!("slowest put: {} ms", slowest.as_millis());
     println!("memory: {:.0} MB", after.memory.max(memory) / 1e6);
     println!("leadership changes: {}", after.leader_changes - before.leader_changes);
-    for quantile in [0.5, 0.99, 0.999] {
+    println!("heartbeats: {}", after.heartbeats() - before.heartbeats());
+    for quantile in [0.5, 0.99, 0.999, 1.0] {
         let delay = after.quantile_since(&before, quantile);
-        println!("timer delay, {}%: at most {:.1} ms", quantile * 100.0, delay * 1e3);
+        println!("heartbeat delay, {}%: at most {:.1} ms", quantile * 100.0, delay * 1e3);
     }
     Ok(())
 }
@@ -118,11 +125,11 @@ async fn connect(address: &str) -> Result<Channel> {
     Ok(Endpoint::from_shared(format!("http://{address}"))?.connect().await?)
 }
 
-async fn load(client: &mut KvClient) -> Result<()> {
+async fn load(client: &mut KvClient, value: Bytes) -> Result<()> {
     for from in (0..KEYS).step_by(KEYS_PER_TXN) {
         let put = |number: usize| {
             let key = format!("key/{number:07}").into();
-            let put = pb::PutRequest { key, value: "value".into(), ..Default::default() };
+            let put = pb::PutRequest { key, value: value.clone(), ..Default::default() };
             pb::RequestOp { request: Some(pb::request_op::Request::RequestPut(put)) }
         };
         let success = (from..from + KEYS_PER_TXN).map(put).collect();
@@ -209,7 +216,7 @@ async fn watch(address: String, counts: Arc<Counts>) -> Result<()> {
     Ok(())
 }
 
-/// The distribution of the timer delays and the number of leadership changes since the start of the
+/// The distribution of the heartbeat delays and the number of leadership changes since the start of the
 /// member, and its memory.
 struct Figures {
     /// The upper bounds in seconds, and how many delays are below each.
@@ -227,7 +234,7 @@ impl Figures {
         socket.read_to_string(&mut page).await?;
         let value = |line: &str| line.rsplit(' ').next().and_then(|value| value.parse().ok());
         let bucket = |line: &str| {
-            let bound = line.strip_prefix("driftless_timer_delay_seconds_bucket{le=\"")?;
+            let bound = line.strip_prefix("driftless_heartbeat_delay_seconds_bucket{le=\"")?;
             let bound = bound.split('"').next()?;
             Some((bound.parse().unwrap_or(f64::INFINITY), value(line)?))
         };
@@ -240,6 +247,10 @@ impl Figures {
             leader_changes: figure("etcd_server_leader_changes_seen_total ")?,
             memory: figure("process_resident_memory_bytes ")?,
         })
+    }
+
+    fn heartbeats(&self) -> f64 {
+        self.buckets.last().map_or(0.0, |last| last.1)
     }
 
     /// The upper bound of the bucket with this quantile of the delays since `before`.

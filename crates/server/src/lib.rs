@@ -28,6 +28,7 @@ pub mod pb;
 mod serve;
 pub mod service;
 mod status;
+mod value_file;
 
 pub use backend::{Backend, LeaderRequestHandler};
 pub use command::{DATA_LOST, WRONG_CONFIGURATION, serve_command};

@@ -34,6 +34,7 @@ pub struct Metrics {
     pub(crate) watch_streams: AtomicI64,
     pub(crate) watchers: AtomicI64,
     pub(crate) slow_watchers: AtomicI64,
+    pub(crate) fast_path_connections: AtomicI64,
     pub(crate) events: AtomicU64,
     /// Renewals by this member as the leader.
     pub(crate) leases_renewed: AtomicU64,
@@ -59,6 +60,7 @@ impl Default for Metrics {
             watch_streams: AtomicI64::new(0),
             watchers: AtomicI64::new(0),
             slow_watchers: AtomicI64::new(0),
+            fast_path_connections: AtomicI64::new(0),
             events: AtomicU64::new(0),
             leases_renewed: AtomicU64::new(0),
             client_bytes_received: AtomicU64::new(0),

@@ -19,10 +19,12 @@ use crate::error::ServeError;
 use crate::metrics::Metrics;
 use crate::origin::{Origin, origin};
 use crate::service::{ETCD_VERSION, Limits, Services};
+use crate::value_file::Evictor;
 use announce::{log_leader_changes, log_peer_addresses};
 use client_threads::ClientThreads;
 use driftless::StartMode;
 use driftless::{Binder, ClusterId, NodeFailure, NodeId, NodeOptions, StopReason};
+use driftless_kv::Store;
 use handover::hand_over;
 use ignored::ignored_options;
 use listen::{connections_possible, listen};
@@ -46,8 +48,7 @@ pub fn run(
     config: impl Into<MemberConfig>,
     stopped: impl Future<Output = ()>,
 ) -> Result<(), ServeError> {
-    // This thread runs consensus. On a small machine it also serves the clients, so a request gets
-    // from its socket to the node without a wake-up of another thread.
+    // This thread runs consensus. It also serves the connections on the fast path.
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .max_blocking_threads(4)
@@ -100,10 +101,9 @@ pub async fn serve(
     let access_log = access_log.transpose()?;
     let mut binder = Binder::default();
     let client_threads = ClientThreads::start(config.client_threads).map_err(ServeError::System)?;
-    let runtimes = client_threads.runtimes();
-    let first_runtime = runtimes.first();
+    let first_runtime = client_threads.first();
     let (clients, operators) = {
-        let _entered = runtimes.for_listeners().enter();
+        let _entered = first_runtime.enter();
         let clients_tls = tls.clients.as_ref();
         (
             listen("listen-client-urls", &config.listen_client_urls, clients_tls, &mut binder)?,
@@ -112,8 +112,13 @@ pub async fn serve(
     };
     let ids = (ClusterId(identity.cluster_id), NodeId(identity.member_id));
     let options = NodeOptions { witness: is_witness, ..node_options(&config, ids.1) };
-    let node = start_node(&config, ids, start_mode, addresses, options, tls.peers)
+    let store = Store::new();
+    let evictor =
+        config.value_cache_bytes.map(|bytes| Evictor::start(&store, &config.data_dir, bytes));
+    let _evictor = evictor.transpose().map_err(ServeError::System)?;
+    let node = start_node(&config, store, ids, start_mode, addresses, options, tls.peers)
         .map_err(ServeError::Start)?;
+    let runtimes = client_threads.runtimes(node.handle());
     log_peer_addresses(&node.handle());
     let attributes = attributes(&config, identity.member_id);
     let services = {
@@ -139,10 +144,9 @@ pub async fn serve(
             let limits = ConnectionLimits { operator_only, ..limits.clone() };
             let (services, slots) = (services.clone(), Arc::clone(&slots));
             let (stopping, runtimes) = (stopping.clone(), runtimes.clone());
-            let runtime = runtimes.for_listeners().clone();
             let connections =
                 serve_connections_on(runtimes, port, services, limits, slots, stopping);
-            listeners.spawn_on(connections, &runtime);
+            listeners.spawn_on(connections, first_runtime);
         }
     }
     for url in &config.listen_client_urls {

@@ -87,8 +87,11 @@ pub struct MemberConfig {
     pub keepalive_interval: Duration,
     /// A client that does not answer a ping within this time is disconnected. Zero: no pings.
     pub keepalive_timeout: Duration,
-    /// The number of threads that serve clients. If it is 0, the consensus thread serves them.
+    /// The number of threads that serve clients. If it is 0, the consensus thread serves their short
+    /// calls while it has time.
     pub client_threads: usize,
+    /// The size of the values that stay in memory, in bytes. `None`: all of them.
+    pub value_cache_bytes: Option<usize>,
     /// Whether to run a pre-vote before an election.
     pub pre_vote: bool,
     /// The log level.
@@ -244,6 +247,9 @@ impl MemberConfig {
             snapshot_count: positive("snapshot-count", "a number of entries")?,
             snapshot_catchup_entries: positive("snapshot-catchup-entries", "a number of entries")?,
             max_request_bytes,
+            value_cache_bytes: number::<i64>(given, "value-cache-bytes", "a number of bytes")?
+                .try_into()
+                .ok(),
             client_threads: within(
                 given,
                 "client-threads",
@@ -269,11 +275,14 @@ impl MemberConfig {
     }
 }
 
-/// The default of `--client-threads`. Consensus and the log use one core each, and each further
-/// core serves clients. On one or two cores, a separate thread for clients costs more than it
-/// gains. The number of cores takes the CPU affinity and the CPU limit of a container into account.
+/// The default of `--client-threads`: consensus uses one core, and all others serve clients. One or
+/// two cores are too few to reserve one. The number of cores takes the CPU affinity and the CPU limit
+/// of a container into account.
 pub(super) fn client_threads_by_cores() -> usize {
-    std::thread::available_parallelism().map_or(0, |cores| cores.get().saturating_sub(2))
+    match std::thread::available_parallelism().map_or(1, std::num::NonZero::get) {
+        1 | 2 => 0,
+        cores => cores - 1,
+    }
 }
 
 /// Refuses options that would be unsafe to ignore. Returns a warning that lists the options without

@@ -481,8 +481,15 @@ pub(crate) const FLAGS: &[Flag] = &[
         "client-threads",
         ("COUNT", ""),
         "number of threads that serve clients, in addition to the consensus thread. 0: the \
-         consensus thread serves the first 64 connections, which is faster on one or two cores \
-         [cores - 2]",
+         consensus thread serves short calls while it has time, and one thread serves the rest \
+         [cores - 1; 0 on one or two cores]",
+    ),
+    used(
+        Limits,
+        "value-cache-bytes",
+        ("BYTES", "67108864"),
+        "size of the newest values, which stay in memory; older ones are read from a temporary \
+         file in the data directory. -1: all values stay in memory",
     ),
     used(Limits, "log-level", ("LEVEL", "info"), "debug, info, warn or error"),
     used(

@@ -185,6 +185,7 @@ impl From<ServeConfig> for MemberConfig {
             peer_tls: TlsConfig::default(),
             auth: AuthConfig::default(),
             client_threads: super::member::client_threads_by_cores(),
+            value_cache_bytes: Some(64 << 20),
             access_log: None,
         })
     }

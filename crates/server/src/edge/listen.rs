@@ -1,6 +1,7 @@
 //! Accepts connections, and serves them with their version of HTTP.
 
 use super::access::HttpAccess;
+use super::fast_path::FastPath;
 use super::http1::respond;
 use super::http2;
 use super::opening::{Opened, open};
@@ -78,11 +79,11 @@ pub async fn serve_connections<B: Backend>(
     slots: Arc<Semaphore>,
     stop: watch::Receiver<bool>,
 ) {
-    let runtimes = Runtimes::equal([Handle::current()]);
+    let runtimes = Runtimes::new(vec![Handle::current()], None);
     serve_connections_on(runtimes, port.into(), services, limits, slots, stop).await;
 }
 
-/// The same, with connections on several runtimes. The current one must be that for listeners.
+/// The same, with connections on several runtimes.
 pub(crate) async fn serve_connections_on<B: Backend>(
     runtimes: Runtimes,
     port: ClientPort,
@@ -113,24 +114,24 @@ pub(crate) async fn serve_connections_on<B: Backend>(
                     let services = services.clone();
                     let (limits, stop) = (limits.clone(), stop.clone());
                     let (encryption, failures) = (encryption.clone(), failures.clone());
-                    async move |stream, for_busy| {
+                    let fast_path = runtimes.fast_path.clone();
+                    async move |stream| {
                         let opening = (encryption, failures);
-                        serve_connection(stream, opening, services, limits, stop, for_busy).await;
+                        serve_connection(stream, opening, services, limits, stop, fast_path).await;
                         drop(slot);
                     }
                 };
-                let (runtime, for_busy) = runtimes.choose(connections.len(), accepted_count);
-                let for_busy = for_busy.cloned();
+                let runtime = runtimes.choose(accepted_count);
                 accepted_count += 1;
                 if runtime.id() == Handle::current().id() {
-                    connections.spawn(async move { serve(stream, for_busy).await });
+                    connections.spawn(async move { serve(stream).await });
                     continue;
                 }
                 // Fails if there is no file descriptor left, or the client has disconnected.
                 if let Ok(stream) = stream.detach() {
                     let serve = async move {
                         if let Ok(stream) = stream.attach() {
-                            serve(stream, for_busy).await;
+                            serve(stream).await;
                         }
                     };
                     connections.spawn_on(serve, runtime);
@@ -154,7 +155,7 @@ async fn serve_connection<B: Backend>(
     services: Services<B>,
     limits: ConnectionLimits,
     mut stop: watch::Receiver<bool>,
-    for_busy: Option<Handle>,
+    fast_path: Option<Arc<FastPath>>,
 ) {
     stream.set_up();
     let opened = tokio::select! {
@@ -173,7 +174,7 @@ async fn serve_connection<B: Backend>(
         let _ = stop.wait_for(|stop| *stop).await;
     };
     if is_http2 {
-        http2::serve(stream, services, limits, stop, for_busy).await;
+        http2::serve(stream, services, limits, stop, fast_path).await;
     } else {
         serve_http1(stream, services, &limits, stop).await;
     }

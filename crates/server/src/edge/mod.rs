@@ -6,6 +6,7 @@
 mod access;
 mod body;
 mod calls;
+mod fast_path;
 mod gateway;
 mod http1;
 mod http2;
@@ -18,6 +19,7 @@ mod socket;
 mod wire;
 
 pub use access::HttpAccess;
+pub(crate) use fast_path::{FastPath, Sharing};
 pub(crate) use listen::serve_connections_on;
 pub use listen::{ConnectionLimits, serve_connections};
 pub(crate) use runtimes::Runtimes;

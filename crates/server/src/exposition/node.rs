@@ -71,6 +71,16 @@ pub(super) fn node<B: Backend>(text: &mut Text, services: &Services<B>) {
         "Delay of consensus timers, such as heartbeats.",
         &node.timer_delay_us,
     );
+    text.seconds_by_powers(
+        "driftless_heartbeat_delay_seconds",
+        "Delay of the heartbeats that this member sent as the leader.",
+        &node.heartbeat_delay_us,
+    );
+    text.counter(
+        "driftless_long_batches_total",
+        "Batches of commands that were applied outside of the consensus thread.",
+        node.long_batches,
+    );
     text.counter(
         "etcd_disk_wal_write_bytes_total",
         "Bytes written to the log.",

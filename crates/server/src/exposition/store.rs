@@ -20,6 +20,16 @@ pub(super) fn store<B: Backend>(text: &mut Text, services: &Services<B>) {
         size.in_use_bytes,
     );
     text.gauge(
+        "driftless_resident_value_bytes",
+        "Size of the values that are in memory, in bytes.",
+        reader.resident_value_bytes(),
+    );
+    text.gauge(
+        "driftless_fast_path_connections",
+        "Client connections that the consensus thread serves itself.",
+        metrics.fast_path_connections.load(Relaxed),
+    );
+    text.gauge(
         "etcd_server_quota_backend_bytes",
         "The quota of the store, in bytes; -1: no limit.",
         services.quota(),

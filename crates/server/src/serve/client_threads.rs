@@ -1,20 +1,18 @@
 //! The threads that serve clients. Consensus has its own thread, so that requests of clients do not
-//! delay it. On a small machine, this thread serves a few connections itself.
+//! delay it.
 
-use crate::edge::Runtimes;
+use crate::edge::{FastPath, Runtimes, Sharing};
+use driftless_kv::Store;
 use std::io;
+use std::num::NonZero;
+use std::thread::available_parallelism;
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::oneshot;
-
-/// How many connections the thread of consensus serves if there are no client threads. Each saves it the
-/// wake-ups of another thread, but many that are busy at once would delay heartbeats.
-const OWN_CONNECTIONS: usize = 64;
 
 /// The threads that serve clients. They stop when this is dropped.
 pub(super) struct ClientThreads {
     threads: Vec<ClientThread>,
-    /// Whether the current thread serves the first connections.
-    shares_thread: bool,
+    sharing: Sharing,
 }
 
 struct ClientThread {
@@ -24,21 +22,26 @@ struct ClientThread {
 }
 
 impl ClientThreads {
-    /// Starts `count` threads. With 0, one is started for connections that are too many for the current
-    /// thread.
+    /// Starts `count` threads. With 0, one is started for the work that does not suit the fast path.
     pub(super) fn start(count: usize) -> io::Result<Self> {
         let threads = (0..count.max(1)).map(ClientThread::start).collect::<io::Result<_>>()?;
-        Ok(Self { threads, shares_thread: count == 0 })
+        let sharing = match (count, available_parallelism().map_or(1, NonZero::get)) {
+            (0, 1) => Sharing::Always,
+            (0, _) => Sharing::UntilBusy,
+            _ => Sharing::SingleClient,
+        };
+        Ok(Self { threads, sharing })
     }
 
-    /// The runtimes that serve clients.
-    pub(super) fn runtimes(&self) -> Runtimes {
-        let threads = self.threads.iter().map(|thread| thread.runtime.clone());
-        if self.shares_thread {
-            Runtimes::preferring(Handle::current(), OWN_CONNECTIONS, threads.collect())
-        } else {
-            Runtimes::equal(threads)
-        }
+    /// The runtime for listeners and background tasks.
+    pub(super) fn first(&self) -> &Handle {
+        &self.threads[0].runtime
+    }
+
+    /// The runtimes that serve clients. The current one must run `node`.
+    pub(super) fn runtimes(&self, node: driftless::Handle<Store>) -> Runtimes {
+        let threads = self.threads.iter().map(|thread| thread.runtime.clone()).collect();
+        Runtimes::new(threads, Some(FastPath::new(self.sharing, move || node.wake_if_due())))
     }
 }
 
@@ -54,22 +57,5 @@ impl ClientThread {
             runtime.shutdown_background();
         })?;
         Ok(Self { runtime: handle, _end: end })
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    async fn first_thread(count: usize) -> Option<String> {
-        let threads = ClientThreads::start(count).unwrap();
-        let name = async { std::thread::current().name().map(str::to_owned) };
-        threads.runtimes().first().spawn(name).await.unwrap()
-    }
-
-    #[tokio::test]
-    async fn clients_have_their_own_threads_unless_there_are_none() {
-        assert_eq!(first_thread(2).await.as_deref(), Some("clients-0"));
-        assert_eq!(first_thread(0).await.as_deref(), std::thread::current().name());
     }
 }

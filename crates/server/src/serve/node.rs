@@ -15,15 +15,19 @@ const COMMAND_OVERHEAD_BYTES: usize = 512 << 10;
 /// second of the heaviest load, is served from the log's files.
 const ENTRY_CACHE_BYTES: usize = 16 << 20;
 
+/// A batch of this size fits into the cache of a core, and takes about a millisecond.
+const APPLY_BYTES: u64 = 256 << 10;
+
 pub(super) fn start_node(
     config: &MemberConfig,
+    store: Store,
     (cluster_id, node_id): (ClusterId, NodeId),
     start_mode: Option<StartMode>,
     addresses: BTreeMap<NodeId, String>,
     options: NodeOptions,
     tls: Tls,
 ) -> Result<Running<Store>, StartError> {
-    let mut builder = Builder::new(node_id, cluster_id, &config.data_dir, Store::new());
+    let mut builder = Builder::new(node_id, cluster_id, &config.data_dir, store);
     for (member, address) in addresses {
         builder = builder.member(member, address);
     }
@@ -58,6 +62,7 @@ pub(super) fn node_options(config: &MemberConfig, node_id: NodeId) -> NodeOption
         options.retained_entries = entries;
     }
     options.readmit_lost_disks = config.readmit_lost_disks;
+    options.apply_bytes_max = APPLY_BYTES;
     options.cache_bytes_max = ENTRY_CACHE_BYTES;
     // A command is slightly larger than its request, and several must fit at once.
     let command_bytes = config.max_request_bytes.saturating_add(COMMAND_OVERHEAD_BYTES);

@@ -1,6 +1,6 @@
 //! `etcdserverpb.KV`.
 
-use super::{Call, Services, decode};
+use super::{Call, Services, decode, off_thread};
 use crate::backend::Backend;
 use crate::convert;
 use crate::grpc::encode;
@@ -31,9 +31,11 @@ impl<B: Backend> Services<B> {
         if let Some(response) = self.reader().range_if_short(&range) {
             return self.range_frame(response?);
         }
+        // A single value that is on the disk does not wait for the lists of other clients.
+        let is_long = !range.range_end.is_empty();
         let services = self.clone();
         let read = move || services.range_frame(services.reader().range(&range)?);
-        self.inner.long_reads.run(call, read).await
+        if is_long { self.inner.long_reads.run(call, read).await } else { off_thread(read).await? }
     }
 
     fn range_frame(&self, response: RangeResponse) -> Result<Bytes, Status> {
@@ -88,13 +90,16 @@ impl<B: Backend> Services<B> {
         }
         let revision = reads(&txn).map(|range| range.revision).max().unwrap_or(0);
         self.prepare_read(is_serializable(&txn), revision, call).await?;
+        if let Some(response) = self.reader().txn_if_short(&txn) {
+            return self.txn_frame(response?);
+        }
         let is_long = is_long(&txn);
         let services = self.clone();
         let read = move || match services.reader().txn(&txn) {
             Some(response) => services.txn_frame(response?),
             None => unreachable!("the store answers read-only transactions"),
         };
-        if is_long { self.inner.long_reads.run(call, read).await } else { read() }
+        if is_long { self.inner.long_reads.run(call, read).await } else { off_thread(read).await? }
     }
 
     fn txn_frame(&self, response: TxnResponse) -> Result<Bytes, Status> {

@@ -77,9 +77,10 @@ impl<B: Backend> Services<B> {
     /// after this call the memory of an earlier compaction is certainly free.
     pub(super) async fn defragment(&self, call: Call) -> Result<pb::DefragmentResponse, Status> {
         let reader = self.backend().reader().clone();
+        self.inner.watches.release_history();
         let until = call.deadline.into_std();
         off_thread(move || {
-            while Instant::now() < until && reader.sweep() {
+            while Instant::now() < until && (reader.sweep() || reader.transfer_values()) {
                 std::thread::yield_now();
             }
         })

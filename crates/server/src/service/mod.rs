@@ -323,6 +323,7 @@ impl<B: Backend> Services<B> {
     /// but a store that has reached its quota accepts none.
     pub async fn tidy(&self) {
         loop {
+            self.inner.watches.release_history();
             while self.backend().reader().sweep() {
                 tokio::time::sleep(TIDY_PAUSE).await;
             }

@@ -16,6 +16,8 @@ use parking_lot::Mutex;
 use smallvec::SmallVec;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering::SeqCst};
+use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 
 /// The limits of a stream's queue.
@@ -26,9 +28,11 @@ const QUEUE_BYTES_MAX: usize = 1 << 20;
 pub(super) const CHUNK_REVISIONS: usize = 1024;
 const CHUNK_BYTES: usize = 512 << 10;
 
-/// The approximate number of events that are added to queues in one turn. This takes about a
-/// millisecond.
+/// The approximate number of events that are added to queues while the lock is held.
 const DELIVERIES_PER_TURN: usize = 2 << 10;
+
+/// After this time, the other tasks of the thread run even if events are left.
+const DISPATCH_TIME_MAX: Duration = Duration::from_millis(20);
 
 /// A watcher: stream and watch ID.
 type WatcherKey = (u64, i64);
@@ -86,6 +90,8 @@ struct Shared {
     reader: Reader,
     metrics: Arc<Metrics>,
     new_entries: Arc<Notify>,
+    /// Lower revisions do not wake the task. Without watchers, most writes then cost no wake-up.
+    wakes_from: Arc<AtomicI64>,
     state: Mutex<State>,
 }
 
@@ -144,7 +150,14 @@ impl Hub {
         let reader = backend.reader().clone();
         let new_entries = Arc::new(Notify::new());
         let notifier = Arc::clone(&new_entries);
-        reader.on_revision(Box::new(move |_| notifier.notify_one()));
+        let wakes_from = Arc::new(AtomicI64::new(0));
+        let threshold = Arc::clone(&wakes_from);
+        reader.on_revision(Box::new(move |revision| {
+            // A write, so that `add_watcher` sees this revision if the threshold here is outdated.
+            if revision >= threshold.fetch_add(0, SeqCst) {
+                notifier.notify_one();
+            }
+        }));
         let state = State {
             follower: reader.follow(),
             next_stream: 0,
@@ -159,10 +172,16 @@ impl Hub {
             reader,
             metrics: Arc::clone(metrics),
             new_entries,
+            wakes_from,
             state: Mutex::new(state),
         });
         tokio::spawn(run_dispatcher(Arc::downgrade(&shared), Arc::clone(&shared.new_entries)));
         Self { shared }
+    }
+
+    /// Lets compactions remove the newest revisions, which a hub without watchers has not skipped yet.
+    pub(crate) fn release_history(&self) {
+        self.shared.dispatch_batch();
     }
 
     /// Opens a stream that the current runtime serves. `wake` is notified when its queue has new items.
@@ -219,6 +238,7 @@ impl HubStream {
     ) -> bool {
         let mut state = self.shared.state.lock();
         if state.watchers.is_empty() {
+            self.shared.wakes_from.swap(0, SeqCst);
             // Without watchers, earlier events need not be read.
             state.follower.skip();
         }
@@ -401,7 +421,11 @@ async fn run_dispatcher(hub: std::sync::Weak<Shared>, new_entries: Arc<Notify>) 
         new_entries.notified().await;
         loop {
             let Some(hub) = hub.upgrade() else { return };
-            if hub.dispatch_batch() > hub.reader.revision() {
+            // Streams send many revisions nearly as fast as one. If they ran after each batch, a fast
+            // writer would leave the hub further and further behind.
+            let (began, revision) = (Instant::now(), hub.reader.revision());
+            while hub.dispatch_batch() <= revision && began.elapsed() < DISPATCH_TIME_MAX {}
+            if hub.state.lock().next_revision() > hub.reader.revision() {
                 break;
             }
             drop(hub);
@@ -420,11 +444,12 @@ impl Shared {
             return state.next_revision();
         }
         let next = state.follower.next_revision();
-        // With many watchers, other tasks have their turn after fewer revisions.
+        // With many watchers, the lock is released after fewer revisions.
         let revisions_max =
             (DELIVERIES_PER_TURN / state.watchers.len().max(1)).clamp(1, CHUNK_REVISIONS);
         if state.watchers.is_empty() {
             state.follower.skip();
+            self.wakes_from.store(state.follower.next_revision() + CHUNK_REVISIONS as i64, SeqCst);
         } else if let Ok(events) = state.follower.read(revisions_max, CHUNK_BYTES) {
             for revision in &events.revisions {
                 while state.unfinished.is_some() {

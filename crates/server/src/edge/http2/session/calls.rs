@@ -2,7 +2,8 @@
 
 use super::Session;
 use crate::backend::Backend;
-use crate::edge::calls::{Outcome, StreamCall};
+use crate::edge::calls::{LONG_BYTES, Outcome, StreamCall};
+use crate::edge::http2::activity::is_short;
 use crate::edge::http2::head::{CallHead, Path};
 use crate::edge::http2::slot::{Receiving, Slot, State};
 use crate::edge::{Answer, Work};
@@ -38,6 +39,7 @@ where
             self.slots.push(Slot::new(&self.woken_calls, self.slots.len()));
         }
         if !head.is_grpc || self.limits.operator_only {
+            self.activity.mark_expensive();
             return self.start_plain_request(key, head, is_ended);
         }
         let method = match head.fields.path {
@@ -57,6 +59,9 @@ where
         let request_bytes_max = self.services.limits().request_bytes_max;
         let message_bytes_max = request_bytes_max.saturating_add(grpc::OVERHEAD_BYTES_MAX);
         let format = MessageFormat::new(head.encoding, message_bytes_max);
+        if head.encoding != Encoding::Identity {
+            self.activity.mark_expensive();
+        }
         match method.kind() {
             Kind::Unary => {
                 let timer = CallTimer::begin(&self.services, method, token.as_ref());
@@ -140,6 +145,11 @@ where
             return;
         };
         let Receiving { method, call, token, timer, encoding, .. } = *receiving;
+        if is_short(method) && message.len() <= LONG_BYTES {
+            self.activity.add_short_call();
+        } else {
+            self.activity.mark_expensive();
+        }
         self.run(key, false, Work::Unary { method, message, call, token, timer, encoding });
     }
 
@@ -159,7 +169,11 @@ where
             none => *none = Some(Box::pin(Some(future))),
         }
         slot.state = State::Running { is_head };
-        self.poll_call(key);
+        if self.must_move() {
+            self.slots[key].waker.wake_by_ref();
+        } else {
+            self.poll_call(key);
+        }
     }
 
     /// Continues a call. It may have ended since it was woken.
@@ -179,12 +193,12 @@ where
                 self.release_window(key);
                 match answer {
                     Answer::Message(message) => {
-                        self.sent_bytes += message.len();
+                        self.activity.add_sent(message.len());
                         self.connection.respond(key, message);
                     }
                     Answer::Compressed(message) => {
                         self.start_grpc_response(key, Encoding::Gzip);
-                        self.sent_bytes += message.len();
+                        self.activity.add_sent(message.len());
                         self.connection.send_data(key, message);
                         let end = ResponseEnd::Status(Status::new(Code::Ok, "").into());
                         self.connection.end_response(key, end);
@@ -202,7 +216,7 @@ where
                     match call.poll_next(&mut context) {
                         Poll::Pending => return,
                         Poll::Ready(Outcome::Frames(frames)) => {
-                            self.sent_bytes += frames.len();
+                            self.activity.add_sent(frames.len());
                             self.connection.send_data(key, frames);
                         }
                         Poll::Ready(Outcome::End(status)) => {

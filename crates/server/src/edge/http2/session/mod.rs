@@ -8,6 +8,7 @@ mod calls;
 mod plain;
 mod timeouts;
 
+use super::activity::Activity;
 use super::head::CallHead;
 use super::slot::{Slot, Wakeable};
 use crate::backend::Backend;
@@ -31,8 +32,10 @@ const READ_BYTES: usize = 64 << 10;
 /// and dozens of large responses must not delay it.
 const TURN_BYTES: usize = 128 << 10;
 
-/// A connection with responses of this size within a second would delay consensus on the same thread.
-const MUCH_BYTES: usize = 4 << 20;
+/// How long woken calls are polled before other tasks have their turn. New calls get as long again.
+const TURN_TIME: Duration = Duration::from_micros(500);
+/// The clock is read after this many frames or calls.
+const STEPS_PER_CHECK: usize = 4;
 
 /// How many slots a connection without calls keeps.
 const SLOTS_KEPT: usize = 64;
@@ -57,7 +60,7 @@ pub(super) enum SessionEnd {
 
 pub(super) struct Session<B, Io, A, F> {
     io: Io,
-    services: Services<B>,
+    pub(super) services: Services<B>,
     /// Starts the work for a request.
     answer: A,
     limits: ConnectionLimits,
@@ -65,15 +68,17 @@ pub(super) struct Session<B, Io, A, F> {
     /// The calls, by the keys of their streams.
     slots: Vec<Slot<F>>,
     window_budget: WindowBudget,
-    /// The size of the responses in the second that began at this time.
-    sent_bytes: usize,
-    sent_since: Instant,
-    /// The beginning of a frame that is not complete.
+    pub(super) activity: Activity,
+    pub(super) is_on_fast_path: bool,
+    /// The beginning of a frame that is not complete. With `has_backlog`, complete frames precede it.
     partial: Vec<u8>,
+    has_backlog: bool,
+    /// The number of frames and woken calls in this turn.
+    steps: usize,
     error: Option<ConnectionError>,
 
     woken_calls: Arc<WokenCalls>,
-    /// The list of woken calls that is being processed, kept for its memory.
+    /// The woken calls that are not polled yet, the next one last.
     woken: Vec<usize>,
     stop: Wakeable<Pin<Box<dyn Future<Output = ()> + Send>>>,
     timeouts: Timeouts,
@@ -111,8 +116,10 @@ where
             limits,
             slots: Vec::new(),
             window_budget: WindowBudget::default(),
-            sent_bytes: 0,
-            sent_since: Instant::now(),
+            activity: Activity::new(Instant::now().into_std()),
+            is_on_fast_path: false,
+            has_backlog: false,
+            steps: 0,
             partial: Vec::new(),
             error: None,
             stop,
@@ -129,17 +136,25 @@ where
         &mut self.io
     }
 
-    pub(super) fn sends_much(&self) -> bool {
-        self.sent_bytes >= MUCH_BYTES
+    /// Whether further calls must wait until the session has left the fast path.
+    fn must_move(&self) -> bool {
+        self.is_on_fast_path && self.activity.is_expensive()
+    }
+
+    /// Whether this turn has taken `time`. To be called after each step.
+    fn has_used(&mut self, time: Duration) -> bool {
+        self.steps += 1;
+        self.steps.is_multiple_of(STEPS_PER_CHECK) && self.timeouts.now.elapsed() >= time
     }
 
     /// Does everything that can be done now.
     pub(super) fn poll(&mut self, context: &mut Context<'_>) -> Poll<SessionEnd> {
         self.timeouts.now = Instant::now();
-        if self.timeouts.now.saturating_duration_since(self.sent_since) >= Duration::from_secs(1) {
-            (self.sent_bytes, self.sent_since) = (0, self.timeouts.now);
-        }
+        self.steps = 0;
+        self.activity.begin_turn(self.timeouts.now.into_std());
         self.woken_calls.set_task(context.waker());
+        // While calls of an earlier turn are left, newly woken ones wait for the next turn.
+        let was_behind = !self.woken.is_empty();
         if self.poll_woken().is_err() {
             return Poll::Ready(SessionEnd::Lost);
         }
@@ -160,7 +175,8 @@ where
         if self.slots.len() > SLOTS_KEPT && self.connection.open_streams() == 0 {
             self.slots.truncate(SLOTS_KEPT);
         }
-        if is_more_to_read || is_more_to_write || is_unblocked {
+        let is_more_to_poll = was_behind || !self.woken.is_empty();
+        if is_more_to_poll || is_more_to_read || is_more_to_write || is_unblocked {
             // Other tasks have their turn first.
             context.waker().wake_by_ref();
         }
@@ -169,9 +185,11 @@ where
 
     /// Polls what was woken since the last time. Fails if a timeout has ended the connection.
     fn poll_woken(&mut self) -> Result<(), SessionEnd> {
-        let mut woken = std::mem::take(&mut self.woken);
-        self.woken_calls.take(&mut woken);
-        for number in woken.drain(..) {
+        if self.woken.is_empty() {
+            self.woken_calls.take(&mut self.woken);
+            self.woken.reverse();
+        }
+        while let Some(number) = self.woken.pop() {
             match number {
                 // It may have been woken again during its last poll.
                 STOP if self.timeouts.shutdown_since.is_some() => {}
@@ -184,16 +202,21 @@ where
                 TIMER => self.timeouts.check(&mut self.connection, &self.limits)?,
                 key => self.poll_call(key),
             }
+            if !self.woken.is_empty() && self.has_used(TURN_TIME) {
+                break;
+            }
         }
-        self.woken = woken;
         Ok(())
     }
 
     /// Reads and processes input. Returns whether there may be more.
     fn read(&mut self, context: &mut Context<'_>) -> io::Result<bool> {
         let mut bytes = 0;
+        if self.connection.wants_input() && std::mem::take(&mut self.has_backlog) {
+            self.process_input(&[]);
+        }
         while self.error.is_none() && self.connection.wants_input() {
-            if bytes >= TURN_BYTES {
+            if bytes >= TURN_BYTES || self.has_backlog {
                 return Ok(true);
             }
             let mut read_buffer = READ_BUFFER.take();
@@ -230,7 +253,7 @@ where
         self.timeouts.input_received(self.connection.is_in_header_block());
     }
 
-    /// Processes complete frames. Returns the beginning of one that is not complete.
+    /// Processes complete frames until the turn ends, but at least one. Returns the other bytes.
     fn process_frames<'a>(&mut self, mut bytes: &'a [u8]) -> &'a [u8] {
         let now = self.timeouts.now.into_std();
         loop {
@@ -248,6 +271,10 @@ where
                     self.error = Some(error);
                     return &[];
                 }
+            }
+            if !bytes.is_empty() && (self.must_move() || self.has_used(2 * TURN_TIME)) {
+                self.has_backlog = true;
+                return bytes;
             }
         }
     }

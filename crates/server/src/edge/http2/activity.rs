@@ -1,0 +1,111 @@
+//! What a connection has done recently, and whether that suits the
+//! [fast path](crate::edge::fast_path).
+
+use crate::grpc::Method;
+use std::time::{Duration, Instant};
+
+/// Calls and bytes are counted over this time. An expensive call counts for as long.
+const INTERVAL: Duration = Duration::from_secs(1);
+/// With this many short calls in an interval, a move to the fast path saves more than it costs.
+const SHORT_CALLS_MIN: u32 = 16;
+/// A connection that sends this much in an interval is expensive.
+const SENT_BYTES_MAX: usize = 16 << 20;
+
+/// Whether a small request of this RPC takes little time, or passes its work to another thread.
+pub(super) fn is_short(method: Method) -> bool {
+    matches!(
+        method,
+        Method::Range
+            | Method::Put
+            | Method::DeleteRange
+            | Method::Txn
+            | Method::Compact
+            | Method::LeaseGrant
+            | Method::LeaseRevoke
+            | Method::Status
+            | Method::HealthCheck
+    )
+}
+
+/// The recent activity of a connection.
+pub(super) struct Activity {
+    /// The start of the current turn, and of the current interval.
+    pub(super) now: Instant,
+    since: Instant,
+    short_calls: u32,
+    last_short_call: Instant,
+    sent_bytes: usize,
+    expensive_until: Instant,
+}
+
+impl Activity {
+    pub(super) fn new(now: Instant) -> Self {
+        Self {
+            now,
+            since: now,
+            short_calls: 0,
+            last_short_call: now,
+            sent_bytes: 0,
+            expensive_until: now,
+        }
+    }
+
+    pub(super) fn begin_turn(&mut self, now: Instant) {
+        self.now = now;
+        if now >= self.since + INTERVAL {
+            (self.since, self.short_calls, self.sent_bytes) = (now, 0, 0);
+        }
+    }
+
+    pub(super) fn add_short_call(&mut self) {
+        self.short_calls += 1;
+        self.last_short_call = self.now;
+    }
+
+    pub(super) fn add_sent(&mut self, bytes: usize) {
+        self.sent_bytes += bytes;
+        if self.sent_bytes >= SENT_BYTES_MAX {
+            self.mark_expensive();
+        }
+    }
+
+    /// Keeps the connection off the fast path for an interval.
+    pub(super) fn mark_expensive(&mut self) {
+        self.expensive_until = self.now + INTERVAL;
+    }
+
+    pub(super) fn is_expensive(&self) -> bool {
+        self.now < self.expensive_until
+    }
+
+    /// Whether the connection should move to the fast path.
+    pub(super) fn should_enter(&self) -> bool {
+        self.short_calls >= SHORT_CALLS_MIN && !self.is_expensive()
+    }
+
+    /// Whether the connection should leave the fast path.
+    pub(super) fn should_leave(&self) -> bool {
+        self.is_expensive() || self.now >= self.last_short_call + INTERVAL
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_frequent_short_calls_suit_the_fast_path() {
+        let start = Instant::now();
+        let mut activity = Activity::new(start);
+        assert!(!activity.should_enter());
+        for interval in 0..2 {
+            activity.begin_turn(start + interval * INTERVAL);
+            (0..SHORT_CALLS_MIN).for_each(|_| activity.add_short_call());
+            assert!(activity.should_enter() && !activity.should_leave());
+            activity.add_sent(SENT_BYTES_MAX);
+            assert!(!activity.should_enter() && activity.should_leave());
+        }
+        activity.begin_turn(start + 2 * INTERVAL);
+        assert!(!activity.is_expensive() && activity.should_leave(), "the connection is idle");
+    }
+}
