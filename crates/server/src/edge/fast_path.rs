@@ -12,9 +12,10 @@ use tokio::runtime::Handle;
 /// Messages of peers wait for one turn of each connection on the fast path.
 const CONNECTIONS_MAX: usize = 64;
 /// The load of the thread is measured over this time.
-const LOAD_INTERVAL: Duration = Duration::from_millis(10);
-/// Above this share of a core, one connection leaves after each interval.
-const LOAD_HIGH: f64 = 0.9;
+const LOAD_INTERVAL: Duration = Duration::from_millis(30);
+/// Above this share of a core, one connection leaves after each interval. Two threads have smaller
+/// batches, so a thread that still has pauses is faster alone.
+const LOAD_HIGH: f64 = 0.97;
 /// After an interval with a high load, no connection is admitted for this long.
 const OVERLOAD_PAUSE: Duration = Duration::from_millis(500);
 
@@ -166,10 +167,10 @@ mod tests {
         let at = |ms| start + Duration::from_millis(ms);
         let is_high =
             |ms, cpu_ms| path.load.lock().is_high(at(ms), || Duration::from_millis(cpu_ms));
-        assert!(!is_high(10, 5));
-        assert!(is_high(20, 15));
-        assert!(!is_high(21, 16));
-        assert!(path.admit(at(21)).is_none());
-        assert!(path.admit(at(20) + OVERLOAD_PAUSE).is_some());
+        assert!(!is_high(30, 27));
+        assert!(is_high(60, 57));
+        assert!(!is_high(61, 58));
+        assert!(path.admit(at(61)).is_none());
+        assert!(path.admit(at(60) + OVERLOAD_PAUSE).is_some());
     }
 }
