@@ -1,3 +1,5 @@
+//! The file for evicted values, on a real disk.
+
 use super::*;
 
 #[test]
