@@ -3,7 +3,8 @@
 //! To wake a task on another thread takes a system call. A thread that serves many clients runs
 //! [`deliver_answers`]: the shard then hands it the answers of a turn at once, with one wake-up.
 
-use driftless_node::Answer;
+use crate::outbox::Outbox;
+use driftless_node::{Answer, RequestError};
 use parking_lot::Mutex;
 use std::cell::RefCell;
 use std::future::poll_fn;
@@ -24,16 +25,33 @@ struct AnswerQueue {
 
 #[derive(Default)]
 struct QueueState {
-    answers: Vec<(oneshot::Sender<Answer>, Answer)>,
+    answers: Vec<(Clients, Answer)>,
     /// The waker of the thread's task, while the task waits.
     waker: Option<Waker>,
     /// The thread delivers no more answers.
     is_closed: bool,
 }
 
+/// Clients of one thread that get the same answer.
+struct Clients {
+    first: oneshot::Sender<Answer>,
+    others: Vec<oneshot::Sender<Answer>>,
+}
+
+impl Clients {
+    /// Ignores clients that have stopped waiting.
+    fn send(self, answer: Answer) {
+        let mut next = self.first;
+        for after in self.others {
+            let _ = std::mem::replace(&mut next, after).send(answer.clone());
+        }
+        let _ = next.send(answer);
+    }
+}
+
 /// Sends the answer to a request.
 pub(crate) struct AnswerSender {
-    client: oneshot::Sender<Answer>,
+    clients: Clients,
     queue: Option<Arc<AnswerQueue>>,
 }
 
@@ -46,29 +64,71 @@ pub(crate) struct AnsweredThreads {
 /// A channel for the answer to a request of this thread.
 pub(crate) fn answer_channel() -> (AnswerSender, oneshot::Receiver<Answer>) {
     let (client, answer) = oneshot::channel();
-    let queue = QUEUE.with_borrow(Clone::clone);
-    (AnswerSender { client, queue }, answer)
+    (AnswerSender::new(client), answer)
 }
 
 impl AnswerSender {
+    /// The sender for a client of this thread.
+    pub(crate) fn new(client: oneshot::Sender<Answer>) -> Self {
+        let clients = Clients { first: client, others: Vec::new() };
+        Self { clients, queue: QUEUE.with_borrow(Clone::clone) }
+    }
+
+    /// Adds a client of the same thread.
+    pub(crate) fn add(&mut self, client: oneshot::Sender<Answer>) {
+        self.clients.others.push(client);
+    }
+
+    /// The number of clients.
+    pub(crate) fn count(&self) -> u64 {
+        1 + self.clients.others.len() as u64
+    }
+
+    /// Answers a request that has not reached the node.
+    pub(crate) fn refuse(self, error: RequestError) {
+        self.clients.send(Answer::Refused(error));
+    }
+
     /// Sends the answer, or leaves it to its thread, which `threads` wakes.
     pub(crate) fn send(self, answer: Answer, threads: &mut AnsweredThreads) {
-        let Some(queue) = self.queue else {
-            // The client may have stopped waiting.
-            let _ = self.client.send(answer);
-            return;
-        };
+        let Some(queue) = self.queue else { return self.clients.send(answer) };
         let is_first = {
             let mut state = queue.state.lock();
             if state.is_closed {
-                let _ = self.client.send(answer);
-                return;
+                return self.clients.send(answer);
             }
-            state.answers.push((self.client, answer));
+            state.answers.push((self.clients, answer));
             state.answers.len() == 1
         };
         if is_first {
             threads.queues.push(queue);
+        }
+    }
+}
+
+/// The clients that wait for the answer to a request.
+pub(crate) enum Waiting {
+    One(AnswerSender),
+    /// Reads that are confirmed together.
+    Readers(Vec<AnswerSender>),
+}
+
+impl Waiting {
+    pub(crate) fn count(&self) -> u64 {
+        match self {
+            Self::One(_) => 1,
+            Self::Readers(clients) => clients.iter().map(AnswerSender::count).sum(),
+        }
+    }
+
+    pub(crate) fn send(self, answer: Answer, threads: &mut AnsweredThreads) {
+        match self {
+            Self::One(client) => client.send(answer, threads),
+            Self::Readers(clients) => {
+                for client in clients {
+                    client.send(answer.clone(), threads);
+                }
+            }
         }
     }
 }
@@ -87,7 +147,7 @@ impl AnsweredThreads {
 
 impl AnswerQueue {
     /// Delivers all answers, and waits for more.
-    fn poll(&self, batch: &mut Vec<(oneshot::Sender<Answer>, Answer)>, context: &Context<'_>) {
+    fn poll(&self, batch: &mut Vec<(Clients, Answer)>, context: &Context<'_>) {
         loop {
             {
                 let mut state = self.state.lock();
@@ -97,9 +157,8 @@ impl AnswerQueue {
                 }
                 std::mem::swap(&mut state.answers, batch);
             }
-            for (client, answer) in batch.drain(..) {
-                // The client may have stopped waiting.
-                let _ = client.send(answer);
+            for (clients, answer) in batch.drain(..) {
+                clients.send(answer);
             }
         }
     }
@@ -107,13 +166,16 @@ impl AnswerQueue {
 
 /// Delivers the answers to requests of this thread as long as it is polled. Spawn it on a
 /// `current_thread` runtime that serves many clients of a node on another thread: all answers of a
-/// turn then cost one wake-up. Without it, each answer costs one.
+/// turn then cost one wake-up, and so do the commands and reads of all tasks that are ready together.
+/// Without it, each answer costs one.
 pub async fn deliver_answers() {
     let queue = Arc::new(AnswerQueue::default());
     QUEUE.set(Some(queue.clone()));
     let _registered = Registered(queue.clone());
+    let outbox = Outbox::register();
     let mut batch = Vec::new();
     poll_fn(move |context| {
+        outbox.poll(context);
         queue.poll(&mut batch, context);
         Poll::<()>::Pending
     })
@@ -132,8 +194,8 @@ impl Drop for Registered {
             state.is_closed = true;
             std::mem::take(&mut state.answers)
         };
-        for (client, answer) in answers {
-            let _ = client.send(answer);
+        for (clients, answer) in answers {
+            clients.send(answer);
         }
     }
 }

@@ -6,6 +6,7 @@ use crate::clock::Clock;
 use crate::error::NodeFailure;
 use crate::inbox::{Inbox, Message};
 use crate::metrics::{Counters, Metrics, PendingProposal};
+use crate::outbox::submit;
 use crate::views::StatusReceivers;
 use bytes::Bytes;
 use driftless_node::machine::StateMachine;
@@ -68,10 +69,7 @@ impl<M: StateMachine> Handle<M> {
         deadline: Instant,
     ) -> Result<Applied, RequestError> {
         let mut pending = PendingProposal::begin(&self.shared.counters);
-        let (answer, answered) = answer_channel();
-        let (bytes, deadline) = (command.len(), deadline.into_std());
-        self.shared.inbox.push_request(bytes, Message::Propose { command, deadline, answer })?;
-        match answered.await {
+        match submit(&self.shared.inbox, Some(command), deadline.into_std()).await {
             Ok(Answer::Applied { position, reply }) => {
                 pending.is_done = true;
                 Ok(Applied { position, reply })
@@ -86,10 +84,7 @@ impl<M: StateMachine> Handle<M> {
     /// member before this call. Reads with
     /// [`reader`](Self::reader) after `Ok` are therefore linearizable.
     pub async fn read_barrier(&self, deadline: Instant) -> Result<(), RequestError> {
-        let (answer, answered) = answer_channel();
-        let deadline = deadline.into_std();
-        self.shared.inbox.push_read(deadline, answer)?;
-        match answered.await {
+        match submit(&self.shared.inbox, None, deadline.into_std()).await {
             Ok(Answer::ReadReady) => Ok(()),
             Ok(Answer::Refused(error)) => Err(error),
             Ok(_) => unreachable!("a read is answered as one"),
@@ -114,6 +109,12 @@ impl<M: StateMachine> Handle<M> {
     /// [`ended`](Self::ended).
     pub fn status(&self) -> Status {
         self.shared.views.status.borrow().clone()
+    }
+
+    /// The term of [`status`](Self::status). It takes no lock, so many threads can read it for each
+    /// request.
+    pub fn term(&self) -> crate::raft::Term {
+        self.shared.views.term()
     }
 
     /// Notifies of changes of role, term or leader. Changes of the log positions do not cause

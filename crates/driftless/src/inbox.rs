@@ -64,6 +64,13 @@ impl Message {
     }
 }
 
+/// A command of a client, or a read if there is no command.
+pub(crate) struct Request {
+    pub(crate) command: Option<Bytes>,
+    pub(crate) deadline: Instant,
+    pub(crate) answer: AnswerSender,
+}
+
 /// Creates a request with the token that the shard assigns.
 pub(crate) type MakeRequest = Box<dyn FnOnce(RequestToken) -> ClientRequest + Send>;
 
@@ -91,9 +98,11 @@ struct State {
 /// The memory that a request needs in addition to its command.
 const REQUEST_OVERHEAD_BYTES: usize = 256;
 
-/// Reads are confirmed together if their deadlines differ by at most this time. A read can then fail
-/// this much too early or too late.
-const READ_DEADLINE_TOLERANCE: Duration = Duration::from_millis(5);
+/// Whether reads with these deadlines are confirmed together. An outbox and the inbox both combine
+/// reads, so a read can fail 5 ms too early or too late.
+pub(crate) fn can_share_read(one: Instant, other: Instant) -> bool {
+    one.max(other) - one.min(other) <= Duration::from_micros(2_500)
+}
 
 /// The size of queued frames at which the links stop reading.
 const LINK_BYTES_MAX: usize = 32 << 20;
@@ -148,27 +157,24 @@ impl Inbox {
         });
     }
 
-    /// Adds a client's read. The shard determines the read index after it has taken the message, so
-    /// one read index is valid for all reads in it.
-    pub(crate) fn push_read(
-        &self,
-        deadline: Instant,
-        answer: AnswerSender,
-    ) -> Result<(), RequestError> {
+    /// Adds commands and reads with one wake-up. Those that do not fit are answered with an error.
+    pub(crate) fn push_requests(&self, requests: impl IntoIterator<Item = Request>) {
+        let mut refused = Vec::new();
         self.change(|state| {
-            state.check_space(0, self.client_bytes_max)?;
-            if let Some(at) = state.reads_at
-                && let Some(Message::Reads { deadline: common, answers }) =
-                    state.messages.get_mut(at)
-                && deadline.max(*common) - deadline.min(*common) <= READ_DEADLINE_TOLERANCE
-            {
-                answers.push(answer);
-            } else {
-                state.reads_at = Some(state.messages.len());
-                state.messages.push(Message::Reads { deadline, answers: vec![answer] });
+            for Request { command, deadline, answer } in requests {
+                let bytes = command.as_ref().map_or(0, Bytes::len);
+                match (state.check_space(bytes, self.client_bytes_max), command) {
+                    (Err(error), _) => refused.push((answer, error)),
+                    (Ok(()), None) => state.add_read(deadline, answer),
+                    (Ok(()), Some(command)) => {
+                        state.messages.push(Message::Propose { command, deadline, answer });
+                    }
+                }
             }
-            Ok(())
-        })
+        });
+        for (answer, error) in refused {
+            answer.refuse(error);
+        }
     }
 
     /// Adds a client's request of `bytes`, unless the queue is full.
@@ -251,6 +257,21 @@ impl Inbox {
 }
 
 impl State {
+    /// The shard determines the read index after it has taken the message, so one read index is valid
+    /// for all reads in it.
+    fn add_read(&mut self, deadline: Instant, answer: AnswerSender) {
+        self.client_bytes += (answer.count() as usize - 1) * REQUEST_OVERHEAD_BYTES;
+        if let Some(at) = self.reads_at
+            && let Some(Message::Reads { deadline: common, answers }) = self.messages.get_mut(at)
+            && can_share_read(*common, deadline)
+        {
+            answers.push(answer);
+        } else {
+            self.reads_at = Some(self.messages.len());
+            self.messages.push(Message::Reads { deadline, answers: vec![answer] });
+        }
+    }
+
     /// Counts a client's request of `bytes`, or refuses it.
     fn check_space(&mut self, bytes: usize, bytes_max: usize) -> Result<(), RequestError> {
         if self.closed {

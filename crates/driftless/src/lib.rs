@@ -67,6 +67,7 @@ mod log_worker;
 mod lookup;
 mod metered;
 mod metrics;
+mod outbox;
 mod recover;
 mod release;
 mod report_logger;

@@ -4,7 +4,7 @@
 //! passes them to the node, lets the node handle them as one batch, and executes its actions.
 //! The log and the peers get their work first; commands are applied while they work.
 
-use crate::answers::{AnswerSender, AnsweredThreads};
+use crate::answers::{AnsweredThreads, Waiting};
 use crate::application::Application;
 use crate::apply_thread::ApplyThread;
 use crate::clock::{Clock, Reading};
@@ -74,33 +74,6 @@ pub(crate) struct Shard<H, M> {
     actions: Vec<Action>,
     log_jobs: Vec<LogJob>,
     log_done: Vec<LogDone>,
-}
-
-/// The clients that wait for the answer to a request.
-enum Waiting {
-    One(AnswerSender),
-    /// Reads that are confirmed together.
-    Readers(Vec<AnswerSender>),
-}
-
-impl Waiting {
-    fn count(&self) -> u64 {
-        match self {
-            Self::One(_) => 1,
-            Self::Readers(clients) => clients.len() as u64,
-        }
-    }
-
-    fn send(self, answer: Answer, threads: &mut AnsweredThreads) {
-        match self {
-            Self::One(client) => client.send(answer, threads),
-            Self::Readers(clients) => {
-                for client in clients {
-                    client.send(answer.clone(), threads);
-                }
-            }
-        }
-    }
 }
 
 /// The result of the shard's task.
@@ -282,8 +255,9 @@ impl<H: Host, M: StateMachine> Shard<H, M> {
                 self.handle_event(now.time, Event::Client(request));
             }
             Message::Reads { deadline, answers } => {
-                add(&self.counters.reads, answers.len() as u64);
-                let token = RequestToken(self.clients.insert(Waiting::Readers(answers)) as u64);
+                let readers = Waiting::Readers(answers);
+                add(&self.counters.reads, readers.count());
+                let token = RequestToken(self.clients.insert(readers) as u64);
                 let deadline = now.at(deadline);
                 self.handle_event(now.time, Event::Client(ClientRequest::Read { token, deadline }));
             }
@@ -456,6 +430,7 @@ impl<H: Host, M: StateMachine> Shard<H, M> {
         let status = self.host.status();
         self.counters.reads_by_lease.store(self.host.reads_by_lease(), Relaxed);
         let changed = std::mem::take(&mut self.status_changed);
+        self.publishers.set_term(status.term);
         self.publishers.status.send_if_modified(|current| {
             if changed {
                 log_leadership(current, &status, &self.counters);

@@ -1,9 +1,11 @@
 //! The published state of a node, for handles.
 
 use crate::host::Host;
-use driftless_node::raft::{NodeId, Time};
+use driftless_node::raft::{NodeId, Term, Time};
 use driftless_node::{FullDisks, Members, Status, VersionStatus};
 use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use tokio::sync::watch;
 
 /// The shard's side.
@@ -13,6 +15,7 @@ pub(crate) struct StatusPublishers {
     pub(crate) reached: watch::Sender<BTreeMap<NodeId, Time>>,
     pub(crate) versions: watch::Sender<VersionStatus>,
     pub(crate) full_disks: watch::Sender<FullDisks>,
+    term: Arc<AtomicU64>,
 }
 
 /// The handles' side.
@@ -22,6 +25,22 @@ pub(crate) struct StatusReceivers {
     pub(crate) reached: watch::Receiver<BTreeMap<NodeId, Time>>,
     pub(crate) versions: watch::Receiver<VersionStatus>,
     pub(crate) full_disks: watch::Receiver<FullDisks>,
+    term: Arc<AtomicU64>,
+}
+
+impl StatusPublishers {
+    pub(crate) fn set_term(&self, term: Term) {
+        // Each write removes the value from the caches of the other cores.
+        if self.term.load(Relaxed) != term.0 {
+            self.term.store(term.0, Relaxed);
+        }
+    }
+}
+
+impl StatusReceivers {
+    pub(crate) fn term(&self) -> Term {
+        Term(self.term.load(Relaxed))
+    }
 }
 
 /// Both sides, with the current state of `node`.
@@ -31,12 +50,14 @@ pub(crate) fn views(node: &impl Host) -> (StatusPublishers, StatusReceivers) {
     let (reached, reached_view) = watch::channel(node.reached());
     let (versions, versions_view) = watch::channel(node.versions());
     let (full_disks, full_disks_view) = watch::channel(FullDisks::default());
+    let term = Arc::new(AtomicU64::new(node.status().term.0));
     let views = StatusReceivers {
         status: status_view,
         members: members_view,
         reached: reached_view,
         versions: versions_view,
         full_disks: full_disks_view,
+        term: Arc::clone(&term),
     };
-    (StatusPublishers { status, members, reached, versions, full_disks }, views)
+    (StatusPublishers { status, members, reached, versions, full_disks, term }, views)
 }
