@@ -4,6 +4,7 @@
 //! single store in the same process.
 
 use bytes::Bytes;
+use driftless::raft::Term;
 use driftless::{
     Applied, FullDisks, Handle, MemberChange, Members, NodeId, RequestError, Status, VersionStatus,
 };
@@ -54,6 +55,11 @@ pub trait Backend: Clone + Send + Sync + 'static {
 
     /// The current state of this member.
     fn status(&self) -> Status;
+
+    /// The term of [`Self::status`], for the header of each response.
+    fn term(&self) -> Term {
+        self.status().term
+    }
 
     /// Notifies of changes of role, term or leader.
     fn watch_status(&self) -> watch::Receiver<Status>;
@@ -122,6 +128,10 @@ impl Backend for Handle<Store> {
         Self::status(self)
     }
 
+    fn term(&self) -> Term {
+        Self::term(self)
+    }
+
     fn watch_status(&self) -> watch::Receiver<Status> {
         Self::watch_status(self)
     }
@@ -187,7 +197,10 @@ async fn while_busy<T, F: Future<Output = Result<T, RequestError>>>(
     let mut pause = PAUSE_MIN;
     loop {
         match request().await {
-            Err(RequestError::Busy) if Instant::now() + pause < deadline => sleep(pause).await,
+            Err(RequestError::Busy) if Instant::now() + pause < deadline => {
+                // Boxed to keep the future small.
+                Box::pin(sleep(pause)).await;
+            }
             answer => return answer,
         }
         pause = (2 * pause).min(PAUSE_MAX);

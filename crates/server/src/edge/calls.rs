@@ -24,7 +24,7 @@ pub(super) async fn unary<B: Backend>(
     method: Method,
     message: Bytes,
     (call, token): (Call, Option<AuthToken>),
-    mut timer: CallTimer,
+    timer: &mut CallTimer,
 ) -> Result<Bytes, Status> {
     timer.received(&message);
     let answer = services.unary(method, message, call, token).await;

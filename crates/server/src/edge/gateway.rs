@@ -116,8 +116,8 @@ async fn unary<B: Backend>(
     let message = body.only_message().await?;
     let token = metadata.token.take();
     let call = Call::new(&metadata, services.limits());
-    let timer = CallTimer::begin(services, route.method, token.as_ref());
-    let frame = calls::unary(services, route.method, message, (call, token), timer).await?;
+    let mut timer = CallTimer::begin(services, route.method, token.as_ref());
+    let frame = calls::unary(services, route.method, message, (call, token), &mut timer).await?;
     let text = response_text(route.response, frame.clone(), ["", ""]).await?;
     let text = if text.len() > LONG_BYTES { keep_until_sent(frame, text) } else { text };
     Ok(Page { status: 200, content_type: JSON, text, ..Page::default() })

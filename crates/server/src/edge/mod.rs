@@ -32,27 +32,30 @@ use crate::metrics::CallTimer;
 use crate::service::{Call, Services};
 use crate::status::Status;
 use bytes::Bytes;
-use driftless_http2::grpc::Encoding;
+use driftless_http2::grpc::{Encoding, UnaryBody};
 use page::{AllowedOrigin, Page};
 
 /// A complete request.
 enum Work {
-    /// A unary call. The response is compressed like the request.
-    Unary {
-        method: Method,
-        message: Bytes,
-        call: Call,
-        token: Option<AuthToken>,
-        timer: CallTimer,
-        encoding: Encoding,
-    },
+    /// A unary call and its message.
+    Unary(Box<UnaryCall>, Bytes),
     /// A request for a page for operators; `is_read` for GET and HEAD.
     Page { is_read: bool, path: Box<str>, origin: AllowedOrigin },
     /// A request whose response is known.
     Known(Page),
 }
 
-/// The response to it.
+/// A unary call. The response is compressed like the request.
+struct UnaryCall {
+    method: Method,
+    call: Call,
+    token: Option<AuthToken>,
+    timer: CallTimer,
+    encoding: Encoding,
+    body: UnaryBody,
+}
+
+/// The response to a request.
 enum Answer {
     /// A framed message, with the status OK.
     Message(Bytes),
@@ -66,9 +69,10 @@ enum Answer {
 
 async fn answer<B: Backend>(services: Services<B>, work: Work) -> Answer {
     match work {
-        Work::Unary { method, message, call, token, timer, encoding } => {
-            match calls::unary(&services, method, message, (call, token), timer).await {
-                Ok(frame) if encoding == Encoding::Gzip => {
+        Work::Unary(mut unary, message) => {
+            let UnaryCall { method, call, token, timer, encoding, .. } = &mut *unary;
+            match calls::unary(&services, *method, message, (*call, token.take()), timer).await {
+                Ok(frame) if *encoding == Encoding::Gzip => {
                     match Box::pin(calls::compress(frame)).await {
                         Ok(frame) => Answer::Compressed(frame),
                         Err(status) => Answer::Refused(status),

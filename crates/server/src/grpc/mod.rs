@@ -4,6 +4,7 @@ mod call;
 mod decode;
 mod encode;
 mod method;
+mod range_frame;
 
 pub use call::{AuthToken, CallMetadata};
 pub(crate) use decode::OVERHEAD_BYTES_MAX;
@@ -12,3 +13,4 @@ pub(crate) use driftless_http2::grpc::PREFIX_BYTES;
 pub use driftless_http2::grpc::{parse_timeout, percent_encode};
 pub use encode::{encode, put_frame};
 pub use method::{Kind, METHODS, Method, find as find_method, unknown as unknown_method};
+pub(crate) use range_frame::RangeFrame;

@@ -36,12 +36,9 @@ impl Label {
 
     /// A hash that is never 0.
     pub(super) fn fingerprint(&self) -> u64 {
-        let (words, rest) = self.bytes.as_chunks::<8>();
-        let mut last = [0; 8];
-        last[..rest.len()].copy_from_slice(rest);
-        last[7] = self.length;
-        let words = words.iter().chain([&last]);
-        let hash = words.fold(0, |hash: u64, word| {
+        // The last word overlaps the one before.
+        let words = self.bytes.as_chunks::<8>().0.iter().chain(self.bytes.last_chunk());
+        let hash = words.fold(u64::from(self.length), |hash, word| {
             (hash.rotate_left(23) ^ u64::from_le_bytes(*word)).wrapping_mul(0x9e37_79b9_7f4a_7c15)
         });
         hash | 1

@@ -14,19 +14,8 @@ use parking_lot::Mutex;
 use sketch::{SLOT, Sketch};
 use std::collections::HashMap;
 use std::fmt;
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Instant;
-
-/// More threads than this share tables.
-const SHARDS: usize = 8;
-
-thread_local! {
-    /// The tables of this thread.
-    static SHARD: usize = {
-        static NEXT: AtomicUsize = AtomicUsize::new(0);
-        NEXT.fetch_add(1, Relaxed) % SHARDS
-    };
-}
+use thread_local::ThreadLocal;
 
 /// What requests have cost.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -54,10 +43,11 @@ impl Load {
 /// The load of a member by clients and by key prefixes.
 pub(crate) struct LoadTables {
     began: Instant,
-    shards: [Mutex<Shard>; SHARDS],
+    shards: ThreadLocal<Mutex<Shard>>,
 }
 
 #[derive(Default)]
+#[repr(align(128))]
 struct Shard {
     clients: Sketch,
     prefixes: Sketch,
@@ -71,7 +61,7 @@ pub(crate) struct Heaviest {
 
 impl Default for LoadTables {
     fn default() -> Self {
-        Self { began: Instant::now(), shards: std::array::from_fn(|_| Mutex::default()) }
+        Self { began: Instant::now(), shards: ThreadLocal::new() }
     }
 }
 
@@ -85,7 +75,7 @@ impl LoadTables {
     /// Adds the load of a request, or of a message of a stream, which ended at `now`.
     pub(crate) fn add(&self, client: &Label, prefix: Option<&Label>, load: Load, now: Instant) {
         let slot = self.slot(now);
-        let mut shard = self.shards[SHARD.with(|shard| *shard)].lock();
+        let mut shard = self.shards.get_or_default().lock();
         shard.clients.add(client, load, slot);
         if let Some(prefix) = prefix {
             shard.prefixes.add(prefix, load, slot);

@@ -36,12 +36,24 @@ impl<B: Backend> Services<B> {
     /// Handles a call that the client may make.
     async fn answer(&self, method: Method, message: Bytes, call: Call) -> Result<Bytes, Status> {
         match method {
-            Method::Range => self.range(decode(message)?, call).await,
+            Method::Range => self.range(message, call).await,
             Method::Put => self.put(message, call).await.map(|m| encode(&m)),
+            // The future of each call is as large as the largest one that is not boxed.
+            Method::Txn => Box::pin(self.txn(message, call)).await,
+            _ => Box::pin(self.answer_other(method, message, call)).await,
+        }
+    }
+
+    /// Handles the less frequent calls.
+    async fn answer_other(
+        &self,
+        method: Method,
+        message: Bytes,
+        call: Call,
+    ) -> Result<Bytes, Status> {
+        match method {
             Method::DeleteRange => self.delete_range(message, call).await.map(|m| encode(&m)),
-            Method::Txn => self.txn(message, call).await,
             Method::Compact => self.compact(decode(message)?, call).await.map(|m| encode(&m)),
-            // Boxed, so that the futures of other calls are not as large.
             Method::LeaseGrant => {
                 Box::pin(self.lease_grant(decode(message)?, call)).await.map(|m| encode(&m))
             }

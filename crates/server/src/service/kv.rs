@@ -3,13 +3,14 @@
 use super::{Call, Services, decode, off_thread};
 use crate::backend::Backend;
 use crate::convert;
-use crate::grpc::encode;
+use crate::grpc::{RangeFrame, encode};
 use crate::pb;
 use crate::status::{Code, Status};
 use bytes::Bytes;
 use driftless_kv::{
     Command, RangeRequest, RangeResponse, Reply, RequestOp, Response, TxnRequest, TxnResponse,
 };
+use prost::Message;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -21,26 +22,28 @@ const CATCH_UP_MAX: Duration = Duration::from_secs(1);
 
 impl<B: Backend> Services<B> {
     /// Returns the framed response.
-    pub(super) async fn range(
-        &self,
-        request: pb::RangeRequest,
-        call: Call,
-    ) -> Result<Bytes, Status> {
-        let range = convert::range(request)?;
+    pub(super) async fn range(&self, message: Bytes, call: Call) -> Result<Bytes, Status> {
+        let range = convert::range(decode(message)?)?;
         self.prepare_read(range.serializable, range.revision, call).await?;
         if let Some(response) = self.reader().range_if_short(&range) {
-            return self.range_frame(response?);
+            return self.range_frame(&response?);
         }
+        Box::pin(self.range_off_thread(range, call)).await
+    }
+
+    async fn range_off_thread(&self, range: RangeRequest, call: Call) -> Result<Bytes, Status> {
         // A single value that is on the disk does not wait for the lists of other clients.
         let is_long = !range.range_end.is_empty();
         let services = self.clone();
-        let read = move || services.range_frame(services.reader().range(&range)?);
+        let read = move || services.range_frame(&services.reader().range(&range)?);
         if is_long { self.inner.long_reads.run(call, read).await } else { off_thread(read).await? }
     }
 
-    fn range_frame(&self, response: RangeResponse) -> Result<Bytes, Status> {
+    fn range_frame(&self, response: &RangeResponse) -> Result<Bytes, Status> {
         let header = self.header(response.revision);
-        encode_keys(&convert::range_response(response, header))
+        let frame = RangeFrame::new(&header, response);
+        check_response_size(frame.message_bytes())?;
+        Ok(frame.encode())
     }
 
     pub(super) async fn put(&self, message: Bytes, call: Call) -> Result<pb::PutResponse, Status> {
@@ -104,7 +107,9 @@ impl<B: Backend> Services<B> {
 
     fn txn_frame(&self, response: TxnResponse) -> Result<Bytes, Status> {
         let header = self.header(response.revision);
-        encode_keys(&convert::txn_response(response, header))
+        let response = convert::txn_response(response, header);
+        check_response_size(response.encoded_len())?;
+        Ok(encode(&response))
     }
 
     pub(super) async fn compact(
@@ -170,10 +175,9 @@ impl<B: Backend> Services<B> {
     }
 }
 
-/// Encodes a response with keys. A transaction can read a large value any number of times, so a small
-/// request may have a response that no client accepts.
-fn encode_keys(response: &impl prost::Message) -> Result<Bytes, Status> {
-    let length = response.encoded_len();
+/// A transaction can read a large value any number of times, so a small request may have a response
+/// that no client accepts.
+fn check_response_size(length: usize) -> Result<(), Status> {
     if length > RESPONSE_BYTES_MAX {
         // The text of gRPC servers.
         let text = format!(
@@ -181,7 +185,7 @@ fn encode_keys(response: &impl prost::Message) -> Result<Bytes, Status> {
         );
         return Err(Status::with(Code::ResourceExhausted, text));
     }
-    Ok(encode(response))
+    Ok(())
 }
 
 /// Whether a transaction may read so many keys that it would delay other requests.

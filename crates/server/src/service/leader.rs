@@ -23,7 +23,7 @@ impl<B: Backend> Services<B> {
         }
         let mut status = self.backend().watch_status();
         let until = call.deadline.min(Instant::now() + self.limits().leader_patience);
-        match timeout_at(until, status.wait_for(|status| status.leader.is_some())).await {
+        match Box::pin(timeout_at(until, status.wait_for(|status| status.leader.is_some()))).await {
             Ok(Ok(_)) => Ok(()),
             Ok(Err(_)) => Err(Status::STOPPED),
             Err(_) => Err(call.refusal(RequestError::NoLeader)),

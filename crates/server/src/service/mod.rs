@@ -27,7 +27,7 @@ pub(crate) use space::OutOfSpace;
 use crate::backend::Backend;
 use crate::client::Client;
 use crate::grpc::{AuthToken, CallMetadata};
-use crate::metrics::Metrics;
+use crate::metrics::{ClientMeter, Metrics};
 use crate::pb;
 use crate::status::{Code, Status};
 use auth::Authenticator;
@@ -146,7 +146,10 @@ pub struct Call {
 impl Call {
     /// A call that starts now.
     pub fn new(metadata: &CallMetadata, limits: &Limits) -> Self {
-        let now = Instant::now();
+        Self::started_at(Instant::now(), metadata, limits)
+    }
+
+    pub(crate) fn started_at(now: Instant, metadata: &CallMetadata, limits: &Limits) -> Self {
         let client_deadline = metadata.timeout.and_then(|timeout| now.checked_add(timeout));
         let deadline = now + limits.request_timeout;
         Self {
@@ -196,7 +199,7 @@ pub struct Services<B> {
 /// The services for one connection.
 struct Connected<B> {
     shared: Arc<Inner<B>>,
-    client: Arc<Client>,
+    meter: Arc<ClientMeter>,
 }
 
 impl<B> Deref for Connected<B> {
@@ -224,9 +227,9 @@ impl<B> Services<B> {
         &self.inner.metrics
     }
 
-    /// The client of this connection.
-    pub(crate) fn client(&self) -> &Arc<Client> {
-        &self.inner.client
+    /// Counts the calls of this connection.
+    pub(crate) fn meter(&self) -> &Arc<ClientMeter> {
+        &self.inner.meter
     }
 }
 
@@ -242,6 +245,8 @@ struct Inner<B> {
     stopping: tokio::sync::watch::Sender<bool>,
     /// Whether the store contains all writes that were acknowledged before the start.
     has_state: tokio::sync::watch::Sender<bool>,
+    /// The same, for reads that must not compete for a lock.
+    is_readable: AtomicBool,
     /// Whether this member was added as a learner and still is one. It supports only a few
     /// calls.
     is_learner: AtomicBool,
@@ -269,6 +274,7 @@ impl<B: Backend> Services<B> {
             auth,
             stopping,
             has_state: tokio::sync::watch::Sender::new(true),
+            is_readable: AtomicBool::new(true),
             is_learner,
             is_witness,
         };
@@ -279,7 +285,8 @@ impl<B: Backend> Services<B> {
     fn for_one(shared: Arc<Inner<B>>, client: Client) -> Self {
         let is_user = shared.limits.auth.certificate_users;
         let certificate_user = client.common_name.as_deref().filter(|_| is_user).map(Into::into);
-        let inner = Arc::new(Connected { shared, client: Arc::new(client) });
+        let meter = Arc::new(ClientMeter::new(&shared.metrics, client));
+        let inner = Arc::new(Connected { shared, meter });
         Self { inner, certificate_user, user_reader: None, token: None }
     }
 
@@ -293,6 +300,7 @@ impl<B: Backend> Services<B> {
     /// Until then, serializable reads and watches wait. (etcd serves no requests until then.)
     pub fn set_has_state(&self, has_state: bool) {
         self.inner.has_state.send_replace(has_state);
+        self.inner.is_readable.store(has_state, Ordering::Release);
     }
 
     /// Waits until the store contains all writes that were acknowledged before the start. A
@@ -310,12 +318,12 @@ impl<B: Backend> Services<B> {
 
     /// Waits until serializable reads are possible.
     async fn own_state(&self, call: Call) -> Result<(), Status> {
-        if *self.inner.has_state.borrow() {
+        if self.inner.is_readable.load(Ordering::Acquire) {
             return Ok(());
         }
         let mut has_state = self.inner.has_state.subscribe();
-        let wait = has_state.wait_for(|has_state| *has_state);
-        let waited = tokio::time::timeout_at(call.deadline, wait).await;
+        let waited =
+            Box::pin(tokio::time::timeout_at(call.deadline, has_state.wait_for(|it| *it))).await;
         waited.map(drop).map_err(|_| call.refusal(driftless::RequestError::TimedOut))
     }
 
@@ -367,7 +375,7 @@ impl<B: Backend> Services<B> {
             cluster_id: self.inner.identity.cluster_id,
             member_id: self.inner.identity.member_id,
             revision,
-            raft_term: self.backend().status().term.0,
+            raft_term: self.backend().term().0,
         }
     }
 }

@@ -1,14 +1,10 @@
 //! The calls of a connection.
 
-use crate::edge::Work;
 use crate::edge::body::BodyWriter;
 use crate::edge::calls::StreamCall;
 use crate::edge::gateway::Part;
 use crate::edge::page::AllowedOrigin;
-use crate::grpc::{AuthToken, Method};
-use crate::metrics::CallTimer;
-use crate::service::Call;
-use driftless_http2::grpc::{Encoding, UnaryBody};
+use crate::edge::{UnaryCall, Work};
 use driftless_http2::{CallWaker, WokenCalls};
 use std::pin::Pin;
 use std::sync::Arc;
@@ -37,7 +33,7 @@ pub(super) enum State {
     /// There is no call, or its response is complete.
     Idle,
     /// The request of a unary call is not complete.
-    Receiving(Box<Receiving>),
+    Receiving(Box<UnaryCall>),
     /// The body of a request that needs none is not complete. It is answered afterwards, because some
     /// clients cannot handle an earlier response.
     Waiting { is_head: bool, work: Box<Work> },
@@ -47,16 +43,6 @@ pub(super) enum State {
     Streaming { call: StreamCall },
     /// A call through the JSON gateway.
     Gateway(Box<GatewayCall>),
-}
-
-/// A unary call whose request is not complete.
-pub(super) struct Receiving {
-    pub(super) method: Method,
-    pub(super) call: Call,
-    pub(super) token: Option<AuthToken>,
-    pub(super) timer: CallTimer,
-    pub(super) encoding: Encoding,
-    pub(super) body: UnaryBody,
 }
 
 /// The connection's side of a call through the JSON gateway.

@@ -5,8 +5,8 @@ use crate::backend::Backend;
 use crate::edge::calls::{LONG_BYTES, Outcome, StreamCall};
 use crate::edge::http2::activity::is_short;
 use crate::edge::http2::head::{CallHead, Path};
-use crate::edge::http2::slot::{Receiving, Slot, State};
-use crate::edge::{Answer, Work};
+use crate::edge::http2::slot::{Slot, State};
+use crate::edge::{Answer, UnaryCall, Work};
 use crate::grpc::{self, Kind};
 use crate::metrics::CallTimer;
 use crate::service::{Call, Services};
@@ -55,7 +55,8 @@ where
         }
         let mut metadata = head.fields.metadata;
         let token = metadata.token.take();
-        let call = Call::new(&metadata, self.services.limits());
+        let now = tokio::time::Instant::now();
+        let call = Call::started_at(now, &metadata, self.services.limits());
         let request_bytes_max = self.services.limits().request_bytes_max;
         let message_bytes_max = request_bytes_max.saturating_add(grpc::OVERHEAD_BYTES_MAX);
         let format = MessageFormat::new(head.encoding, message_bytes_max);
@@ -64,9 +65,10 @@ where
         }
         match method.kind() {
             Kind::Unary => {
-                let timer = CallTimer::begin(&self.services, method, token.as_ref());
+                let timer =
+                    CallTimer::begin_at(now.into_std(), &self.services, method, token.as_ref());
                 let (encoding, body) = (head.encoding, UnaryBody::new(format));
-                let receiving = Receiving { method, call, token, timer, encoding, body };
+                let receiving = UnaryCall { method, call, token, timer, encoding, body };
                 self.slots[key].state = State::Receiving(Box::new(receiving));
                 if is_ended {
                     self.receive_data(key, &[], true);
@@ -144,13 +146,12 @@ where
         else {
             return;
         };
-        let Receiving { method, call, token, timer, encoding, .. } = *receiving;
-        if is_short(method) && message.len() <= LONG_BYTES {
+        if is_short(receiving.method) && message.len() <= LONG_BYTES {
             self.activity.add_short_call();
         } else {
             self.activity.mark_expensive();
         }
-        self.run(key, false, Work::Unary { method, message, call, token, timer, encoding });
+        self.run(key, false, Work::Unary(receiving, message));
     }
 
     fn run_waiting(&mut self, key: StreamKey) {

@@ -1,0 +1,177 @@
+//! Encodes the store's response to a range, which is the most frequent message and the largest one.
+//! prost would need a converted copy of each key, and compute each length four times.
+
+use crate::pb::ResponseHeader;
+use bytes::Bytes;
+use driftless_http2::grpc::PREFIX_BYTES;
+use driftless_kv::{KeyValue, RangeResponse};
+
+/// A [`pb::RangeResponse`](crate::pb::RangeResponse) that is not encoded yet.
+pub(crate) struct RangeFrame<'a> {
+    header: &'a ResponseHeader,
+    response: &'a RangeResponse,
+    message_bytes: usize,
+}
+
+impl<'a> RangeFrame<'a> {
+    pub(crate) fn new(header: &'a ResponseHeader, response: &'a RangeResponse) -> Self {
+        let frame = Self { header, response, message_bytes: 0 };
+        Self { message_bytes: frame.length(), ..frame }
+    }
+
+    pub(crate) fn message_bytes(&self) -> usize {
+        self.message_bytes
+    }
+
+    /// The message in its gRPC frame. It must be smaller than 4 GiB.
+    pub(crate) fn encode(&self) -> Bytes {
+        let mut frame = Vec::with_capacity(PREFIX_BYTES + self.message_bytes);
+        frame.push(0);
+        frame.extend_from_slice(&(self.message_bytes as u32).to_be_bytes());
+        self.put(&mut frame);
+        frame.into()
+    }
+}
+
+/// A protobuf message.
+trait Fields {
+    fn put(&self, out: &mut impl Sink);
+
+    fn length(&self) -> usize {
+        let mut length = Length(0);
+        self.put(&mut length);
+        length.0
+    }
+}
+
+impl Fields for RangeFrame<'_> {
+    fn put(&self, out: &mut impl Sink) {
+        out.message(1, self.header);
+        self.response.kvs.iter().for_each(|kv| out.message(2, kv));
+        out.number(3, self.response.more.into());
+        out.number(4, self.response.count.cast_unsigned());
+    }
+}
+
+impl Fields for ResponseHeader {
+    fn put(&self, out: &mut impl Sink) {
+        out.number(1, self.cluster_id);
+        out.number(2, self.member_id);
+        out.number(3, self.revision.cast_unsigned());
+        out.number(4, self.raft_term);
+    }
+}
+
+impl Fields for KeyValue {
+    fn put(&self, out: &mut impl Sink) {
+        out.bytes(1, &self.key);
+        out.number(2, self.create_revision.cast_unsigned());
+        out.number(3, self.mod_revision.cast_unsigned());
+        out.number(4, self.version.cast_unsigned());
+        out.bytes(5, &self.value);
+        out.number(6, self.lease.cast_unsigned());
+    }
+}
+
+/// The wire type of bytes and messages.
+const LENGTH_DELIMITED: u8 = 2;
+
+/// Receives fields with numbers below 16. Default values are omitted.
+trait Sink {
+    /// Adds a tag and a varint.
+    fn head(&mut self, tag: u8, value: u64);
+    fn raw(&mut self, bytes: &[u8]);
+    fn message(&mut self, field: u8, message: &impl Fields);
+
+    #[inline]
+    fn number(&mut self, field: u8, value: u64) {
+        if value != 0 {
+            self.head(field << 3, value);
+        }
+    }
+
+    #[inline]
+    fn bytes(&mut self, field: u8, bytes: &[u8]) {
+        if !bytes.is_empty() {
+            self.head(field << 3 | LENGTH_DELIMITED, bytes.len() as u64);
+            self.raw(bytes);
+        }
+    }
+}
+
+/// Only counts the bytes.
+struct Length(usize);
+
+impl Sink for Length {
+    #[inline]
+    fn head(&mut self, _: u8, value: u64) {
+        self.0 += 2 + ((value | 1).ilog2() / 7) as usize;
+    }
+
+    #[inline]
+    fn raw(&mut self, bytes: &[u8]) {
+        self.0 += bytes.len();
+    }
+
+    fn message(&mut self, field: u8, message: &impl Fields) {
+        let length = message.length();
+        self.head(field << 3 | LENGTH_DELIMITED, length as u64);
+        self.0 += length;
+    }
+}
+
+impl Sink for Vec<u8> {
+    #[inline]
+    fn head(&mut self, tag: u8, mut value: u64) {
+        self.push(tag);
+        while value >= 0x80 {
+            self.push(value as u8 | 0x80);
+            value >>= 7;
+        }
+        self.push(value as u8);
+    }
+
+    #[inline]
+    fn raw(&mut self, bytes: &[u8]) {
+        self.extend_from_slice(bytes);
+    }
+
+    fn message(&mut self, field: u8, message: &impl Fields) {
+        self.head(field << 3 | LENGTH_DELIMITED, message.length() as u64);
+        message.put(self);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{convert, grpc};
+
+    #[test]
+    fn frames_equal_those_of_prost() {
+        for seed in 0..2_000 {
+            let mut random = fastrand::Rng::with_seed(seed);
+            // Numbers of all lengths, including 0 and negative ones.
+            let mut number = || random.i64(..) >> random.u32(..64);
+            let bytes = |length: i64| Bytes::from(vec![length as u8; length as usize % 17_000]);
+            let header = ResponseHeader {
+                cluster_id: number().cast_unsigned(),
+                member_id: number().cast_unsigned(),
+                revision: number(),
+                raft_term: number().cast_unsigned(),
+            };
+            let kv = |_| KeyValue {
+                key: bytes(number() & 255),
+                create_revision: number(),
+                mod_revision: number(),
+                version: number(),
+                value: bytes(number()),
+                lease: number(),
+            };
+            let kvs = (0..seed % 4).map(kv).collect();
+            let response = RangeResponse { revision: 0, kvs, more: number() < 0, count: number() };
+            let frame = RangeFrame::new(&header, &response).encode();
+            assert_eq!(frame, grpc::encode(&convert::range_response(response, header)), "{seed}");
+        }
+    }
+}

@@ -1,0 +1,166 @@
+//! The numbers, sizes and durations of calls. Each thread has its own counters, because a shared one
+//! would move between the caches of the cores with each call.
+
+use super::{Metrics, Text};
+use crate::access_log::AccessSender;
+use crate::grpc::{METHODS, Method};
+use crate::status::Code;
+use std::fmt::Write;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use thread_local::ThreadLocal;
+
+/// Upper bounds of the latency buckets, in microseconds.
+const LATENCY_BOUNDS_US: [u64; 14] = [
+    100, 250, 500, 1_000, 2_500, 5_000, 10_000, 25_000, 50_000, 100_000, 250_000, 500_000,
+    1_000_000, 5_000_000,
+];
+
+/// The counters of a thread that has ended remain, and a later thread continues them.
+#[derive(Debug, Default)]
+pub(super) struct CallCounters(ThreadLocal<OfThread>);
+
+#[derive(Debug, Default)]
+#[repr(align(128))]
+struct OfThread {
+    methods: Vec<OfMethod>,
+    received_bytes: Counter,
+    sent_bytes: Counter,
+}
+
+#[derive(Debug, Default)]
+struct OfMethod {
+    started: Counter,
+    handled: [Counter; Code::COUNT],
+    latency: [Counter; LATENCY_BOUNDS_US.len() + 1],
+    latency_sum_us: Counter,
+}
+
+/// A counter that only one thread changes.
+#[derive(Debug, Default)]
+struct Counter(AtomicU64);
+
+impl Counter {
+    fn add(&self, value: u64) {
+        self.0.store(self.0.load(Relaxed).wrapping_add(value), Relaxed);
+    }
+}
+
+impl CallCounters {
+    pub(super) fn started(&self, method: Method) {
+        self.of_thread().methods[method as usize].started.add(1);
+    }
+
+    pub(super) fn handled(&self, method: Method, code: Code, took_us: u64) {
+        let counters = &self.of_thread().methods[method as usize];
+        counters.handled[code as usize].add(1);
+        counters.latency[LATENCY_BOUNDS_US.partition_point(|bound| *bound < took_us)].add(1);
+        counters.latency_sum_us.add(took_us);
+    }
+
+    pub(super) fn received(&self, bytes: u64) {
+        self.of_thread().received_bytes.add(bytes);
+    }
+
+    pub(super) fn sent(&self, bytes: u64) {
+        self.of_thread().sent_bytes.add(bytes);
+    }
+
+    fn of_thread(&self) -> &OfThread {
+        self.0.get_or(|| OfThread {
+            methods: METHODS.iter().map(|_| OfMethod::default()).collect(),
+            ..OfThread::default()
+        })
+    }
+
+    fn sum(&self, counter: impl Fn(&OfThread) -> &Counter) -> u64 {
+        self.0.iter().map(|thread| counter(thread).0.load(Relaxed)).fold(0, u64::wrapping_add)
+    }
+
+    fn sum_of(&self, method: Method, counter: impl Fn(&OfMethod) -> &Counter) -> u64 {
+        self.sum(|thread| counter(&thread.methods[method as usize]))
+    }
+}
+
+pub(crate) fn calls(text: &mut Text, metrics: &Metrics) {
+    let calls = &metrics.calls;
+    text.counter(
+        "etcd_network_client_grpc_received_bytes_total",
+        "Bytes received from clients.",
+        calls.sum(|it| &it.received_bytes),
+    );
+    text.counter(
+        "etcd_network_client_grpc_sent_bytes_total",
+        "Bytes sent to clients.",
+        calls.sum(|it| &it.sent_bytes),
+    );
+    text.counter(
+        "driftless_access_log_dropped_total",
+        "Calls that are missing in the access log, because it could not be written in time.",
+        metrics.access_log.as_ref().map_or(0, AccessSender::dropped),
+    );
+    let used =
+        || METHODS.iter().copied().filter(|method| calls.sum_of(*method, |it| &it.started) > 0);
+    let labels = |method: Method| {
+        format!(
+            "grpc_type=\"{}\",grpc_service=\"{}\",grpc_method=\"{}\"",
+            method.kind().name(),
+            method.service(),
+            method.name()
+        )
+    };
+    let name = "grpc_server_started_total";
+    text.head(name, "counter", "Total number of RPCs started on the server.");
+    for method in used() {
+        let _ = writeln!(
+            text.0,
+            "{name}{{{}}} {}",
+            labels(method),
+            calls.sum_of(method, |it| &it.started)
+        );
+    }
+    let name = "grpc_server_handled_total";
+    text.head(name, "counter", "Total number of RPCs completed on the server.");
+    for method in used() {
+        for code in Code::all() {
+            let count = calls.sum_of(method, |it| &it.handled[code as usize]);
+            if count > 0 || code == Code::Ok {
+                let labels = labels(method);
+                let _ =
+                    writeln!(text.0, "{name}{{{labels},grpc_code=\"{}\"}} {count}", code.name());
+            }
+        }
+    }
+    let name = "grpc_server_handling_seconds";
+    text.head(name, "histogram", "Response latency of RPCs on the server, in seconds.");
+    for method in used() {
+        let labels = labels(method);
+        let mut below = 0;
+        for (bucket, bound) in LATENCY_BOUNDS_US.iter().enumerate() {
+            below += calls.sum_of(method, |it| &it.latency[bucket]);
+            let bound = *bound as f64 / 1e6;
+            let _ = writeln!(text.0, "{name}_bucket{{{labels},le=\"{bound}\"}} {below}");
+        }
+        below += calls.sum_of(method, |it| &it.latency[LATENCY_BOUNDS_US.len()]);
+        let _ = writeln!(text.0, "{name}_bucket{{{labels},le=\"+Inf\"}} {below}");
+        let sum = calls.sum_of(method, |it| &it.latency_sum_us) as f64 / 1e6;
+        let _ = writeln!(text.0, "{name}_sum{{{labels}}} {sum}");
+        let _ = writeln!(text.0, "{name}_count{{{labels}}} {below}");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn calls_of_running_and_ended_threads_are_added() {
+        let counters = CallCounters::default();
+        let count = || (0..10_000).for_each(|_| counters.handled(Method::Put, Code::Ok, 3));
+        count();
+        for _ in 0..2 {
+            std::thread::scope(|scope| drop([scope.spawn(count), scope.spawn(count)]));
+        }
+        assert_eq!(counters.sum_of(Method::Put, |it| &it.latency_sum_us), 150_000);
+        assert_eq!(counters.sum_of(Method::Range, |it| &it.latency_sum_us), 0);
+    }
+}

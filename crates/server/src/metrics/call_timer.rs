@@ -1,0 +1,225 @@
+//! Measures calls for the metrics, the load tables and the access log.
+
+use super::Metrics;
+use crate::access_log::{AccessRecord, AccessSender};
+use crate::backend::Backend;
+use crate::client::Client;
+use crate::grpc::{AuthToken, Method, PREFIX_BYTES};
+use crate::load::{Label, Load, key_of};
+use crate::service::Services;
+use crate::status::Code;
+use bytes::Bytes;
+use driftless_kv::auth::Caller;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::time::Instant;
+
+/// The metrics for one connection. Its calls share this, so that threads do not compete for the
+/// reference count of the metrics.
+pub(crate) struct ClientMeter {
+    metrics: Arc<Metrics>,
+    client: Arc<Client>,
+}
+
+impl ClientMeter {
+    pub(crate) fn new(metrics: &Arc<Metrics>, client: Client) -> Self {
+        Self { metrics: Arc::clone(metrics), client: Arc::new(client) }
+    }
+}
+
+/// Measures one call. If it is dropped without a status, the client has cancelled the call.
+pub(crate) struct CallTimer {
+    meter: Arc<ClientMeter>,
+    method: Method,
+    begun: Instant,
+    code: Code,
+    /// The user in the access log, if there is one.
+    user: TokenUser,
+    /// The key, if there is an access log.
+    key: Option<Box<[u8]>>,
+    /// The prefix of the key.
+    prefix: Option<Label>,
+    received_bytes: u64,
+    sent_bytes: u64,
+    /// The messages of a stream.
+    stream: Option<Arc<StreamMeter>>,
+}
+
+/// The user of the token of a call, for the access log.
+enum TokenUser {
+    /// There is no token or no access log.
+    None,
+    /// The token is invalid, or this member has not applied yet what makes it valid.
+    Unknown(AuthToken),
+    Known(Arc<Caller>),
+}
+
+/// Counts the messages of a streaming call.
+pub(crate) struct StreamMeter {
+    meter: Arc<ClientMeter>,
+    is_load: bool,
+    received_bytes: AtomicU64,
+    sent_bytes: AtomicU64,
+}
+
+impl StreamMeter {
+    pub(crate) fn received(&self, message: &Bytes) {
+        let bytes = message.len() as u64;
+        self.meter.metrics.calls.received(bytes);
+        self.received_bytes.fetch_add(bytes, Relaxed);
+        self.add_load(Load { requests: 1, bytes, time_us: 0 });
+    }
+
+    /// Counts messages that are already framed.
+    pub(crate) fn sent(&self, frames: &Bytes) {
+        let bytes = message_bytes(frames);
+        self.meter.metrics.calls.sent(bytes);
+        self.sent_bytes.fetch_add(bytes, Relaxed);
+        self.add_load(Load { requests: 0, bytes, time_us: 0 });
+    }
+
+    fn add_load(&self, load: Load) {
+        if self.is_load {
+            self.meter.metrics.load.add(&self.meter.client.label, None, load, Instant::now());
+        }
+    }
+}
+
+fn message_bytes(frame: &Bytes) -> u64 {
+    frame.len().saturating_sub(PREFIX_BYTES) as u64
+}
+
+/// Whether calls of a method count as load: not those that look at the state of the member.
+fn is_load(method: Method) -> bool {
+    !matches!(
+        method,
+        Method::Status
+            | Method::Load
+            | Method::MemberList
+            | Method::Alarm
+            | Method::HealthCheck
+            | Method::HealthWatch
+    )
+}
+
+/// Whether a call waits for other clients, so that its duration says nothing about its cost.
+fn waits_for_others(method: Method) -> bool {
+    matches!(method, Method::Lock | Method::Campaign)
+}
+
+impl CallTimer {
+    pub(crate) fn begin<B: Backend>(
+        services: &Services<B>,
+        method: Method,
+        token: Option<&AuthToken>,
+    ) -> Self {
+        Self::begin_at(Instant::now(), services, method, token)
+    }
+
+    pub(crate) fn begin_at<B: Backend>(
+        begun: Instant,
+        services: &Services<B>,
+        method: Method,
+        token: Option<&AuthToken>,
+    ) -> Self {
+        let metrics = services.metrics();
+        metrics.calls.started(method);
+        let user = match token {
+            Some(token) if metrics.access_log.is_some() => TokenUser::of(token.clone(), services),
+            _ => TokenUser::None,
+        };
+        Self {
+            meter: Arc::clone(services.meter()),
+            method,
+            begun,
+            code: Code::Canceled,
+            user,
+            key: None,
+            prefix: None,
+            received_bytes: 0,
+            sent_bytes: 0,
+            stream: None,
+        }
+    }
+
+    /// Counts the message of a unary call.
+    pub(crate) fn received(&mut self, message: &Bytes) {
+        self.received_bytes = message.len() as u64;
+        self.meter.metrics.calls.received(self.received_bytes);
+        if let Some(key) = key_of(self.method, message) {
+            self.prefix = Some(Label::of_key(key));
+            self.key = self.meter.metrics.access_log.as_ref().map(|_| AccessSender::key(key));
+        }
+    }
+
+    /// Counts the response of a unary call, which is already framed.
+    pub(crate) fn sent(&mut self, frame: &Bytes) {
+        self.sent_bytes = message_bytes(frame);
+        self.meter.metrics.calls.sent(self.sent_bytes);
+    }
+
+    /// Counts the messages of a streaming call.
+    pub(crate) fn stream_meter(&mut self) -> Arc<StreamMeter> {
+        let meter = Arc::new(StreamMeter {
+            meter: Arc::clone(&self.meter),
+            is_load: is_load(self.method),
+            received_bytes: AtomicU64::new(0),
+            sent_bytes: AtomicU64::new(0),
+        });
+        self.stream = Some(Arc::clone(&meter));
+        meter
+    }
+
+    /// Sets the status of a call that the services have answered. They may have waited for the change that
+    /// makes its token valid.
+    pub(crate) fn end_answered<B: Backend>(&mut self, services: &Services<B>, code: Code) {
+        self.end(code);
+        if let TokenUser::Unknown(token) = &self.user {
+            self.user = TokenUser::of(token.clone(), services);
+        }
+    }
+
+    /// Sets the status of the call.
+    pub(crate) fn end(&mut self, code: Code) {
+        self.code = code;
+    }
+}
+
+impl TokenUser {
+    fn of<B: Backend>(token: AuthToken, services: &Services<B>) -> Self {
+        services.token_user(&token).map_or(Self::Unknown(token), Self::Known)
+    }
+}
+
+impl Drop for CallTimer {
+    fn drop(&mut self) {
+        let now = Instant::now();
+        let took = now - self.begun;
+        let took_us = took.as_micros() as u64;
+        self.meter.metrics.calls.handled(self.method, self.code, took_us);
+        if let Some(stream) = &self.stream {
+            self.received_bytes = stream.received_bytes.load(Relaxed);
+            self.sent_bytes = stream.sent_bytes.load(Relaxed);
+        } else if is_load(self.method) {
+            let bytes = self.received_bytes + self.sent_bytes;
+            let time_us = if waits_for_others(self.method) { 0 } else { took_us };
+            let load = Load { requests: 1, bytes, time_us };
+            self.meter.metrics.load.add(&self.meter.client.label, self.prefix.as_ref(), load, now);
+        }
+        if let Some(log) = &self.meter.metrics.access_log {
+            log.add(AccessRecord {
+                client: Arc::clone(&self.meter.client),
+                caller: match std::mem::replace(&mut self.user, TokenUser::None) {
+                    TokenUser::Known(caller) => Some(caller),
+                    TokenUser::None | TokenUser::Unknown(_) => None,
+                },
+                method: self.method,
+                key: self.key.take(),
+                code: self.code,
+                took,
+                received_bytes: self.received_bytes,
+                sent_bytes: self.sent_bytes,
+            });
+        }
+    }
+}
