@@ -132,6 +132,7 @@ impl<B: Backend> Services<B> {
             .propose(command.encode_for(self.reader().caller()), call.deadline)
             .await
             .map_err(|error| call.refusal(error))?;
+        self.confirm_state();
         match Reply::decode(&applied.reply) {
             Ok(Reply(reply)) => Ok(reply?),
             Err(error) => Err(Status::with(
@@ -164,7 +165,9 @@ impl<B: Backend> Services<B> {
     }
 
     pub(super) async fn read_barrier(&self, call: Call) -> Result<(), Status> {
-        self.backend().read_barrier(call.deadline).await.map_err(|error| call.refusal(error))
+        self.backend().read_barrier(call.deadline).await.map_err(|error| call.refusal(error))?;
+        self.confirm_state();
+        Ok(())
     }
 
     fn check_size(&self, bytes: usize) -> Result<(), Status> {

@@ -303,6 +303,15 @@ impl<B: Backend> Services<B> {
         self.inner.is_readable.store(has_state, Ordering::Release);
     }
 
+    /// To be called after a write or a read barrier has succeeded: the store then contains all earlier
+    /// writes, even if the barrier of the start is still waiting for its retry.
+    #[inline]
+    fn confirm_state(&self) {
+        if !self.inner.is_readable.load(Ordering::Relaxed) {
+            self.set_has_state(true);
+        }
+    }
+
     /// Waits until the store contains all writes that were acknowledged before the start. A
     /// new member that cannot reach its cluster stops waiting after a timeout.
     pub(crate) async fn served(&self) {

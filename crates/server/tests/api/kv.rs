@@ -400,6 +400,19 @@ async fn serializable_reads_and_watches_wait_until_the_state_is_loaded() {
     assert_eq!(reading.await.unwrap().unwrap().into_inner().count, 1);
 }
 
+/// A new leader can commit a write before it confirms the read with which a member checks its state.
+#[tokio::test]
+async fn a_write_or_a_linearizable_read_shows_that_the_state_is_loaded() {
+    let server = start().await;
+    let range = pb::RangeRequest { serializable: true, ..range_request("k", "") };
+    server.services.set_has_state(false);
+    server.put("k", "v").await;
+    assert_eq!(server.kv().range(range.clone()).await.unwrap().into_inner().count, 1);
+    server.services.set_has_state(false);
+    server.kv().range(range_request("k", "")).await.unwrap();
+    assert_eq!(server.kv().range(range).await.unwrap().into_inner().count, 1);
+}
+
 /// A codec for raw bytes.
 #[derive(Clone, Copy)]
 struct RawCodec;
