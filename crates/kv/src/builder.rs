@@ -4,7 +4,7 @@ use crate::auth::AuthTable;
 use crate::command::MemberAttributes;
 use crate::history::Version;
 use crate::machine::{Pinned, Store};
-use crate::store::arena::{Kind, SEGMENT_BYTES};
+use crate::store::arena::SEGMENT_BYTES;
 use crate::store::record::{REVISION_MAX, Record};
 use crate::store::value::Value;
 use crate::store::{At, State};
@@ -114,7 +114,7 @@ impl StoreBuilder {
             return Err(BuildError::InvalidVersion { revision });
         }
         self.last = at;
-        let is_later = self.state.load(Kind::Log, &record);
+        let is_later = self.state.load(&record);
         assert!(is_later, "all versions before this one have lower revisions");
         Ok(())
     }
@@ -161,7 +161,7 @@ impl StoreBuilder {
         if revision > self.last.0 {
             // Each revision from the compacted one on has a change. This one concerns no key that
             // clients can use.
-            self.state.load(Kind::Log, &Record::tombstone(revision, 0, &[]));
+            self.state.load(&Record::tombstone(revision, 0, &[]));
         }
         self.state.revision = revision;
         if compact_revision > self.state.compact_revision.max(0) {

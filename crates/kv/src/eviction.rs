@@ -7,6 +7,8 @@
 use crate::machine::LOCK_TIMEOUT;
 use crate::reader::Reader;
 use crate::store::State;
+use crate::store::arena::Transfer;
+use crate::store::value::Values;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -18,6 +20,12 @@ pub trait ValueStorage: Send + Sync {
 
     /// Asks the host to call [`Reader::transfer_values`] on another thread. Must not block.
     fn request_transfer(&self);
+
+    /// Asks the host to call [`Reader::load_values`] on another thread soon. Must not block.
+    fn request_load(&self);
+
+    /// Ends the process, because a snapshot became unreadable before its values were loaded.
+    fn snapshot_lost(&self, error: std::io::Error) -> !;
 }
 
 /// The bytes of one [`ValueStorage::write`].
@@ -39,6 +47,11 @@ pub(crate) struct Eviction {
 }
 
 impl Eviction {
+    /// How many bytes of the values in a snapshot are loaded with their keys.
+    pub(crate) fn immediate_bytes(&self) -> usize {
+        self.resident_bytes_max.min(4 << 20)
+    }
+
     /// Notifies the host if values must move.
     pub(crate) fn check(&self, state: &State) {
         if state.versioned.arena.next_transfer(self.resident_bytes_max).is_some() {
@@ -73,10 +86,30 @@ impl Reader {
             // No more values are read back until the waiting segments are evacuated.
             return has_sparse && self.evacuate();
         };
+        self.complete_transfer(transfer, moved);
+        true
+    }
+
+    /// Loads some of the values that [`restore_file`](driftless_machine::StateMachine::restore_file)
+    /// has left in its snapshot, where reads are slow. Returns whether there may be more to do.
+    pub fn load_values(&self) -> bool {
+        let transfer = self.shared().state.read().versioned.arena.next_deferred();
+        let Some((transfer, eviction)) = transfer.zip(self.shared().eviction.get()) else {
+            return false;
+        };
+        if let Some(moved) = transfer.execute(&*eviction.storage) {
+            self.complete_transfer(transfer, moved);
+        }
+        true
+    }
+
+    fn complete_transfer(&self, transfer: Transfer, moved: Values) {
+        // Outlives the lock: it may be the last user of a removed snapshot, which takes long to close.
+        let _source = transfer.source();
         loop {
-            if let Some(mut state) = shared.state.try_write_for(LOCK_TIMEOUT) {
+            if let Some(mut state) = self.shared().state.try_write_for(LOCK_TIMEOUT) {
                 state.versioned.arena.complete_transfer(transfer, moved);
-                return true;
+                return;
             }
             // A long read holds the lock, and a waiting writer would block all other reads.
             std::thread::park_timeout(10 * LOCK_TIMEOUT);

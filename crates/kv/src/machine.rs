@@ -12,12 +12,12 @@ use crate::eviction::{Eviction, ValueStorage};
 use crate::lease::LeaseHook;
 use crate::reader::Reader;
 use crate::reply::{ApplyError, Reply, Response};
-use crate::restore::restore;
+use crate::restore::{restore, restore_file};
 use crate::snapshot::FrozenState;
 use crate::store::State;
 use crate::store::arena::SEGMENT_BYTES;
 use bytes::Bytes;
-use driftless_machine::{Batch, Durable, RestoreError, Snapshot, StateMachine};
+use driftless_machine::{Batch, Durable, RestoreError, Snapshot, SnapshotFile, StateMachine};
 use parking_lot::{Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -96,6 +96,23 @@ impl Store {
     pub fn replace_token_key(&mut self, token_key: TokenKey) {
         let mut state = self.shared.state.write();
         Arc::make_mut(&mut state.auth.table).replace_token_key(token_key);
+    }
+
+    fn replace_state(&self, mut state: State) {
+        let (revision, clock_ms) = (state.revision, state.leases.records.clock_ms);
+        let old = {
+            let mut current = self.shared.state.write();
+            self.shared.generation.fetch_add(1, Ordering::Release);
+            // Counters for metrics must not decrease.
+            state.leases.counts = current.leases.counts;
+            state.auth.epoch = Arc::clone(&current.auth.epoch);
+            state.auth.publish();
+            std::mem::replace(&mut *current, state)
+        };
+        // Releasing a large state takes time, so do it without the lock.
+        drop(old);
+        self.shared.publish_revision(revision);
+        self.shared.publish_leases(clock_ms);
     }
 
     fn apply_if_short(&self, commands: &[Bytes]) -> Option<Vec<Bytes>> {
@@ -197,21 +214,18 @@ impl StateMachine for Store {
     }
 
     fn restore(&mut self, snapshot: &mut dyn std::io::Read) -> Result<(), RestoreError> {
-        let mut state = restore(snapshot, self.shared.segment_bytes, self.shared.eviction.get())?;
-        let (revision, clock_ms) = (state.revision, state.leases.records.clock_ms);
-        let old = {
-            let mut current = self.shared.state.write();
-            self.shared.generation.fetch_add(1, Ordering::Release);
-            // Counters for metrics must not decrease.
-            state.leases.counts = current.leases.counts;
-            state.auth.epoch = Arc::clone(&current.auth.epoch);
-            state.auth.publish();
-            std::mem::replace(&mut *current, state)
-        };
-        // Releasing a large state takes time, so do it without the lock.
-        drop(old);
-        self.shared.publish_revision(revision);
-        self.shared.publish_leases(clock_ms);
+        self.replace_state(restore(
+            snapshot,
+            self.shared.segment_bytes,
+            self.shared.eviction.get(),
+        )?);
+        Ok(())
+    }
+
+    fn restore_file(&mut self, mut file: Box<dyn SnapshotFile>) -> Result<(), RestoreError> {
+        let Some(eviction) = self.shared.eviction.get() else { return self.restore(&mut file) };
+        self.replace_state(restore_file(file, self.shared.segment_bytes, eviction)?);
+        eviction.storage.request_load();
         Ok(())
     }
 }

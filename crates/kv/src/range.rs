@@ -109,14 +109,14 @@ impl State {
             return Some(response);
         }
         let value = record.value.filter(|_| !request.keys_only).unwrap_or_default();
-        response.kvs.push(KeyValue {
+        response.kvs = vec![KeyValue {
             key: request.key.clone(),
             create_revision: record.create_revision,
             mod_revision: record.main,
             version: record.version,
             value: Bytes::from(load(value)?.into_owned()),
             lease: record.lease,
-        });
+        }];
         Some(response)
     }
 }

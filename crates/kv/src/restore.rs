@@ -1,21 +1,30 @@
 //! Reads [snapshots](crate::snapshot).
 
+mod blocks;
+mod deferred;
+
 use crate::auth::AuthTable;
 use crate::command::MemberAttributes;
 use crate::encoding::{Decoder, get_varint, unzigzag};
 use crate::eviction::Eviction;
 use crate::lease::table::{Lease, LeaseRecords};
 use crate::snapshot::{
-    AUTH, BLOCK_BYTES, BLOCK_HEAD_BYTES, END, LEASES, LOG, MAGIC, META, SETTLED, STANDBY, VERSION,
-    VERSION_WITHOUT_AUTH, VERSION_WITHOUT_LEASES, VERSION_WITHOUT_STANDBY, checksum, position,
+    AUTH, END, LEASES, LOG, META, SETTLED, STANDBY, VERSION_WITHOUT_AUTH, VERSION_WITHOUT_LEASES,
+    VERSION_WITHOUT_STANDBY, position,
 };
 use crate::standby::StandbyState;
 use crate::store::State;
 use crate::store::arena::Kind;
+use crate::store::index::{RangeEnd, Unindexed};
 use crate::store::record::{REVISION_MAX, Record};
+use crate::store::value::Value;
+use blocks::Blocks;
 use bytes::Bytes;
-use driftless_machine::RestoreError;
-use std::io::{self, Read};
+use deferred::{Deferred, Source};
+use driftless_machine::{RestoreError, SnapshotFile};
+use parking_lot::Mutex;
+use std::io::Read;
+use std::ops::ControlFlow;
 use std::sync::Arc;
 
 /// Reads a snapshot and returns its state. The content is checked.
@@ -24,6 +33,39 @@ pub(crate) fn restore(
     segment_bytes: usize,
     mut eviction: Option<&Eviction>,
 ) -> Result<State, RestoreError> {
+    let loading = read_blocks(input, segment_bytes, |loading| {
+        eviction = eviction.filter(|eviction| eviction.evict_now(&mut loading.state));
+    });
+    loading?.finish()
+}
+
+/// The same, but most values of a large snapshot are [`deferred`].
+pub(crate) fn restore_file(
+    mut file: Box<dyn SnapshotFile>,
+    segment_bytes: usize,
+    eviction: &Eviction,
+) -> Result<State, RestoreError> {
+    let start = file.stream_position()?;
+    let mut loading = read_blocks(&mut file, segment_bytes, |loading| {
+        let arena = &mut loading.state.versioned.arena;
+        if loading.deferred.is_none() && arena.resident_bytes() >= eviction.immediate_bytes() {
+            arena.close_open_segments();
+            loading.deferred = Some(Deferred::default());
+        }
+    })?;
+    if let Some(deferred) = loading.deferred.take() {
+        let source = Source { file: Mutex::new(file), start, host: Arc::clone(&eviction.storage) };
+        deferred.attach(&mut loading.state.versioned.arena, source);
+    }
+    loading.finish()
+}
+
+/// Reads all blocks, and calls `before_block` for each one but the first.
+fn read_blocks(
+    input: &mut dyn Read,
+    segment_bytes: usize,
+    mut before_block: impl FnMut(&mut Loading),
+) -> Result<Loading, RestoreError> {
     let mut blocks = Blocks::new(input);
     let version = blocks.start()?;
     if blocks.next()? != META {
@@ -41,6 +83,8 @@ pub(crate) fn restore(
             return Err(blocks.damaged("the blocks are in the wrong order"));
         }
         last = at;
+        before_block(&mut loading);
+        loading.offset = blocks.payload_offset();
         let loaded = match kind {
             LEASES => loading.load_leases(blocks.payload()),
             AUTH => loading.load_auth(blocks.payload()),
@@ -48,119 +92,26 @@ pub(crate) fn restore(
             SETTLED => loading.load(Kind::Settled, blocks.payload()),
             LOG => loading.load(Kind::Log, blocks.payload()),
             END => {
-                let state = loading.end(blocks.payload()).map_err(|what| blocks.damaged(what))?;
+                loading.end(blocks.payload()).map_err(|what| blocks.damaged(what))?;
                 blocks.end()?;
-                return Ok(state);
+                return Ok(loading);
             }
             _ => Err("the first block is repeated"),
         };
         loaded.map_err(|what| blocks.damaged(what))?;
-        eviction = eviction.filter(|eviction| eviction.evict_now(&mut loading.state));
     }
-}
-
-/// Reads the blocks of a snapshot.
-struct Blocks<'a> {
-    input: &'a mut dyn Read,
-    offset: u64,
-    number: u64,
-    /// Begins with the payload of the last block.
-    buffer: Vec<u8>,
-    length: usize,
-}
-
-impl<'a> Blocks<'a> {
-    fn new(input: &'a mut dyn Read) -> Self {
-        // Nearly all blocks fit into this buffer.
-        Self { input, offset: 0, number: 0, buffer: vec![0; 2 * BLOCK_BYTES], length: 0 }
-    }
-
-    /// The payload of the last block.
-    fn payload(&self) -> &[u8] {
-        &self.buffer[..self.length]
-    }
-
-    fn damaged(&self, what: &'static str) -> RestoreError {
-        RestoreError::Damaged { offset: self.offset, what }
-    }
-
-    /// Reads the version.
-    fn start(&mut self) -> Result<u32, RestoreError> {
-        let mut magic = [0; 8];
-        self.read_exact(&mut magic)?;
-        if magic != MAGIC {
-            return Err(self.damaged("this is not a snapshot of a key-value store"));
-        }
-        let mut version = [0; 4];
-        self.read_exact(&mut version)?;
-        match u32::from_le_bytes(version) {
-            0 => Err(self.damaged("format 0 does not exist")),
-            found @ ..=VERSION => Ok(found),
-            found => Err(RestoreError::NewerVersion { found, known: VERSION }),
-        }
-    }
-
-    /// Reads the next block and returns its kind.
-    fn next(&mut self) -> Result<u8, RestoreError> {
-        let mut head = [0; BLOCK_HEAD_BYTES];
-        self.read_exact(&mut head)?;
-        let kind = head[0];
-        let length: [u8; 8] = head[1..9].try_into().expect("eight bytes");
-        let expected: [u8; 4] = head[9..].try_into().expect("four bytes");
-        let limit = u64::from_le_bytes(length);
-        self.length = if limit <= self.buffer.len() as u64 {
-            read_up_to(self.input, &mut self.buffer[..limit as usize])?
-        } else {
-            // Allocate memory while reading, and not by the length, which may be wrong.
-            self.buffer.clear();
-            (&mut *self.input).take(limit).read_to_end(&mut self.buffer)?
-        };
-        self.offset += self.length as u64;
-        if self.length as u64 != limit {
-            return Err(self.damaged("the snapshot ends too early"));
-        }
-        if checksum(self.number, kind, length, self.payload()) != u32::from_le_bytes(expected) {
-            return Err(self.damaged("a block does not match its checksum"));
-        }
-        self.number += 1;
-        Ok(kind)
-    }
-
-    fn end(&mut self) -> Result<(), RestoreError> {
-        let mut byte = [0];
-        match self.input.read(&mut byte)? {
-            0 => Ok(()),
-            _ => Err(self.damaged("there is data after the end")),
-        }
-    }
-
-    fn read_exact(&mut self, bytes: &mut [u8]) -> Result<(), RestoreError> {
-        self.input.read_exact(bytes).map_err(|error| match error.kind() {
-            io::ErrorKind::UnexpectedEof => self.damaged("the snapshot ends too early"),
-            _ => RestoreError::Io(error),
-        })?;
-        self.offset += bytes.len() as u64;
-        Ok(())
-    }
-}
-
-/// Reads until `bytes` is full or the input ends. Returns the number of bytes.
-fn read_up_to(input: &mut dyn Read, bytes: &mut [u8]) -> io::Result<usize> {
-    let mut length = 0;
-    while length < bytes.len() {
-        match input.read(&mut bytes[length..]) {
-            Ok(0) => break,
-            Ok(read) => length += read,
-            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-            Err(error) => return Err(error),
-        }
-    }
-    Ok(length)
 }
 
 /// A state that is being restored.
 struct Loading {
     state: State,
+    unindexed: Unindexed,
+    /// Set if the values of further records are not copied.
+    deferred: Option<Deferred>,
+    /// The position of the next record in the snapshot.
+    offset: u64,
+    /// Whether any record is attached to a lease.
+    has_attached: bool,
     records: u64,
     /// The number of leases in the snapshot.
     leases: u64,
@@ -205,7 +156,18 @@ impl Loading {
         state.leases.records = lease_records;
         let needs_auth = version > VERSION_WITHOUT_AUTH;
         let needs_standby = version > VERSION_WITHOUT_STANDBY;
-        Ok(Self { state, records: 0, leases, needs_auth, needs_standby, last: (1, 0) })
+        Ok(Self {
+            state,
+            unindexed: Unindexed::default(),
+            deferred: None,
+            offset: 0,
+            has_attached: false,
+            records: 0,
+            leases,
+            needs_auth,
+            needs_standby,
+            last: (1, 0),
+        })
     }
 
     fn load_leases(&mut self, payload: &[u8]) -> Result<(), &'static str> {
@@ -249,9 +211,16 @@ impl Loading {
             let encoded;
             (encoded, rest) = rest.split_at(size);
             self.check(kind, &record)?;
-            if !self.state.load_encoded(kind, &record, encoded) {
-                return Err("the records are in the wrong order");
+            let (head, value) = encoded.split_at(size - record.value.map_or(0, Value::len));
+            let (arena, end) = (&mut self.state.versioned.arena, self.offset + size as u64);
+            let copied = if self.deferred.is_some() { &[] } else { value };
+            let location = arena.append_encoded(kind, record.main, (head, copied), value.len());
+            if let Some(deferred) = &mut self.deferred {
+                deferred.push(location.segment(), self.offset..end, value.len());
             }
+            self.offset = end;
+            self.unindexed.push(&record, location);
+            self.has_attached |= record.attached_lease() != 0;
             self.records += 1;
         }
         Ok(())
@@ -277,7 +246,38 @@ impl Loading {
         }
     }
 
-    fn end(self, payload: &[u8]) -> Result<State, &'static str> {
+    /// Builds the index, counts the keys, and attaches them to their leases.
+    fn index_keys(&mut self) -> Result<(), &'static str> {
+        let State { index, versioned, leases, live_keys, compact_revision, .. } = &mut self.state;
+        *index = std::mem::take(&mut self.unindexed).into_index(versioned);
+        let mut result = Ok(());
+        index.visit(versioned, &[], RangeEnd::Open, |entries| {
+            for &entry in entries {
+                *live_keys += usize::from(!entry.is_deleted());
+                if versioned.len(entry) > 1
+                    && versioned.arena.record(versioned.get(entry, 1)).main < *compact_revision
+                {
+                    result = Err("a key has several settled records");
+                }
+                if self.has_attached {
+                    let newest = versioned.arena.record(versioned.newest(entry));
+                    leases.move_key(newest.key, 0, newest.attached_lease());
+                }
+            }
+            ControlFlow::Continue(())
+        });
+        if !self.state.leases.is_consistent() {
+            return Err("a key is attached to a missing lease");
+        }
+        result
+    }
+
+    fn finish(mut self) -> Result<State, RestoreError> {
+        self.index_keys().map_err(|what| RestoreError::Damaged { offset: self.offset, what })?;
+        Ok(self.state)
+    }
+
+    fn end(&self, payload: &[u8]) -> Result<(), &'static str> {
         let mut at = 0;
         if get_varint(payload, &mut at) != Some(self.records) || at != payload.len() {
             return Err("records are missing");
@@ -291,13 +291,10 @@ impl Loading {
         if self.needs_standby {
             return Err("the state of the standby is missing");
         }
-        if !self.state.leases.is_consistent() {
-            return Err("a key is attached to a missing lease");
-        }
         // All revisions from the compacted one on must be included.
         if self.last.0 != self.state.revision {
             return Err("the last revision is missing");
         }
-        Ok(self.state)
+        Ok(())
     }
 }

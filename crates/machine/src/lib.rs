@@ -179,4 +179,15 @@ pub trait StateMachine: Send + 'static {
 
     /// Replaces the state with that of a snapshot, atomically, even if the process crashes.
     fn restore(&mut self, snapshot: &mut dyn std::io::Read) -> Result<(), RestoreError>;
+
+    /// The same for a state machine that keeps the file, to load a part of it later. Its snapshot
+    /// begins at the current position. The file occupies the disk until it is dropped.
+    fn restore_file(&mut self, mut file: Box<dyn SnapshotFile>) -> Result<(), RestoreError> {
+        self.restore(&mut file)
+    }
 }
+
+/// An open snapshot: see [`StateMachine::restore_file`]. The read of a damaged part fails.
+pub trait SnapshotFile: std::io::Read + std::io::Seek + Send {}
+
+impl<F: std::io::Read + std::io::Seek + Send> SnapshotFile for F {}

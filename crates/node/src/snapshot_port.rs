@@ -96,7 +96,7 @@ impl<D: Disk + Clone> SnapshotPort<D> {
             reader.verify().map_err(|error| error.to_string())?;
         }
         let sidecar = read_sidecar(&mut reader).map_err(|error| error.to_string())?;
-        machine.restore(&mut reader).map_err(|error| error.to_string())?;
+        machine.restore_file(Box::new(reader)).map_err(|error| error.to_string())?;
         Ok(Some(sidecar))
     }
 

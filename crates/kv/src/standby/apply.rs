@@ -5,7 +5,6 @@ use crate::auth::AuthTable;
 use crate::command::{Command, KeyValue};
 use crate::lease::LeaseCommand;
 use crate::reply::{ApplyError, Response};
-use crate::store::arena::Kind;
 use crate::store::record::{REVISION_MAX, Record};
 use crate::store::value::Value;
 use crate::store::{At, State};
@@ -162,7 +161,7 @@ impl State {
                     Record { main, sub, create_revision, version, lease, key, value }
                 }
             };
-            let is_later = self.load(Kind::Log, &record);
+            let is_later = self.load(&record);
             assert!(is_later, "all versions before this revision have lower revisions");
             self.written += 1;
         }

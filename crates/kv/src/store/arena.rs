@@ -12,6 +12,8 @@
 
 mod transfer;
 
+pub(crate) use transfer::Transfer;
+
 use super::record::Record;
 use super::value::{Value, Values};
 use std::collections::{BTreeMap, VecDeque};
@@ -112,6 +114,8 @@ pub(crate) struct Arena {
     sparse_evicted: VecDeque<u32>,
     /// The closed segments whose values can be evicted, by their serial numbers.
     evictable: BTreeMap<u64, u32>,
+    /// The segments whose values are still in a snapshot, by their serial numbers.
+    deferred: BTreeMap<u64, u32>,
     next_serial: u64,
     /// Buffers of evicted values, for the next segments. New memory costs a fault for each page.
     spare: Vec<Vec<u8>>,
@@ -137,6 +141,7 @@ impl Arena {
             sparse: VecDeque::new(),
             sparse_evicted: VecDeque::new(),
             evictable: BTreeMap::new(),
+            deferred: BTreeMap::new(),
             next_serial: 0,
             spare: Vec::new(),
             resident: 0,
@@ -194,19 +199,22 @@ impl Arena {
         head.clear();
         record.encode_head(&mut head);
         let value = record.value.unwrap_or_default().load();
-        let location = self.append_encoded(kind, record.main, (&head, &value));
+        let location = self.append_encoded(kind, record.main, (&head, &value), value.len());
         self.head = head;
         location
     }
 
-    /// Stores a valid record of revision `main` whose head is already encoded.
+    /// Stores a valid record of revision `main` whose head is already encoded. If `value` is omitted,
+    /// its segment must be [deferred](Self::defer) before it is read.
+    #[inline]
     pub(crate) fn append_encoded(
         &mut self,
         kind: Kind,
         main: i64,
         (head, value): (&[u8], &[u8]),
+        value_bytes: usize,
     ) -> Location {
-        let size = head.len() + value.len();
+        let size = head.len() + value_bytes;
         let (number, is_exclusive) = self.segment_with_space(kind, size);
         let segment = self.segment_mut(number);
         let Values::Open(values) = &mut segment.values else {
@@ -214,9 +222,9 @@ impl Arena {
         };
         let offset = segment.heads.len();
         segment.heads.extend_from_slice(head);
-        segment.heads.extend_from_slice(&(values.len() as u32).to_le_bytes());
+        segment.heads.extend_from_slice(&(segment.value_bytes as u32).to_le_bytes());
         values.extend_from_slice(value);
-        segment.value_bytes += value.len();
+        segment.value_bytes += value_bytes;
         segment.size += size;
         segment.live += size;
         if kind == Kind::Log {
@@ -237,6 +245,7 @@ impl Arena {
     }
 
     /// A segment with space for a record of `size` bytes, and whether it is only for this one.
+    #[inline]
     fn segment_with_space(&mut self, kind: Kind, size: usize) -> (u32, bool) {
         let open = match kind {
             Kind::Log => self.open_log,
@@ -249,6 +258,11 @@ impl Arena {
             }
             self.close(number);
         }
+        self.open_segment(kind, size)
+    }
+
+    #[cold]
+    fn open_segment(&mut self, kind: Kind, size: usize) -> (u32, bool) {
         // A large record gets its own segment.
         let is_exclusive = size > self.segment_bytes / 16;
         let values = if is_exclusive {
@@ -285,6 +299,13 @@ impl Arena {
             Kind::Settled => self.open_settled = open,
         }
         (number, is_exclusive)
+    }
+
+    /// Further records begin new segments.
+    pub(crate) fn close_open_segments(&mut self) {
+        for number in [self.open_log, self.open_settled].into_iter().flatten() {
+            self.close(number);
+        }
     }
 
     /// Closes a segment for further records.
@@ -327,10 +348,11 @@ impl Arena {
         let sparse = segment.live * 2 <= segment.size;
         if segment.kind == Kind::Settled && sparse && !segment.evacuates && !open {
             segment.evacuates = true;
+            let serial = segment.serial;
             if matches!(segment.values, Values::Evicted(_)) {
+                self.deferred.remove(&serial);
                 self.sparse_evicted.push_back(number);
             } else {
-                let serial = segment.serial;
                 self.evictable.remove(&serial);
                 self.sparse.push_back(number);
             }

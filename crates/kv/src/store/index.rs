@@ -8,10 +8,14 @@
 //! An entry also has fifteen bits of the key's hash. A lookup compares these first, and so
 //! rarely reads a record of another key, which would be a cache miss.
 
+mod bulk;
+mod separator;
+
+pub(crate) use bulk::Unindexed;
+
 use super::arena::{Arena, LOCATION_BITS, Location};
 use super::record::Record;
-use std::borrow::Borrow;
-use std::cmp::Ordering;
+use separator::{Separator, common_bytes};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::{Bound, ControlFlow, Range};
 
@@ -335,7 +339,7 @@ impl Index {
         key: &[u8],
         change: impl FnOnce(&mut Versioned, Option<Entry>) -> (Option<Entry>, R),
     ) -> R {
-        // Most of a snapshot is in the order of keys, and many applications add keys in order.
+        // Many applications add keys in order.
         let last = self.leaves.last_entry().expect("the first leaf always exists");
         let last_key = last.get().0.last().map(|entry| versioned.key(*entry));
         let is_after_all = last_key.is_some_and(|last_key| last_key < key);
@@ -436,62 +440,6 @@ impl Index {
     }
 }
 
-/// A key that separates two leaves. Short ones are stored in place, because a search compares
-/// about a dozen of them, and each pointer would be a cache miss.
-#[derive(Clone)]
-enum Separator {
-    Short { length: u8, bytes: [u8; SHORT_MAX] },
-    Long(Box<[u8]>),
-}
-
-const SHORT_MAX: usize = 30;
-
-impl Separator {
-    fn new(key: &[u8]) -> Self {
-        if key.len() > SHORT_MAX {
-            return Self::Long(key.into());
-        }
-        let mut bytes = [0; SHORT_MAX];
-        bytes[..key.len()].copy_from_slice(key);
-        Self::Short { length: key.len() as u8, bytes }
-    }
-
-    #[inline]
-    fn bytes(&self) -> &[u8] {
-        match self {
-            Self::Short { length, bytes } => &bytes[..usize::from(*length)],
-            Self::Long(bytes) => bytes,
-        }
-    }
-}
-
-impl Borrow<[u8]> for Separator {
-    #[inline]
-    fn borrow(&self) -> &[u8] {
-        self.bytes()
-    }
-}
-
-impl PartialEq for Separator {
-    fn eq(&self, other: &Self) -> bool {
-        self.bytes() == other.bytes()
-    }
-}
-
-impl Eq for Separator {}
-
-impl PartialOrd for Separator {
-    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
-        Some(self.cmp(other))
-    }
-}
-
-impl Ord for Separator {
-    fn cmp(&self, other: &Self) -> Ordering {
-        self.bytes().cmp(other.bytes())
-    }
-}
-
 fn up_to(key: &[u8]) -> (Bound<&[u8]>, Bound<&[u8]>) {
     (Bound::Unbounded, Bound::Included(key))
 }
@@ -543,7 +491,6 @@ impl Leaf {
         }
         let below = versioned.key(*self.0.last().expect("half of a full leaf"));
         let above = versioned.key(*right.0.first().expect("half of a full leaf"));
-        let common = below.iter().zip(above).take_while(|(a, b)| a == b).count();
-        (Separator::new(&above[..=common]), right)
+        (Separator::between(below, above), right)
     }
 }

@@ -12,7 +12,7 @@ use crate::auth::AuthState;
 use crate::command::{KeyValue, MemberAttributes, MemberIntent};
 use crate::lease::table::LeaseTable;
 use crate::standby::StandbyState;
-use arena::{Arena, Kind, Location};
+use arena::{Kind, Location};
 use bytes::Bytes;
 use index::{Entry, Index, RangeEnd, Versioned, Versions};
 use record::Record;
@@ -29,6 +29,8 @@ pub(crate) enum At {
     Revision(i64),
 }
 
+/// Aligned, so that it shares no cache line with its lock, which every read changes.
+#[repr(align(128))]
 pub(crate) struct State {
     pub(crate) index: Index,
     pub(crate) versioned: Versioned,
@@ -205,25 +207,9 @@ impl State {
         self.live_keys -= 1;
     }
 
-    /// Adds a record of a snapshot, or of the source of a standby cluster: first those from before the
-    /// compacted revision in any order, then the others in their order. Returns false if the order is
-    /// wrong.
-    pub(crate) fn load(&mut self, kind: Kind, record: &Record<'_>) -> bool {
-        self.load_with(kind, record, |arena| arena.append(kind, record))
-    }
-
-    /// The same for a record that is already encoded, as in a snapshot.
-    pub(crate) fn load_encoded(&mut self, kind: Kind, record: &Record<'_>, encoded: &[u8]) -> bool {
-        let parts = encoded.split_at(encoded.len() - record.value.map_or(0, Value::len));
-        self.load_with(kind, record, |arena| arena.append_encoded(kind, record.main, parts))
-    }
-
-    fn load_with(
-        &mut self,
-        kind: Kind,
-        record: &Record<'_>,
-        append: impl FnOnce(&mut Arena) -> Location,
-    ) -> bool {
+    /// Adds a record of an import, or of the source of a standby cluster. Returns false if its key has
+    /// a later version.
+    pub(crate) fn load(&mut self, record: &Record<'_>) -> bool {
         let mut added = 0_isize;
         let mut old_lease = 0;
         let in_order = self.index.update(&mut self.versioned, record.key, |versioned, entry| {
@@ -232,13 +218,13 @@ impl State {
             if let Some(entry) = entry {
                 let newest = versioned.arena.record(versioned.newest(entry));
                 let later = (newest.main, newest.sub) < (record.main, record.sub);
-                if kind == Kind::Settled || !later {
+                if !later {
                     return (Some(entry), false);
                 }
                 old_lease = newest.attached_lease();
             }
             added = isize::from(!deleted) - isize::from(!was_deleted);
-            let location = append(&mut versioned.arena);
+            let location = versioned.arena.append(Kind::Log, record);
             let entry = match entry {
                 Some(entry) => versioned.push(entry, location, deleted),
                 None => Entry::new(record.key, Versions::One(location), deleted),

@@ -1,6 +1,7 @@
 //! Random histories: every reply, every read at every revision and every event must match the
 //! model.
 
+use crate::deferred_values::restore_file;
 use crate::eviction::{evicting, transfer_all};
 use crate::model::Model;
 use crate::random::Random;
@@ -45,6 +46,7 @@ fn check_events(reader: &Reader, model: &Model, context: &str) {
 #[test]
 fn random_histories_match_the_model() {
     let (mut applied, mut refused, mut compactions, mut evicted_reads) = (0, 0, 0, 0);
+    let mut loads = 0;
     for seed in 0..3_000 {
         let mut random = Random(seed);
         // With small segments a history spans several, which are freed while it runs.
@@ -87,7 +89,11 @@ fn random_histories_match_the_model() {
         assert_eq!(snapshot(&mut batched, 1 << 20), bytes, "{context}");
         evicted_reads += disk.reads.load(Relaxed);
         let (mut restored, _) = evicting(segment_bytes, resident_bytes);
-        restored.restore(&mut &bytes[..]).expect("a whole snapshot");
+        if seed % 3 == 0 {
+            restored.restore(&mut &bytes[..]).expect("a whole snapshot");
+        } else {
+            restore_file(&mut restored, &bytes);
+        }
         let reader = restored.reader();
         assert_eq!(reader.hash(0), batched.reader().hash(0), "{context}");
         check_reads(&mut random, &reader, &model, &context);
@@ -98,9 +104,13 @@ fn random_histories_match_the_model() {
             let command = random.command(model.revision);
             let expected = model.apply(&command);
             assert_eq!(apply(&mut restored, command.clone()), expected, "{command:?}, {context}");
+            loads += u64::from(random.one_in(2) && reader.load_values());
+            reader.transfer_values();
         }
+        check_events(&reader, &model, &context);
     }
     assert!(evicted_reads > 10_000, "{evicted_reads} reads of evicted values");
+    assert!(loads > 500, "{loads} segments were loaded from snapshots");
     assert!(applied > 30_000, "{applied} were applied");
     assert!(refused > 3_000, "{refused} were refused");
     assert!(compactions > 500, "{compactions} compactions");

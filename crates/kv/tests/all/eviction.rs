@@ -3,6 +3,7 @@
 use crate::support::{do_compact, do_put, range, snapshot};
 use driftless_kv::{Store, StoredValues, ValueStorage};
 use driftless_machine::StateMachine;
+use std::io;
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
@@ -13,6 +14,7 @@ pub struct Disk {
     pub bytes: AtomicUsize,
     pub reads: AtomicUsize,
     pub requests: AtomicUsize,
+    pub load_requests: AtomicUsize,
     pub is_full: AtomicBool,
     pub is_uncached: AtomicBool,
 }
@@ -31,6 +33,14 @@ impl ValueStorage for Storage {
 
     fn request_transfer(&self) {
         self.0.requests.fetch_add(1, Relaxed);
+    }
+
+    fn request_load(&self) {
+        self.0.load_requests.fetch_add(1, Relaxed);
+    }
+
+    fn snapshot_lost(&self, error: io::Error) -> ! {
+        panic!("the snapshot is lost: {error}")
     }
 }
 
@@ -63,11 +73,11 @@ pub fn transfer_all(store: &Store) {
 }
 
 /// Writes values of 100 bytes.
-fn fill(store: &mut Store, keys: impl Iterator<Item = usize>) -> i64 {
+pub fn fill(store: &mut Store, keys: impl Iterator<Item = usize>) -> i64 {
     keys.fold(0, |_, key| do_put(store, &format!("k{key:04}"), &format!("{key:0100}")))
 }
 
-fn assert_complete(store: &Store) {
+pub fn assert_complete(store: &Store) {
     let kvs = store.reader().range(&range("k", "l")).unwrap().kvs;
     assert!(kvs.into_iter().map(|kv| kv.value).eq((0..1000).map(|key| format!("{key:0100}"))));
 }

@@ -37,6 +37,9 @@ const WRITE_BACK_DELAY: Duration = Duration::from_secs(2);
 /// Older ranges are left to the kernel, which begins to write them after 30 seconds.
 const WRITE_BACK_AGE_MAX: Duration = Duration::from_secs(25);
 
+/// The values of a snapshot are loaded this long after its keys. Until then, the cores apply the log.
+const LOAD_DELAY: Duration = Duration::from_secs(1);
+
 /// The thread that evicts values. It stops when this is dropped.
 pub(crate) struct Evictor(Arc<ValueFile>);
 
@@ -68,6 +71,8 @@ struct ValueFile {
     space: Mutex<FreeSpace>,
     /// The ranges that are not written back, and when they were written.
     dirty: Mutex<VecDeque<(Instant, Range<u64>)>>,
+    /// When the store asked to load the values of a snapshot, until all are loaded.
+    load_requested: Mutex<Option<Instant>>,
     thread: OnceLock<Thread>,
     has_failed: AtomicBool,
     is_stopped: AtomicBool,
@@ -88,6 +93,7 @@ impl ValueFile {
             open: OnceLock::new(),
             space: Mutex::default(),
             dirty: Mutex::default(),
+            load_requested: Mutex::default(),
             thread: OnceLock::new(),
             has_failed: AtomicBool::new(false),
             is_stopped: AtomicBool::new(false),
@@ -102,17 +108,25 @@ impl ValueFile {
                 self.write_back();
                 maintained = Instant::now();
             }
-            if reader.transfer_values() {
+            if reader.transfer_values() || self.load_values(reader) {
                 continue;
             }
             if self.has_failed.load(Relaxed) {
                 // Every write of a client requests another attempt.
                 thread::sleep(IDLE_INTERVAL);
             } else {
-                let is_clean = self.dirty.lock().is_empty();
-                thread::park_timeout(if is_clean { IDLE_INTERVAL } else { WRITE_BACK_INTERVAL });
+                let is_idle = self.dirty.lock().is_empty() && self.load_requested.lock().is_none();
+                thread::park_timeout(if is_idle { IDLE_INTERVAL } else { WRITE_BACK_INTERVAL });
             }
         }
+    }
+
+    /// Loads some values of a snapshot, if that is due. Returns whether there may be more.
+    fn load_values(&self, reader: &Reader) -> bool {
+        let due = self.load_requested.lock().take_if(|at| at.elapsed() >= LOAD_DELAY);
+        let Some(requested) = due.filter(|_| reader.load_values()) else { return false };
+        self.load_requested.lock().get_or_insert(requested);
+        true
     }
 
     fn try_write(&self, values: &[u8]) -> io::Result<Extent> {
@@ -175,6 +189,19 @@ impl ValueStorage for ValueFile {
             );
         }
         Some(Arc::new(written.ok()?))
+    }
+
+    fn request_load(&self) {
+        *self.load_requested.lock() = Some(Instant::now());
+        self.request_transfer();
+    }
+
+    fn snapshot_lost(&self, error: io::Error) -> ! {
+        log::error!(
+            "this member stops, because it cannot read a value from its snapshot: {error}. Check \
+             the disk of the data directory, and restart the member"
+        );
+        std::process::exit(1)
     }
 
     fn request_transfer(&self) {

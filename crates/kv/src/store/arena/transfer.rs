@@ -19,7 +19,7 @@ pub(crate) enum Transfer {
         segment: u32,
         values: Arc<Vec<u8>>,
     },
-    /// Before an evacuation. `length` is `None` if no value is needed any more.
+    /// Before an evacuation, or from a snapshot. `length` is `None` if no value is needed any more.
     ReadBack {
         segment: u32,
         stored: Arc<dyn StoredValues>,
@@ -28,6 +28,12 @@ pub(crate) enum Transfer {
 }
 
 impl Transfer {
+    /// The stored values that it reads.
+    pub(crate) fn source(&self) -> Option<Arc<dyn StoredValues>> {
+        let Self::ReadBack { stored, .. } = self else { return None };
+        Some(Arc::clone(stored))
+    }
+
     /// Returns the values in their new place. `None` if the storage has no space.
     pub(crate) fn execute(&self, storage: &dyn ValueStorage) -> Option<Values> {
         Some(match self {
@@ -67,6 +73,22 @@ impl Arena {
         (self.resident > resident_bytes_max).then(|| self.transfer(*number))
     }
 
+    /// Sets the source for the omitted values of a closed segment.
+    pub(crate) fn defer(&mut self, number: u32, stored: Arc<dyn StoredValues>) {
+        let segment = self.segment_mut(number);
+        if segment.value_bytes > 0 {
+            segment.values = Values::Evicted(stored);
+            let serial = segment.serial;
+            self.evictable.remove(&serial);
+            self.deferred.insert(serial, number);
+        }
+    }
+
+    /// The transfer that loads the oldest deferred values.
+    pub(crate) fn next_deferred(&self) -> Option<Transfer> {
+        self.deferred.first_key_value().map(|(_, number)| self.transfer(*number))
+    }
+
     fn transfer(&self, number: u32) -> Transfer {
         let segment = self.segment(number);
         match &segment.values {
@@ -74,7 +96,8 @@ impl Arena {
                 Transfer::Evict { segment: number, values: Arc::clone(values) }
             }
             Values::Evicted(stored) => {
-                let length = (segment.live > 0).then_some(segment.value_bytes);
+                let is_needed = segment.live > 0 || !segment.evacuates;
+                let length = is_needed.then_some(segment.value_bytes);
                 Transfer::ReadBack { segment: number, stored: Arc::clone(stored), length }
             }
             Values::Open(_) => unreachable!("an open segment is neither evicted nor evacuated"),
@@ -98,6 +121,12 @@ impl Arena {
             {
                 self.sparse.extend(self.sparse_evicted.pop_front());
                 self.resident += length.unwrap_or(0);
+            }
+            (Transfer::ReadBack { stored, .. }, Values::Evicted(current))
+                if Arc::ptr_eq(stored, current) && self.deferred.contains_key(&segment.serial) =>
+            {
+                self.evictable.extend(self.deferred.remove_entry(&segment.serial));
+                self.resident += segment.value_bytes;
             }
             _ => return,
         }
