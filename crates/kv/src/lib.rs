@@ -51,6 +51,7 @@ mod snapshot;
 pub mod standby;
 mod store;
 mod txn;
+mod unloaded;
 mod watch;
 
 pub use builder::{BuildError, StoreBuilder};
@@ -69,4 +70,5 @@ pub use reply::{
     ApplyError, CompactionResponse, DeleteRangeResponse, PutResponse, RangeResponse, ReadError,
     Reply, Response, ResponseOp, TxnResponse,
 };
+pub use unloaded::Unloaded;
 pub use watch::{Compacted, Event, EventKind, Events, Follower, RevisionEvents};

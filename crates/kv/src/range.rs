@@ -246,11 +246,10 @@ impl<'a> Scan<'a> {
         self.step_bytes = bytes.min(STEP_BYTES);
     }
 
-    /// Removes the keys that were collected since the last call from an unsorted scan.
-    pub(crate) fn take(&mut self) -> Vec<KeyValue> {
-        self.collect();
-        self.wanted = self.wanted.saturating_sub(self.kvs.len());
-        std::mem::take(&mut self.kvs)
+    /// Removes the keys of the last step from an unsorted scan.
+    pub(crate) fn take(&mut self) -> Copier {
+        self.wanted = self.wanted.saturating_sub(self.copier.len());
+        std::mem::take(&mut self.copier)
     }
 
     /// The number of keys that were visited so far, regardless of limit and filters.

@@ -7,6 +7,7 @@ use crate::range::Scan;
 use crate::reader::read_at;
 use crate::reply::{RangeResponse, ReadError};
 use crate::store::At;
+use crate::unloaded::Unloaded;
 use std::sync::Arc;
 
 /// A part of the response to a range request. All parts together have the content of
@@ -68,6 +69,11 @@ impl<'a> RangeParts<'a> {
 
     /// Reads the next part. Must not be called after [`RangePart::End`].
     pub fn next_part(&mut self) -> Result<RangePart, ReadError> {
+        self.next_part_unloaded().map(Unloaded::load)
+    }
+
+    /// The same without waiting for evicted values.
+    pub fn next_part_unloaded(&mut self) -> Result<Unloaded<RangePart>, ReadError> {
         let state = self.shared.state.read();
         // For each part, because the permission may end between them.
         let rights = state.rights(self.caller.as_deref())?;
@@ -87,21 +93,20 @@ impl<'a> RangeParts<'a> {
         };
         self.revisions = Some(revisions);
         let at = read_at(&state, revisions.read);
-        if self.request.range_end.is_empty() {
-            return Ok(RangePart::End(state.range_point(self.request, at, revisions.header)));
-        }
         let has_ended = self.scan.step(&state, at).is_break();
         drop(state);
-        let mut kvs = self.scan.take();
-        if kvs.len() > self.keys_left {
-            kvs.truncate(self.keys_left);
-            self.more = true;
-        }
-        self.keys_left -= kvs.len();
-        if !has_ended {
-            return Ok(RangePart::Keys(kvs));
-        }
+        let copier = self.scan.take();
+        let keys = copier.len().min(self.keys_left);
+        self.more |= keys < copier.len();
+        self.keys_left -= keys;
         let (revision, more, count) = (revisions.header, self.more, self.scan.count());
-        Ok(RangePart::End(RangeResponse { revision, kvs, more, count }))
+        Ok(Unloaded::new(copier, move |mut kvs| {
+            kvs.truncate(keys);
+            if has_ended {
+                RangePart::End(RangeResponse { revision, kvs, more, count })
+            } else {
+                RangePart::Keys(kvs)
+            }
+        }))
     }
 }

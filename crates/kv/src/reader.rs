@@ -13,7 +13,8 @@ use crate::store::index::RangeEnd;
 use crate::store::record::Record;
 use crate::store::value::Value;
 use crate::store::{At, Copier, State};
-use crate::watch::{self, Compacted, Event, Events, Follower};
+use crate::unloaded::Unloaded;
+use crate::watch::{self, Compacted, CopiedEvents, Event, Events, Follower};
 use parking_lot::RwLockReadGuard;
 use std::collections::BTreeSet;
 use std::fmt;
@@ -284,12 +285,21 @@ impl Reader {
         revisions_max: usize,
         bytes_max: usize,
     ) -> Result<Events, Compacted> {
+        self.events_unloaded(from_revision, revisions_max, bytes_max).map(Unloaded::load)
+    }
+
+    /// The same without waiting for evicted values.
+    pub fn events_unloaded(
+        &self,
+        from_revision: i64,
+        revisions_max: usize,
+        bytes_max: usize,
+    ) -> Result<Unloaded<Events>, Compacted> {
         if from_revision > self.shared.revision() {
-            return Ok(Events { revisions: Vec::new(), next_revision: from_revision });
+            return Ok(CopiedEvents::none(from_revision).into());
         }
-        let copied =
-            watch::events(&self.shared.state.read(), from_revision, revisions_max, bytes_max)?;
-        Ok(copied.finish())
+        let state = self.shared.state.read();
+        watch::events(&state, from_revision, revisions_max, bytes_max).map(Unloaded::from)
     }
 
     /// Reads all events from the current revision on.
@@ -300,18 +310,29 @@ impl Reader {
     /// The key before an event, at the previous revision. `None` if the event created the key,
     /// or if that revision was compacted.
     pub fn prev_kv(&self, event: &Event) -> Option<KeyValue> {
-        if event.is_create() {
-            return None;
-        }
-        let state = self.shared.state.read();
-        let before = event.kv.mod_revision - 1;
-        if before < state.compact_revision.max(1) || before > state.revision {
-            return None;
-        }
+        self.prev_kvs_unloaded([event]).load().pop().flatten()
+    }
+
+    /// The same for several events, without waiting for evicted values.
+    pub fn prev_kvs_unloaded<'a>(
+        &self,
+        events: impl IntoIterator<Item = &'a Event>,
+    ) -> Unloaded<Vec<Option<KeyValue>>> {
         let mut copier = Copier::default();
-        copier.push(&state.get(&event.kv.key, At::Revision(before))?, true);
-        drop(state);
-        copier.take().next()
+        let mut copy = |event: &Event| {
+            let state = self.shared.state.read();
+            let before = event.kv.mod_revision - 1;
+            if before < state.compact_revision.max(1) || before > state.revision {
+                return false;
+            }
+            let record = state.get(&event.kv.key, At::Revision(before));
+            record.inspect(|record| copier.push(record, true)).is_some()
+        };
+        let found: Vec<bool> = events.into_iter().map(|it| !it.is_create() && copy(it)).collect();
+        Unloaded::new(copier, |kvs| {
+            let mut kvs = kvs.into_iter();
+            found.into_iter().map(|is_found| if is_found { kvs.next() } else { None }).collect()
+        })
     }
 
     /// See [`crate::Store::on_revision`].

@@ -4,6 +4,7 @@ use crate::command::KeyValue;
 use crate::machine::{Pin, Shared};
 use crate::store::arena::Cursor;
 use crate::store::{Copier, State};
+use crate::unloaded::Unloaded;
 use std::fmt;
 use std::sync::Arc;
 
@@ -92,8 +93,17 @@ impl Follower {
     /// The next events, like [`crate::Reader::events`]. If they were removed, it continues
     /// from the current revision.
     pub fn read(&mut self, revisions_max: usize, bytes_max: usize) -> Result<Events, Compacted> {
+        self.read_unloaded(revisions_max, bytes_max).map(Unloaded::load)
+    }
+
+    /// The same without waiting for evicted values.
+    pub fn read_unloaded(
+        &mut self,
+        revisions_max: usize,
+        bytes_max: usize,
+    ) -> Result<Unloaded<Events>, Compacted> {
         if self.next_revision > self.shared.revision() {
-            return Ok(Events { revisions: Vec::new(), next_revision: self.next_revision });
+            return Ok(CopiedEvents::none(self.next_revision).into());
         }
         let state = self.shared.state.read();
         let read = if self.pin.is_outdated() {
@@ -106,8 +116,7 @@ impl Follower {
             Err(_) => state.revision + 1,
         };
         self.pin = self.shared.pin(&state, self.next_revision - 1);
-        drop(state);
-        read.map(CopiedEvents::finish)
+        read.map(Unloaded::from)
     }
 
     /// Continues from the current revision.
@@ -181,17 +190,20 @@ pub(crate) struct CopiedEvents {
 }
 
 impl CopiedEvents {
-    /// To be called without the lock, because it reads the evicted values.
-    pub(crate) fn finish(self) -> Events {
-        let Self { heads, mut copier, next_revision } = self;
-        let mut kvs = copier.take();
-        let revisions = heads
-            .into_iter()
-            .map(|(revision, kinds)| {
+    pub(crate) fn none(next_revision: i64) -> Self {
+        Self { heads: Vec::new(), copier: Copier::default(), next_revision }
+    }
+}
+
+impl From<CopiedEvents> for Unloaded<Events> {
+    fn from(CopiedEvents { heads, copier, next_revision }: CopiedEvents) -> Self {
+        Self::new(copier, move |kvs| {
+            let mut kvs = kvs.into_iter();
+            let revisions = heads.into_iter().map(|(revision, kinds)| {
                 let events = kinds.into_iter().zip(&mut kvs).map(|(kind, kv)| Event { kind, kv });
                 Arc::new(RevisionEvents { revision, events: events.collect() })
-            })
-            .collect();
-        Events { revisions, next_revision }
+            });
+            Events { revisions: revisions.collect(), next_revision }
+        })
     }
 }

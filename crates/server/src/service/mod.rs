@@ -33,7 +33,7 @@ use crate::status::{Code, Status};
 use auth::Authenticator;
 use bytes::Bytes;
 use dispatch::unimplemented;
-use driftless_kv::Reader;
+use driftless_kv::{Reader, Unloaded};
 use std::future::Future;
 use std::ops::Deref;
 use std::sync::Arc;
@@ -416,4 +416,12 @@ pub(crate) async fn off_thread<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, Status> {
     tokio::task::spawn_blocking(work).await.map_err(|_| Status::STOPPED)
+}
+
+/// Completes a read, on another thread if it has to wait for the disk.
+async fn load<T: Send + 'static>(read: Unloaded<T>) -> Result<T, Status> {
+    match read.load_if_cached() {
+        Ok(result) => Ok(result),
+        Err(read) => off_thread(|| read.load()).await,
+    }
 }

@@ -1,6 +1,6 @@
 //! `KV.RangeStream`: a range in parts, so that it needs little memory however large it is.
 
-use super::{Call, Requests, Responses, Services, only_request};
+use super::{Call, Requests, Responses, Services, load, only_request};
 use crate::backend::Backend;
 use crate::convert;
 use crate::grpc::encode;
@@ -42,7 +42,7 @@ impl<B: Backend> Services<B> {
         self.prepare_read(range.serializable, range.revision, call).await?;
         let mut parts = self.reader().range_parts(&range, PART_BYTES);
         loop {
-            let (response, is_last) = match parts.next_part()? {
+            let (response, is_last) = match load(parts.next_part_unloaded()?).await? {
                 RangePart::Keys(kvs) if kvs.is_empty() => {
                     tokio::task::yield_now().await;
                     continue;

@@ -86,7 +86,10 @@ impl Group {
 
 impl LocalBackend {
     pub fn new() -> Self {
-        let store = Store::new();
+        Self::with_store(Store::new())
+    }
+
+    pub fn with_store(store: Store) -> Self {
         let reader = store.reader();
         let status = watch::Sender::new(NodeStatus {
             node_id: NodeId(MEMBER),

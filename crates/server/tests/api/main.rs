@@ -5,6 +5,7 @@ mod auth;
 mod cluster;
 mod connections;
 mod elections;
+mod evicted_values;
 mod gateway;
 mod http;
 mod http2;

@@ -2,8 +2,10 @@
 
 use crate::convert;
 use crate::pb;
+use crate::service::load;
+use crate::status::Status;
 use bytes::{BufMut, Bytes, BytesMut};
-use driftless_kv::{Event, EventKind, Reader, RevisionEvents};
+use driftless_kv::{Event, EventKind, KeyValue, Reader, RevisionEvents};
 use prost::Message;
 use std::sync::OnceLock;
 
@@ -89,19 +91,33 @@ pub(super) struct SharedRevision {
 }
 
 impl SharedRevision {
-    pub(super) fn new(revision: &RevisionEvents) -> Self {
+    /// Reads the previous versions of the events with the numbers `with_previous`.
+    pub(super) async fn read(
+        revision: &RevisionEvents,
+        with_previous: &[usize],
+        reader: &Reader,
+    ) -> Result<Self, Status> {
         let events = revision.events.iter().map(|event| SharedEvent {
             event: event.clone(),
+            previous: None,
             plain: OnceLock::new(),
             with_previous: OnceLock::new(),
         });
-        Self { revision: revision.revision, events: events.collect() }
+        let mut events: Vec<SharedEvent> = events.collect();
+        if !with_previous.is_empty() {
+            let read = reader.prev_kvs_unloaded(with_previous.iter().map(|n| &revision.events[*n]));
+            for (n, previous) in with_previous.iter().zip(load(read).await?) {
+                events[*n].previous = previous;
+            }
+        }
+        Ok(Self { revision: revision.revision, events })
     }
 }
 
 #[derive(Debug)]
 pub(super) struct SharedEvent {
     event: Event,
+    previous: Option<KeyValue>,
     plain: OnceLock<Bytes>,
     with_previous: OnceLock<Bytes>,
 }
@@ -118,14 +134,14 @@ impl SharedEvent {
         &self.event.kv.key
     }
 
-    /// The event as a field of a [`pb::WatchResponse`], with the previous value if a reader is
-    /// given and there is one.
-    pub(super) fn field(&self, previous: Option<&Reader>) -> &Bytes {
-        match previous {
-            None => self.plain.get_or_init(|| self.encode(None)),
-            Some(reader) => self
+    /// The event as a field of a [`pb::WatchResponse`]. With `prev_kv`, it includes the previous
+    /// version if that was [read](SharedRevision::read).
+    pub(super) fn field(&self, prev_kv: bool) -> &Bytes {
+        match &self.previous {
+            Some(previous) if prev_kv => self
                 .with_previous
-                .get_or_init(|| self.encode(reader.prev_kv(&self.event).map(convert::key_value))),
+                .get_or_init(|| self.encode(Some(convert::key_value(previous.clone())))),
+            _ => self.plain.get_or_init(|| self.encode(None)),
         }
     }
 

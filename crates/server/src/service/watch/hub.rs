@@ -1,38 +1,28 @@
 //! The watchers of all streams that are up to date.
 //!
-//! After each new revision, the hub reads the events once and adds them to the queues of the
+//! After each new revision, the [dispatcher](super::dispatcher) adds its events to the queues of the
 //! streams with matching watchers. If a stream's queue is full, its watcher is removed from
 //! the hub. It then reads the history by itself from the first missing revision (`stream.rs`),
 //! so no event is lost.
 
+use super::dispatcher::{self, CHUNK_REVISIONS};
 use super::event::{Range, SharedRevision};
 use super::index::Index;
 use super::wakes::{ClientThread, Wakes};
 use crate::backend::Backend;
 use crate::metrics::{Count, Metrics};
 use bytes::Bytes;
-use driftless_kv::{EventKind, Follower, Reader};
+use driftless_kv::{EventKind, Events, Follower, Reader, RevisionEvents, Unloaded};
 use parking_lot::Mutex;
 use smallvec::SmallVec;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering::SeqCst};
-use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 
 /// The limits of a stream's queue.
 const QUEUE_EVENTS_MAX: usize = 4096;
 const QUEUE_BYTES_MAX: usize = 1 << 20;
-
-/// The approximate number of events that are read at once.
-pub(super) const CHUNK_REVISIONS: usize = 1024;
-const CHUNK_BYTES: usize = 512 << 10;
-
-/// The approximate number of events that are added to queues while the lock is held.
-const DELIVERIES_PER_TURN: usize = 2 << 10;
-
-/// After this time, the other tasks of the thread run even if events are left.
-const DISPATCH_TIME_MAX: Duration = Duration::from_millis(20);
 
 /// A watcher: stream and watch ID.
 type WatcherKey = (u64, i64);
@@ -86,42 +76,37 @@ pub(crate) struct Hub {
     shared: Arc<Shared>,
 }
 
-struct Shared {
-    reader: Reader,
-    metrics: Arc<Metrics>,
+pub(super) struct Shared {
+    pub(super) reader: Reader,
+    pub(super) metrics: Arc<Metrics>,
     new_entries: Arc<Notify>,
-    /// Lower revisions do not wake the task. Without watchers, most writes then cost no wake-up.
+    /// Lower revisions do not wake the dispatcher. Without watchers, most writes then cost no wake-up.
     wakes_from: Arc<AtomicI64>,
-    state: Mutex<State>,
+    /// Notified after each batch of the dispatcher.
+    pub(super) dispatched: Notify,
+    pub(super) state: Mutex<State>,
 }
 
-struct State {
+pub(super) struct State {
     /// Reads new events. It keeps them from being compacted, so that a compaction does not
     /// cancel watchers that are up to date.
     follower: Follower,
+    /// The first revision that was read, but whose events are not in all queues.
+    pub(super) undelivered: Option<i64>,
     next_stream: u64,
     streams: BTreeMap<u64, Stream>,
-    index: Index<WatcherKey>,
+    /// The watchers, and whether they want previous versions.
+    index: Index<(WatcherKey, bool)>,
     watchers: BTreeMap<WatcherKey, Watcher>,
-    wakes: Wakes,
-    /// The matches of the last revision, ordered. Reused for its memory.
-    matches: Vec<Match>,
-    /// That revision, if it has so many matches that some are left for the next turns.
-    unfinished: Option<Unfinished>,
+    pub(super) wakes: Wakes,
 }
 
 /// An event of a revision in the range of a watcher.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Match {
+pub(super) struct Match {
     key: WatcherKey,
     /// The number of the event in its revision.
     event: usize,
-}
-
-struct Unfinished {
-    revision: SharedRevision,
-    /// The number of matches that were processed.
-    processed: usize,
 }
 
 struct Stream {
@@ -160,28 +145,28 @@ impl Hub {
         }));
         let state = State {
             follower: reader.follow(),
+            undelivered: None,
             next_stream: 0,
             streams: BTreeMap::new(),
             index: Index::new(),
             watchers: BTreeMap::new(),
             wakes: Wakes::default(),
-            matches: Vec::new(),
-            unfinished: None,
         };
         let shared = Arc::new(Shared {
             reader,
             metrics: Arc::clone(metrics),
             new_entries,
             wakes_from,
+            dispatched: Notify::new(),
             state: Mutex::new(state),
         });
-        tokio::spawn(run_dispatcher(Arc::downgrade(&shared), Arc::clone(&shared.new_entries)));
+        tokio::spawn(dispatcher::run(Arc::downgrade(&shared), Arc::clone(&shared.new_entries)));
         Self { shared }
     }
 
     /// Lets compactions remove the newest revisions, which a hub without watchers has not skipped yet.
     pub(crate) fn release_history(&self) {
-        self.shared.dispatch_batch();
+        self.shared.skip_if_unwatched(&mut self.shared.state.lock());
     }
 
     /// Opens a stream that the current runtime serves. `wake` is notified when its queue has new items.
@@ -246,7 +231,7 @@ impl HubStream {
             return false;
         }
         let key = (self.id, watch_id);
-        state.index.insert(key, range);
+        state.index.insert((key, prev_kv), range);
         let watcher = Watcher { range: range.clone(), filters, prev_kv, from: next };
         state.watchers.insert(key, watcher);
         true
@@ -277,10 +262,18 @@ impl HubStream {
         }
     }
 
-    /// Processes all current events immediately.
-    pub(super) fn dispatch_now(&self) {
+    /// Waits until all current events are in the queues.
+    pub(super) async fn wait_for_dispatch(&self) {
         let revision = self.shared.reader.revision();
-        while self.shared.dispatch_batch() <= revision {}
+        loop {
+            let dispatched = self.shared.dispatched.notified();
+            // The revision of a standby can decrease.
+            if self.shared.next_revision() > revision.min(self.shared.reader.revision()) {
+                return;
+            }
+            self.shared.new_entries.notify_one();
+            dispatched.await;
+        }
     }
 }
 
@@ -334,42 +327,44 @@ impl Delivery {
 impl State {
     fn remove(&mut self, key: WatcherKey) {
         if let Some(watcher) = self.watchers.remove(&key) {
-            self.index.remove(key, &watcher.range);
+            self.index.remove((key, watcher.prev_kv), &watcher.range);
         }
     }
 
     /// The first revision whose events are not in all queues.
     fn next_revision(&self) -> i64 {
-        let unfinished = self.unfinished.as_ref().map(|unfinished| unfinished.revision.revision);
-        unfinished.unwrap_or_else(|| self.follower.next_revision())
+        self.undelivered.unwrap_or_else(|| self.follower.next_revision())
     }
 
-    /// Adds the events of one revision to the queues of the matching watchers.
-    fn dispatch(&mut self, revision: SharedRevision, reader: &Reader, metrics: &Arc<Metrics>) {
-        self.matches.clear();
-        for (event, shared) in revision.events.iter().enumerate() {
-            self.index.visit(shared.key(), |key| self.matches.push(Match { key, event }));
+    /// Replaces `matches` with those of `revision`, ordered by watcher. Returns the numbers of the events
+    /// whose previous versions are wanted.
+    pub(super) fn find(&self, revision: &RevisionEvents, matches: &mut Vec<Match>) -> Vec<usize> {
+        matches.clear();
+        let mut with_previous = Vec::new();
+        for (event, found) in revision.events.iter().enumerate() {
+            let mut wants_previous = false;
+            self.index.visit(&found.kv.key, |(key, prev_kv)| {
+                matches.push(Match { key, event });
+                wants_previous |= prev_kv;
+            });
+            with_previous.extend(wants_previous.then_some(event));
         }
-        self.matches.sort_unstable();
-        if self.matches.len() > DELIVERIES_PER_TURN {
-            // The previous versions may be compacted before the last turn.
-            for event in &revision.events {
-                event.field(Some(reader));
-            }
-        }
-        self.unfinished = Some(Unfinished { revision, processed: 0 });
-        self.continue_dispatch(reader, metrics);
+        matches.sort_unstable();
+        with_previous
     }
 
-    /// Processes the next matches of an unfinished revision. Watchers may have been removed since they
-    /// were found, and others may have got their IDs.
-    fn continue_dispatch(&mut self, reader: &Reader, metrics: &Arc<Metrics>) {
-        let Some(Unfinished { revision, mut processed }) = self.unfinished.take() else { return };
-        let matches = std::mem::take(&mut self.matches);
-        let turn_end = processed + DELIVERIES_PER_TURN;
-        let mut removed = Vec::new();
-        for of_watcher in matches[processed..].chunk_by(|one, next| one.key == next.key) {
-            if processed >= turn_end {
+    /// Adds about `count_max` of the `matches` to the queues, and returns the others. Watchers may have
+    /// been removed since they were found, and others may have got their IDs.
+    pub(super) fn deliver<'a>(
+        &mut self,
+        revision: &SharedRevision,
+        matches: &'a [Match],
+        count_max: usize,
+        metrics: &Arc<Metrics>,
+    ) -> &'a [Match] {
+        let mut processed = 0;
+        for of_watcher in matches.chunk_by(|one, next| one.key == next.key) {
+            if processed >= count_max {
                 break;
             }
             processed += of_watcher.len();
@@ -382,23 +377,16 @@ impl State {
             }
             let stream =
                 self.streams.get_mut(&key.0).expect("watchers are removed with their stream");
+            stream.wake(&mut self.wakes);
             if stream.has_room() {
-                let prev_kv = watcher.prev_kv.then_some(reader);
-                let events = events.map(|event| event.field(prev_kv).clone()).collect();
+                let events = events.map(|event| event.field(watcher.prev_kv).clone()).collect();
                 stream.push(Delivery { watch_id: key.1, revision: revision.revision, events });
             } else {
                 stream.lagging.push(Lagging::new(key.1, revision.revision, metrics));
-                removed.push(key);
+                self.remove(key);
             }
-            stream.wake(&mut self.wakes);
         }
-        for key in removed {
-            self.remove(key);
-        }
-        if processed < matches.len() {
-            self.unfinished = Some(Unfinished { revision, processed });
-        }
-        self.matches = matches;
+        &matches[processed..]
     }
 
     /// The next events are missing in the store, so each watcher must read the history by
@@ -416,52 +404,35 @@ impl State {
     }
 }
 
-async fn run_dispatcher(hub: std::sync::Weak<Shared>, new_entries: Arc<Notify>) {
-    loop {
-        new_entries.notified().await;
-        loop {
-            let Some(hub) = hub.upgrade() else { return };
-            // Streams send many revisions nearly as fast as one. If they ran after each batch, a fast
-            // writer would leave the hub further and further behind.
-            let (began, revision) = (Instant::now(), hub.reader.revision());
-            while hub.dispatch_batch() <= revision && began.elapsed() < DISPATCH_TIME_MAX {}
-            if hub.state.lock().next_revision() > hub.reader.revision() {
-                break;
-            }
-            drop(hub);
-            tokio::task::yield_now().await;
-        }
-    }
-}
-
 impl Shared {
-    /// Processes some of the new events. Returns the next revision.
-    fn dispatch_batch(&self) -> i64 {
+    /// The first revision whose events are not in all queues.
+    pub(super) fn next_revision(&self) -> i64 {
+        self.state.lock().next_revision()
+    }
+
+    /// Reads the next revisions, which are then undelivered. `None` if there is no watcher to get them.
+    pub(super) fn read(&self, deliveries_max: usize, bytes_max: usize) -> Option<Unloaded<Events>> {
         let mut state = self.state.lock();
-        if state.unfinished.is_some() {
-            state.continue_dispatch(&self.reader, &self.metrics);
-            state.wakes.send();
-            return state.next_revision();
+        if self.skip_if_unwatched(&mut state) {
+            return None;
         }
         let next = state.follower.next_revision();
-        // With many watchers, the lock is released after fewer revisions.
-        let revisions_max =
-            (DELIVERIES_PER_TURN / state.watchers.len().max(1)).clamp(1, CHUNK_REVISIONS);
+        let revisions_max = (deliveries_max / state.watchers.len()).clamp(1, CHUNK_REVISIONS);
+        let events = state.follower.read_unloaded(revisions_max, bytes_max).ok();
+        match events {
+            Some(_) => state.undelivered = Some(next),
+            // The store was replaced by a snapshot without these events.
+            None => state.detach_all(next, &self.metrics),
+        }
+        events
+    }
+
+    /// Returns whether there are no watchers.
+    fn skip_if_unwatched(&self, state: &mut State) -> bool {
         if state.watchers.is_empty() {
             state.follower.skip();
             self.wakes_from.store(state.follower.next_revision() + CHUNK_REVISIONS as i64, SeqCst);
-        } else if let Ok(events) = state.follower.read(revisions_max, CHUNK_BYTES) {
-            for revision in &events.revisions {
-                while state.unfinished.is_some() {
-                    state.continue_dispatch(&self.reader, &self.metrics);
-                }
-                state.dispatch(SharedRevision::new(revision), &self.reader, &self.metrics);
-            }
-        } else {
-            // The store was replaced by a snapshot without these events.
-            state.detach_all(next, &self.metrics);
         }
-        state.wakes.send();
-        state.next_revision()
+        state.watchers.is_empty()
     }
 }

@@ -4,6 +4,7 @@
 //! history until it is. In both cases it receives every event of its range once and in order,
 //! or is cancelled with the compacted revision.
 
+mod dispatcher;
 mod event;
 mod hub;
 mod index;

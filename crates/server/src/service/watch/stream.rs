@@ -1,17 +1,18 @@
 //! One watch stream with its watchers.
 
+use super::dispatcher::CHUNK_REVISIONS;
 use super::event::{Range, SharedRevision, response_bytes};
-use super::hub::{CHUNK_REVISIONS, Filters, HubStream, Lagging};
+use super::hub::{Filters, HubStream, Lagging};
 use super::output::Output;
 use crate::backend::Backend;
 use crate::grpc::{AuthToken, MESSAGE_BYTES_MAX};
 use crate::metrics::Count;
 use crate::pb::{self, watch_request::RequestUnion};
 use crate::service::leader::leader_lost;
-use crate::service::{Requests, Responses, Services, decode, wait_until_true};
+use crate::service::{Requests, Responses, Services, decode, load, wait_until_true};
 use crate::status::{Code, Status};
 use bytes::Bytes;
-use driftless_kv::Reader;
+use driftless_kv::{EventKind, Reader};
 use smallvec::SmallVec;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -45,6 +46,8 @@ pub(super) struct WatchStream<'a, B> {
     next_id: i64,
     /// Whether the client waits for the answer to a progress request.
     progress_requested: bool,
+    /// The highest revision of a response with events.
+    sent_revision: i64,
     stopping: watch::Receiver<bool>,
     _streams: Count,
 }
@@ -86,6 +89,7 @@ impl<'a, B: Backend> WatchStream<'a, B> {
             watchers: BTreeMap::new(),
             next_id: 0,
             progress_requested: false,
+            sent_revision: 0,
             stopping,
             _streams: Count::one(services.metrics(), |metrics| &metrics.watch_streams),
             services,
@@ -302,33 +306,42 @@ impl<'a, B: Backend> WatchStream<'a, B> {
     async fn catch_up(&mut self) -> Result<bool, Status> {
         let furthest = self.watchers.values().filter_map(|w| Some(w.behind.as_ref()?.next)).min();
         let Some(from) = furthest else { return Ok(false) };
-        let events = match self.hub.reader().events(from, CHUNK_REVISIONS, BATCH_BYTES) {
-            Ok(events) => events,
+        let events = match self.hub.reader().events_unloaded(from, CHUNK_REVISIONS, BATCH_BYTES) {
+            Ok(events) => load(events).await?,
             Err(compacted) => {
                 self.cancel_compacted(compacted.compact_revision).await?;
                 return Ok(self.watchers.values().any(|watcher| watcher.behind.is_some()));
             }
         };
-        self.check_users().await?;
-        let revisions: Vec<SharedRevision> =
-            events.revisions.iter().map(|revision| SharedRevision::new(revision)).collect();
         let ids: Vec<i64> = self
             .watchers
             .iter()
             .filter(|(_, w)| w.behind.as_ref().is_some_and(|b| b.next < events.next_revision))
             .map(|(id, _)| *id)
             .collect();
+        let with_previous: Vec<&Watcher> =
+            ids.iter().map(|id| &self.watchers[id]).filter(|watcher| watcher.prev_kv).collect();
+        let mut revisions = Vec::with_capacity(events.revisions.len());
+        for revision in &events.revisions {
+            let is_wanted = |n: &usize| {
+                let event = &revision.events[*n];
+                with_previous.iter().any(|watcher| watcher.accepts(&event.kv.key, event.kind))
+            };
+            let wanted: Vec<usize> = (0..revision.events.len()).filter(is_wanted).collect();
+            revisions.push(SharedRevision::read(revision, &wanted, self.hub.reader()).await?);
+        }
+        self.check_users().await?;
         for watch_id in ids {
-            let watcher = self.watchers.get_mut(&watch_id).expect("the ID is from the list above");
+            let Some(watcher) = self.watchers.get_mut(&watch_id) else { continue };
             let Some(behind) = &mut watcher.behind else { continue };
+            let next = std::mem::replace(&mut behind.next, events.next_revision);
             let mut batch = Batch { revision: events.next_revision - 1, ..Batch::default() };
-            let unseen = revisions.iter().filter(|revision| revision.revision >= behind.next);
+            let unseen = revisions.iter().filter(|revision| revision.revision >= next);
             for event in unseen.flat_map(|revision| &revision.events) {
-                if watcher.range.contains(event.key()) && watcher.filters.accept(event.kind()) {
-                    batch.push(event.field(watcher.prev_kv.then_some(self.hub.reader())).clone());
+                if watcher.accepts(event.key(), event.kind()) {
+                    batch.push(event.field(watcher.prev_kv).clone());
                 }
             }
-            behind.next = events.next_revision;
             self.send_events(watch_id, batch).await?;
         }
         let mut behind_still = false;
@@ -370,8 +383,14 @@ impl<'a, B: Backend> WatchStream<'a, B> {
 
     /// Answers a progress request, if no watcher lags.
     async fn answer_progress(&mut self) -> Result<(), Status> {
-        self.hub.dispatch_now();
+        self.hub.wait_for_dispatch().await;
         let revision = self.send_queued().await?;
+        if revision < self.sent_revision.min(self.hub.reader().revision()) {
+            // The next revision has reached only some watchers. Clients resume after the revision of the
+            // answer, and would receive its events twice.
+            self.wake.notify_one();
+            return Ok(());
+        }
         if !self.watchers.values().all(|watcher| watcher.is_through(revision)) {
             return Ok(());
         }
@@ -390,7 +409,7 @@ impl<'a, B: Backend> WatchStream<'a, B> {
     /// The periodic progress notification, for watchers that requested it and received no events
     /// since the last one.
     async fn notify_progress(&mut self) -> Result<(), Status> {
-        self.hub.dispatch_now();
+        self.hub.wait_for_dispatch().await;
         let revision = self.send_queued().await?;
         let mut quiet = Vec::new();
         for (watch_id, watcher) in &mut self.watchers {
@@ -417,6 +436,7 @@ impl<'a, B: Backend> WatchStream<'a, B> {
         }
         let Some(watcher) = self.watchers.get_mut(&watch_id) else { return Ok(()) };
         watcher.quiet = false;
+        self.sent_revision = self.sent_revision.max(batch.revision);
         let fragment = watcher.fragment;
         self.services.metrics().events.fetch_add(batch.events.len() as u64, Relaxed);
         let mut head = pb::WatchResponse {
@@ -451,6 +471,10 @@ impl<'a, B: Backend> WatchStream<'a, B> {
 }
 
 impl Watcher {
+    fn accepts(&self, key: &[u8], kind: EventKind) -> bool {
+        self.range.contains(key) && self.filters.accept(kind)
+    }
+
     /// Whether it has received all events up to this revision, after the queue was sent. A
     /// watcher that starts at a later revision is not notified of earlier ones.
     fn is_through(&self, revision: i64) -> bool {

@@ -1,0 +1,98 @@
+//! The task that reads each new event once, and passes it to the watchers in the [hub](super::hub).
+//! It holds no lock while it waits for an evicted value.
+
+use super::event::SharedRevision;
+use super::hub::{Match, Shared};
+use crate::service::load;
+use crate::status::Status;
+use driftless_kv::{Events, Unloaded};
+use std::sync::{Arc, Weak};
+use std::time::{Duration, Instant};
+use tokio::sync::Notify;
+
+/// The approximate number of events that are read at once.
+pub(super) const CHUNK_REVISIONS: usize = 1024;
+const CHUNK_BYTES: usize = 512 << 10;
+
+/// The approximate number of events that are added to queues before their streams are woken.
+const DELIVERIES_PER_TURN: usize = 2 << 10;
+
+/// After this time, the other tasks of the thread run even if events are left. Streams send many
+/// revisions nearly as fast as one. If they ran after each batch, a fast writer would leave the hub
+/// further and further behind.
+const DISPATCH_TIME_MAX: Duration = Duration::from_millis(20);
+
+/// Runs until the hub is dropped or the runtime stops.
+pub(super) async fn run(hub: Weak<Shared>, new_entries: Arc<Notify>) {
+    let mut matches = Vec::new();
+    loop {
+        new_entries.notified().await;
+        let Some(hub) = hub.upgrade() else { return };
+        let mut dispatcher = Dispatcher { hub: &hub, matches: &mut matches, since: Instant::now() };
+        if dispatcher.catch_up().await.is_err() {
+            return;
+        }
+    }
+}
+
+struct Dispatcher<'a> {
+    hub: &'a Shared,
+    /// The matches of the current revision. Reused for its memory.
+    matches: &'a mut Vec<Match>,
+    /// When the other tasks last had their turn.
+    since: Instant,
+}
+
+impl Dispatcher<'_> {
+    /// Dispatches events until none is left.
+    async fn catch_up(&mut self) -> Result<(), Status> {
+        let mut revision = self.hub.reader.revision();
+        loop {
+            if let Some(events) = self.hub.read(DELIVERIES_PER_TURN, CHUNK_BYTES) {
+                self.dispatch(events).await?;
+            }
+            {
+                let mut state = self.hub.state.lock();
+                state.undelivered = None;
+                state.wakes.send();
+            }
+            self.hub.dispatched.notify_waiters();
+            let next = self.hub.next_revision();
+            if next > self.hub.reader.revision() {
+                return Ok(());
+            }
+            if next > revision || self.since.elapsed() >= DISPATCH_TIME_MAX {
+                tokio::task::yield_now().await;
+                (self.since, revision) = (Instant::now(), self.hub.reader.revision());
+            }
+        }
+    }
+
+    async fn dispatch(&mut self, events: Unloaded<Events>) -> Result<(), Status> {
+        let Shared { reader, metrics, state, .. } = self.hub;
+        for revision in &load(events).await?.revisions {
+            let with_previous = state.lock().find(revision, self.matches);
+            if self.matches.is_empty() {
+                continue;
+            }
+            let shared = SharedRevision::read(revision, &with_previous, reader).await?;
+            let mut rest = &self.matches[..];
+            loop {
+                {
+                    let mut state = state.lock();
+                    rest = state.deliver(&shared, rest, DELIVERIES_PER_TURN, metrics);
+                    if rest.is_empty() {
+                        state.undelivered = Some(revision.revision + 1);
+                        break;
+                    }
+                    state.wakes.send();
+                }
+                if self.since.elapsed() >= DISPATCH_TIME_MAX {
+                    tokio::task::yield_now().await;
+                    self.since = Instant::now();
+                }
+            }
+        }
+        Ok(())
+    }
+}
