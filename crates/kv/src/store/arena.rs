@@ -184,6 +184,12 @@ impl Arena {
         decoded.expect("all records in memory are valid").0.key
     }
 
+    /// The first byte of the record at a location.
+    #[inline]
+    pub(crate) fn first_byte(&self, location: Location) -> u8 {
+        self.segment(location.segment()).heads[location.offset()]
+    }
+
     #[inline]
     fn record_and_head_bytes(&self, location: Location) -> (Record<'_>, usize) {
         let segment = self.segment(location.segment());

@@ -27,6 +27,8 @@ const LEAF_LOW: usize = 16;
 const JOINED_MAX: usize = 48;
 /// The capacity of a leaf grows by this many entries.
 const LEAF_STEP: usize = 8;
+/// A search in a leaf reads about this many keys at once.
+const SEARCH_GROUP: usize = 8;
 
 /// The entry of a key: the location of its versions, whether the newest is a deletion, and
 /// some bits of its hash.
@@ -119,6 +121,12 @@ impl Versioned {
 
     pub(crate) fn key(&self, entry: Entry) -> &[u8] {
         self.arena.key(self.newest(entry))
+    }
+
+    /// Loads the keys of `entries` into the cache of the processor, which overlaps independent loads.
+    fn prefetch<'a>(&self, entries: impl Iterator<Item = &'a Entry>) {
+        let bytes = entries.map(|entry| self.arena.first_byte(self.newest(*entry)));
+        std::hint::black_box(bytes.fold(0, |all, byte| all ^ byte));
     }
 
     /// The number of versions.
@@ -457,11 +465,15 @@ impl Leaf {
 
     /// The number of keys before `key`.
     fn lower_bound(&self, versioned: &Versioned, key: &[u8]) -> usize {
-        // Keys are often added in order.
-        match self.0.last() {
-            Some(last) if versioned.key(*last) < key => self.0.len(),
-            _ => self.0.partition_point(|entry| versioned.key(*entry) < key),
-        }
+        // Each step of a binary search would wait for a cache miss. This waits once for the last key of
+        // every group, and once for the keys of one group.
+        let is_before = |entry: &Entry| versioned.key(*entry) < key;
+        let lasts = || self.0.iter().skip(SEARCH_GROUP - 1).step_by(SEARCH_GROUP);
+        versioned.prefetch(lasts());
+        let from = lasts().take_while(|last| is_before(last)).count() * SEARCH_GROUP;
+        let group = &self.0[from..self.0.len().min(from + SEARCH_GROUP - 1)];
+        versioned.prefetch(group.iter());
+        from + group.partition_point(is_before)
     }
 
     fn insert(&mut self, at: usize, entry: Entry) {
