@@ -92,8 +92,17 @@ impl Reader {
     /// Executes a range request. A long one releases the lock between its steps, but still
     /// reads a single revision.
     pub fn range(&self, request: &RangeRequest) -> Result<RangeResponse, ReadError> {
+        self.range_with_pauses(request, || {})
+    }
+
+    /// The same, and calls `pause` between the steps, without the lock.
+    pub fn range_with_pauses(
+        &self,
+        request: &RangeRequest,
+        mut pause: impl FnMut(),
+    ) -> Result<RangeResponse, ReadError> {
         loop {
-            if let Some(answer) = self.try_range(request) {
+            if let Some(answer) = self.try_range(request, &mut pause) {
                 return answer;
             }
         }
@@ -130,7 +139,11 @@ impl Reader {
     }
 
     /// `None` if a snapshot was restored meanwhile.
-    fn try_range(&self, request: &RangeRequest) -> Option<Result<RangeResponse, ReadError>> {
+    fn try_range(
+        &self,
+        request: &RangeRequest,
+        pause: &mut dyn FnMut(),
+    ) -> Option<Result<RangeResponse, ReadError>> {
         let mut state = self.shared.state.read();
         let now = state.revision;
         let at = match self.readable(&state, request) {
@@ -149,7 +162,10 @@ impl Reader {
         while scan.step(&state, read_at(&state, at)).is_continue() {
             let pin = pin.get_or_insert_with(|| self.shared.pin(&state, at));
             // With unfair unlocking, a long read would block the writer.
-            RwLockReadGuard::unlocked_fair(&mut state, || scan.end_step());
+            RwLockReadGuard::unlocked_fair(&mut state, || {
+                scan.end_step();
+                pause();
+            });
             if pin.is_outdated() {
                 return None;
             }

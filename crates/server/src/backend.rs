@@ -50,6 +50,11 @@ pub trait Backend: Clone + Send + Sync + 'static {
         drop(handler);
     }
 
+    /// Wakes consensus if one of its timers is due, and returns whether one is.
+    fn wake_if_due(&self) -> bool {
+        false
+    }
+
     /// This member's copy of the store.
     fn reader(&self) -> &Reader;
 
@@ -118,6 +123,10 @@ impl Backend for Handle<Store> {
 
     async fn read_barrier(&self, deadline: Instant) -> Result<(), RequestError> {
         while_busy(deadline, || Self::read_barrier(self, deadline)).await
+    }
+
+    fn wake_if_due(&self) -> bool {
+        Self::wake_if_due(self)
     }
 
     fn reader(&self) -> &Reader {

@@ -29,6 +29,7 @@ mod serve;
 pub mod service;
 mod status;
 mod value_file;
+mod yielding;
 
 pub use backend::{Backend, LeaderRequestHandler};
 pub use command::{DATA_LOST, WRONG_CONFIGURATION, serve_command};

@@ -118,7 +118,7 @@ pub async fn serve(
     let _evictor = evictor.transpose().map_err(ServeError::System)?;
     let node = start_node(&config, store, ids, start_mode, addresses, options, tls.peers)
         .map_err(ServeError::Start)?;
-    let runtimes = client_threads.runtimes(node.handle());
+    let runtimes = client_threads.runtimes();
     log_peer_addresses(&node.handle());
     let attributes = attributes(&config, identity.member_id);
     let services = {

@@ -6,8 +6,10 @@ use crate::grpc::{AuthToken, Method, PREFIX_BYTES};
 use crate::metrics::{CallTimer, StreamMeter};
 use crate::service::{Call, Requests, Services, off_thread};
 use crate::status::{Code, Status};
+use crate::yielding::yielding_to_consensus;
 use bytes::{Bytes, BytesMut};
 use driftless_http2::grpc::{Encoding, MessageBuffer, MessageFormat, compress_frame};
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use tokio::sync::{mpsc, oneshot};
@@ -116,7 +118,8 @@ impl StreamCall {
         let requests =
             FramedRequests { body, buffer: MessageBuffer::new(format), meter: Arc::clone(&meter) };
         tokio::spawn(async move {
-            let status = match services.stream(method, requests, responses, call, token).await {
+            let stream = pin!(services.stream(method, requests, responses, call, token));
+            let status = match yielding_to_consensus(services.backend(), stream).await {
                 Ok(()) => Status::new(Code::Ok, ""),
                 Err(status) => status,
             };
@@ -145,7 +148,7 @@ impl StreamCall {
             let frames = if is_compressed { compress_each(frames) } else { frames };
             return Poll::Ready(Outcome::Frames(frames));
         }
-        let ended = std::task::ready!(std::pin::Pin::new(&mut self.ended).poll(context));
+        let ended = std::task::ready!(Pin::new(&mut self.ended).poll(context));
         let unknown = Status::new(Code::Unknown, "the call ended without a status");
         Poll::Ready(Outcome::End(ended.unwrap_or(unknown)))
     }

@@ -33,8 +33,6 @@ pub(crate) enum Sharing {
 /// The consensus thread, as connections see it.
 pub(crate) struct FastPath {
     pub(super) runtime: Handle,
-    /// See [`driftless::Handle::wake_if_due`].
-    pub(super) wake_if_due: Box<dyn Fn() -> bool + Send + Sync>,
     sharing: Sharing,
     /// The number of HTTP/2 connections, and of those on the fast path.
     open: AtomicUsize,
@@ -50,13 +48,9 @@ pub(super) struct Counted {
 
 impl FastPath {
     /// The fast path on the current runtime, which runs consensus.
-    pub(crate) fn new(
-        sharing: Sharing,
-        wake_if_due: impl Fn() -> bool + Send + Sync + 'static,
-    ) -> Self {
+    pub(crate) fn new(sharing: Sharing) -> Self {
         Self {
             runtime: Handle::current(),
-            wake_if_due: Box::new(wake_if_due),
             sharing,
             open: AtomicUsize::new(0),
             admitted: AtomicUsize::new(0),
@@ -136,7 +130,7 @@ mod tests {
     use super::*;
 
     fn path(sharing: Sharing) -> Arc<FastPath> {
-        Arc::new(FastPath::new(sharing, || false))
+        Arc::new(FastPath::new(sharing))
     }
 
     #[tokio::test]

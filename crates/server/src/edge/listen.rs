@@ -10,6 +10,7 @@ use super::socket::{ClientPort, Encryption, Socket};
 use crate::backend::Backend;
 use crate::client::Client;
 use crate::service::Services;
+use crate::yielding::yielding_to_consensus;
 use driftless::FailureLog;
 use driftless_tls::Stream;
 use hyper::server::conn::http1;
@@ -117,7 +118,10 @@ pub(crate) async fn serve_connections_on<B: Backend>(
                     let fast_path = runtimes.fast_path.clone();
                     async move |stream| {
                         let opening = (encryption, failures);
-                        serve_connection(stream, opening, services, limits, stop, fast_path).await;
+                        let own = services.clone();
+                        let served =
+                            serve_connection(stream, opening, own, limits, stop, fast_path);
+                        yielding_to_consensus(services.backend(), Box::pin(served).as_mut()).await;
                         drop(slot);
                     }
                 };

@@ -2,7 +2,6 @@
 //! delay it.
 
 use crate::edge::{FastPath, Runtimes, Sharing};
-use driftless_kv::Store;
 use std::io;
 use std::num::NonZero;
 use std::thread::available_parallelism;
@@ -38,10 +37,10 @@ impl ClientThreads {
         &self.threads[0].runtime
     }
 
-    /// The runtimes that serve clients. The current one must run `node`.
-    pub(super) fn runtimes(&self, node: driftless::Handle<Store>) -> Runtimes {
+    /// The runtimes that serve clients. The current one must run the node.
+    pub(super) fn runtimes(&self) -> Runtimes {
         let threads = self.threads.iter().map(|thread| thread.runtime.clone()).collect();
-        Runtimes::new(threads, Some(FastPath::new(self.sharing, move || node.wake_if_due())))
+        Runtimes::new(threads, Some(FastPath::new(self.sharing)))
     }
 }
 

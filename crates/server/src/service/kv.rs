@@ -6,6 +6,7 @@ use crate::convert;
 use crate::grpc::{RangeFrame, encode};
 use crate::pb;
 use crate::status::{Code, Status};
+use crate::yielding::yield_to_consensus;
 use bytes::Bytes;
 use driftless_kv::{
     Command, RangeRequest, RangeResponse, Reply, RequestOp, Response, TxnRequest, TxnResponse,
@@ -35,7 +36,10 @@ impl<B: Backend> Services<B> {
         // A single value that is on the disk does not wait for the lists of other clients.
         let is_long = !range.range_end.is_empty();
         let services = self.clone();
-        let read = move || services.range_frame(&services.reader().range(&range)?);
+        let read = move || {
+            let pause = || yield_to_consensus(services.backend());
+            services.range_frame(&services.reader().range_with_pauses(&range, pause)?)
+        };
         if is_long { self.inner.long_reads.run(call, read).await } else { off_thread(read).await? }
     }
 

@@ -413,6 +413,18 @@ async fn a_write_or_a_linearizable_read_shows_that_the_state_is_loaded() {
     assert_eq!(server.kv().range(range).await.unwrap().into_inner().count, 1);
 }
 
+#[tokio::test]
+async fn connections_and_long_reads_check_the_timers_of_consensus() {
+    let server = start().await;
+    let puts: Vec<_> = (0..10_000).map(|n| put_command(&format!("k{n}"), "")).collect();
+    server.backend.apply_now(&puts);
+    for (range_end, threads) in [("", 1), ("l", 2)] {
+        server.backend.take_timer_checks();
+        server.kv().range(range_request("k", range_end)).await.unwrap();
+        assert_eq!(server.backend.take_timer_checks(), threads);
+    }
+}
+
 /// A codec for raw bytes.
 #[derive(Clone, Copy)]
 struct RawCodec;

@@ -12,9 +12,10 @@ use driftless::{
 };
 use driftless_kv::{Command, MemberIntent, Reader, Store};
 use driftless_server::{Backend, LeaderRequestHandler};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
+use std::thread::{self, ThreadId};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout_at};
@@ -45,6 +46,8 @@ pub struct LocalBackend {
     leader: Arc<Mutex<Option<LeaderRequestHandler>>>,
     /// The number of linearizable reads.
     read_barriers: Arc<AtomicU64>,
+    /// The threads that have checked the timers of consensus.
+    timer_checks: Arc<Mutex<HashSet<ThreadId>>>,
 }
 
 /// The membership, which changes at once, without replication.
@@ -130,6 +133,7 @@ impl LocalBackend {
             handler: Arc::default(),
             leader: Arc::default(),
             read_barriers: Arc::default(),
+            timer_checks: Arc::default(),
         }
     }
 
@@ -141,6 +145,11 @@ impl LocalBackend {
     /// The number of linearizable reads.
     pub fn read_barriers(&self) -> u64 {
         self.read_barriers.load(Relaxed)
+    }
+
+    /// The number of threads that have checked the timers of consensus since the last call.
+    pub fn take_timer_checks(&self) -> usize {
+        std::mem::take(&mut *self.timer_checks.lock().unwrap()).len()
     }
 
     /// Another member with the same store, which follows this one.
@@ -299,6 +308,11 @@ impl Backend for LocalBackend {
         versions.agreed.machine = *self.store_version.lock().unwrap();
         versions.supported.machine = 3;
         versions
+    }
+
+    fn wake_if_due(&self) -> bool {
+        self.timer_checks.lock().unwrap().insert(thread::current().id());
+        false
     }
 
     fn reader(&self) -> &Reader {

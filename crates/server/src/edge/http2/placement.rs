@@ -73,7 +73,7 @@ where
         let mut has_yielded = false;
         let end = poll_fn(|context| {
             // Tasks run in the order of their wake-ups, so the node runs before the next poll.
-            has_yielded = !has_yielded && (path.wake_if_due)();
+            has_yielded = !has_yielded && self.services.backend().wake_if_due();
             if has_yielded {
                 context.waker().wake_by_ref();
                 return Poll::Pending;
