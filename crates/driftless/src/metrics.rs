@@ -71,6 +71,8 @@ pub struct Metrics {
     pub timer_delay_us: Histogram,
     /// How late this member began its heartbeats as the leader, in microseconds.
     pub heartbeat_delay_us: Histogram,
+    /// Those of these heartbeats that were at least 10 ms late.
+    pub late_heartbeats: u64,
     /// Batches that were applied on another thread, because they could take long.
     pub long_batches: u64,
     /// Commands of clients of this node that are waiting for their reply.
@@ -168,7 +170,8 @@ pub(crate) struct Counters {
     pub(crate) snapshots_received: AtomicU64,
     pub(crate) commit_us: AtomicHistogram,
     pub(crate) timer_delay_us: AtomicHistogram,
-    pub(crate) heartbeat_delay_us: AtomicHistogram,
+    heartbeat_delay_us: AtomicHistogram,
+    late_heartbeats: AtomicU64,
     pub(crate) long_batches: AtomicU64,
     pub(crate) proposals_pending: AtomicU64,
     pub(crate) proposals_failed: AtomicU64,
@@ -202,6 +205,13 @@ impl Drop for PendingProposal<'_> {
 }
 
 impl Counters {
+    /// Counts a heartbeat that has begun `delay_us` after it was due.
+    pub(crate) fn heartbeat_began(&self, delay_us: u64) {
+        const LATE_US: u64 = 10_000;
+        self.heartbeat_delay_us.add(delay_us);
+        add(&self.late_heartbeats, u64::from(delay_us >= LATE_US));
+    }
+
     /// Adds a sync.
     pub(crate) fn synced(&self, took: Duration) {
         self.fsync_us.add(micros(took));
@@ -284,6 +294,7 @@ impl Counters {
             commit_us: self.commit_us.read(),
             timer_delay_us: self.timer_delay_us.read(),
             heartbeat_delay_us: self.heartbeat_delay_us.read(),
+            late_heartbeats: self.late_heartbeats.load(Relaxed),
             long_batches: self.long_batches.load(Relaxed),
             proposals_pending: self.proposals_pending.load(Relaxed),
             proposals_failed: self.proposals_failed.load(Relaxed),
@@ -310,6 +321,16 @@ pub(crate) fn add(counter: &AtomicU64, value: u64) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn heartbeats_are_late_after_ten_milliseconds() {
+        let counters = Counters::default();
+        for delay_us in [0, 9_999, 10_000, 1_000_000] {
+            counters.heartbeat_began(delay_us);
+        }
+        let metrics = counters.read();
+        assert_eq!((metrics.heartbeat_delay_us.count(), metrics.late_heartbeats), (4, 2));
+    }
 
     #[test]
     fn histogram_buckets_are_powers_of_two() {

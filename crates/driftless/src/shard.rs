@@ -213,7 +213,7 @@ impl<H: Host, M: StateMachine> Shard<H, M> {
         if let Some(deadline) = self.host.deadline().filter(|deadline| *deadline <= now) {
             self.counters.timer_delay_us.add(now.since(deadline));
             if let Some(due) = self.host.next_heartbeat().filter(|due| *due <= now) {
-                self.counters.heartbeat_delay_us.add(now.since(due));
+                self.counters.heartbeat_began(now.since(due));
             }
             self.handle_event(now, Event::Wake);
         }

@@ -105,6 +105,7 @@ async fn run() -> Result<()> {
     println!("memory: {:.0} MB", after.memory.max(memory) / 1e6);
     println!("leadership changes: {}", after.leader_changes - before.leader_changes);
     println!("heartbeats: {}", after.heartbeats() - before.heartbeats());
+    println!("at least 10 ms late: {}", after.late_heartbeats - before.late_heartbeats);
     for quantile in [0.5, 0.99, 0.999, 1.0] {
         let delay = after.quantile_since(&before, quantile);
         println!("heartbeat delay, {}%: at most {:.1} ms", quantile * 100.0, delay * 1e3);
@@ -221,6 +222,7 @@ async fn watch(address: String, counts: Arc<Counts>) -> Result<()> {
 struct Figures {
     /// The upper bounds in seconds, and how many delays are below each.
     buckets: Vec<(f64, f64)>,
+    late_heartbeats: f64,
     leader_changes: f64,
     /// In bytes.
     memory: f64,
@@ -244,6 +246,7 @@ impl Figures {
         };
         Ok(Self {
             buckets: page.lines().filter_map(bucket).collect(),
+            late_heartbeats: figure("driftless_late_heartbeats_total ")?,
             leader_changes: figure("etcd_server_leader_changes_seen_total ")?,
             memory: figure("process_resident_memory_bytes ")?,
         })

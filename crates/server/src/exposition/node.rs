@@ -77,6 +77,11 @@ pub(super) fn node<B: Backend>(text: &mut Text, services: &Services<B>) {
         &node.heartbeat_delay_us,
     );
     text.counter(
+        "driftless_late_heartbeats_total",
+        "Heartbeats that this member sent at least 10 ms late.",
+        node.late_heartbeats,
+    );
+    text.counter(
         "driftless_long_batches_total",
         "Batches of commands that were applied outside of the consensus thread.",
         node.long_batches,
