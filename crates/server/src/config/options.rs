@@ -481,8 +481,8 @@ pub(crate) const FLAGS: &[Flag] = &[
         "client-threads",
         ("COUNT", ""),
         "number of threads that serve clients, in addition to the consensus thread. 0: the \
-         consensus thread serves short calls while it has time, and one thread serves the rest \
-         [cores - 1; 0 on one or two cores]",
+         consensus thread serves short calls while it has time, and up to two threads serve the \
+         rest [cores - 1; 0 on one or two cores]",
     ),
     used(
         Limits,

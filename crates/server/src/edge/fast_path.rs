@@ -13,9 +13,13 @@ use tokio::runtime::Handle;
 const CONNECTIONS_MAX: usize = 64;
 /// The load of the thread is measured over this time.
 const LOAD_INTERVAL: Duration = Duration::from_millis(30);
-/// Above this share of a core, one connection leaves after each interval. Two threads have smaller
-/// batches, so a thread that still has pauses is faster alone.
+/// Above this share of a core, connections leave. Two threads have smaller batches, so a thread that
+/// still has pauses is faster alone.
 const LOAD_HIGH: f64 = 0.97;
+/// With more connections than this, all of them leave: their reads fill the batches of two client
+/// threads, and consensus confirms each batch at once. With fewer, one leaves after each interval if it
+/// has batches of its own. For single calls, the wake-ups cost more than the second core gains.
+const FEW_CONNECTIONS: usize = 16;
 /// After an interval with a high load, no connection is admitted for this long.
 const OVERLOAD_PAUSE: Duration = Duration::from_millis(500);
 
@@ -75,9 +79,15 @@ impl FastPath {
     }
 
     /// Whether the calling connection must leave. To be called on the consensus thread.
-    pub(super) fn must_leave(&self, now: Instant) -> bool {
+    pub(super) fn must_leave(&self, now: Instant, has_batches: bool) -> bool {
+        let admitted = self.admitted.load(Relaxed);
         self.is_closed()
-            || self.sharing != Sharing::Always && self.load.lock().is_high(now, thread_cpu_time)
+            || self.sharing != Sharing::Always
+                && match self.load.lock().excess(now, admitted, thread_cpu_time) {
+                    Excess::None => false,
+                    Excess::OneConnection => has_batches,
+                    Excess::AllConnections => true,
+                }
     }
 
     fn is_closed(&self) -> bool {
@@ -97,26 +107,46 @@ struct Load {
     since: Instant,
     cpu_time: Duration,
     paused_until: Instant,
+    /// Whether all connections must leave until then.
+    sheds_all: bool,
+}
+
+/// What must leave the thread.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Excess {
+    None,
+    OneConnection,
+    AllConnections,
 }
 
 impl Load {
     fn new(now: Instant, cpu_time: Duration) -> Self {
-        Self { since: now, cpu_time, paused_until: now }
+        Self { since: now, cpu_time, paused_until: now, sheds_all: false }
     }
 
-    /// Returns true once after each interval with a high load.
-    fn is_high(&mut self, now: Instant, cpu_time: impl FnOnce() -> Duration) -> bool {
+    /// Returns [`Excess::OneConnection`] only once for each interval.
+    fn excess(
+        &mut self,
+        now: Instant,
+        admitted: usize,
+        cpu_time: impl FnOnce() -> Duration,
+    ) -> Excess {
+        if self.sheds_all && now < self.paused_until {
+            return Excess::AllConnections;
+        }
         let elapsed = now.saturating_duration_since(self.since);
         if elapsed < LOAD_INTERVAL {
-            return false;
+            return Excess::None;
         }
         let cpu_time = cpu_time();
         let is_high = cpu_time.saturating_sub(self.cpu_time) > elapsed.mul_f64(LOAD_HIGH);
         (self.since, self.cpu_time) = (now, cpu_time);
-        if is_high {
-            self.paused_until = now + OVERLOAD_PAUSE;
+        if !is_high {
+            return Excess::None;
         }
-        is_high
+        self.paused_until = now + OVERLOAD_PAUSE;
+        self.sheds_all = admitted > FEW_CONNECTIONS;
+        if self.sheds_all { Excess::AllConnections } else { Excess::OneConnection }
     }
 }
 
@@ -148,9 +178,9 @@ mod tests {
         let now = path.load.lock().since;
         let _first = path.open();
         let second = path.open();
-        assert!(path.must_leave(now) && path.admit(now).is_none());
+        assert!(path.must_leave(now, false) && path.admit(now).is_none());
         drop(second);
-        assert!(!path.must_leave(now) && path.admit(now).is_some());
+        assert!(!path.must_leave(now, false) && path.admit(now).is_some());
     }
 
     #[tokio::test]
@@ -159,12 +189,28 @@ mod tests {
         let start = Instant::now();
         *path.load.lock() = Load::new(start, Duration::ZERO);
         let at = |ms| start + Duration::from_millis(ms);
-        let is_high =
-            |ms, cpu_ms| path.load.lock().is_high(at(ms), || Duration::from_millis(cpu_ms));
-        assert!(!is_high(30, 27));
-        assert!(is_high(60, 57));
-        assert!(!is_high(61, 58));
+        let excess = |ms, cpu_ms| {
+            path.load.lock().excess(at(ms), FEW_CONNECTIONS, || Duration::from_millis(cpu_ms))
+        };
+        assert_eq!(excess(30, 27), Excess::None);
+        assert_eq!(excess(60, 57), Excess::OneConnection);
+        assert_eq!(excess(61, 58), Excess::None);
         assert!(path.admit(at(61)).is_none());
         assert!(path.admit(at(60) + OVERLOAD_PAUSE).is_some());
+    }
+
+    #[test]
+    fn a_saturated_thread_sheds_all_of_many_connections() {
+        let start = Instant::now();
+        let mut load = Load::new(start, Duration::ZERO);
+        let mut excess = |ms, admitted, cpu_ms| {
+            let now = start + Duration::from_millis(ms);
+            load.excess(now, admitted, || Duration::from_millis(cpu_ms))
+        };
+        let many = FEW_CONNECTIONS + 1;
+        assert_eq!(excess(30, many, 27), Excess::None);
+        assert_eq!(excess(60, many, 57), Excess::AllConnections);
+        assert_eq!(excess(61, 1, 58), Excess::AllConnections);
+        assert_eq!(excess(60 + OVERLOAD_PAUSE.as_millis() as u64, many, 60), Excess::None);
     }
 }

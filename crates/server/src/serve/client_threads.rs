@@ -21,14 +21,15 @@ struct ClientThread {
 }
 
 impl ClientThreads {
-    /// Starts `count` threads. With 0, one is started for the work that does not suit the fast path.
+    /// Starts `count` threads. With 0, one for each of at most two cores is started, for the work that
+    /// does not suit the fast path.
     pub(super) fn start(count: usize) -> io::Result<Self> {
-        let threads = (0..count.max(1)).map(ClientThread::start).collect::<io::Result<_>>()?;
-        let sharing = match (count, available_parallelism().map_or(1, NonZero::get)) {
-            (0, 1) => Sharing::Always,
-            (0, _) => Sharing::UntilBusy,
-            _ => Sharing::SingleClient,
+        let (count, sharing) = match (count, available_parallelism().map_or(1, NonZero::get)) {
+            (0, 1) => (1, Sharing::Always),
+            (0, _) => (2, Sharing::UntilBusy),
+            _ => (count, Sharing::SingleClient),
         };
+        let threads = (0..count).map(ClientThread::start).collect::<io::Result<_>>()?;
         Ok(Self { threads, sharing })
     }
 

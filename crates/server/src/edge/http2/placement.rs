@@ -86,7 +86,8 @@ where
             let _entered = client_thread.enter();
             match self.poll(context) {
                 Poll::Pending
-                    if self.activity.should_leave() || path.must_leave(self.activity.now) =>
+                    if self.activity.should_leave()
+                        || path.must_leave(self.activity.now, self.had_batch()) =>
                 {
                     Poll::Ready(None)
                 }

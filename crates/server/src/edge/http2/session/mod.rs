@@ -36,6 +36,8 @@ const TURN_BYTES: usize = 128 << 10;
 const TURN_TIME: Duration = Duration::from_micros(500);
 /// The clock is read after this many frames or calls.
 const STEPS_PER_CHECK: usize = 4;
+/// A single call takes fewer frames than this.
+const BATCH_STEPS_MIN: usize = 6;
 
 /// How many slots a connection without calls keeps.
 const SLOTS_KEPT: usize = 64;
@@ -134,6 +136,11 @@ where
 
     pub(super) fn io_mut(&mut self) -> &mut Io {
         &mut self.io
+    }
+
+    /// Whether the last turn has served several calls.
+    pub(super) fn had_batch(&self) -> bool {
+        self.steps >= BATCH_STEPS_MIN
     }
 
     /// Whether further calls must wait until the session has left the fast path.
