@@ -182,12 +182,13 @@ fn a_member_without_a_quorum_serves_serializable_reads_only() {
     let home = tempfile::tempdir().unwrap();
     let up = Up::start(home.path());
     let client = Client { endpoints: up.all_endpoints() };
-    client.exec(&["put", "a", "1"]);
+    let alone = up.endpoints[0].as_str();
+    // Otherwise the client uses another member if this one does not know the leader yet.
+    client.exec(&["put", "a", "1", "--endpoints", alone]);
     // A paused member is neither reported nor restarted.
     for pid in &up.pids[1..] {
         signal(*pid, Signal::STOP);
     }
-    let alone = up.endpoints[0].as_str();
     let flags = ["--endpoints", alone, "--timeout", "0.5"];
     let with = |arguments: &[&str]| client.run(&[arguments, &flags].concat());
     assert_eq!(succeeded(&with(&["get", "a", "--serializable", "--value-only"])), "1\n");
