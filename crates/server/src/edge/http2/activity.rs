@@ -32,6 +32,8 @@ pub(super) struct Activity {
     /// The start of the current turn, and of the current interval.
     pub(super) now: Instant,
     since: Instant,
+    /// The short calls that the turn has started, and those of the interval.
+    pub(super) calls_of_turn: usize,
     short_calls: u32,
     last_short_call: Instant,
     sent_bytes: usize,
@@ -43,6 +45,7 @@ impl Activity {
         Self {
             now,
             since: now,
+            calls_of_turn: 0,
             short_calls: 0,
             last_short_call: now,
             sent_bytes: 0,
@@ -51,13 +54,14 @@ impl Activity {
     }
 
     pub(super) fn begin_turn(&mut self, now: Instant) {
-        self.now = now;
+        (self.now, self.calls_of_turn) = (now, 0);
         if now >= self.since + INTERVAL {
             (self.since, self.short_calls, self.sent_bytes) = (now, 0, 0);
         }
     }
 
     pub(super) fn add_short_call(&mut self) {
+        self.calls_of_turn += 1;
         self.short_calls += 1;
         self.last_short_call = self.now;
     }

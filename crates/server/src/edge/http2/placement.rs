@@ -3,7 +3,7 @@
 
 use super::session::{Session, SessionEnd};
 use crate::backend::Backend;
-use crate::edge::fast_path::FastPath;
+use crate::edge::fast_path::{Admission, Candidate, FastPath};
 use crate::edge::socket::Socket;
 use crate::edge::{Answer, Work};
 use crate::metrics::Count;
@@ -14,6 +14,7 @@ use std::sync::Arc;
 use std::task::Poll;
 use tokio::runtime::Handle;
 use tokio::task::JoinSet;
+use tokio::time::Instant;
 
 impl<B, A, F> Session<B, Stream<Socket>, A, F>
 where
@@ -26,34 +27,33 @@ where
         mut self: Box<Self>,
         path: Option<Arc<FastPath>>,
     ) -> Option<Stream<Socket>> {
-        let _open = path.as_ref().map(FastPath::open);
+        let mut candidate = path.map(|path| path.open(self.activity.now));
         let end = loop {
             let admission = poll_fn(|context| {
-                if let Poll::Ready(end) = self.poll(context) {
+                if let Poll::Ready(end) = self.poll(Instant::now(), context) {
                     return Poll::Ready(Err(end));
                 }
-                let path = path.as_ref().filter(|_| self.activity.should_enter());
-                let admission = path.and_then(|path| {
-                    Some((self.long_batches()?, path.admit(self.activity.now)?, Arc::clone(path)))
-                });
+                let admission = candidate.as_mut().and_then(|it| self.ask_for_admission(it));
                 admission.map_or(Poll::Pending, |admission| Poll::Ready(Ok(admission)))
             });
-            let (long_batches, _admitted, path) = match admission.await {
+            let (long_batches, admission) = match admission.await {
                 Ok(admission) => admission,
                 Err(end) => break end,
             };
+            let mut admitted = candidate.take().expect("only a candidate is admitted");
             let _counted = Count::one(self.services.metrics(), |it| &it.fast_path_connections);
-            let (client_thread, consensus) = (Handle::current(), path.runtime.clone());
+            let (client_thread, consensus) = (Handle::current(), admission.runtime().clone());
             self.move_to(&consensus);
             // The other task ends with this one.
             let mut moved = JoinSet::new();
             let serve = async move {
-                let end = self.serve_on_fast_path(&path, &client_thread, long_batches).await;
-                (self, end)
+                let path = (&mut admitted, &admission);
+                let end = self.serve_on_fast_path(path, &client_thread, long_batches).await;
+                (self, Some(admitted), end)
             };
             moved.spawn_on(serve, &consensus);
             let end;
-            (self, end) = moved.join_next().await?.ok()?;
+            (self, candidate, end) = moved.join_next().await?.ok()?;
             self.move_to(&Handle::current());
             if let Some(end) = end {
                 break end;
@@ -62,10 +62,19 @@ where
         (end == SessionEnd::Finished).then(|| self.into_io())
     }
 
+    /// To be called after each turn on the client thread. Also returns the number of long batches.
+    fn ask_for_admission(&self, candidate: &mut Candidate) -> Option<(u64, Admission)> {
+        candidate.report_turn(self.activity.now, self.activity.calls_of_turn);
+        if !self.activity.should_enter() {
+            return None;
+        }
+        Some((self.long_batches()?, candidate.admit(self.activity.now)?))
+    }
+
     /// Runs on the consensus thread. Returns `None` when the session must leave it.
     async fn serve_on_fast_path(
         &mut self,
-        path: &FastPath,
+        (candidate, admission): (&mut Candidate, &Admission),
         client_thread: &Handle,
         long_batches: u64,
     ) -> Option<SessionEnd> {
@@ -79,18 +88,16 @@ where
                 return Poll::Pending;
             }
             // During a long batch, a read would block this thread. Afterwards, replies can be large.
-            if self.long_batches() != Some(long_batches) {
+            let now = Instant::now();
+            if self.long_batches() != Some(long_batches) || admission.has_ended(now.into_std()) {
                 return Poll::Ready(None);
             }
             // Tasks that calls spawn, such as watches, run on the client thread.
             let _entered = client_thread.enter();
-            match self.poll(context) {
-                Poll::Pending
-                    if self.activity.should_leave()
-                        || path.must_leave(self.activity.now, self.had_batch()) =>
-                {
-                    Poll::Ready(None)
-                }
+            let polled = self.poll(now, context);
+            candidate.report_turn(self.activity.now, self.activity.calls_of_turn);
+            match polled {
+                Poll::Pending if self.activity.should_leave() => Poll::Ready(None),
                 polled => polled.map(Some),
             }
         })

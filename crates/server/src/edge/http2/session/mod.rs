@@ -36,8 +36,6 @@ const TURN_BYTES: usize = 128 << 10;
 const TURN_TIME: Duration = Duration::from_micros(500);
 /// The clock is read after this many frames or calls.
 const STEPS_PER_CHECK: usize = 4;
-/// A single call takes fewer frames than this.
-const BATCH_STEPS_MIN: usize = 6;
 
 /// How many slots a connection without calls keeps.
 const SLOTS_KEPT: usize = 64;
@@ -138,11 +136,6 @@ where
         &mut self.io
     }
 
-    /// Whether the last turn has served several calls.
-    pub(super) fn had_batch(&self) -> bool {
-        self.steps >= BATCH_STEPS_MIN
-    }
-
     /// Whether further calls must wait until the session has left the fast path.
     fn must_move(&self) -> bool {
         self.is_on_fast_path && self.activity.is_expensive()
@@ -155,10 +148,10 @@ where
     }
 
     /// Does everything that can be done now.
-    pub(super) fn poll(&mut self, context: &mut Context<'_>) -> Poll<SessionEnd> {
-        self.timeouts.now = Instant::now();
+    pub(super) fn poll(&mut self, now: Instant, context: &mut Context<'_>) -> Poll<SessionEnd> {
+        self.timeouts.now = now;
         self.steps = 0;
-        self.activity.begin_turn(self.timeouts.now.into_std());
+        self.activity.begin_turn(now.into_std());
         self.woken_calls.set_task(context.waker());
         // While calls of an earlier turn are left, newly woken ones wait for the next turn.
         let was_behind = !self.woken.is_empty();
