@@ -2,8 +2,8 @@
 //!
 //! After each new revision, the [dispatcher](super::dispatcher) adds its events to the queues of the
 //! streams with matching watchers. If a stream's queue is full, its watcher is removed from
-//! the hub. It then reads the history by itself from the first missing revision (`stream.rs`),
-//! so no event is lost.
+//! the hub. It then reads the history by itself from the first missing revision
+//! (`stream/history.rs`), so no event is lost.
 
 use super::dispatcher::{self, CHUNK_REVISIONS};
 use super::event::{Range, SharedRevision};

@@ -1,7 +1,9 @@
 //! One watch stream with its watchers.
 
-use super::dispatcher::CHUNK_REVISIONS;
-use super::event::{Range, SharedRevision, response_bytes};
+mod history;
+mod progress;
+
+use super::event::{Range, response_bytes};
 use super::hub::{Filters, HubStream, Lagging};
 use super::output::Output;
 use crate::backend::Backend;
@@ -9,7 +11,7 @@ use crate::grpc::{AuthToken, MESSAGE_BYTES_MAX};
 use crate::metrics::Count;
 use crate::pb::{self, watch_request::RequestUnion};
 use crate::service::leader::leader_lost;
-use crate::service::{Requests, Responses, Services, decode, load, wait_until_true};
+use crate::service::{Requests, Responses, Services, decode, wait_until_true};
 use crate::status::{Code, Status};
 use bytes::Bytes;
 use driftless_kv::{EventKind, Reader};
@@ -301,134 +303,6 @@ impl<'a, B: Backend> WatchStream<'a, B> {
         Ok(queued.through)
     }
 
-    /// Reads a part of the history for the watchers that lag most. Returns whether any still
-    /// lags.
-    async fn catch_up(&mut self) -> Result<bool, Status> {
-        let furthest = self.watchers.values().filter_map(|w| Some(w.behind.as_ref()?.next)).min();
-        let Some(from) = furthest else { return Ok(false) };
-        let events = match self.hub.reader().events_unloaded(from, CHUNK_REVISIONS, BATCH_BYTES) {
-            Ok(events) => load(events).await?,
-            Err(compacted) => {
-                self.cancel_compacted(compacted.compact_revision).await?;
-                return Ok(self.watchers.values().any(|watcher| watcher.behind.is_some()));
-            }
-        };
-        let ids: Vec<i64> = self
-            .watchers
-            .iter()
-            .filter(|(_, w)| w.behind.as_ref().is_some_and(|b| b.next < events.next_revision))
-            .map(|(id, _)| *id)
-            .collect();
-        let with_previous: Vec<&Watcher> =
-            ids.iter().map(|id| &self.watchers[id]).filter(|watcher| watcher.prev_kv).collect();
-        let mut revisions = Vec::with_capacity(events.revisions.len());
-        for revision in &events.revisions {
-            let is_wanted = |n: &usize| {
-                let event = &revision.events[*n];
-                with_previous.iter().any(|watcher| watcher.accepts(&event.kv.key, event.kind))
-            };
-            let wanted: Vec<usize> = (0..revision.events.len()).filter(is_wanted).collect();
-            revisions.push(SharedRevision::read(revision, &wanted, self.hub.reader()).await?);
-        }
-        self.check_users().await?;
-        for watch_id in ids {
-            let Some(watcher) = self.watchers.get_mut(&watch_id) else { continue };
-            let Some(behind) = &mut watcher.behind else { continue };
-            let next = std::mem::replace(&mut behind.next, events.next_revision);
-            let mut batch = Batch { revision: events.next_revision - 1, ..Batch::default() };
-            let unseen = revisions.iter().filter(|revision| revision.revision >= next);
-            for event in unseen.flat_map(|revision| &revision.events) {
-                if watcher.accepts(event.key(), event.kind()) {
-                    batch.push(event.field(watcher.prev_kv).clone());
-                }
-            }
-            self.send_events(watch_id, batch).await?;
-        }
-        let mut behind_still = false;
-        for (watch_id, watcher) in &mut self.watchers {
-            if let Some(behind) = &watcher.behind {
-                let Watcher { range, filters, prev_kv, .. } = &*watcher;
-                if self.hub.add_watcher(*watch_id, range, *filters, *prev_kv, behind.next) {
-                    watcher.behind = None;
-                } else {
-                    behind_still = true;
-                }
-            }
-        }
-        Ok(behind_still)
-    }
-
-    /// Cancels the watchers whose next events have been compacted.
-    async fn cancel_compacted(&mut self, compact_revision: i64) -> Result<(), Status> {
-        let compacted_ids: Vec<i64> = self
-            .watchers
-            .iter()
-            .filter(|(_, w)| w.behind.as_ref().is_some_and(|b| b.next < compact_revision))
-            .map(|(id, _)| *id)
-            .collect();
-        for watch_id in compacted_ids {
-            self.watchers.remove(&watch_id);
-            self.send(pb::WatchResponse {
-                // etcd returns no revision here.
-                header: Some(self.services.header(0)),
-                watch_id,
-                canceled: true,
-                compact_revision,
-                ..pb::WatchResponse::default()
-            })
-            .await?;
-        }
-        Ok(())
-    }
-
-    /// Answers a progress request, if no watcher lags.
-    async fn answer_progress(&mut self) -> Result<(), Status> {
-        self.hub.wait_for_dispatch().await;
-        let revision = self.send_queued().await?;
-        if revision < self.sent_revision.min(self.hub.reader().revision()) {
-            // The next revision has reached only some watchers. Clients resume after the revision of the
-            // answer, and would receive its events twice.
-            self.wake.notify_one();
-            return Ok(());
-        }
-        if !self.watchers.values().all(|watcher| watcher.is_through(revision)) {
-            return Ok(());
-        }
-        self.progress_requested = false;
-        if self.watchers.is_empty() {
-            return Ok(());
-        }
-        self.send(pb::WatchResponse {
-            header: Some(self.services.header(revision)),
-            watch_id: NO_WATCHER,
-            ..pb::WatchResponse::default()
-        })
-        .await
-    }
-
-    /// The periodic progress notification, for watchers that requested it and received no events
-    /// since the last one.
-    async fn notify_progress(&mut self) -> Result<(), Status> {
-        self.hub.wait_for_dispatch().await;
-        let revision = self.send_queued().await?;
-        let mut quiet = Vec::new();
-        for (watch_id, watcher) in &mut self.watchers {
-            if watcher.progress_notify && watcher.quiet && watcher.is_through(revision) {
-                quiet.push(*watch_id);
-            }
-            watcher.quiet = true;
-        }
-        for watch_id in quiet {
-            self.send(pb::WatchResponse {
-                header: Some(self.services.header(revision)),
-                watch_id,
-                ..pb::WatchResponse::default()
-            })
-            .await?;
-        }
-        Ok(())
-    }
-
     /// Sends the events of a watcher, if there are any.
     async fn send_events(&mut self, watch_id: i64, batch: Batch) -> Result<(), Status> {
         if batch.events.is_empty() {
@@ -473,12 +347,6 @@ impl<'a, B: Backend> WatchStream<'a, B> {
 impl Watcher {
     fn accepts(&self, key: &[u8], kind: EventKind) -> bool {
         self.range.contains(key) && self.filters.accept(kind)
-    }
-
-    /// Whether it has received all events up to this revision, after the queue was sent. A
-    /// watcher that starts at a later revision is not notified of earlier ones.
-    fn is_through(&self, revision: i64) -> bool {
-        self.behind.is_none() && self.start_revision <= revision
     }
 }
 
