@@ -109,6 +109,44 @@ async fn a_large_revision_is_complete_before_the_next_one() {
     }
 }
 
+/// A revision reaches the first stream long before the last watcher of the second one. A client resumes
+/// after the revision of a progress response, so an earlier one would repeat events.
+#[tokio::test]
+async fn progress_is_not_before_an_event_that_was_sent() {
+    const LAST: i64 = 1_500;
+    let server = start_with(Limits::default(), ConnectionLimits::default()).await;
+    let (mut first, mut many) = (server.watch().await, server.watch().await);
+    first.create(watch_request("k", "")).await;
+    assert!(first.next().await.created);
+    let filters = vec![pb::FilterType::Noput as i32];
+    for _ in 0..3_000 {
+        many.create(WatchCreateRequest { filters: filters.clone(), ..watch_request("k", "") })
+            .await;
+        assert!(many.next().await.created);
+    }
+    // The writer stays ahead of the dispatcher, which therefore pauses within revisions.
+    let (backend, mut writer) = (server.backend.clone(), server.watch().await);
+    writer.create(watch_request("k", "")).await;
+    assert!(writer.next().await.created);
+    tokio::spawn(async move {
+        let mut puts = 100;
+        while backend.reader().revision() < LAST {
+            backend.apply_now(&vec![put_command("k", "v"); puts]);
+            puts = writer.events().await.len();
+        }
+    });
+    let mut received = 1;
+    while received < LAST {
+        first.progress().await;
+        let progress = loop {
+            let response = first.next().await;
+            let Some(event) = response.events.last() else { break response.header.unwrap() };
+            received = event.kv.as_ref().unwrap().mod_revision;
+        };
+        assert_eq!(progress.revision, received);
+    }
+}
+
 /// Runs the rounds of one stream. Returns the number of progress responses.
 async fn come_and_go(number: i64, server: &Server, turns: &Sender<()>) -> usize {
     let mut stream = server.watch().await;
