@@ -46,23 +46,31 @@ struct DiskSpace {
 impl<D: Disk> Log<D> {
     /// The space for new records, and whether new work should be started.
     pub fn room(&self) -> Room {
-        let space = self.disk_space();
-        let is_low = self.room_within(space) < self.options.low_space_bytes;
-        Room {
-            claimed_bytes: self.claimed_bytes(),
-            low_space: self.poisoned || is_low || !space.next_snapshot_fits,
-        }
+        self.room_for(self.disk_space())
     }
 
     /// Whether a snapshot should be taken early, so that the log shrinks before the disk is
     /// full.
     pub fn wants_snapshot(&self) -> bool {
-        if self.poisoned {
-            return false;
+        self.room_and_wants_snapshot().1
+    }
+
+    /// [`Log::room`] and [`Log::wants_snapshot`], with one query of the file system. Both are needed
+    /// after each append, while its clients wait.
+    pub fn room_and_wants_snapshot(&self) -> (Room, bool) {
+        let (space, low_bytes) = (self.disk_space(), self.options.low_space_bytes);
+        let wants_snapshot = !self.poisoned
+            && space.since_snapshot >= low_bytes / 2
+            && self.room_within(space) < TIGHT * low_bytes;
+        (self.room_for(space), wants_snapshot)
+    }
+
+    fn room_for(&self, space: DiskSpace) -> Room {
+        let is_low = self.room_within(space) < self.options.low_space_bytes;
+        Room {
+            claimed_bytes: self.claimed_bytes(),
+            low_space: self.poisoned || is_low || !space.next_snapshot_fits,
         }
-        let low_bytes = self.options.low_space_bytes;
-        let space = self.disk_space();
-        space.since_snapshot >= low_bytes / 2 && self.room_within(space) < TIGHT * low_bytes
     }
 
     /// Records of this total size have space reserved in existing segments. They fit even if

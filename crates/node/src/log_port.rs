@@ -123,8 +123,9 @@ fn append<D: Disk>(
     let Some(&last) = tickets.last() else { return Vec::new() };
     match log.append(&records) {
         Ok(()) => {
-            done.push(LogDone::Appended { ticket: last, room: log.room() });
-            if log.wants_snapshot() {
+            let (room, wants_snapshot) = log.room_and_wants_snapshot();
+            done.push(LogDone::Appended { ticket: last, room });
+            if wants_snapshot {
                 done.push(LogDone::SnapshotWanted);
             }
             return Vec::new();
