@@ -16,8 +16,10 @@ const BATCHED_CALLS_MIN: usize = 96;
 const BUSY_SHARE: f64 = 0.66;
 /// How much CPU time the thread may spend before a task that is ready has its turn.
 const DELAY_MAX: Duration = Duration::from_millis(5);
-/// No connection is admitted until the reason for shedding has been absent for this long.
+/// No connection is admitted until the batches have been absent for this long.
 const PAUSE: Duration = Duration::from_millis(500);
+/// The same after a delay. Only another delay can show that its cause remains.
+const PAUSE_AFTER_DELAY: Duration = Duration::from_secs(5);
 
 /// The load of the consensus thread.
 pub(super) struct Load {
@@ -65,7 +67,7 @@ impl Load {
             self.has_batches_until = now + 2 * INTERVAL;
             // If the connections returned, they would only make the thread busy again.
             if self.is_shedding(now) {
-                self.sheds_until = now + PAUSE;
+                self.shed_until(now + PAUSE);
             }
         }
     }
@@ -81,12 +83,12 @@ impl Load {
         let used = cpu_time.saturating_sub(self.since.cpu_time);
         if self.is_probe_waiting {
             if used > DELAY_MAX {
-                self.sheds_until = now + PAUSE;
+                self.shed_until(now + PAUSE_AFTER_DELAY);
             }
             return false;
         }
         if now < self.has_batches_until && used > elapsed.mul_f64(BUSY_SHARE) {
-            self.sheds_until = now + PAUSE;
+            self.shed_until(now + PAUSE);
         }
         (self.since, self.is_probe_waiting) = (Reading { time: now, cpu_time }, true);
         true
@@ -94,6 +96,10 @@ impl Load {
 
     pub(super) fn end_probe(&mut self) {
         self.is_probe_waiting = false;
+    }
+
+    fn shed_until(&mut self, until: Instant) {
+        self.sheds_until = self.sheds_until.max(until);
     }
 }
 
@@ -140,7 +146,9 @@ mod tests {
             ([(10, 48), (15, 48)], 100, false),
         ] {
             let mut timeline = Timeline::new();
-            batches.iter().for_each(|(ms, calls)| timeline.add_batch(*ms, *calls));
+            for (ms, calls) in batches {
+                timeline.add_batch(ms, calls);
+            }
             timeline.measure(100, cpu_ms);
             assert_eq!(timeline.is_shedding(100), sheds, "{batches:?}, {cpu_ms} ms");
         }
@@ -168,6 +176,7 @@ mod tests {
         timeline.load.end_probe();
         assert!(timeline.measure(100, 30));
         timeline.measure(106, 36);
-        assert!(timeline.is_shedding(106) && !timeline.is_shedding(606));
+        timeline.add_batch(110, BATCHED_CALLS_MIN);
+        assert!(timeline.is_shedding(5_105) && !timeline.is_shedding(5_106));
     }
 }

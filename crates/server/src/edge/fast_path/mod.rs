@@ -138,7 +138,9 @@ mod tests {
     use super::*;
 
     fn path(sharing: Sharing) -> (Arc<FastPath>, Instant) {
-        (Arc::new(FastPath::new(sharing)), Instant::now())
+        let (path, start) = (Arc::new(FastPath::new(sharing)), Instant::now());
+        *path.load.lock() = Load::new(start, thread_cpu_time());
+        (path, start)
     }
 
     /// Uses the CPU for two intervals. Returns a time at which the thread appears saturated.
@@ -180,7 +182,9 @@ mod tests {
             let mut connections: Vec<_> = (0..64).map(|_| Arc::clone(&path).open(start)).collect();
             let admission = connections[0].admit(start).unwrap();
             let now = work(start);
-            connections.iter_mut().for_each(|connection| connection.report_turn(now, calls));
+            for connection in &mut connections {
+                connection.report_turn(now, calls);
+            }
             assert_eq!(admission.has_ended(now), leaves, "{sharing:?}, {calls} calls");
             assert_eq!(connections[1].admit(now).is_none(), leaves);
         }
