@@ -36,6 +36,8 @@ pub(crate) trait Host: Send + 'static {
     fn next_heartbeat(&self) -> Option<Time> {
         None
     }
+    /// Whether new reads would only wait for the confirmation of earlier ones.
+    fn is_confirming_reads(&self) -> bool;
     /// Applies commands to the state machine, unless it declines them.
     fn try_apply<M: StateMachine>(&self, machine: &mut M, job: &ApplyJob) -> Option<Event>;
     /// Prepares declined commands for another thread.
@@ -81,6 +83,10 @@ impl Host for Node {
 
     fn next_heartbeat(&self) -> Option<Time> {
         self.raft().next_heartbeat()
+    }
+
+    fn is_confirming_reads(&self) -> bool {
+        Node::is_confirming_reads(self)
     }
 
     fn try_apply<M: StateMachine>(&self, machine: &mut M, job: &ApplyJob) -> Option<Event> {

@@ -1,7 +1,8 @@
 //! The node's inbox: a queue that tasks and threads fill, and that the shard empties at once.
 //!
 //! All messages that are waiting form one batch; nothing waits for a batch to fill. Only the
-//! first message in an empty queue wakes the shard, so a burst causes one wake-up.
+//! first message in an empty queue wakes the shard, so a burst causes one wake-up. Reads cause none
+//! while the node confirms earlier ones.
 
 use crate::answers::AnswerSender;
 use crate::application::RequestHandler;
@@ -86,6 +87,9 @@ struct State {
     messages: Vec<Message>,
     /// The position of the last [`Message::Reads`], which further reads can join.
     reads_at: Option<usize>,
+    /// The number of [`Message::Reads`], and whether they wait until the shard wakes for another reason.
+    read_messages: usize,
+    defers_reads: bool,
     /// The size of the commands in `messages`, including the overhead of each request.
     client_bytes: usize,
     /// The size of the peers' frames in `messages`.
@@ -115,6 +119,8 @@ impl Inbox {
             state: Mutex::new(State {
                 messages: Vec::new(),
                 reads_at: None,
+                read_messages: 0,
+                defers_reads: false,
                 client_bytes: 0,
                 link_bytes: 0,
                 shard: None,
@@ -191,10 +197,15 @@ impl Inbox {
         self.state.lock().link_bytes > LINK_BYTES_MAX
     }
 
-    /// Ready if there are messages. Otherwise, `context` is woken by the next one.
+    /// Sets whether reads may wait until the shard wakes for another reason.
+    pub(crate) fn defer_reads(&self, defers_reads: bool) {
+        self.state.lock().defers_reads = defers_reads;
+    }
+
+    /// Ready if there are messages that cannot wait. Otherwise, `context` is woken by the next one.
     pub(crate) fn poll_waiting(&self, context: &mut Context<'_>) -> Poll<()> {
         let mut state = self.state.lock();
-        if !state.messages.is_empty() {
+        if self.needs_turn(&state) {
             return Poll::Ready(());
         }
         match &mut state.shard {
@@ -226,7 +237,7 @@ impl Inbox {
         debug_assert!(batch.is_empty());
         let mut state = self.state.lock();
         std::mem::swap(&mut state.messages, batch);
-        state.reads_at = None;
+        (state.reads_at, state.read_messages) = (None, 0);
         state.client_bytes = 0;
         state.link_bytes = 0;
     }
@@ -242,11 +253,17 @@ impl Inbox {
         drop(dropped);
     }
 
+    fn needs_turn(&self, state: &State) -> bool {
+        // Deferred reads must leave space for other requests.
+        let may_defer = state.defers_reads && state.client_bytes < self.client_bytes_max / 2;
+        state.messages.len() > if may_defer { state.read_messages } else { 0 }
+    }
+
     fn change<R>(&self, change: impl FnOnce(&mut State) -> R) -> R {
         let (result, shard) = {
             let mut state = self.state.lock();
             let result = change(&mut state);
-            let shard = if state.messages.is_empty() { None } else { state.shard.take() };
+            let shard = if self.needs_turn(&state) { state.shard.take() } else { None };
             (result, shard)
         };
         if let Some(shard) = shard {
@@ -268,6 +285,7 @@ impl State {
             answers.push(answer);
         } else {
             self.reads_at = Some(self.messages.len());
+            self.read_messages += 1;
             self.messages.push(Message::Reads { deadline, answers: vec![answer] });
         }
     }
@@ -298,5 +316,56 @@ impl Drop for PanicGuard {
         if std::thread::panicking() {
             self.inbox.push(Message::Panicked(self.thread));
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::answers::answer_channel;
+    use std::future::poll_fn;
+
+    fn push(inbox: &Inbox, command: Option<Bytes>, timeout_s: u64) {
+        let deadline = Instant::now() + Duration::from_secs(timeout_s);
+        inbox.push_requests([Request { command, deadline, answer: answer_channel().0 }]);
+    }
+
+    /// Whether `action` wakes a shard that waits.
+    async fn wakes(inbox: &Arc<Inbox>, action: impl FnOnce()) -> bool {
+        let shared = Arc::clone(inbox);
+        let shard = tokio::spawn(poll_fn(move |context| shared.poll_waiting(context)));
+        tokio::task::yield_now().await;
+        assert!(!shard.is_finished(), "the shard waits");
+        action();
+        tokio::task::yield_now().await;
+        let is_woken = shard.is_finished();
+        shard.abort();
+        is_woken
+    }
+
+    #[tokio::test]
+    async fn deferred_reads_are_taken_with_the_next_other_message() {
+        let inbox = Arc::new(Inbox::new(1 << 20));
+        inbox.defer_reads(true);
+        for _ in 0..2 {
+            assert!(!wakes(&inbox, || (1..=3).for_each(|s| push(&inbox, None, s))).await);
+            assert!(wakes(&inbox, || push(&inbox, Some("command".into()), 1)).await);
+            let mut batch = Vec::new();
+            inbox.take(&mut batch);
+            assert_eq!(batch.len(), 4);
+        }
+        assert!(!wakes(&inbox, || push(&inbox, None, 1)).await);
+        inbox.defer_reads(false);
+        assert!(inbox.poll_waiting(&mut Context::from_waker(Waker::noop())).is_ready());
+        inbox.take(&mut Vec::new());
+        assert!(wakes(&inbox, || push(&inbox, None, 1)).await);
+    }
+
+    #[tokio::test]
+    async fn deferred_reads_do_not_fill_the_inbox() {
+        let inbox = Arc::new(Inbox::new(20 * REQUEST_OVERHEAD_BYTES));
+        inbox.defer_reads(true);
+        assert!(!wakes(&inbox, || (0..9).for_each(|_| push(&inbox, None, 1))).await);
+        assert!(wakes(&inbox, || push(&inbox, None, 1)).await);
     }
 }

@@ -183,6 +183,8 @@ impl<H: Host, M: StateMachine> Shard<H, M> {
             return;
         }
         let deadline = self.host.deadline();
+        // Deferred reads are taken with the confirmation, or at the deadline.
+        self.inbox.defer_reads(deadline.is_some() && self.host.is_confirming_reads());
         poll_fn(|context| {
             // Poll both, so that each of them has the waker.
             let inbox = self.inbox.poll_waiting(context);

@@ -111,6 +111,10 @@ impl Host for ScriptedNode {
         status()
     }
 
+    fn is_confirming_reads(&self) -> bool {
+        false
+    }
+
     fn versions(&self) -> VersionStatus {
         VersionStatus::default()
     }

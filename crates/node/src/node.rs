@@ -396,6 +396,12 @@ impl Node {
         self.reads.by_lease
     }
 
+    /// Whether a batch of reads waits for its confirmation. A new read cannot start before that ends,
+    /// so it may be passed to the node together with the next other event.
+    pub fn is_confirming_reads(&self) -> bool {
+        self.reads.is_confirming()
+    }
+
     /// Whether this member votes but stores no data.
     pub(crate) fn is_witness(&self) -> bool {
         let says_so = self.options.witness || self.lifecycle.joins_as_witness;

@@ -80,6 +80,11 @@ impl Reads {
         Some(id)
     }
 
+    /// Whether a batch is being confirmed.
+    pub(crate) fn is_confirming(&self) -> bool {
+        self.requested.is_some()
+    }
+
     /// The latest deadline in the requested batch.
     pub(crate) fn requested_until(&self) -> Time {
         let requested = self.requested.iter().flat_map(|(_, _, batch)| batch);
@@ -189,12 +194,14 @@ mod tests {
         let first = reads.next_batch(Time(0)).expect("two reads wait");
         reads.submit(RequestToken(3), Time(90)).expect("it is accepted");
         assert_eq!(reads.next_batch(Time(1)), None, "one batch at a time");
+        assert!(reads.is_confirming());
         reads.confirmed(ReadId(12345), Index(1));
         assert!(
             reads.ready(Index(9)).is_empty(),
             "the confirmation of an unknown batch is ignored"
         );
         reads.confirmed(first, Index(7));
+        assert!(!reads.is_confirming());
         assert!(reads.ready(Index(6)).is_empty());
         assert_eq!(reads.expire(Time(50), RequestError::TimedOut).len(), 1);
         assert_eq!(reads.ready(Index(7)), [RequestToken(2)]);
