@@ -52,18 +52,12 @@ impl Sketch {
     }
 
     fn replace_lightest(&mut self, label: &Label, hash: u64) -> usize {
-        let mut lightest = 0;
-        for at in 1..NAMES {
-            if self.weights[at] < self.weights[lightest] {
-                lightest = at;
-            }
-        }
+        // Two passes are faster than one in which each step loads the lightest weight so far.
+        let inherited = self.weights.into_iter().min().unwrap_or(0);
+        let lightest = self.weights.iter().position(|weight| *weight == inherited).unwrap_or(0);
         self.hashes[lightest] = hash;
-        self.entries[lightest] = Entry {
-            label: *label,
-            slots: [Load::default(); SLOTS],
-            inherited: self.weights[lightest],
-        };
+        self.entries[lightest] =
+            Entry { label: *label, slots: [Load::default(); SLOTS], inherited };
         lightest
     }
 
