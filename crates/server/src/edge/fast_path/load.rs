@@ -1,6 +1,6 @@
 //! When the consensus thread sheds its connections.
 //!
-//! It sheds them if they delay consensus, or if client threads would serve them faster for the same CPU
+//! It sheds them if they delay consensus, or if client threads would serve them faster for little more CPU
 //! time. A saturated thread alone is no reason: with few calls at a time, the additional wake-ups cost
 //! more than a second core gains.
 
@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 pub(super) const INTERVAL: Duration = Duration::from_millis(30);
 /// With this many calls in one turn, a connection has a batch: they share its system calls.
 pub(super) const BATCH_CALLS_MIN: usize = 4;
-/// With this many calls in the batches of all connections, the wake-ups of client threads are negligible.
+/// With this many calls in the batches of all connections, the wake-ups of client threads cost little.
 const BATCHED_CALLS_MIN: usize = 96;
 /// Above this share of a core, the thread is busy. It also waits for followers and for its core.
 const BUSY_SHARE: f64 = 0.66;
