@@ -52,7 +52,7 @@ impl Sketch {
     }
 
     fn replace_lightest(&mut self, label: &Label, hash: u64) -> usize {
-        // Two passes are faster than one in which each step loads the lightest weight so far.
+        // With two passes, no step has to load the lightest weight so far.
         let inherited = self.weights.into_iter().min().unwrap_or(0);
         let lightest = self.weights.iter().position(|weight| *weight == inherited).unwrap_or(0);
         self.hashes[lightest] = hash;

@@ -1,5 +1,5 @@
 //! The fast path: the consensus thread serves a connection itself, which saves two wake-ups for each
-//! request. This module admits connections while the [load](load) of the thread allows it.
+//! request. This module admits connections while the load of the thread (`load.rs`) allows it.
 //! `http2/activity.rs` decides whether the calls of a connection are short enough.
 
 mod load;

@@ -87,8 +87,8 @@ where
                 context.waker().wake_by_ref();
                 return Poll::Pending;
             }
-            // During a long batch, a read would block this thread. Afterwards, replies can be large.
             let now = Instant::now();
+            // During a long batch, a read would block this thread. Afterwards, replies can be large.
             if self.long_batches() != Some(long_batches) || admission.has_ended(now.into_std()) {
                 return Poll::Ready(None);
             }
