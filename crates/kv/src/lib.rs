@@ -42,6 +42,7 @@ mod eviction;
 mod history;
 pub mod lease;
 mod machine;
+mod point;
 mod range;
 mod range_parts;
 mod reader;
@@ -64,6 +65,7 @@ pub use encoding::DecodeError;
 pub use eviction::{StoredValues, ValueStorage};
 pub use history::{History, StateReplaced, Version};
 pub use machine::{RevisionHook, Store};
+pub use point::{KeyValueRef, PointResponse};
 pub use range_parts::{RangePart, RangeParts};
 pub use reader::{Reader, Size, StateHash};
 pub use reply::{

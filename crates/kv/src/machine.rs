@@ -16,6 +16,7 @@ use crate::restore::{restore, restore_file};
 use crate::snapshot::FrozenState;
 use crate::store::State;
 use crate::store::arena::SEGMENT_BYTES;
+use crate::store::index::Prefetch;
 use bytes::Bytes;
 use driftless_machine::{Batch, Durable, RestoreError, Snapshot, SnapshotFile, StateMachine};
 use parking_lot::{Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};
@@ -121,6 +122,13 @@ impl Store {
         }
         let commands: Vec<Decoded> = commands.iter().map(Command::decode_with_caller).collect();
         let state = self.shared.state.try_write_for(LOCK_TIMEOUT)?;
+        let put_keys = commands.iter().filter_map(|command| match command {
+            Ok((Command::Put(put), _)) => Some(&put.key[..]),
+            _ => None,
+        });
+        if commands.len() > 1 {
+            state.index.prefetch(&state.versioned, put_keys, Prefetch::Heads);
+        }
         let mut budget = Budget::new(&state);
         commands.iter().flatten().try_for_each(|(command, _)| budget.command(command))?;
         Some(self.apply_locked(state, commands.into_iter(), Pace::Short))

@@ -7,10 +7,7 @@ use crate::command::{KeyValue, RangeRequest, SortOrder, SortTarget};
 use crate::reply::{RangeResponse, ReadError};
 use crate::store::index::RangeEnd;
 use crate::store::record::Record;
-use crate::store::value::Value;
 use crate::store::{At, Copier, State};
-use bytes::Bytes;
-use std::borrow::Cow;
 use std::ops::ControlFlow;
 
 /// Approximate number of keys in a step.
@@ -80,44 +77,6 @@ impl State {
             scan.finish(header_revision)
         };
         Ok(if space.take(&response.kvs) { response } else { RangeResponse::default() })
-    }
-
-    /// Executes a request for a single key.
-    pub(crate) fn range_point(
-        &self,
-        request: &RangeRequest,
-        at: At,
-        header_revision: i64,
-    ) -> RangeResponse {
-        self.range_point_with(request, at, header_revision, |value| Some(value.load()))
-            .expect("the value is always loaded")
-    }
-
-    /// The same with a function that loads the value. `None` if it does not.
-    #[inline]
-    pub(crate) fn range_point_with<'a>(
-        &'a self,
-        request: &RangeRequest,
-        at: At,
-        header_revision: i64,
-        load: impl FnOnce(Value<'a>) -> Option<Cow<'a, [u8]>>,
-    ) -> Option<RangeResponse> {
-        let mut response = RangeResponse { revision: header_revision, ..RangeResponse::default() };
-        let Some(record) = self.get(&request.key, at) else { return Some(response) };
-        response.count = 1;
-        if request.count_only || !matches_filters(request, &record) {
-            return Some(response);
-        }
-        let value = record.value.filter(|_| !request.keys_only).unwrap_or_default();
-        response.kvs = vec![KeyValue {
-            key: request.key.clone(),
-            create_revision: record.create_revision,
-            mod_revision: record.main,
-            version: record.version,
-            value: Bytes::from(load(value)?.into_owned()),
-            lease: record.lease,
-        }];
-        Some(response)
     }
 }
 
@@ -302,7 +261,7 @@ impl<'a> Scan<'a> {
     }
 }
 
-fn matches_filters(request: &RangeRequest, record: &Record<'_>) -> bool {
+pub(crate) fn matches_filters(request: &RangeRequest, record: &Record<'_>) -> bool {
     let within =
         |value: i64, min: i64, max: i64| (min == 0 || value >= min) && (max == 0 || value <= max);
     within(record.main, request.min_mod_revision, request.max_mod_revision)

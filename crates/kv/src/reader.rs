@@ -5,11 +5,12 @@ use crate::command::{KeyValue, MemberAttributes, RangeRequest, TxnRequest};
 use crate::cost::Budget;
 use crate::encoding::Encoder;
 use crate::machine::{LOCK_TIMEOUT, RevisionHook, Shared};
+use crate::point::PointResponse;
 use crate::range::Scan;
 use crate::range_parts::RangeParts;
 use crate::reply::{RangeResponse, ReadError, TxnResponse};
 use crate::standby::StandbyStatus;
-use crate::store::index::RangeEnd;
+use crate::store::index::{Prefetch, RangeEnd};
 use crate::store::record::Record;
 use crate::store::value::Value;
 use crate::store::{At, Copier, State};
@@ -114,21 +115,47 @@ impl Reader {
         &self,
         request: &RangeRequest,
     ) -> Option<Result<RangeResponse, ReadError>> {
+        if request.range_end.is_empty() {
+            return self.point_if_cached(request, |point| point.to_range_response(request));
+        }
         let state = self.shared.state.read();
         let at = match self.readable(&state, request) {
             Ok(at) => at,
             Err(error) => return Some(Err(error)),
         };
         let now = state.revision;
-        if request.range_end.is_empty() {
-            return state.range_point_with(request, at, now, Value::load_if_cached).map(Ok);
-        }
         let mut scan = Scan::new(request);
         if scan.needs_steps(&state) || scan.step(&state, at).is_continue() {
             return None;
         }
         drop(state);
         scan.load_if_cached().then(|| Ok(scan.finish(now)))
+    }
+
+    /// Executes a request for a single key without copying its value. `respond` runs under the read lock,
+    /// so it must be short, and must not use the store. `None` if the request has a `range_end`, or if it
+    /// would have to wait for an evicted value.
+    #[inline]
+    pub fn point_if_cached<R>(
+        &self,
+        request: &RangeRequest,
+        respond: impl FnOnce(PointResponse<'_>) -> R,
+    ) -> Option<Result<R, ReadError>> {
+        if !request.range_end.is_empty() {
+            return None;
+        }
+        let state = self.shared.state.read();
+        let read =
+            |at| state.point_with(request, at, state.revision, Value::load_if_cached, respond);
+        self.readable(&state, request).map(read).transpose()
+    }
+
+    /// Makes the following reads of these keys cheaper, by loading them into the cache of the processor
+    /// together. It never waits for the writer or the disk.
+    pub fn prefetch<'k>(&self, keys: impl Iterator<Item = &'k [u8]>) {
+        if let Some(state) = self.shared.state.try_read() {
+            state.index.prefetch(&state.versioned, keys, Prefetch::Values);
+        }
     }
 
     /// Checks that the user may read this range, and that its revision is readable.
@@ -151,9 +178,10 @@ impl Reader {
             Ok(At::Revision(revision)) => revision,
             Err(error) => return Some(Err(error)),
         };
+        let copy = |point: PointResponse<'_>| point.to_range_response(request);
         if request.range_end.is_empty()
             && let Some(response) =
-                state.range_point_with(request, read_at(&state, at), now, Value::load_if_cached)
+                state.point_with(request, read_at(&state, at), now, Value::load_if_cached, copy)
         {
             return Some(Ok(response));
         }

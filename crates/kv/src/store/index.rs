@@ -9,10 +9,12 @@
 //! rarely reads a record of another key, which would be a cache miss.
 
 mod bulk;
+mod prefetch;
 mod separator;
 mod versions;
 
 pub(crate) use bulk::Unindexed;
+pub(crate) use prefetch::Prefetch;
 pub(crate) use versions::{Entry, Packing, Versioned, Versions};
 
 use separator::{Separator, common_bytes};
@@ -74,8 +76,17 @@ impl Index {
     }
 
     pub(crate) fn get(&self, versioned: &Versioned, key: &[u8]) -> Option<Entry> {
-        let (_, leaf) = self.leaves.range::<[u8], _>(up_to(key)).next_back()?;
+        let leaf = self.leaf_of(key);
         leaf.find(versioned, key).map(|at| leaf.0[at])
+    }
+
+    /// The leaf that contains `key`, if any does.
+    fn leaf_of(&self, key: &[u8]) -> &Leaf {
+        let mut below = match Separator::short(key) {
+            Some(short) => self.leaves.range(..=short),
+            None => self.leaves.range::<[u8], _>(up_to(key)),
+        };
+        below.next_back().expect("the first leaf is before every key").1
     }
 
     /// Changes the entry of a key: `change` gets the current entry and returns the new one.
@@ -92,8 +103,11 @@ impl Index {
         let leaf = if is_after_all {
             last.into_mut()
         } else {
-            let below = self.leaves.range_mut::<[u8], _>(up_to(key)).next_back();
-            below.expect("the first leaf is before every key").1
+            let mut below = match Separator::short(key) {
+                Some(short) => self.leaves.range_mut(..=short),
+                None => self.leaves.range_mut::<[u8], _>(up_to(key)),
+            };
+            below.next_back().expect("the first leaf is before every key").1
         };
         let found = if is_after_all { None } else { leaf.find(versioned, key) };
         if let Some(at) = found {

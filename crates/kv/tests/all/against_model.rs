@@ -11,11 +11,15 @@ use driftless_machine::StateMachine;
 use std::sync::atomic::Ordering::Relaxed;
 
 fn check_reads(random: &mut Random, reader: &Reader, model: &Model, context: &str) {
-    for _ in 0..4 {
-        let range = random.range(model.revision);
+    let ranges: Vec<_> = (0..4).map(|_| random.range(model.revision)).collect();
+    reader.prefetch(ranges.iter().map(|range| &range.key[..]));
+    for range in ranges {
         let expected = model.range(&range);
         let found = reader.range(&range).map_err(ApplyError::from);
         assert_eq!(found, expected, "{range:?}, {context}");
+        if let Some(short) = reader.range_if_short(&range) {
+            assert_eq!(short.map_err(ApplyError::from), expected, "{range:?}, {context}");
+        }
     }
     for revision in model.compacted.max(1)..=model.revision {
         let everything = RangeRequest {
