@@ -4,11 +4,12 @@
 //! then polls the calls on the list and no others.
 
 use parking_lot::Mutex;
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Wake, Waker};
 
-/// The numbers of the calls that were woken since the last [`Self::take`].
+/// The numbers of the calls that were woken since the last [`Self::move_to`].
 #[derive(Debug, Default)]
 pub struct WokenCalls(Mutex<Woken>);
 
@@ -27,10 +28,9 @@ impl WokenCalls {
         }
     }
 
-    /// Replaces the content of `numbers` with the list, which is then empty.
-    pub fn take(&self, numbers: &mut Vec<usize>) {
-        numbers.clear();
-        std::mem::swap(numbers, &mut self.0.lock().numbers);
+    /// Appends the list to `queue`. The list is then empty.
+    pub fn move_to(&self, queue: &mut VecDeque<usize>) {
+        queue.extend(self.0.lock().numbers.drain(..));
     }
 }
 
@@ -98,16 +98,16 @@ mod tests {
         calls.set_task(&Waker::from(Arc::clone(&task)));
         let call_wakers: Vec<_> = (0..3).map(|number| CallWaker::new(&calls, number)).collect();
         let wakers: Vec<_> = call_wakers.iter().cloned().map(Waker::from).collect();
-        let mut numbers = vec![9];
         for _ in 0..2 {
+            let mut queue = VecDeque::from([9]);
             for number in [2, 0, 2, 2] {
                 wakers[number].wake_by_ref();
             }
-            calls.take(&mut numbers);
-            assert_eq!(numbers, [2, 0]);
+            calls.move_to(&mut queue);
+            assert_eq!(queue, [9, 2, 0]);
             wakers[0].wake_by_ref();
-            calls.take(&mut numbers);
-            assert_eq!(numbers, [0; 0], "no reset since the first wake-up");
+            calls.move_to(&mut queue);
+            assert_eq!(queue, [9, 2, 0], "no reset since the first wake-up");
             for waker in &call_wakers {
                 waker.reset();
             }

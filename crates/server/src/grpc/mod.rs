@@ -4,6 +4,7 @@ mod call;
 mod decode;
 mod encode;
 mod method;
+pub(crate) mod peek;
 mod range_frame;
 
 pub use call::{AuthToken, CallMetadata};

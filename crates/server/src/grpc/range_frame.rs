@@ -4,18 +4,32 @@
 use crate::pb::ResponseHeader;
 use bytes::Bytes;
 use driftless_http2::grpc::PREFIX_BYTES;
-use driftless_kv::{KeyValue, RangeResponse};
+use driftless_kv::{KeyValue, KeyValueRef, PointResponse, RangeResponse};
 
 /// A [`pb::RangeResponse`](crate::pb::RangeResponse) that is not encoded yet.
-pub(crate) struct RangeFrame<'a> {
+pub(crate) struct RangeFrame<'a, K> {
     header: &'a ResponseHeader,
-    response: &'a RangeResponse,
+    kvs: &'a [K],
+    more: bool,
+    count: i64,
     message_bytes: usize,
 }
 
-impl<'a> RangeFrame<'a> {
+impl<'a> RangeFrame<'a, KeyValue> {
     pub(crate) fn new(header: &'a ResponseHeader, response: &'a RangeResponse) -> Self {
-        let frame = Self { header, response, message_bytes: 0 };
+        Self::of_parts(header, &response.kvs, response.more, response.count)
+    }
+}
+
+impl<'a> RangeFrame<'a, KeyValueRef<'a>> {
+    pub(crate) fn of_point(header: &'a ResponseHeader, response: &'a PointResponse<'a>) -> Self {
+        Self::of_parts(header, response.kv.as_slice(), false, response.count)
+    }
+}
+
+impl<'a, K: Fields> RangeFrame<'a, K> {
+    fn of_parts(header: &'a ResponseHeader, kvs: &'a [K], more: bool, count: i64) -> Self {
+        let frame = Self { header, kvs, more, count, message_bytes: 0 };
         Self { message_bytes: frame.length(), ..frame }
     }
 
@@ -34,7 +48,7 @@ impl<'a> RangeFrame<'a> {
 }
 
 /// A protobuf message.
-trait Fields {
+pub(crate) trait Fields {
     fn put(&self, out: &mut impl Sink);
 
     fn length(&self) -> usize {
@@ -44,12 +58,12 @@ trait Fields {
     }
 }
 
-impl Fields for RangeFrame<'_> {
+impl<K: Fields> Fields for RangeFrame<'_, K> {
     fn put(&self, out: &mut impl Sink) {
         out.message(1, self.header);
-        self.response.kvs.iter().for_each(|kv| out.message(2, kv));
-        out.number(3, self.response.more.into());
-        out.number(4, self.response.count.cast_unsigned());
+        self.kvs.iter().for_each(|kv| out.message(2, kv));
+        out.number(3, self.more.into());
+        out.number(4, self.count.cast_unsigned());
     }
 }
 
@@ -64,11 +78,18 @@ impl Fields for ResponseHeader {
 
 impl Fields for KeyValue {
     fn put(&self, out: &mut impl Sink) {
-        out.bytes(1, &self.key);
+        KeyValueRef::from(self).put(out);
+    }
+}
+
+impl Fields for KeyValueRef<'_> {
+    #[inline]
+    fn put(&self, out: &mut impl Sink) {
+        out.bytes(1, self.key);
         out.number(2, self.create_revision.cast_unsigned());
         out.number(3, self.mod_revision.cast_unsigned());
         out.number(4, self.version.cast_unsigned());
-        out.bytes(5, &self.value);
+        out.bytes(5, self.value);
         out.number(6, self.lease.cast_unsigned());
     }
 }
@@ -77,7 +98,7 @@ impl Fields for KeyValue {
 const LENGTH_DELIMITED: u8 = 2;
 
 /// Receives fields with numbers below 16. Default values are omitted.
-trait Sink {
+pub(crate) trait Sink {
     /// Adds a tag and a varint.
     fn head(&mut self, tag: u8, value: u64);
     fn raw(&mut self, bytes: &[u8]);
@@ -171,6 +192,11 @@ mod tests {
             let kvs = (0..seed % 4).map(kv).collect();
             let response = RangeResponse { revision: 0, kvs, more: number() < 0, count: number() };
             let frame = RangeFrame::new(&header, &response).encode();
+            if response.kvs.len() <= 1 && !response.more {
+                let kv = response.kvs.first().map(KeyValueRef::from);
+                let point = PointResponse { revision: 0, kv, count: response.count };
+                assert_eq!(RangeFrame::of_point(&header, &point).encode(), frame, "{seed}");
+            }
             assert_eq!(frame, grpc::encode(&convert::range_response(response, header)), "{seed}");
         }
     }

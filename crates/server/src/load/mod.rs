@@ -3,11 +3,9 @@
 //! Each request is added to two tables of a fixed size ([`sketch`]). Every thread has its own tables, so
 //! threads do not compete for them. They are merged when the load is requested.
 
-mod key;
 mod label;
 mod sketch;
 
-pub(crate) use key::key_of;
 pub(crate) use label::Label;
 
 use parking_lot::Mutex;

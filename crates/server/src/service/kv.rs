@@ -9,7 +9,8 @@ use crate::status::{Code, Status};
 use crate::yielding::yield_to_consensus;
 use bytes::Bytes;
 use driftless_kv::{
-    Command, RangeRequest, RangeResponse, Reply, RequestOp, Response, TxnRequest, TxnResponse,
+    Command, PointResponse, RangeRequest, RangeResponse, Reply, RequestOp, Response, TxnRequest,
+    TxnResponse,
 };
 use prost::Message;
 use std::time::Duration;
@@ -26,10 +27,28 @@ impl<B: Backend> Services<B> {
     pub(super) async fn range(&self, message: Bytes, call: Call) -> Result<Bytes, Status> {
         let range = convert::range(decode(message)?)?;
         self.prepare_read(range.serializable, range.revision, call).await?;
-        if let Some(response) = self.reader().range_if_short(&range) {
+        if range.range_end.is_empty() {
+            let encode = |point: PointResponse<'_>| {
+                let header = self.header(point.revision);
+                let frame = RangeFrame::of_point(&header, &point);
+                check_response_size(frame.message_bytes()).map(|()| frame.encode())
+            };
+            if let Some(frame) = self.reader().point_if_cached(&range, encode) {
+                return frame?;
+            }
+        } else if let Some(response) = self.reader().range_if_short(&range) {
             return self.range_frame(&response?);
         }
         Box::pin(self.range_off_thread(range, call)).await
+    }
+
+    /// Makes the following gets of these keys cheaper.
+    pub(crate) fn prefetch<'k>(&self, keys: impl Iterator<Item = &'k [u8]>) {
+        let reader = self.backend().reader();
+        // The permissions of the calls are unknown here, and the duration would reveal which keys exist.
+        if reader.auth_epoch() == 0 {
+            reader.prefetch(keys);
+        }
     }
 
     async fn range_off_thread(&self, range: RangeRequest, call: Call) -> Result<Bytes, Status> {

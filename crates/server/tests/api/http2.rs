@@ -7,6 +7,7 @@ use driftless_server::{Backend, ConnectionLimits, Limits, pb};
 use h2::client::SendRequest;
 use http::{Method, Request};
 use prost::Message;
+use std::collections::BTreeMap;
 use std::io::Read as _;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -379,6 +380,53 @@ async fn bytes_may_arrive_one_by_one() {
     })
     .await
     .unwrap();
+}
+
+#[tokio::test]
+async fn gets_that_arrive_together_get_their_own_values_unless_they_are_reset() {
+    const DATA: u8 = 0;
+    const HEADERS: u8 = 1;
+    const RESET: u8 = 3;
+    let server = start().await;
+    let mut input = PREFACE_AND_SETTINGS.to_vec();
+    let mut expected = BTreeMap::new();
+    for number in 0..100_u32 {
+        let id = 1 + 2 * number;
+        let mut add_frame = |kind, flags, payload: &[u8]| {
+            input.extend([0, 0, payload.len() as u8, kind, flags]);
+            input.extend(id.to_be_bytes());
+            input.extend(payload);
+        };
+        let (key, value) = (format!("key {number}"), format!("value {number}"));
+        server.put(&key, &value).await;
+        let range = pb::RangeRequest { serializable: number % 5 > 0, ..range_request(&key, "") };
+        add_frame(
+            HEADERS,
+            4,
+            b"\x83\x86\x04\x16/etcdserverpb.KV/Range\x0f\x10\x10application/grpc",
+        );
+        add_frame(DATA, 1, &encode(&range));
+        // The next call reuses the slot of a get that has not started.
+        if number % 3 == 1 {
+            add_frame(RESET, 0, &[0, 0, 0, 8]);
+        } else {
+            expected.insert(id, Bytes::from(value));
+        }
+    }
+    let mut stream = TcpStream::connect(server.address).await.unwrap();
+    stream.write_all(&input).await.unwrap();
+    while !expected.is_empty() {
+        let mut head = [0; 9];
+        timeout(TIMEOUT, stream.read_exact(&mut head)).await.unwrap().unwrap();
+        let [0, high, low, kind, _, id @ ..] = head else { panic!("{head:?}") };
+        let mut payload = vec![0; usize::from(u16::from_be_bytes([high, low]))];
+        stream.read_exact(&mut payload).await.unwrap();
+        if let Some(value) =
+            (kind == DATA).then(|| expected.remove(&u32::from_be_bytes(id))).flatten()
+        {
+            assert_eq!(range_response(&payload).kvs[0].value, value);
+        }
+    }
 }
 
 /// Reads from a socket until it is closed; fails if it stays open.

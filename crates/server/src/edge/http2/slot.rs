@@ -23,6 +23,8 @@ pub(super) struct Slot<F> {
     pub(super) state: State,
     /// The future of the call, if the state is [`State::Running`].
     pub(super) future: Option<Pin<Box<Option<F>>>>,
+    /// The key of a get that will read the store when it is polled next. Empty once it is prefetched.
+    pub(super) key_to_prefetch: Vec<u8>,
     /// How much the window of a large request was enlarged; 0 once the request was processed.
     pub(super) granted: usize,
     pub(super) call_waker: Arc<CallWaker>,
@@ -76,6 +78,13 @@ impl<F> Slot<F> {
     pub(super) fn new(calls: &Arc<WokenCalls>, number: usize) -> Self {
         let call_waker = CallWaker::new(calls, number);
         let waker = Waker::from(Arc::clone(&call_waker));
-        Self { state: State::Idle, future: None, granted: 0, call_waker, waker }
+        Self {
+            state: State::Idle,
+            future: None,
+            key_to_prefetch: Vec::new(),
+            granted: 0,
+            call_waker,
+            waker,
+        }
     }
 }

@@ -151,7 +151,13 @@ where
         } else {
             self.activity.mark_expensive();
         }
-        self.run(key, false, Work::Unary(receiving, message));
+        let is_deferred = self.note_get(key, receiving.method, &message);
+        self.prepare(key, false, Work::Unary(receiving, message));
+        if is_deferred {
+            self.ready.push_back(key);
+        } else {
+            self.poll_new_call(key);
+        }
     }
 
     fn run_waiting(&mut self, key: StreamKey) {
@@ -163,6 +169,12 @@ where
     }
 
     pub(super) fn run(&mut self, key: StreamKey, is_head: bool, work: Work) {
+        self.prepare(key, is_head, work);
+        self.poll_new_call(key);
+    }
+
+    /// Creates the future of a call.
+    fn prepare(&mut self, key: StreamKey, is_head: bool, work: Work) {
         let future = (self.answer)(self.services.clone(), work);
         let slot = &mut self.slots[key];
         match &mut slot.future {
@@ -170,6 +182,9 @@ where
             none => *none = Some(Box::pin(Some(future))),
         }
         slot.state = State::Running { is_head };
+    }
+
+    fn poll_new_call(&mut self, key: StreamKey) {
         if self.must_move() {
             self.slots[key].waker.wake_by_ref();
         } else {

@@ -1,10 +1,11 @@
 //! A connection and its socket.
 //!
-//! One task reads the input, starts every call whose request is complete, polls the calls that were
-//! woken, and writes all their output at once. Unary calls are futures that this task owns, not tasks of
+//! One task reads the input, starts every call whose request is complete, polls the calls that are
+//! ready, and writes all their output at once. Unary calls are futures that this task owns, not tasks of
 //! their own. The memory of a call is reused for the next.
 
 mod calls;
+mod gets;
 mod plain;
 mod timeouts;
 
@@ -16,6 +17,7 @@ use crate::edge::{Answer, ConnectionLimits, Work};
 use crate::service::Services;
 use driftless_http2::{Connection, ConnectionError, Event, Limits, WindowBudget, WokenCalls};
 use std::cell::Cell;
+use std::collections::VecDeque;
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -32,7 +34,7 @@ const READ_BYTES: usize = 64 << 10;
 /// and dozens of large responses must not delay it.
 const TURN_BYTES: usize = 128 << 10;
 
-/// How long woken calls are polled before other tasks have their turn. New calls get as long again.
+/// How long ready calls are polled before other tasks have their turn. New calls get as long again.
 const TURN_TIME: Duration = Duration::from_micros(500);
 /// The clock is read after this many frames or calls.
 const STEPS_PER_CHECK: usize = 4;
@@ -73,13 +75,13 @@ pub(super) struct Session<B, Io, A, F> {
     /// The beginning of a frame that is not complete. With `has_backlog`, complete frames precede it.
     partial: Vec<u8>,
     has_backlog: bool,
-    /// The number of frames and woken calls in this turn.
+    /// The number of frames and ready calls in this turn.
     steps: usize,
     error: Option<ConnectionError>,
 
     woken_calls: Arc<WokenCalls>,
-    /// The woken calls that are not polled yet, the next one last.
-    woken: Vec<usize>,
+    /// The calls that wait to be polled: woken ones, and new serializable gets.
+    ready: VecDeque<usize>,
     stop: Wakeable<Pin<Box<dyn Future<Output = ()> + Send>>>,
     timeouts: Timeouts,
 }
@@ -124,7 +126,7 @@ where
             error: None,
             stop,
             woken_calls,
-            woken: Vec::new(),
+            ready: VecDeque::new(),
         }
     }
 
@@ -153,14 +155,17 @@ where
         self.steps = 0;
         self.activity.begin_turn(now.into_std());
         self.woken_calls.set_task(context.waker());
-        // While calls of an earlier turn are left, newly woken ones wait for the next turn.
-        let was_behind = !self.woken.is_empty();
-        if self.poll_woken().is_err() {
+        self.woken_calls.move_to(&mut self.ready);
+        if self.poll_ready_calls(TURN_TIME).is_err() {
             return Poll::Ready(SessionEnd::Lost);
         }
         let Ok(is_more_to_read) = self.read(context) else {
             return Poll::Ready(SessionEnd::Lost);
         };
+        // The input may have added gets.
+        if !self.must_move() && self.poll_ready_calls(2 * TURN_TIME).is_err() {
+            return Poll::Ready(SessionEnd::Lost);
+        }
         let was_blocked = !self.connection.wants_input();
         let Ok(is_more_to_write) = self.write(context) else {
             return Poll::Ready(SessionEnd::Lost);
@@ -175,7 +180,7 @@ where
         if self.slots.len() > SLOTS_KEPT && self.connection.open_streams() == 0 {
             self.slots.truncate(SLOTS_KEPT);
         }
-        let is_more_to_poll = was_behind || !self.woken.is_empty();
+        let is_more_to_poll = !self.ready.is_empty();
         if is_more_to_poll || is_more_to_read || is_more_to_write || is_unblocked {
             // Other tasks have their turn first.
             context.waker().wake_by_ref();
@@ -183,13 +188,12 @@ where
         Poll::Pending
     }
 
-    /// Polls what was woken since the last time. Fails if a timeout has ended the connection.
-    fn poll_woken(&mut self) -> Result<(), SessionEnd> {
-        if self.woken.is_empty() {
-            self.woken_calls.take(&mut self.woken);
-            self.woken.reverse();
-        }
-        while let Some(number) = self.woken.pop() {
+    /// Polls at least one of the calls that are ready, and others until the turn has taken `time`. Fails if a
+    /// timeout has ended the connection.
+    fn poll_ready_calls(&mut self, time: Duration) -> Result<(), SessionEnd> {
+        loop {
+            self.prefetch_ready_gets();
+            let Some(number) = self.ready.pop_front() else { return Ok(()) };
             match number {
                 // It may have been woken again during its last poll.
                 STOP if self.timeouts.shutdown_since.is_some() => {}
@@ -202,11 +206,10 @@ where
                 TIMER => self.timeouts.check(&mut self.connection, &self.limits)?,
                 key => self.poll_call(key),
             }
-            if !self.woken.is_empty() && self.has_used(TURN_TIME) {
-                break;
+            if self.ready.is_empty() || self.must_move() || self.has_used(time) {
+                return Ok(());
             }
         }
-        Ok(())
     }
 
     /// Reads and processes input. Returns whether there may be more.
