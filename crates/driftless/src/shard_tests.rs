@@ -20,7 +20,7 @@ use driftless_node::{ApplyJob, LogDone, Members, Status, VersionStatus};
 use std::sync::atomic::{AtomicU64, Ordering};
 
 /// A single-member cluster without Raft: a proposal is logged, then applied, then answered.
-/// Some commands control the node itself.
+/// Some commands control the node itself. It claims to confirm reads while it has a deadline.
 #[derive(Default)]
 struct ScriptedNode {
     queued: Vec<(RequestToken, Bytes)>,
@@ -112,7 +112,7 @@ impl Host for ScriptedNode {
     }
 
     fn is_confirming_reads(&self) -> bool {
-        false
+        self.wake_at.is_some()
     }
 
     fn versions(&self) -> VersionStatus {
@@ -323,6 +323,29 @@ async fn the_machine_is_unavailable_while_it_loads_a_snapshot() {
     let reply = shard.handle.propose("load".into(), soon()).await.unwrap().reply;
     assert_eq!(reply, "1001 load");
     assert_eq!(shard.handle.metrics().snapshots_loaded, 1);
+}
+
+#[tokio::test]
+async fn a_read_waits_for_the_next_turn_while_the_node_confirms_others() {
+    let shard = start(1 << 20);
+    let propose = |command: &'static str| {
+        let handle = shard.handle.clone();
+        tokio::spawn(async move { handle.propose(command.into(), soon()).await })
+    };
+    propose("wake");
+    while shard.handle.metrics().proposals < 1 {
+        tokio::task::yield_now().await;
+    }
+    let handle = shard.handle.clone();
+    let read = tokio::spawn(async move { handle.read_barrier(soon()).await });
+    // The shard runs on this thread too.
+    for _ in 0..100 {
+        tokio::task::yield_now().await;
+    }
+    assert!(!read.is_finished());
+    propose("other");
+    read.await.unwrap().unwrap();
+    assert_eq!(shard.woken.load(Ordering::Relaxed), 0, "the read did not wait for the deadline");
 }
 
 #[tokio::test]
