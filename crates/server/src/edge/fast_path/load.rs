@@ -11,7 +11,10 @@ pub(super) const INTERVAL: Duration = Duration::from_millis(30);
 /// With this many calls in one turn, a connection has a batch: they share its system calls.
 pub(super) const BATCH_CALLS_MIN: usize = 4;
 /// With this many calls in the batches of all connections, the wake-ups of client threads cost little.
-const BATCHED_CALLS_MIN: usize = 96;
+const BATCHED_CALLS_MIN: usize = 224;
+/// The calls of a connection that writes count this many times less. Writes need the consensus thread
+/// anyway, and their log threads already use a second core.
+pub(super) const WRITER_DIVISOR: usize = 3;
 /// Above this share of a core, the thread is busy. It also waits for followers and for its core.
 const BUSY_SHARE: f64 = 0.66;
 /// How much CPU time the thread may spend before a task that is ready has its turn.
@@ -139,11 +142,11 @@ mod tests {
     #[test]
     fn only_a_busy_thread_with_many_recent_calls_sheds() {
         for (batches, cpu_ms, sheds) in [
-            ([(90, 48), (95, 48)], 70, true),
-            ([(90, 48), (95, 48)], 60, false),
-            ([(90, 48), (95, 47)], 100, false),
-            ([(60, 48), (95, 48)], 100, false),
-            ([(10, 48), (15, 48)], 100, false),
+            ([(90, 112), (95, 112)], 70, true),
+            ([(90, 112), (95, 112)], 60, false),
+            ([(90, 112), (95, 111)], 100, false),
+            ([(60, 112), (95, 112)], 100, false),
+            ([(10, 112), (15, 112)], 100, false),
         ] {
             let mut timeline = Timeline::new();
             for (ms, calls) in batches {

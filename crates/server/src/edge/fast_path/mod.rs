@@ -4,7 +4,7 @@
 
 mod load;
 
-use load::{BATCH_CALLS_MIN, INTERVAL, Load};
+use load::{BATCH_CALLS_MIN, INTERVAL, Load, WRITER_DIVISOR};
 use parking_lot::Mutex;
 use rustix::time::{ClockId, clock_gettime};
 use std::sync::Arc;
@@ -42,6 +42,15 @@ pub(super) struct Candidate {
     /// Client threads lock the load only this rarely, so that they do not compete for it.
     next_report: Instant,
     next_attempt: Instant,
+    /// Whether the connection may have written since its last report.
+    is_writer: bool,
+}
+
+/// The short calls that a turn of a connection has started.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct TurnCalls {
+    pub(super) count: usize,
+    pub(super) may_write: bool,
 }
 
 /// Counts a connection as admitted until it is dropped.
@@ -62,7 +71,7 @@ impl FastPath {
     /// Registers a new connection.
     pub(super) fn open(self: Arc<Self>, now: Instant) -> Candidate {
         self.open.fetch_add(1, Relaxed);
-        Candidate { path: self, next_report: now, next_attempt: now }
+        Candidate { path: self, next_report: now, next_attempt: now, is_writer: false }
     }
 
     fn has_too_many_clients(&self) -> bool {
@@ -71,12 +80,14 @@ impl FastPath {
 }
 
 impl Candidate {
-    /// Reports how many short calls a turn of the connection has started, on whichever thread.
-    pub(super) fn report_turn(&mut self, now: Instant, calls: usize) {
+    /// Reports a turn of the connection, on whichever thread.
+    pub(super) fn report_turn(&mut self, now: Instant, calls: TurnCalls) {
+        self.is_writer |= calls.may_write;
         let is_relevant = self.path.sharing != Sharing::Always && !self.path.has_too_many_clients();
-        if is_relevant && calls >= BATCH_CALLS_MIN && now >= self.next_report {
+        if is_relevant && calls.count >= BATCH_CALLS_MIN && now >= self.next_report {
             self.next_report = now + INTERVAL;
-            self.path.load.lock().add_batch(now, calls);
+            let divisor = if std::mem::take(&mut self.is_writer) { WRITER_DIVISOR } else { 1 };
+            self.path.load.lock().add_batch(now, calls.count / divisor);
         }
     }
 
@@ -143,6 +154,10 @@ mod tests {
         (path, start)
     }
 
+    fn reads(count: usize) -> TurnCalls {
+        TurnCalls { count, may_write: false }
+    }
+
     /// Uses the CPU for two intervals. Returns a time at which the thread appears saturated.
     fn work(since: Instant) -> Instant {
         let until = thread_cpu_time() + 2 * INTERVAL;
@@ -173,21 +188,34 @@ mod tests {
 
     #[tokio::test]
     async fn batches_leave_a_busy_thread_if_there_is_another_core() {
-        for (sharing, calls, leaves) in [
-            (Sharing::UntilBusy, BATCH_CALLS_MIN, true),
-            (Sharing::UntilBusy, BATCH_CALLS_MIN - 1, false),
-            (Sharing::Always, BATCH_CALLS_MIN, false),
+        for (sharing, may_write, calls, leaves) in [
+            (Sharing::UntilBusy, false, BATCH_CALLS_MIN, true),
+            (Sharing::UntilBusy, true, BATCH_CALLS_MIN * WRITER_DIVISOR, true),
+            (Sharing::UntilBusy, true, BATCH_CALLS_MIN * WRITER_DIVISOR - 1, false),
+            (Sharing::Always, false, BATCH_CALLS_MIN, false),
         ] {
             let (path, start) = path(sharing);
             let mut connections: Vec<_> = (0..64).map(|_| Arc::clone(&path).open(start)).collect();
             let admission = connections[0].admit(start).unwrap();
             let now = work(start);
             for connection in &mut connections {
-                connection.report_turn(now, calls);
+                connection.report_turn(now, TurnCalls { count: 1, may_write });
+                connection.report_turn(now, reads(calls));
             }
             assert_eq!(admission.has_ended(now), leaves, "{sharing:?}, {calls} calls");
             assert_eq!(connections[1].admit(now).is_none(), leaves);
         }
+    }
+
+    #[tokio::test]
+    async fn small_batches_do_not_count() {
+        let (path, start) = path(Sharing::UntilBusy);
+        let admission = Arc::clone(&path).open(start).admit(start).unwrap();
+        let now = work(start);
+        for _ in 0..CONNECTIONS_MAX {
+            Arc::clone(&path).open(start).report_turn(now, reads(BATCH_CALLS_MIN - 1));
+        }
+        assert!(!admission.has_ended(now));
     }
 
     #[tokio::test]
@@ -196,7 +224,7 @@ mod tests {
         let mut connection = path.open(start);
         let admission = connection.admit(start).unwrap();
         let now = work(start);
-        (0..64).for_each(|_| connection.report_turn(now, BATCH_CALLS_MIN));
+        (0..64).for_each(|_| connection.report_turn(now, reads(BATCH_CALLS_MIN)));
         assert!(!admission.has_ended(now));
     }
 

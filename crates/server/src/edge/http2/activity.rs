@@ -1,6 +1,7 @@
 //! What a connection has done recently, and whether that suits the
 //! [fast path](crate::edge::fast_path).
 
+use crate::edge::fast_path::TurnCalls;
 use crate::grpc::Method;
 use std::time::{Duration, Instant};
 
@@ -33,7 +34,7 @@ pub(super) struct Activity {
     pub(super) now: Instant,
     since: Instant,
     /// The short calls that the turn has started, and those of the interval.
-    pub(super) calls_of_turn: usize,
+    pub(super) calls_of_turn: TurnCalls,
     short_calls: u32,
     last_short_call: Instant,
     sent_bytes: usize,
@@ -45,7 +46,7 @@ impl Activity {
         Self {
             now,
             since: now,
-            calls_of_turn: 0,
+            calls_of_turn: TurnCalls::default(),
             short_calls: 0,
             last_short_call: now,
             sent_bytes: 0,
@@ -54,14 +55,16 @@ impl Activity {
     }
 
     pub(super) fn begin_turn(&mut self, now: Instant) {
-        (self.now, self.calls_of_turn) = (now, 0);
+        (self.now, self.calls_of_turn) = (now, TurnCalls::default());
         if now >= self.since + INTERVAL {
             (self.since, self.short_calls, self.sent_bytes) = (now, 0, 0);
         }
     }
 
-    pub(super) fn add_short_call(&mut self) {
-        self.calls_of_turn += 1;
+    pub(super) fn add_short_call(&mut self, method: Method) {
+        self.calls_of_turn.count += 1;
+        self.calls_of_turn.may_write |=
+            !matches!(method, Method::Range | Method::Status | Method::HealthCheck);
         self.short_calls += 1;
         self.last_short_call = self.now;
     }
@@ -104,7 +107,7 @@ mod tests {
         assert!(!activity.should_enter());
         for interval in 0..2 {
             activity.begin_turn(start + interval * INTERVAL);
-            (0..SHORT_CALLS_MIN).for_each(|_| activity.add_short_call());
+            (0..SHORT_CALLS_MIN).for_each(|_| activity.add_short_call(Method::Range));
             assert!(activity.should_enter() && !activity.should_leave());
             activity.add_sent(SENT_BYTES_MAX);
             assert!(!activity.should_enter() && activity.should_leave());

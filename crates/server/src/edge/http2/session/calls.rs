@@ -147,7 +147,7 @@ where
             return;
         };
         if is_short(receiving.method) && message.len() <= LONG_BYTES {
-            self.activity.add_short_call();
+            self.activity.add_short_call(receiving.method);
         } else {
             self.activity.mark_expensive();
         }
