@@ -390,7 +390,7 @@ async fn gets_that_arrive_together_get_their_own_values_unless_they_are_reset() 
     let server = start().await;
     let mut input = PREFACE_AND_SETTINGS.to_vec();
     let mut expected = BTreeMap::new();
-    for number in 0..100_u32 {
+    for number in 0..400_u32 {
         let id = 1 + 2 * number;
         let mut add_frame = |kind, flags, payload: &[u8]| {
             input.extend([0, 0, payload.len() as u8, kind, flags]);
@@ -407,7 +407,7 @@ async fn gets_that_arrive_together_get_their_own_values_unless_they_are_reset() 
         );
         add_frame(DATA, 1, &encode(&range));
         // The next call reuses the slot of a get that has not started.
-        if number % 3 == 1 {
+        if number % 13 == 1 {
             add_frame(RESET, 0, &[0, 0, 0, 8]);
         } else {
             expected.insert(id, Bytes::from(value));

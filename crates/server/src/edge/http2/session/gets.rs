@@ -10,6 +10,9 @@ use driftless_http2::StreamKey;
 
 /// The number of calls whose keys are prefetched together.
 const CALLS_MAX: usize = 16;
+/// Behind this many ready calls, a new get does not wait. Otherwise, a session could read requests faster
+/// than it answers them.
+const READY_MAX: usize = 256;
 /// A slot keeps the memory for a key, so longer keys are not prefetched.
 const KEY_BYTES_MAX: usize = 256;
 
@@ -22,7 +25,7 @@ impl<B: Backend, Io, A, F> Session<B, Io, A, F> {
         let get = Get::of(method, message).filter(|get| get.key.len() <= KEY_BYTES_MAX);
         get.is_some_and(|get| {
             noted.extend_from_slice(get.key);
-            get.is_serializable
+            get.is_serializable && self.ready.len() < READY_MAX
         })
     }
 
