@@ -16,7 +16,7 @@ use driftless_tls::Stream;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
-use std::pin::pin;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime::Handle;
@@ -186,7 +186,7 @@ async fn serve_connection<B: Backend>(
 
 /// Serves JSON and pages for operators. Errors of the connection are ignored.
 async fn serve_http1<B: Backend>(
-    stream: Stream<Socket>,
+    mut stream: Stream<Socket>,
     services: Services<B>,
     limits: &ConnectionLimits,
     stop: impl Future<Output = ()>,
@@ -194,18 +194,26 @@ async fn serve_http1<B: Backend>(
     let is_encrypted = matches!(stream, Stream::Tls(_));
     // `hyper` would wait for ever.
     stream.get_ref().set_write_timeout(limits.write_timeout);
-    let connection = http1::Builder::new()
+    let mut connection = http1::Builder::new()
         .timer(TokioTimer::new())
         .header_read_timeout(limits.first_word.max(HTTP1_PAUSE_MAX))
         .max_buf_size((limits.header_bytes_max as usize).max(8 << 10))
         .serve_connection(
-            TokioIo::new(stream),
+            TokioIo::new(&mut stream),
             service_fn(move |request| respond(services.clone(), limits, is_encrypted, request)),
         );
-    let mut connection = pin!(connection);
-    tokio::select! {
-        _ = connection.as_mut() => return,
-        () = stop => connection.as_mut().graceful_shutdown(),
+    let ended = tokio::select! {
+        ended = &mut connection => Some(ended),
+        () = stop => None,
+    };
+    let Some(ended) = ended else {
+        Pin::new(&mut connection).graceful_shutdown();
+        let _ = connection.await;
+        return;
+    };
+    drop(connection);
+    // A refused request may have a body that was not read.
+    if ended.is_ok() {
+        http2::close(stream).await;
     }
-    let _ = connection.await;
 }

@@ -359,3 +359,19 @@ async fn the_manual_lists_every_metric() {
     let written = std::fs::read_to_string(path).unwrap();
     assert!(written == page, "docs/metrics.md is outdated; see the comment on this test");
 }
+
+#[tokio::test]
+async fn a_body_that_is_not_read_does_not_reset_the_connection() {
+    let server = start().await;
+    let body = "x".repeat(60_000);
+    let request = format!(
+        "POST /v3/nothing HTTP/1.1\r\nHost: x\r\nConnection: close\r\nContent-Length: {}\r\n\r\n{body}",
+        body.len()
+    );
+    let mut stream = TcpStream::connect(server.address).await.unwrap();
+    stream.write_all(request.as_bytes()).await.unwrap();
+    let mut answer = String::new();
+    stream.read_to_string(&mut answer).await.unwrap();
+    assert!(answer.starts_with("HTTP/1.1 404"), "{answer}");
+    assert!(stream.take_error().unwrap().is_none());
+}
