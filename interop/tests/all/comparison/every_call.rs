@@ -192,11 +192,23 @@ async fn every_call_has_the_same_answer_as_in_etcd() {
                 meet("refused-observer", pair.version());
                 theirs = ours.clone();
             }
+            // etcd determines its storage version some seconds after the start.
+            let deadline = tokio::time::Instant::now() + TIMEOUT;
+            while theirs.contains("blob") && !theirs.contains("version") {
+                assert!(tokio::time::Instant::now() < deadline, "no version: {theirs}");
+                tokio::time::sleep(std::time::Duration::from_millis(100)).await;
+                theirs = answer(servers[1], &tokens[1], name, *way).await;
+            }
             let lines = |text: &str| text.lines().map(str::to_owned).collect::<Vec<_>>();
             if let Some(difference) = difference(&lines(&ours), &lines(&theirs)) {
                 differences.push(format!("{name}, round {round}, user {user:?}:\n{difference}"));
             }
             covered.insert((*name).to_owned());
+        }
+        if round == 0 {
+            // etcd derives the ID of a member from its URL and the current second. If the member of this
+            // round is added again within that second, etcd reports the ID instead of the URL.
+            tokio::time::sleep(std::time::Duration::from_secs(1)).await;
         }
         let authentication =
             if round == 0 { "without authentication" } else { "with authentication" };

@@ -98,8 +98,8 @@ async fn send_as(url: &str, token: &str, method: &str, path: &str, body: &str) -
         "{method} /v3/{path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n{token}\
          Content-Length: {length}\r\n\r\n"
     );
-    stream.write_all(head.as_bytes()).await.unwrap();
-    stream.write_all(body.as_bytes()).await.unwrap();
+    // etcd resets the connection if a body arrives after it has refused the request.
+    stream.write_all((head + body).as_bytes()).await.unwrap();
     stream
 }
 
@@ -130,7 +130,9 @@ pub(super) async fn first_line_as(url: &str, token: &str, path: &str, body: &str
 
 async fn receive(mut stream: TcpStream, path: &str) -> (u16, Value) {
     let mut answer = String::new();
-    timeout(TIMEOUT, stream.read_to_string(&mut answer)).await.expect(path).unwrap();
+    let server = stream.peer_addr();
+    let read = timeout(TIMEOUT, stream.read_to_string(&mut answer)).await.expect(path);
+    read.unwrap_or_else(|error| panic!("{path} at {server:?}: {error} after {answer:?}"));
     let (head, body) = answer.split_once("\r\n\r\n").unwrap();
     let code = head.split(' ').nth(1).unwrap().parse().unwrap();
     let mut body = serde_json::from_str(body).unwrap_or_else(|_| panic!("{path}: {answer}"));
