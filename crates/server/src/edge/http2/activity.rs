@@ -101,6 +101,21 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_turn_may_write_if_one_of_its_calls_may() {
+        let now = Instant::now();
+        let mut activity = Activity::new(now);
+        for (method, may_write) in
+            [(Method::Put, true), (Method::Txn, true), (Method::Range, false)]
+        {
+            activity.begin_turn(now);
+            activity.add_short_call(method);
+            activity.add_short_call(Method::Range);
+            assert_eq!(activity.calls_of_turn.count, 2);
+            assert_eq!(activity.calls_of_turn.may_write, may_write, "{method:?}");
+        }
+    }
+
+    #[test]
     fn only_frequent_short_calls_suit_the_fast_path() {
         let start = Instant::now();
         let mut activity = Activity::new(start);
