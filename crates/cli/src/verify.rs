@@ -3,7 +3,8 @@
 use crate::failure::{Context, Failure};
 use crate::output::print;
 use clap::{Args, Subcommand};
-use driftless_sim::node::log::{Disk, DiskFile, Report, verify};
+use driftless_server::RealDisk;
+use driftless_sim::node::log::{Disk, DiskFile, OpenError, Report, verify};
 use rustix::fs::{FlockOperation, flock};
 use std::fs::File;
 use std::io;
@@ -61,6 +62,10 @@ impl ReadOnly {
                 "{shown} is not a directory: specify the data directory of a member"
             )));
         }
+        let directory = RealDisk::locate(directory);
+        if directory.join("restoring").exists() {
+            return Err(Failure::new(format!("{shown}: {}", OpenError::RestoreInterrupted)));
+        }
         let lock = File::open(directory.join("lock")).ok();
         if let Some(lock) = &lock
             && let Err(error) = flock(lock, FlockOperation::NonBlockingLockShared)
@@ -70,7 +75,7 @@ impl ReadOnly {
                  first: a directory cannot be verified while it changes."
             )));
         }
-        Ok(Self { directory: directory.to_owned(), _lock: lock })
+        Ok(Self { directory, _lock: lock })
     }
 }
 

@@ -103,7 +103,7 @@ fn a_damaged_snapshot_is_replaced_by_one_of_another_member() {
     for name in NAMES {
         cluster.kill(name);
     }
-    damage(&cluster.data_dir(&hurt).join("snapshots"), &[value(1)]);
+    damage(&cluster.files(&hurt).join("snapshots"), &[value(1)]);
     for name in NAMES {
         cluster.start(name, "new", &all, &often);
     }

@@ -170,7 +170,7 @@ fn a_member_with_an_unrepairable_log_is_replaced() {
     succeeded(&driftless(["put", "--endpoints", &endpoints, "a", "1"]));
     up.stop();
 
-    let segment = home.path().join("n2/segment-0000000000000001");
+    let segment = home.path().join("n2/member/driftless/segment-0000000000000001");
     let mut bytes = std::fs::read(&segment).unwrap();
     // In the header of the first record, after one page of file header.
     bytes[4096 + 20] ^= 1;

@@ -109,7 +109,7 @@ fn a_witness_reports_its_role_and_stores_no_data() {
 /// Whether written values are in any of this member's files.
 fn assert_holds(cluster: &Cluster, name: &str, expected: bool) {
     let text = b"secret";
-    let files = std::fs::read_dir(cluster.data_dir(name)).expect("existing directory");
+    let files = std::fs::read_dir(cluster.files(name)).expect("existing directory");
     let holds = files.map(|file| file.expect("readable file").path()).any(|path| {
         path.is_file() && {
             let bytes = std::fs::read(&path).expect("readable file");

@@ -12,10 +12,12 @@ use std::sync::Arc;
 #[path = "disk_tests.rs"]
 mod tests;
 
-const LOCK: &str = "lock";
+pub(crate) const LOCK: &str = "lock";
+/// Exists until a restore is complete.
+pub(crate) const RESTORING: &str = "restoring";
 /// Written by the log. A copy of a directory may lack the lock file, but has this one.
 const IDENTITY: &str = "identity";
-const SNAPSHOTS: &str = "snapshots";
+pub(crate) const SNAPSHOTS: &str = "snapshots";
 /// Other users must not read the data.
 const DIRECTORY_MODE: u32 = 0o700;
 const FILE_MODE: u32 = 0o600;
@@ -44,9 +46,32 @@ pub struct RealFile {
 }
 
 impl RealDisk {
+    /// Where the server keeps these files in its data directory.
+    #[doc(hidden)]
+    pub const SERVER_FILES: &str = "member/driftless";
+
     /// Locks the directory at `path`, and creates it if necessary. Returns
     /// [`OpenError::Locked`] if another process uses it.
     pub fn open(path: &Path) -> Result<Self, OpenError> {
+        let disk = Self::lock(&Self::locate(path))?;
+        if disk.at(RESTORING).exists() { Err(OpenError::RestoreInterrupted) } else { Ok(disk) }
+    }
+
+    /// The same for a restore. [`RealDisk::open`] fails until the file `RESTORING` is removed.
+    pub(crate) fn open_to_restore(path: &Path) -> Result<Self, OpenError> {
+        let disk = Self::lock(path)?;
+        file_options().create(true).truncate(false).open(disk.at(RESTORING))?;
+        disk.sync_directory("")?;
+        Ok(disk)
+    }
+
+    /// The directory with the files: `path`, or a folder in it if it is a server's data directory.
+    #[doc(hidden)]
+    pub fn locate(path: &Path) -> PathBuf {
+        Some(path.join(Self::SERVER_FILES)).filter(|files| files.is_dir()).unwrap_or(path.into())
+    }
+
+    fn lock(path: &Path) -> Result<Self, OpenError> {
         create_directory(path)?;
         let lock_path = path.join(LOCK);
         let lock = file_options().create(true).truncate(false).open(lock_path)?;
@@ -63,6 +88,7 @@ impl RealDisk {
     /// Whether the directory at `path` has been used by a member. Opening any other directory
     /// would add a member's files to it.
     pub fn is_at(path: &Path) -> bool {
+        let path = Self::locate(path);
         [LOCK, IDENTITY].iter().any(|name| path.join(name).exists())
     }
 

@@ -110,7 +110,7 @@ pub use lookup::lookup_with_tls;
 pub use lookup::{Found, LookupError, lookup};
 pub use metrics::{Histogram, Metrics, PeerMetrics};
 pub use recover::{RecoverError, recover};
-pub use restore::{RestoreMemberError, restore_member};
+pub use restore::{RestoreMemberError, Restoring, restore_member};
 pub use running::Running;
 pub use storage::owner_of;
 pub use unix_socket::bind_unix;

@@ -1,16 +1,15 @@
 //! Creates the data directory of a member from a backup.
 
 use crate::builder::ClusterId;
-use crate::disk::RealDisk;
+use crate::disk::{LOCK, RESTORING, RealDisk, SNAPSHOTS};
 use crate::storage::GROUP;
-use driftless_node::log::{Identity, Log, OpenError, Opened, Options, SnapshotStore};
+use driftless_node::log::{Disk as _, Identity, Log, OpenError, Opened, Options, SnapshotStore};
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::{Membership, NodeId};
 use driftless_node::{SnapshotDone, SnapshotPort, restored_state};
 use std::collections::BTreeMap;
-use std::fs::{self, File};
 use std::path::{Path, PathBuf};
-use std::{fmt, io};
+use std::{fmt, fs, io};
 
 /// Why a data directory was not created.
 #[derive(Debug)]
@@ -62,7 +61,8 @@ impl std::error::Error for RestoreMemberError {}
 /// `checksum` is a checksum of the state. Members that were restored with different ones refuse each
 /// other.
 ///
-/// The directory appears when it is complete. It must not exist, or be empty.
+/// The directory must not exist, or be empty. No member starts in it before it is complete. If the
+/// call is interrupted, repeat it.
 pub fn restore_member<M: StateMachine>(
     directory: impl AsRef<Path>,
     cluster: impl Into<ClusterId>,
@@ -71,43 +71,94 @@ pub fn restore_member<M: StateMachine>(
     machine: &mut M,
     checksum: u64,
 ) -> Result<(), RestoreMemberError> {
-    let directory = directory.as_ref();
-    if !members.contains_key(&node_id) {
-        return Err(RestoreMemberError::NotAMember(node_id));
-    }
-    let failed = |error| RestoreMemberError::Write { directory: directory.to_owned(), error };
-    let exists = directory.try_exists().map_err(failed)?;
-    if exists && fs::read_dir(directory).map_err(failed)?.next().is_some() {
-        return Err(RestoreMemberError::NotEmpty(directory.to_owned()));
-    }
-    let incomplete = incomplete_directory(directory).map_err(failed)?;
-    if RealDisk::is_at(&incomplete) {
-        // An earlier call was interrupted.
-        fs::remove_dir_all(&incomplete).map_err(failed)?;
-    }
-    let created = create(&incomplete, cluster.into(), node_id, members, machine, checksum);
-    if let Err(error) = created {
-        // The data is useless, and the disk may be full.
-        let _ = fs::remove_dir_all(&incomplete);
-        return Err(RestoreMemberError::Open { directory: directory.to_owned(), error });
-    }
-    // This replaces an empty directory.
-    fs::rename(&incomplete, directory).map_err(failed)?;
-    let parent = incomplete.parent().unwrap_or(Path::new("."));
-    File::open(parent).and_then(|parent| parent.sync_all()).map_err(failed)
+    let mut restoring = Restoring::begin(directory.as_ref())?;
+    restoring.complete(cluster.into(), node_id, members, machine, checksum)
 }
 
-/// A directory beside `directory`, so that it can be renamed.
-fn incomplete_directory(directory: &Path) -> io::Result<PathBuf> {
-    let directory = std::path::absolute(directory)?;
-    let name = directory.file_name().ok_or(io::ErrorKind::InvalidInput)?;
-    let mut name = name.to_owned();
-    name.push(".incomplete");
-    Ok(directory.with_file_name(name))
+/// A directory that is being restored. It is emptied again if this is dropped before it is complete.
+#[doc(hidden)]
+pub struct Restoring {
+    disk: RealDisk,
+    existed: bool,
+    is_complete: bool,
+}
+
+impl Restoring {
+    /// Locks the directory and marks it as incomplete.
+    pub fn begin(directory: &Path) -> Result<Self, RestoreMemberError> {
+        let failed = |error| RestoreMemberError::Write { directory: directory.to_owned(), error };
+        let existed = directory.try_exists().map_err(failed)?;
+        let is_interrupted = directory.join(RESTORING).exists();
+        if existed && !is_interrupted && !files_in(directory).map_err(failed)?.is_empty() {
+            return Err(RestoreMemberError::NotEmpty(directory.to_owned()));
+        }
+        let disk = RealDisk::open_to_restore(directory)
+            .map_err(|error| RestoreMemberError::Open { directory: directory.to_owned(), error })?;
+        let restoring = Self { disk, existed: existed && !is_interrupted, is_complete: false };
+        restoring.remove_files().map_err(failed)?;
+        Ok(restoring)
+    }
+
+    /// The directory.
+    pub fn path(&self) -> &Path {
+        self.disk.path()
+    }
+
+    /// Writes the data as described for [`restore_member`], and removes the mark.
+    pub fn complete<M: StateMachine>(
+        &mut self,
+        cluster: ClusterId,
+        node_id: NodeId,
+        members: &BTreeMap<NodeId, String>,
+        machine: &mut M,
+        checksum: u64,
+    ) -> Result<(), RestoreMemberError> {
+        if !members.contains_key(&node_id) {
+            return Err(RestoreMemberError::NotAMember(node_id));
+        }
+        let directory = || self.path().to_owned();
+        create(self.disk.clone(), cluster, node_id, members, machine, checksum)
+            .map_err(|error| RestoreMemberError::Open { directory: directory(), error })?;
+        let unmarked = self.disk.remove(RESTORING).and_then(|()| self.disk.sync_directory(""));
+        unmarked.map_err(|error| RestoreMemberError::Write { directory: directory(), error })?;
+        self.is_complete = true;
+        Ok(())
+    }
+
+    fn remove_files(&self) -> io::Result<()> {
+        files_in(self.path())?.iter().try_for_each(fs::remove_file)
+    }
+}
+
+impl Drop for Restoring {
+    fn drop(&mut self) {
+        // The data is useless, and the disk may be full.
+        if !self.is_complete && self.remove_files().is_ok() {
+            let _ = fs::remove_dir(self.path().join(SNAPSHOTS));
+            let _ = self.disk.remove(RESTORING).and_then(|()| self.disk.remove(LOCK));
+            if !self.existed {
+                let _ = fs::remove_dir(self.path());
+            }
+        }
+    }
+}
+
+/// The content of a directory, without what a new one may contain.
+fn files_in(directory: &Path) -> io::Result<Vec<PathBuf>> {
+    let mut files = Vec::new();
+    for entry in fs::read_dir(directory)? {
+        let entry = entry?;
+        match entry.file_name().to_str() {
+            Some(LOCK | RESTORING | "lost+found") => {}
+            Some(SNAPSHOTS) => files.extend(files_in(&entry.path())?),
+            _ => files.push(entry.path()),
+        }
+    }
+    Ok(files)
 }
 
 fn create<M: StateMachine>(
-    directory: &Path,
+    disk: RealDisk,
     cluster: ClusterId,
     node_id: NodeId,
     members: &BTreeMap<NodeId, String>,
@@ -115,7 +166,6 @@ fn create<M: StateMachine>(
     checksum: u64,
 ) -> Result<(), OpenError> {
     let random = || getrandom::u64().map_err(io::Error::from);
-    let disk = RealDisk::open(directory)?;
     let identity = Identity::new(cluster.0, node_id, random()?);
     let membership = Membership::of(members.keys().copied());
     let options = Options { drawn: random()?, ..Options::default() };

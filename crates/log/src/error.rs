@@ -40,6 +40,8 @@ pub enum OpenError {
     Damaged(Damage),
     /// A disk operation failed.
     Io(io::Error),
+    /// A restore into this directory has begun, and was not completed.
+    RestoreInterrupted,
 }
 
 /// Damage to durable data.
@@ -63,6 +65,9 @@ impl fmt::Display for OpenError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::NotFound => f.write_str("the data directory contains no log"),
+            Self::RestoreInterrupted => f.write_str(
+                "a restore or an import into the data directory was interrupted: run it again",
+            ),
             Self::Exists => {
                 f.write_str("the data directory already contains a log: open it instead")
             }

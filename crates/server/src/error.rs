@@ -194,6 +194,22 @@ pub enum OriginError {
         /// The directory.
         directory: PathBuf,
     },
+    /// The folder `member` contains data of etcd and of Driftless.
+    MixedData {
+        /// The data directory.
+        directory: PathBuf,
+    },
+    /// The files are where an earlier release has put them, and the folder `member` was deleted,
+    /// replaced, or written by etcd.
+    MemberFolderChanged {
+        /// The data directory.
+        directory: PathBuf,
+    },
+    /// The folder `member` is there without the files of an earlier release that belong to it.
+    FilesMissing {
+        /// The data directory.
+        directory: PathBuf,
+    },
     /// From the first release. Not returned any more, because a member with data ignores these
     /// options.
     AnotherMember {
@@ -258,6 +274,26 @@ impl fmt::Display for OriginError {
                 "the data directory {0} belongs to etcd (there is {0}/member): choose another \
                  --data-dir. To keep the data, stop etcd and run `driftless import {0} \
                  --data-dir NEW_DIR`",
+                directory.display()
+            ),
+            Self::MixedData { directory } => write!(
+                f,
+                "{0}/member contains data of Driftless (driftless) and of etcd (snap, wal): move \
+                 the one that is outdated out of {0}",
+                directory.display()
+            ),
+            Self::MemberFolderChanged { directory } => write!(
+                f,
+                "{0}/member was deleted, replaced or written by etcd, but an earlier release has \
+                 put the files of this member into {0} itself. To wipe or restore the member, move \
+                 everything except `member` out of {0}. To keep its data, move {0}/member and \
+                 {0}/upgraded away",
+                directory.display()
+            ),
+            Self::FilesMissing { directory } => write!(
+                f,
+                "{0}/member belongs to a member whose files were in {0} itself, and they are \
+                 missing: restore the whole directory, or delete {0}/member to start without data",
                 directory.display()
             ),
             Self::AnotherMember { directory, found, expected, .. } => write!(

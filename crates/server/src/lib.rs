@@ -14,6 +14,7 @@ mod client;
 mod command;
 pub mod config;
 pub mod convert;
+mod data_dir;
 mod edge;
 mod error;
 mod exposition;
@@ -33,6 +34,10 @@ mod yielding;
 
 pub use backend::{Backend, LeaderRequestHandler};
 pub use command::{DATA_LOST, WRONG_CONFIGURATION, serve_command};
+#[doc(hidden)]
+pub use data_dir::RestoreTarget;
+#[doc(hidden)]
+pub use driftless::RealDisk;
 pub use driftless::{RecoverError, Recovered, recover};
 pub use driftless_etcd_files as etcd_files;
 pub use driftless_tls as tls;

@@ -2,6 +2,7 @@
 //! is empty, from its options or from the members of the cluster that it joins.
 
 use crate::config::{Bootstrap, InitialCluster, InitialMember, MemberConfig, Url};
+use crate::data_dir::DataDir;
 use crate::error::{OriginError, ServeError};
 use crate::pb;
 use crate::service::{Identity, urls_of};
@@ -36,16 +37,17 @@ struct Options<'a> {
 
 /// Determines the identity of this member. The `--initial-*` options and the name are used
 /// only if the data directory is empty.
-pub(crate) async fn origin(config: &MemberConfig, tls: &Tls) -> Result<Origin, ServeError> {
-    let owner = owner_of(&config.data_dir).map_err(|error| {
+pub(crate) async fn origin(
+    config: &MemberConfig,
+    data_dir: &DataDir,
+    tls: &Tls,
+) -> Result<Origin, ServeError> {
+    let owner = owner_of(data_dir.files()).map_err(|error| {
         let directory = config.data_dir.clone();
         ServeError::Start(driftless::StartError::Data { directory, error })
     })?;
     if let Some(owner) = owner {
         return Ok(restarted(config, owner));
-    }
-    if config.data_dir.join("member").is_dir() {
-        return Err(OriginError::EtcdData { directory: config.data_dir.clone() }.into());
     }
     let Bootstrap { cluster, existing, .. } =
         config.initial.bootstrap(&config.name).map_err(ServeError::Config)?;

@@ -14,6 +14,7 @@ mod tls;
 
 use crate::access_log::AccessLog;
 use crate::config::MemberConfig;
+use crate::data_dir::DataDir;
 use crate::edge::{ConnectionLimits, HttpAccess, serve_connections_on};
 use crate::error::ServeError;
 use crate::metrics::Metrics;
@@ -23,7 +24,9 @@ use crate::value_file::Evictor;
 use announce::{log_leader_changes, log_peer_addresses};
 use client_threads::ClientThreads;
 use driftless::StartMode;
-use driftless::{Binder, ClusterId, NodeFailure, NodeId, NodeOptions, StopReason};
+use driftless::{
+    Binder, Builder, ClusterId, NodeFailure, NodeId, NodeOptions, StopReason, Version,
+};
 use driftless_kv::Store;
 use handover::hand_over;
 use ignored::ignored_options;
@@ -73,10 +76,11 @@ pub async fn serve(
     let supervisor = Supervisor::of_environment();
     let mut terminate = signal(SignalKind::terminate()).map_err(ServeError::System)?;
     let mut interrupt = signal(SignalKind::interrupt()).map_err(ServeError::System)?;
+    let data_dir = DataDir::open(&config.data_dir)?;
     let tls = MemberTls::load(&config)?;
     let auth = config.auth.load().map_err(ServeError::Config)?;
     let Origin { identity, start_mode, is_witness, addresses } =
-        origin(&config, &tls.peers).await?;
+        origin(&config, &data_dir, &tls.peers).await?;
     // A member with data keeps its name, which `--name` may contradict.
     let name = if start_mode.is_none() { "" } else { &config.name };
     log::info!(
@@ -112,12 +116,12 @@ pub async fn serve(
     };
     let ids = (ClusterId(identity.cluster_id), NodeId(identity.member_id));
     let options = NodeOptions { witness: is_witness, ..node_options(&config, ids.1) };
-    let store = Store::new();
-    let evictor =
-        config.value_cache_bytes.map(|bytes| Evictor::start(&store, &config.data_dir, bytes));
+    data_dir.claim()?;
+    let (store, files) = (Store::new(), data_dir.files());
+    let evictor = config.value_cache_bytes.map(|bytes| Evictor::start(&store, &files, bytes));
     let _evictor = evictor.transpose().map_err(ServeError::System)?;
-    let node = start_node(&config, store, ids, start_mode, addresses, options, tls.peers)
-        .map_err(ServeError::Start)?;
+    let builder = Builder::new(ids.1, ids.0, files, store).tls(tls.peers).options(options);
+    let node = start_node(&config, builder, start_mode, addresses).map_err(ServeError::Start)?;
     let runtimes = client_threads.runtimes();
     log_peer_addresses(&node.handle());
     let attributes = attributes(&config, identity.member_id);
@@ -207,7 +211,11 @@ pub async fn serve(
     services.stop();
     stop.send_replace(true);
     while listeners.join_next().await.is_some() {}
+    let agreed = node.handle().versions().agreed;
     node.stop().await;
+    if agreed.protocol > Version::LEADER_REQUESTS {
+        data_dir.leave_released_layout();
+    }
     // Writes the last calls.
     drop(access_log);
     if result.is_ok() {

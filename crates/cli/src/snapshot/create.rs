@@ -4,6 +4,7 @@
 use crate::failure::Failure;
 use crate::output::{print, print_json};
 use clap::Args;
+use driftless_server::RestoreTarget;
 use driftless_server::backup::{Backup, BackupError, LoadOptions, NewCluster};
 use serde_json::json;
 use std::fmt::Write as _;
@@ -128,15 +129,31 @@ impl MemberArguments {
         NewCluster::from_options(name, &members, &self.initial_cluster_token, advertised)
     }
 
-    fn create(&self, backup: Backup, name: &str, cluster: &NewCluster) -> Result<(), Failure> {
-        let directory = self.data_dir.clone().unwrap_or_else(|| format!("{name}.etcd").into());
+    fn directory(&self, name: &str) -> PathBuf {
+        self.data_dir.clone().unwrap_or_else(|| format!("{name}.etcd").into())
+    }
+
+    /// To be called as early as possible: if the command is killed afterwards, no member founds an
+    /// empty cluster in the directory.
+    fn reserve(&self, name: &str) -> Result<RestoreTarget, Failure> {
+        RestoreTarget::reserve(&self.directory(name)).map_err(|it| Failure::new(it.to_string()))
+    }
+
+    fn create(
+        &self,
+        backup: Backup,
+        name: &str,
+        cluster: &NewCluster,
+        target: RestoreTarget,
+    ) -> Result<(), Failure> {
+        let directory = self.directory(name);
         let (revision, keys, leases) =
             (backup.revision(), backup.key_count(), backup.lease_count());
         let uncommitted = backup.uncommitted_entries;
         let last_entry = backup.last_entry;
         let users = backup.user_count();
         let is_authentication_enabled = backup.is_authentication_enabled();
-        let id = backup.create_member(name, cluster, &directory).map_err(failure)?;
+        let id = backup.create_member_in(name, cluster, target).map_err(failure)?;
         let cluster_id = cluster.id();
         if self.json {
             return print_json(&json!({
@@ -180,8 +197,9 @@ impl RestoreOptions {
     ) -> Result<(), Failure> {
         // Before the backup is read, which may take long.
         let cluster = self.member.cluster(&self.name).map_err(failure)?;
+        let target = self.member.reserve(&self.name)?;
         let backup = load(self.bump_revision).map_err(failure)?;
-        self.member.create(backup, &self.name, &cluster)
+        self.member.create(backup, &self.name, &cluster, target)
     }
 }
 
@@ -202,6 +220,10 @@ pub(crate) fn import(arguments: &ImportArguments) -> Result<(), Failure> {
         wal_directory: wal_dir.clone(),
         ..LoadOptions::default()
     };
+    // The default directory depends on the name, which may be known only from the backup.
+    let is_known = member.data_dir.is_some() || name.is_some();
+    let target = is_known.then(|| member.reserve(name.as_deref().unwrap_or_default()));
+    let target = target.transpose()?;
     let backup = if source.is_dir() {
         Backup::of_data_directory(source, &options)
     } else {
@@ -234,7 +256,8 @@ pub(crate) fn import(arguments: &ImportArguments) -> Result<(), Failure> {
     } else {
         known
     };
-    member.create(backup, &name, &cluster)
+    let target = target.map_or_else(|| member.reserve(&name), Ok)?;
+    member.create(backup, &name, &cluster, target)
 }
 
 #[expect(clippy::needless_pass_by_value, reason = "for `map_err`")]

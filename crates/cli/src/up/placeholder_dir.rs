@@ -5,15 +5,13 @@
 //! gets a directory with just enough files to continue until it is replaced, and without any
 //! that could be mistaken for its data.
 
-use super::recovery::{PEERS, has_data};
+use super::recovery::{BOOTS, PEERS, has_data};
 use std::fs::{DirBuilder, OpenOptions};
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio::time::sleep;
 
-/// The files that a member overwrites but does not create.
-const BOOTS: &str = "boots";
 const SNAPSHOTS: &str = "snapshots";
 
 /// How often to check whether the deletion is complete.
@@ -21,25 +19,28 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The directory. It is removed when this is dropped, unless it contains other files.
 pub(crate) struct PlaceholderDir {
+    data_dir: PathBuf,
+    /// The place of the files, in `data_dir` or equal to it.
     directory: PathBuf,
 }
 
 impl PlaceholderDir {
-    /// Creates the directory once the old one is deleted or empty.
-    pub(crate) async fn build(directory: &Path, pid: i32) -> Self {
-        while std::fs::read_dir(directory).is_ok_and(|mut entries| entries.next().is_some()) {
+    /// Creates the `directory` of the files in `data_dir`, once the old one is deleted or empty.
+    pub(crate) async fn build(data_dir: &Path, directory: &Path, pid: i32) -> Self {
+        // A deletion that is still in progress would fail at the new files, or delete them.
+        let outermost = directory.ancestors().take_while(|path| *path != data_dir).last();
+        let deleted = outermost.unwrap_or(data_dir);
+        while std::fs::read_dir(deleted).is_ok_and(|mut entries| entries.next().is_some()) {
             sleep(CHECK_INTERVAL).await;
         }
         // Errors are ignored: without the directory, the process still has its open files.
-        for directory in [directory, &directory.join(SNAPSHOTS)] {
-            let _ = DirBuilder::new().mode(0o700).create(directory);
-        }
+        let _ = DirBuilder::new().recursive(true).mode(0o700).create(directory.join(SNAPSHOTS));
         // `PEERS` is created last: it marks the directory as complete for the supervisors.
         let last = [BOOTS, PEERS].map(|name| directory.join(name));
         for path in open_files(pid, directory).into_iter().chain(last) {
             let _ = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path);
         }
-        Self { directory: directory.to_owned() }
+        Self { data_dir: data_dir.to_owned(), directory: directory.to_owned() }
     }
 }
 
@@ -56,7 +57,8 @@ impl Drop for PlaceholderDir {
             }
         }
         // A directory that is not empty stays.
-        for directory in [&self.directory.join(SNAPSHOTS), &self.directory] {
+        let snapshots = self.directory.join(SNAPSHOTS);
+        for directory in snapshots.ancestors().take_while(|path| path.starts_with(&self.data_dir)) {
             let _ = std::fs::remove_dir(directory);
         }
     }

@@ -8,8 +8,8 @@
 use crate::client::accepts_connections;
 use crate::failure::{Context, Failure};
 use crate::process::{Launcher, Member};
-use driftless_server::pb;
 use driftless_server::pb::client::{ClientChannel, ClusterClient, MaintenanceClient};
+use driftless_server::{RealDisk, pb};
 use std::convert::Infallible;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
@@ -20,17 +20,23 @@ use tokio::time::{Instant, sleep, timeout};
 /// There is no data without this file.
 const IDENTITY: &str = "identity";
 
+/// A member counts its starts in this file.
+pub(crate) const BOOTS: &str = "boots";
+
 /// A member adds each peer to this file before it exchanges messages with it.
 pub(crate) const PEERS: &str = "peers";
 
 /// Whether the directory contains a member's data.
 pub(crate) fn has_data(directory: &Path) -> bool {
-    directory.join(IDENTITY).exists()
+    data_id(directory).is_some()
 }
 
 /// Identifies the data, to notice when other files are restored.
 pub(crate) fn data_id(directory: &Path) -> Option<(u64, i64, i64)> {
-    let identity = std::fs::metadata(directory.join(IDENTITY)).ok()?;
+    let files = RealDisk::locate(directory);
+    // After an upgrade, a data directory has a file with this name that is not a member's.
+    files.join(BOOTS).metadata().ok()?;
+    let identity = files.join(IDENTITY).metadata().ok()?;
     Some((identity.ino(), identity.ctime(), identity.ctime_nsec()))
 }
 
@@ -149,7 +155,8 @@ async fn others_can_readmit(launcher: &Launcher, at: usize, members: &[pb::Membe
 /// because it has the file of peers. For a witness, whether it is reachable.
 async fn is_available(launcher: &Launcher, member: &pb::Member) -> bool {
     let local = launcher.members.iter().find(|local| is_same_member(member, local));
-    if local.is_some_and(|local| !launcher.data_dir(local).join(PEERS).exists()) {
+    if local.is_some_and(|local| !RealDisk::locate(&launcher.data_dir(local)).join(PEERS).exists())
+    {
         return false;
     }
     if member.role() == pb::MemberRole::Witness {

@@ -8,6 +8,7 @@ use super::recovery::{
 use crate::failure::Failure;
 use crate::process::{Launcher, Process, describe_end};
 use driftless_server::DATA_LOST;
+use driftless_server::RealDisk;
 use driftless_sim::node::StartMode;
 use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
@@ -193,7 +194,7 @@ impl SupervisedMember {
         let (at, directory, pid) = (self.at, self.directory(), process.pid());
         let mut seen = false;
         let mut lost = false;
-        let mut placeholder = None;
+        let (mut files, mut placeholder) = (directory.clone(), None);
         let mut known_impossible = false;
         let mut target = Recovery::Readmitted;
         loop {
@@ -205,6 +206,7 @@ impl SupervisedMember {
                 }
                 () = wait_for_data(&directory, true), if !seen => {
                     seen = true;
+                    files = RealDisk::locate(&directory);
                     if !self.has_had_data {
                         self.has_had_data = true;
                         self.report(MemberEvent::HasData { at }).await;
@@ -219,7 +221,9 @@ impl SupervisedMember {
                         return ProcessEnd::Replaced;
                     }
                 }
-                built = PlaceholderDir::build(&directory, pid), if lost && placeholder.is_none() => {
+                built = PlaceholderDir::build(&directory, &files, pid),
+                    if lost && placeholder.is_none() =>
+                {
                     placeholder = Some(built);
                 }
                 admission = recovery_slot.admit(&self.launcher, at, known_impossible),

@@ -92,6 +92,11 @@ impl Cluster {
         self.home.path().join(name)
     }
 
+    /// The folder with a member's log and snapshots.
+    pub(crate) fn files(&self, name: &str) -> PathBuf {
+        self.data_dir(name).join("member/driftless")
+    }
+
     /// `--initial-cluster` of the first members.
     pub(crate) fn initial_cluster(&self, members: usize) -> String {
         let all = self.places[..members].iter();

@@ -2,8 +2,9 @@
 
 use super::{Backup, BackupError, auth};
 use crate::config::{InitialCluster, InitialMember, Url};
+use crate::data_dir::RestoreTarget;
+use driftless::NodeId;
 use driftless::machine::{AppliedPosition, Batch, StateMachine as _};
-use driftless::{NodeId, restore_member};
 use driftless_etcd_files::schema::Member;
 use driftless_kv::{Command, MemberAttributes};
 use std::collections::BTreeMap;
@@ -63,10 +64,22 @@ impl Backup {
     /// Creates the data directory of the member `name`, which starts with the content of this backup.
     /// All members need the same backup and the same cluster. Returns the member ID.
     pub fn create_member(
-        mut self,
+        self,
         name: &str,
         cluster: &NewCluster,
         directory: &Path,
+    ) -> Result<u64, BackupError> {
+        let target = RestoreTarget::reserve(directory).map_err(BackupError::Create)?;
+        self.create_member_in(name, cluster, target)
+    }
+
+    /// The same in a directory that was reserved before the backup was read.
+    #[doc(hidden)]
+    pub fn create_member_in(
+        mut self,
+        name: &str,
+        cluster: &NewCluster,
+        mut target: RestoreTarget,
     ) -> Result<u64, BackupError> {
         let NewCluster(InitialCluster { members, id: cluster_id }) = cluster;
         let own = cluster.0.member(name).ok_or_else(|| {
@@ -94,7 +107,8 @@ impl Backup {
         let checksum =
             self.store.reader().hash_all().expect("the latest revision is readable").hash;
         let id = NodeId(own.id);
-        restore_member(directory, *cluster_id, id, &addresses, &mut self.store, checksum)
+        (target.restoring)
+            .complete((*cluster_id).into(), id, &addresses, &mut self.store, checksum)
             .map_err(BackupError::Create)?;
         Ok(own.id)
     }

@@ -3,8 +3,7 @@
 use crate::config::{MemberConfig, Url};
 use crate::operator_hints::operator_hint;
 use driftless::StartMode;
-use driftless::Tls;
-use driftless::{Builder, ClusterId, NodeId, NodeOptions, Running, StartError, Zone};
+use driftless::{Builder, NodeId, NodeOptions, Running, StartError, Zone};
 use driftless_kv::Store;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -20,14 +19,10 @@ const APPLY_BYTES: u64 = 256 << 10;
 
 pub(super) fn start_node(
     config: &MemberConfig,
-    store: Store,
-    (cluster_id, node_id): (ClusterId, NodeId),
+    mut builder: Builder<Store>,
     start_mode: Option<StartMode>,
     addresses: BTreeMap<NodeId, String>,
-    options: NodeOptions,
-    tls: Tls,
 ) -> Result<Running<Store>, StartError> {
-    let mut builder = Builder::new(node_id, cluster_id, &config.data_dir, store);
     for (member, address) in addresses {
         builder = builder.member(member, address);
     }
@@ -39,7 +34,7 @@ pub(super) fn start_node(
     let readmits = config.readmit_lost_disks;
     builder = builder.advice(move |report, status| operator_hint(readmits, report, status));
     let listen: Vec<String> = config.listen_peer_urls.iter().map(Url::to_string).collect();
-    builder.listen(listen.join(",")).tls(tls).options(options).start_on_current()
+    builder.listen(listen.join(",")).start_on_current()
 }
 
 /// Converts the options of the server to those of the node.

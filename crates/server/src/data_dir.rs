@@ -1,0 +1,266 @@
+//! The layout of a server's data directory (docs/operations.md).
+//!
+//! etcd's procedures treat the folder `member` as the whole state of a member, so all files are in
+//! it:
+//!
+//! ```text
+//! member/snap          a file where etcd needs a folder, so that etcd refuses to start
+//! member/driftless/    the log and the snapshots
+//! ```
+//!
+//! Earlier releases have their files in the data directory itself. They stay there as long as the
+//! member can go back to such a release. Meanwhile, `member/driftless` is a file that says so, and
+//! the file `upgraded` says that there must be a folder `member`.
+
+use crate::error::{OriginError, ServeError};
+use driftless::{OpenError, RealDisk, RestoreMemberError, Restoring, StartError};
+use std::fs::{self, DirBuilder, File, OpenOptions};
+use std::io::{self, Write as _};
+use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
+use std::path::{Path, PathBuf};
+
+#[cfg(test)]
+#[path = "data_dir_tests.rs"]
+mod tests;
+
+const MEMBER: &str = "member";
+const FILES: &str = RealDisk::SERVER_FILES;
+const GUARD: &str = "member/snap";
+const ETCD_LOG: &str = "member/wal";
+const UPGRADED: &str = "upgraded";
+const MOVING: &str = "member/moving";
+const IDENTITY: &str = "identity";
+const LOCK: &str = "lock";
+
+const GUARD_TEXT: &str = "This data directory belongs to Driftless, and etcd cannot read it. This \
+                          file keeps etcd from founding an empty cluster here.\n";
+const POINTER_TEXT: &str = "The files of this member are in the parent of the folder `member`.\n";
+const UPGRADED_TEXT: &str = "The folder `member` belongs to the files in this directory.\n";
+
+/// A data directory that contains no data of etcd, and at most one member's data.
+pub(crate) struct DataDir {
+    root: PathBuf,
+    /// Whether the files are where earlier releases have them.
+    has_released_layout: bool,
+}
+
+impl DataDir {
+    /// Examines the directory, and completes an interrupted move of its files.
+    pub(crate) fn open(root: &Path) -> Result<Self, ServeError> {
+        let directory = root.to_owned();
+        let mut this = Self { root: root.to_owned(), has_released_layout: false };
+        let (is_upgraded, files) = (this.at(UPGRADED).exists(), this.at(FILES));
+        if is_upgraded && this.is_moving() {
+            this.move_files().map_err(|error| this.failed(error))?;
+            return Self::open(root);
+        }
+        this.has_released_layout = this.has_released_files();
+        let has_etcd = this.at(GUARD).is_dir() || this.at(ETCD_LOG).exists();
+        let is_ambiguous = if this.has_released_layout {
+            has_etcd || files.is_dir() || is_upgraded && !files.exists()
+        } else {
+            has_etcd && files.exists() || files.is_file()
+        };
+        match () {
+            () if is_ambiguous => Err(this.ambiguity().into()),
+            () if has_etcd => Err(OriginError::EtcdData { directory }.into()),
+            () => Ok(this),
+        }
+    }
+
+    fn ambiguity(self) -> OriginError {
+        let directory = self.root.clone();
+        match () {
+            () if self.has_released_layout => OriginError::MemberFolderChanged { directory },
+            () if self.at(FILES).is_file() => OriginError::FilesMissing { directory },
+            () => OriginError::MixedData { directory },
+        }
+    }
+
+    /// The directory of the log and the snapshots.
+    pub(crate) fn files(&self) -> PathBuf {
+        if self.has_released_layout { self.root.clone() } else { self.at(FILES) }
+    }
+
+    /// Marks the directory as one of Driftless. To be called before the node starts.
+    pub(crate) fn claim(&self) -> Result<(), ServeError> {
+        if !self.has_released_layout {
+            return self.write(GUARD, GUARD_TEXT).map_err(|error| self.failed(error.into()));
+        }
+        let marks = [(GUARD, GUARD_TEXT), (FILES, POINTER_TEXT), (UPGRADED, UPGRADED_TEXT)];
+        // A member with data also starts on a full disk.
+        if let Err(error) = marks.iter().try_for_each(|(name, text)| self.write(name, text)) {
+            let member = self.at(MEMBER);
+            log::warn!("cannot create {}, which keeps etcd out: {error}", member.display());
+        }
+        Ok(())
+    }
+
+    /// Moves the files of an earlier release into the folder `member`. To be called when the node
+    /// has stopped, and cannot go back to that release.
+    pub(crate) fn leave_released_layout(&self) {
+        if !self.has_released_layout || !self.at(UPGRADED).exists() {
+            return;
+        }
+        let files = self.at(FILES);
+        match self.move_files() {
+            Ok(()) => log::info!("the files of this member are now in {}", files.display()),
+            Err(error) => log::warn!("cannot move the files to {}: {error}", files.display()),
+        }
+    }
+
+    /// Every step can be repeated, and `UPGRADED` is removed last.
+    fn move_files(&self) -> Result<(), OpenError> {
+        let lock = file_options().create(true).truncate(false).open(self.at(LOCK))?;
+        rustix::fs::flock(&lock, rustix::fs::FlockOperation::NonBlockingLockExclusive)
+            .map_err(|_| OpenError::Locked)?;
+        let (files, mark) = (self.at(FILES), self.at(MOVING));
+        self.write(MOVING, "")?;
+        if files.is_file() {
+            fs::remove_file(&files)?;
+        }
+        create_directory(&files)?;
+        for entry in fs::read_dir(&self.root)? {
+            let name = entry?.file_name();
+            if name.to_str().is_some_and(is_file_of_log) && !files.join(&name).exists() {
+                fs::rename(self.root.join(&name), files.join(&name))?;
+            }
+        }
+        sync(&files)?;
+        // The first release would take a directory without this file for a new one.
+        fs::write(self.at(IDENTITY), identity_of_newer_format())?;
+        File::open(self.at(IDENTITY))?.sync_all()?;
+        sync(&self.root)?;
+        fs::remove_file(self.at(UPGRADED))?;
+        sync(&self.root)?;
+        fs::remove_file(mark)?;
+        Ok(fs::remove_file(self.at(LOCK))?)
+    }
+
+    fn is_moving(&self) -> bool {
+        self.at(MOVING).exists()
+    }
+
+    fn has_released_files(&self) -> bool {
+        let identity = self.at(IDENTITY);
+        let is_newer = fs::read(&identity).is_ok_and(|it| it == identity_of_newer_format());
+        identity.exists() && !is_newer
+    }
+
+    /// Creates a small file durably, unless it exists.
+    fn write(&self, name: &str, text: &str) -> io::Result<()> {
+        let path = self.at(name);
+        if path.exists() {
+            return Ok(());
+        }
+        let parent = path.parent().expect("the name is not empty");
+        create_directory(parent)?;
+        // Only the name matters.
+        let _ = file_options().create_new(true).open(&path)?.write_all(text.as_bytes());
+        sync(parent)
+    }
+
+    fn at(&self, name: &str) -> PathBuf {
+        self.root.join(name)
+    }
+
+    fn failed(&self, error: OpenError) -> ServeError {
+        ServeError::Start(StartError::Data { directory: self.root.clone(), error })
+    }
+}
+
+/// A data directory that is reserved for a restore. No member starts in it before the restore is
+/// complete, even if this process is killed. If this is dropped before, the directory is as it was.
+pub struct RestoreTarget {
+    pub(crate) restoring: Restoring,
+    /// Dropped after `restoring`.
+    _created: Created,
+}
+
+/// What a restore has created around the files, from the inside out.
+struct Created {
+    files: PathBuf,
+    paths: Vec<PathBuf>,
+}
+
+impl RestoreTarget {
+    /// Reserves a directory that is missing, empty, or left by an interrupted restore.
+    pub fn reserve(root: &Path) -> Result<Self, RestoreMemberError> {
+        let directory = DataDir { root: root.to_owned(), has_released_layout: false };
+        let failed = |error| RestoreMemberError::Write { directory: root.to_owned(), error };
+        let has_only = |name: &str, allowed: &[&str]| match fs::read_dir(directory.at(name)) {
+            Ok(entries) => Ok(entries.flatten().all(|entry| {
+                allowed.iter().chain(&["lost+found"]).any(|name| entry.file_name() == *name)
+            })),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(true),
+            Err(error) => Err(failed(error)),
+        };
+        // `fixtures` has the certificates of --auto-tls, which outlive `member` as in etcd.
+        if !has_only("", &[MEMBER, IDENTITY, "fixtures"])?
+            || !has_only(MEMBER, &["snap", "driftless"])?
+            || directory.has_released_files()
+            || directory.at(GUARD).is_dir()
+        {
+            return Err(RestoreMemberError::NotEmpty(root.to_owned()));
+        }
+        let paths = [directory.at(GUARD), directory.at(MEMBER), root.to_owned()];
+        let paths = paths.into_iter().filter(|path| !path.exists()).collect();
+        let created = Created { files: directory.files(), paths };
+        let restoring = Restoring::begin(&created.files).map_err(|error| match error {
+            RestoreMemberError::NotEmpty(_) => RestoreMemberError::NotEmpty(root.to_owned()),
+            error => error,
+        })?;
+        directory.write(GUARD, GUARD_TEXT).map_err(failed)?;
+        Ok(Self { restoring, _created: created })
+    }
+
+    /// The directory for temporary files of the restore.
+    pub fn directory(&self) -> &Path {
+        self.restoring.path()
+    }
+}
+
+impl Drop for Created {
+    fn drop(&mut self) {
+        if !self.files.exists() {
+            for path in &self.paths {
+                let _ = fs::remove_file(path).or_else(|_| fs::remove_dir(path));
+            }
+        }
+    }
+}
+
+/// Whether the log has this file or folder (docs/log-format.md), and needs it after a restart.
+fn is_file_of_log(name: &str) -> bool {
+    [IDENTITY, "boots", "peers", "addresses", "reached", "filling", "snapshots"]
+        .contains(&name.strip_suffix(".new").unwrap_or(name))
+        || name.starts_with("segment-")
+        || name.starts_with("free-")
+}
+
+/// A small file of the log without content, in format 2. Both releases refuse it, and say that a
+/// newer version is needed.
+fn identity_of_newer_format() -> Vec<u8> {
+    let mut bytes = [&b"DRIFTtwn"[..], &2_u32.to_le_bytes(), &0_u32.to_le_bytes()].concat();
+    let checksum = crc32c::crc32c_append(crc32c::crc32c(IDENTITY.as_bytes()), &bytes);
+    bytes.extend(checksum.to_le_bytes());
+    bytes
+}
+
+fn file_options() -> OpenOptions {
+    let mut options = OpenOptions::new();
+    options.write(true).mode(0o600);
+    options
+}
+
+/// Creates a directory and its parents durably.
+fn create_directory(path: &Path) -> io::Result<()> {
+    let path = std::path::absolute(path)?;
+    let missing = path.ancestors().take_while(|path| !path.is_dir()).count();
+    DirBuilder::new().recursive(true).mode(0o700).create(&path)?;
+    path.ancestors().skip(1).take(missing).try_for_each(sync)
+}
+
+fn sync(directory: &Path) -> io::Result<()> {
+    File::open(directory)?.sync_all()
+}
