@@ -351,7 +351,7 @@ impl Workload<Store> for KvWorkload {
     /// must be the same.
     fn digest(&self, machine: &mut Store) -> u64 {
         use driftless_sim::node::machine::StateMachine as _;
-        let hash = machine.reader().hash(0).expect("the latest revision is always there");
+        let hash = machine.reader().hash_all().expect("the latest revision is always there");
         hash.hash ^ (hash.revision as u64).rotate_left(32) ^ hash.compact_revision as u64
     }
 

@@ -9,7 +9,8 @@ use driftless_raft::{MembershipEntry, Position};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[repr(u8)]
 pub enum EntryKind {
-    /// Appended by a new leader, so that its term has an entry to commit (§8).
+    /// Has no effect on the state machine or the members. A new leader appends one, so that its term
+    /// has an entry to commit (§8). With a payload, it is a step of a comparison of the states.
     Noop = 0,
     /// A command for the state machine, in the envelope of the node.
     Command = 1,
@@ -72,7 +73,7 @@ pub struct Entry {
     pub position: Position,
     /// Its purpose.
     pub kind: EntryKind,
-    /// The payload. Empty for `Noop`.
+    /// The payload.
     pub payload: Bytes,
 }
 

@@ -25,8 +25,10 @@ impl Version {
     pub const AGREEMENT: Self = Self(1);
     /// Applications can send requests to the application on the leader.
     pub const LEADER_REQUESTS: Self = Self(2);
+    /// Members compare their states, with entries of kind `Noop` that have a payload.
+    pub const COMPARISON: Self = Self(3);
     /// The newest that this program supports.
-    pub const NEWEST: Self = Self::LEADER_REQUESTS;
+    pub const NEWEST: Self = Self::COMPARISON;
 }
 
 impl fmt::Display for Version {

@@ -17,7 +17,11 @@ use driftless_node::raft::{Moment, NodeId};
 use driftless_node::{Node, NodeOptions};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::watch;
+
+/// The default interval between two comparisons of the members' states.
+pub(crate) const COMPARE_EVERY: Duration = Duration::from_secs(300);
 
 /// The state that the threads of a member share. It is created first.
 pub(crate) struct Assembly {
@@ -58,6 +62,7 @@ impl Assembly {
         options: NodeOptions,
         (identity, recovered, known_peers): Stored,
         machine: &mut M,
+        compare_every: Duration,
     ) -> Result<Node, StartError> {
         let durable = machine.open();
         let moment = Moment { now: self.clock.now(), random: self.random.u64(..) };
@@ -65,6 +70,7 @@ impl Assembly {
             .map_err(StartError::Node)?;
         node.set_machine_version(machine.newest_version());
         node.set_frees_space(M::frees_space);
+        node.compare_states(machine, compare_every.as_micros().try_into().unwrap_or(u64::MAX));
         Ok(node)
     }
 

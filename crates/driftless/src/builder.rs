@@ -1,7 +1,7 @@
 //! Starting a member.
 
 use crate::address;
-use crate::assembly::{Assembled, Assembly};
+use crate::assembly::{Assembled, Assembly, COMPARE_EVERY};
 use crate::error::StartError;
 use crate::links::{Dialler, LinkContext, LinkLimits};
 use crate::listen::PeerListener;
@@ -20,6 +20,7 @@ use driftless_node::{NodeOptions, Report, Status, check_log_options};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::runtime;
 
 /// Identifies a cluster. Members with different IDs refuse each other.
@@ -61,10 +62,12 @@ pub struct Builder<M> {
     directory: PathBuf,
     machine: M,
     members: BTreeMap<NodeId, String>,
+    unassigned: Vec<String>,
     listen: Option<String>,
     options: NodeOptions,
     log_options: Option<LogOptions>,
     start_mode: StartMode,
+    compare_every: Duration,
     advice: Option<Advice>,
     security: Option<Arc<dyn Security>>,
 }
@@ -85,10 +88,12 @@ impl<M: StateMachine> Builder<M> {
             directory: directory.into(),
             machine,
             members: BTreeMap::new(),
+            unassigned: Vec::new(),
             listen: None,
             options: NodeOptions::new(node_id),
             log_options: None,
             start_mode: StartMode::Bootstrap,
+            compare_every: COMPARE_EVERY,
             advice: None,
             security: None,
         }
@@ -104,6 +109,15 @@ impl<M: StateMachine> Builder<M> {
     #[must_use]
     pub fn member(mut self, node_id: NodeId, address: impl Into<String>) -> Self {
         self.members.insert(node_id, address.into());
+        self
+    }
+
+    /// Adds addresses of peers whose IDs are not known. A member with data tries them for every peer,
+    /// if its own address has changed.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn unassigned_addresses(mut self, addresses: Vec<String>) -> Self {
+        self.unassigned = addresses;
         self
     }
 
@@ -148,6 +162,15 @@ impl<M: StateMachine> Builder<M> {
     #[must_use]
     pub fn log_options(mut self, options: LogOptions) -> Self {
         self.log_options = Some(options);
+        self
+    }
+
+    /// Sets the time between two comparisons of the members' states, five minutes by default: see
+    /// [`StateMachine::state_to_compare`]. The time grows if comparisons would otherwise take more
+    /// than 0.5% of a core. With [`Duration::MAX`], the member asks for one only at its start.
+    #[must_use]
+    pub fn compare_every(mut self, interval: Duration) -> Self {
+        self.compare_every = interval;
         self
     }
 
@@ -270,7 +293,9 @@ impl<M: StateMachine> Builder<M> {
         }
 
         let stored = (identity, recovered, known_peers);
-        let node = assembly.node(self.options, stored, &mut self.machine)?;
+        let mut node =
+            assembly.node(self.options, stored, &mut self.machine, self.compare_every)?;
+        node.set_unassigned_addresses(&self.unassigned);
 
         let name = |what| format!("{what}-{node_id}");
         let release = LockRelease::new();

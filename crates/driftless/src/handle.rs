@@ -12,8 +12,8 @@ use bytes::Bytes;
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::{Change, NodeId, Position, Time};
 use driftless_node::{
-    Answer, ClientRequest, FullDisks, MemberChange, Members, RequestError, RequestToken, Status,
-    VersionStatus,
+    Answer, ClientRequest, Comparison, FullDisks, MemberChange, Members, RequestError,
+    RequestToken, Status, VersionStatus,
 };
 use std::collections::BTreeMap;
 use std::fmt;
@@ -138,6 +138,12 @@ impl<M: StateMachine> Handle<M> {
     /// The disks that are nearly full, and whether commands are refused because of them.
     pub fn full_disks(&self) -> FullDisks {
         self.shared.views.full_disks.borrow().clone()
+    }
+
+    /// What the comparisons of the members' states have shown, and changes of it. See
+    /// [`StateMachine::state_to_compare`].
+    pub fn watch_comparison(&self) -> watch::Receiver<Comparison> {
+        self.shared.views.comparison.clone()
     }
 
     /// The members, as of the last entry that this node has applied. After a

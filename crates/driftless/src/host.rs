@@ -4,8 +4,8 @@ use crate::apply_thread::ApplyWork;
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::{Moment, NodeId, Time};
 use driftless_node::{
-    Action, ApplyJob, Event, FullDisks, Members, Node, Status, VersionStatus, apply_detached,
-    try_apply_inline,
+    Action, ApplyJob, Comparison, ComparisonDone, ComparisonJob, Event, FullDisks, Members, Node,
+    Status, VersionStatus, apply_detached, try_apply_inline,
 };
 use std::collections::BTreeMap;
 
@@ -38,6 +38,21 @@ pub(crate) trait Host: Send + 'static {
     }
     /// Whether new reads would only wait for the confirmation of earlier ones.
     fn is_confirming_reads(&self) -> bool;
+    /// What the comparisons of the members' states have shown.
+    fn comparison(&self) -> Option<&Comparison> {
+        None
+    }
+    /// Freezes the state machine, if a comparison needs that now.
+    fn freeze_for_comparison<M: StateMachine>(
+        &mut self,
+        _: Moment,
+        _: &mut M,
+        _: &mut Vec<Action>,
+    ) -> Option<ComparisonJob> {
+        None
+    }
+    /// Handles the result of such a job, and the time that it took.
+    fn comparison_done(&mut self, _: Moment, _: ComparisonDone, _: u64, _: &mut Vec<Action>) {}
     /// Applies commands to the state machine, unless it declines them.
     fn try_apply<M: StateMachine>(&self, machine: &mut M, job: &ApplyJob) -> Option<Event>;
     /// Prepares declined commands for another thread.
@@ -87,6 +102,29 @@ impl Host for Node {
 
     fn is_confirming_reads(&self) -> bool {
         Node::is_confirming_reads(self)
+    }
+
+    fn comparison(&self) -> Option<&Comparison> {
+        Some(Node::comparison(self))
+    }
+
+    fn freeze_for_comparison<M: StateMachine>(
+        &mut self,
+        moment: Moment,
+        machine: &mut M,
+        actions: &mut Vec<Action>,
+    ) -> Option<ComparisonJob> {
+        Node::freeze_for_comparison(self, moment, machine, actions)
+    }
+
+    fn comparison_done(
+        &mut self,
+        moment: Moment,
+        done: ComparisonDone,
+        busy_us: u64,
+        actions: &mut Vec<Action>,
+    ) {
+        Node::comparison_done(self, moment, done, busy_us, actions);
     }
 
     fn try_apply<M: StateMachine>(&self, machine: &mut M, job: &ApplyJob) -> Option<Event> {

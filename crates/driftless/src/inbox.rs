@@ -47,6 +47,8 @@ pub(crate) enum Message {
     Request { request: MakeRequest, answer: AnswerSender },
     /// The application's handler for requests to the leader, and the runtime for it.
     Handler(RequestHandler, runtime::Handle),
+    /// The result of a job for a comparison, and the time that the work on it took.
+    Compared(Box<(driftless_node::ComparisonDone, Duration)>),
     /// Stop the node.
     Stop,
     /// A thread of this node panicked, so the node must stop.

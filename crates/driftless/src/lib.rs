@@ -94,9 +94,9 @@ pub use driftless_node::codec::{Version, Versions};
 pub use driftless_node::log::{OpenError, Options as LogOptions};
 pub use driftless_node::raft::{NodeId, Position, Role, Zone};
 pub use driftless_node::{
-    FrameFault, FullDisks, LinkId, Member, MemberChange, MemberKind, Members, NoSurvivor,
-    NodeOptions, Recovered, Report, RequestError, SettingError, StartMode, Status, StopReason,
-    VersionStatus, machine, raft,
+    Comparison, FrameFault, FullDisks, LinkId, Member, MemberChange, MemberKind, Members,
+    NoSurvivor, NodeOptions, Recovered, Report, RequestError, SettingError, StartMode, Status,
+    StopReason, VersionStatus, machine, raft,
 };
 #[cfg(feature = "tls")]
 pub use driftless_tls::{LoadError, Tls, TlsOptions};

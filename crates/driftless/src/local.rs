@@ -1,6 +1,6 @@
 //! A cluster in memory, within one process: for the tests of applications.
 
-use crate::assembly::{Assembled, Assembly};
+use crate::assembly::{Assembled, Assembly, COMPARE_EVERY};
 use crate::error::{NodeFailure, StartError};
 use crate::handle::Handle;
 use crate::links::{Dialler, LocalNetwork};
@@ -207,7 +207,7 @@ impl<M: StateMachine> LocalCluster<M> {
             let log = member.log.lock();
             (member.identity.clone(), log.recovered(), log.known_peers().clone())
         };
-        let node = assembly.node(options, stored, &mut machine)?;
+        let node = assembly.node(options, stored, &mut machine, COMPARE_EVERY)?;
         let inbox = assembly.inbox.clone();
         let snapshots = Snapshots::open(member.snapshots.clone()).map_err(StartError::System)?;
         let name = format!("snapshots-{id}");

@@ -3,6 +3,7 @@
 
 use crate::log_thread::LogWork;
 use crate::snapshot_thread::{SnapshotFiles, SnapshotOutcome, SnapshotWork};
+use driftless_node::{ComparisonDone, ComparisonJob};
 use driftless_node::{LogDone, LogJob};
 use std::collections::VecDeque;
 use std::convert::Infallible;
@@ -54,5 +55,9 @@ impl<T: LogWork> LogWork for LockHolder<T> {
 impl<M, T: SnapshotFiles<M>> SnapshotFiles<M> for LockHolder<T> {
     fn run(&mut self, work: SnapshotWork<M>) -> SnapshotOutcome<M> {
         self.inner.run(work)
+    }
+
+    fn compare(&mut self, job: &mut ComparisonJob) -> Option<ComparisonDone> {
+        self.inner.compare(job)
     }
 }

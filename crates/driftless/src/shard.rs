@@ -268,6 +268,10 @@ impl<H: Host, M: StateMachine> Shard<H, M> {
                 self.handle_event(now.time, Event::Client(request(token)));
             }
             Message::Handler(handler, runtime) => self.application.register(handler, runtime),
+            Message::Compared(compared) => {
+                let ((done, busy), moment) = (*compared, self.moment(now.time));
+                self.host.comparison_done(moment, done, busy.as_micros() as u64, &mut self.actions);
+            }
             Message::Stop => return true,
             Message::Panicked(thread) => panic!("{thread} panicked: this node must stop"),
         }
@@ -296,6 +300,12 @@ impl<H: Host, M: StateMachine> Shard<H, M> {
             self.log_done = done;
             let moment = self.moment(now);
             self.host.flush(moment, &mut self.actions);
+            if let Some(machine) = &mut self.machine
+                && let Some(job) =
+                    self.host.freeze_for_comparison(moment, machine, &mut self.actions)
+            {
+                self.snapshots.submit(SnapshotWork::Compare(job));
+            }
             let mut actions = std::mem::take(&mut self.actions);
             for action in actions.drain(..) {
                 self.execute(action, &mut stop);
@@ -446,6 +456,11 @@ impl<H: Host, M: StateMachine> Shard<H, M> {
             *current = full_disks;
             changed
         });
+        if let Some(comparison) = self.host.comparison()
+            && *self.publishers.comparison.borrow() != *comparison
+        {
+            self.publishers.comparison.send_replace(comparison.clone());
+        }
         let versions = self.host.versions();
         self.publishers.versions.send_if_modified(|current| {
             let changed = *current != versions;

@@ -17,6 +17,7 @@ use driftless_node::raft::{
     GroupId, HardState, Index, Membership, NodeId, Position, Role, Term, Ticket,
 };
 use driftless_node::{ApplyJob, LogDone, Members, Status, VersionStatus};
+use driftless_node::{ComparisonDone, ComparisonJob};
 use std::sync::atomic::{AtomicU64, Ordering};
 
 /// A single-member cluster without Raft: a proposal is logged, then applied, then answered.
@@ -222,6 +223,10 @@ impl SnapshotFiles<Echo> for Files {
         machine.restore(&mut std::io::empty()).unwrap();
         let done = Some(SnapshotDone::Loaded { result: Ok(Some(Bytes::new())) });
         SnapshotOutcome { done, machine: Some(machine) }
+    }
+
+    fn compare(&mut self, _: &mut ComparisonJob) -> Option<ComparisonDone> {
+        panic!("unexpected")
     }
 }
 

@@ -3,12 +3,14 @@
 //!
 //! To load a snapshot, the state machine moves to this thread and back. The node applies no
 //! commands meanwhile, but the shard still serves its peers.
+//!
+//! The digest for a comparison is computed in steps between the other jobs.
 
-use crate::inbox::{Inbox, PanicGuard};
+use crate::inbox::{Inbox, Message, PanicGuard};
 use bytes::Bytes;
 use driftless_node::log::SnapshotMeta;
 use driftless_node::machine::Snapshot;
-use driftless_node::{Event, SnapshotDone, SnapshotJob};
+use driftless_node::{ComparisonDone, ComparisonJob, Event, SnapshotDone, SnapshotJob};
 use parking_lot::Mutex;
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -22,6 +24,8 @@ pub(crate) enum SnapshotWork<M> {
     Save { meta: SnapshotMeta, sidecar: Bytes, maker: u64, frozen: Box<dyn Snapshot> },
     /// Load a snapshot into the state machine.
     Load { meta: SnapshotMeta, machine: M },
+    /// Work for a comparison of the members' states.
+    Compare(ComparisonJob),
     /// Any other job.
     Files(SnapshotJob),
 }
@@ -38,6 +42,8 @@ pub(crate) struct SnapshotOutcome<M> {
 pub(crate) trait SnapshotFiles<M>: Send + 'static {
     /// Executes one job.
     fn run(&mut self, work: SnapshotWork<M>) -> SnapshotOutcome<M>;
+    /// Does a part of a job for a comparison. Returns the result after the last one.
+    fn compare(&mut self, job: &mut ComparisonJob) -> Option<ComparisonDone>;
 }
 
 /// The shard's side of the thread. Dropping it ends the thread.
@@ -62,7 +68,13 @@ impl<M: Send + 'static> SnapshotThread<M> {
         std::thread::Builder::new().name(name).spawn(move || {
             let _end: oneshot::Sender<()> = end;
             let _guard = PanicGuard { inbox: inbox.clone(), thread: "the snapshots' thread" };
-            for work in waiting {
+            let mut comparing = None;
+            while let Some(work) = next_work(&waiting, &mut comparing, &mut files, &inbox) {
+                if let SnapshotWork::Compare(job) = work {
+                    comparing = Some((job, Duration::ZERO));
+                    continue;
+                }
+                comparing.take_if(|_| matches!(work, SnapshotWork::Load { .. }));
                 let SnapshotOutcome { done, machine } = files.run(work);
                 if machine.is_some() {
                     // Before the event, after which the shard takes it.
@@ -100,6 +112,31 @@ impl<M: Send + 'static> SnapshotThread<M> {
         let _ = ended.await;
         drop(returned);
     }
+}
+
+/// Waits for the next job; `None` when the node stops. Meanwhile, works on `comparing` with pauses as
+/// long as the work, and adds up the time of the work.
+fn next_work<M>(
+    waiting: &mpsc::Receiver<SnapshotWork<M>>,
+    comparing: &mut Option<(ComparisonJob, Duration)>,
+    files: &mut impl SnapshotFiles<M>,
+    inbox: &Inbox,
+) -> Option<SnapshotWork<M>> {
+    while let Some((job, busy)) = comparing {
+        let began = Instant::now();
+        let done = files.compare(job);
+        let took = began.elapsed();
+        *busy += took;
+        if let Some(done) = done {
+            inbox.push(Message::Compared(Box::new((done, *busy))));
+            *comparing = None;
+        }
+        match waiting.recv_timeout(took.min(PAUSE_MAX)) {
+            Err(mpsc::RecvTimeoutError::Timeout) => {}
+            received => return received.ok(),
+        }
+    }
+    waiting.recv().ok()
 }
 
 /// Cancels the current snapshot when it is dropped, even if the shard panics.

@@ -11,7 +11,10 @@ use driftless_node::log::{Disk, SnapshotStore};
 use driftless_node::log::{Identity, KnownPeer, Log, OpenError, Opened, Options, Owner, Recovered};
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::{GroupId, Membership, NodeId};
-use driftless_node::{LogDone, LogJob, SnapshotDone, SnapshotJob, SnapshotPort, run_log_jobs};
+use driftless_node::{
+    ComparisonDone, ComparisonJob, LogDone, LogJob, SnapshotDone, SnapshotJob, SnapshotPort,
+    run_log_jobs,
+};
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::path::Path;
@@ -206,8 +209,13 @@ where
                 (Some(port.load(&meta, &mut machine)), Some(machine))
             }
             SnapshotWork::Files(job) => (files(port, job), None),
+            SnapshotWork::Compare(_) => unreachable!("the thread does this job in parts"),
         };
         SnapshotOutcome { done, machine }
+    }
+
+    fn compare(&mut self, job: &mut ComparisonJob) -> Option<ComparisonDone> {
+        self.port.compare(job)
     }
 }
 

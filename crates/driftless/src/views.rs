@@ -2,7 +2,7 @@
 
 use crate::host::Host;
 use driftless_node::raft::{NodeId, Term, Time};
-use driftless_node::{FullDisks, Members, Status, VersionStatus};
+use driftless_node::{Comparison, FullDisks, Members, Status, VersionStatus};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -15,6 +15,7 @@ pub(crate) struct StatusPublishers {
     pub(crate) reached: watch::Sender<BTreeMap<NodeId, Time>>,
     pub(crate) versions: watch::Sender<VersionStatus>,
     pub(crate) full_disks: watch::Sender<FullDisks>,
+    pub(crate) comparison: watch::Sender<Comparison>,
     term: Arc<AtomicU64>,
 }
 
@@ -25,6 +26,7 @@ pub(crate) struct StatusReceivers {
     pub(crate) reached: watch::Receiver<BTreeMap<NodeId, Time>>,
     pub(crate) versions: watch::Receiver<VersionStatus>,
     pub(crate) full_disks: watch::Receiver<FullDisks>,
+    pub(crate) comparison: watch::Receiver<Comparison>,
     term: Arc<AtomicU64>,
 }
 
@@ -50,6 +52,7 @@ pub(crate) fn views(node: &impl Host) -> (StatusPublishers, StatusReceivers) {
     let (reached, reached_view) = watch::channel(node.reached());
     let (versions, versions_view) = watch::channel(node.versions());
     let (full_disks, full_disks_view) = watch::channel(FullDisks::default());
+    let (comparison, comparison_view) = watch::channel(Comparison::default());
     let term = Arc::new(AtomicU64::new(node.status().term.0));
     let views = StatusReceivers {
         status: status_view,
@@ -57,7 +60,8 @@ pub(crate) fn views(node: &impl Host) -> (StatusPublishers, StatusReceivers) {
         reached: reached_view,
         versions: versions_view,
         full_disks: full_disks_view,
+        comparison: comparison_view,
         term: Arc::clone(&term),
     };
-    (StatusPublishers { status, members, reached, versions, full_disks, term }, views)
+    (StatusPublishers { status, members, reached, versions, full_disks, comparison, term }, views)
 }

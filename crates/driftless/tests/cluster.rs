@@ -254,3 +254,34 @@ async fn members_on_one_machine_can_use_unix_sockets() {
     }
     assert_eq!(std::fs::read_dir(sockets.path()).unwrap().count(), 0, "the files are removed");
 }
+
+#[tokio::test]
+async fn a_leader_whose_state_differs_refuses_requests_until_it_has_recovered() {
+    let cluster = Cluster::new(3, fast_elections);
+    let start = |id| cluster.builder(id).compare_every(Duration::from_millis(100)).start().unwrap();
+    let running = [1, 2, 3].map(start);
+    running[0].handle().propose("right".into(), soon()).await.unwrap();
+    let leader = running[0].handle().status().leader.unwrap();
+    let handle = running[leader.0 as usize - 1].handle();
+    assert_eq!(contents(&handle).await, ["right"]);
+    let mut comparison = handle.watch_comparison();
+    comparison.wait_for(|it| it.is_confirmed).await.unwrap();
+
+    // The state cannot be set aside, so it is not replaced.
+    let obstacle = cluster.directory_of(leader.0).join("corrupt.new");
+    std::fs::create_dir(&obstacle).unwrap();
+    handle.reader().lock().unwrap()[0] = "wrong".into();
+    comparison.wait_for(|it| it.differing.contains(&leader)).await.unwrap();
+    assert_eq!(handle.read_barrier(soon()).await, Err(RequestError::Corrupt));
+    assert_eq!(handle.propose("no".into(), soon()).await.unwrap_err(), RequestError::Corrupt);
+    let other = running[leader.0 as usize % 3].handle();
+    other.propose("meanwhile".into(), soon()).await.unwrap();
+    assert_eq!(*handle.reader().lock().unwrap(), ["wrong"]);
+
+    std::fs::remove_dir(&obstacle).unwrap();
+    comparison.wait_for(|it| it.differing.is_empty()).await.unwrap();
+    assert_eq!(contents(&handle).await, ["right", "meanwhile"]);
+    let files = std::fs::read_dir(cluster.directory_of(leader.0)).unwrap().flatten();
+    let mut aside = files.filter(|file| file.file_name().to_string_lossy().starts_with("corrupt-"));
+    assert!(std::fs::read(aside.next().unwrap().path()).unwrap().ends_with(b"wrong"));
+}

@@ -158,3 +158,14 @@ async fn one_change_may_contain_a_member_twice() {
     }
     cluster.stop().await;
 }
+
+#[tokio::test]
+async fn leadership_is_transferred_right_after_an_election() {
+    for _ in 0..10 {
+        let cluster = LocalCluster::start(3, |_| Recorder::default()).unwrap();
+        let leader = cluster.leader().await;
+        let to = NodeId(leader.status().node_id.0 % 3 + 1);
+        assert_eq!(leader.transfer_leadership(to, soon()).await, Ok(()));
+        cluster.stop().await;
+    }
+}

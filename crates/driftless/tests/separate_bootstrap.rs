@@ -28,13 +28,10 @@ impl log::Log for Lines {
     fn flush(&self) {}
 }
 
-/// Waits until `member` has refused a member of another founding, and has logged how to join
-/// them.
+/// Waits until `member` has refused a member of another founding.
 async fn wait_for_refusal(member: u64) {
     let is_refusal = |line: &String| {
-        line.starts_with(&format!("member {member}: "))
-            && line.contains("founded separately")
-            && line.contains("empty data directory")
+        line.starts_with(&format!("member {member}: ")) && line.contains("founded separately")
     };
     while !LINES.0.lock().unwrap().iter().any(is_refusal) {
         sleep(Duration::from_millis(10)).await;

@@ -217,6 +217,10 @@ impl StateMachine for Store {
         Box::new(FrozenState::new(Arc::clone(&self.shared)))
     }
 
+    fn state_to_compare(&mut self) -> Option<Box<dyn Snapshot>> {
+        Some(self.snapshot())
+    }
+
     fn needs_verified_snapshot(&self) -> bool {
         false
     }

@@ -30,7 +30,8 @@
 //! members have agreed on a version that has them.
 //!
 //! The block boundaries depend only on the content, so the same state has the same snapshot on
-//! every member.
+//! every member. Members compare these bytes, so any change of them needs a new version of the
+//! state machine.
 //!
 //! Freezing a state pins its compacted revision. The history is then kept, and is read in
 //! steps under the read lock while more commands are applied.

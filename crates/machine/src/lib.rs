@@ -140,6 +140,17 @@ pub trait StateMachine: Send + 'static {
     /// commands are applied.
     fn snapshot(&mut self) -> Box<dyn Snapshot>;
 
+    /// Freezes the state like [`StateMachine::snapshot`], so that the members can compare it. Equal
+    /// states must give equal bytes on all members with the same
+    /// [`newest_version`](StateMachine::newest_version). If snapshots do, return
+    /// `Some(self.snapshot())`. A checksum that `apply` keeps up to date works too.
+    ///
+    /// A member whose bytes differ from those of the majority refuses requests, and restores the
+    /// snapshot of another member. By default, nothing is compared.
+    fn state_to_compare(&mut self) -> Option<Box<dyn Snapshot>> {
+        None
+    }
+
     /// Whether a command frees space, such as a deletion. When disks are nearly full, only
     /// these commands are accepted; the log keeps some space for them. All members should
     /// return the same.

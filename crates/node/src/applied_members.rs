@@ -6,9 +6,10 @@
 //! not. Everything that is reported to others, and everything that depends on a removal, uses the
 //! applied membership instead.
 
+use crate::comparison::tally::{ComparisonEntry, Tally};
 use bytes::{BufMut, BytesMut};
 use driftless_codec::wire::{DecodeError, Reader, put_bytes, put_membership};
-use driftless_codec::{Founders, Founding, PeerAddress, Versions};
+use driftless_codec::{Founders, Founding, PeerAddress, Version, Versions};
 use driftless_raft::{Change, Index, Membership, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -37,6 +38,8 @@ pub(crate) struct AppliedMembers {
     removed: BTreeSet<NodeId>,
     /// The versions that all members support and use.
     agreed: Versions,
+    /// The comparison of the members' states.
+    pub(crate) tally: Tally,
 }
 
 impl AppliedMembers {
@@ -106,7 +109,13 @@ impl AppliedMembers {
         for id in before.iter().filter(|id| !self.membership.contains(*id)) {
             self.removed.insert(id);
             self.addresses.remove(&id);
+            self.tally.remove(id);
         }
+    }
+
+    /// Applies the entry at `at`, which is a step of a comparison.
+    pub(crate) fn apply_comparison(&mut self, at: Index, entry: ComparisonEntry) {
+        self.tally.apply(at, entry, &self.membership);
     }
 
     /// Takes the membership from a snapshot. A witness receives nothing else of it.
@@ -163,6 +172,7 @@ impl AppliedMembers {
         }
         if self.agreed != Versions::default() {
             self.agreed.put(out);
+            self.tally.put(out);
         }
     }
 
@@ -183,6 +193,8 @@ impl AppliedMembers {
             removed.insert(NodeId(reader.u64("a removed member")?));
         }
         let agreed = if has_agreed { Versions::take(reader)? } else { Versions::default() };
-        Ok(Self { membership, founded, addresses, removed, agreed })
+        let has_tally = agreed.protocol >= Version::COMPARISON;
+        let tally = if has_tally { Tally::take(reader)? } else { Tally::default() };
+        Ok(Self { membership, founded, addresses, removed, agreed, tally })
     }
 }

@@ -3,6 +3,7 @@
 use crate::applied_members::AppliedMembers;
 use crate::cache::entry_cost;
 use crate::clients::refuse_all;
+use crate::comparison::tally::ComparisonEntry;
 use crate::envelope::{Envelope, OpenSession, SessionId};
 use crate::node::Node;
 use crate::port::{
@@ -59,6 +60,8 @@ pub(crate) struct Prepared {
     pub(crate) session_events: Vec<SessionEvent>,
     /// Whether members, addresses or agreed versions have changed.
     pub(crate) members: bool,
+    /// Whether there is a step of a comparison among the entries.
+    pub(crate) comparison: bool,
     /// The first entry that arrived without its data. Only witnesses may receive such entries.
     pub(crate) placeholder: Option<Position>,
 }
@@ -172,7 +175,15 @@ impl Applier {
             prepared.entries += 1;
             prepared.bytes += entry_cost(entry) as u64;
             match entry.kind {
-                EntryKind::Noop => {}
+                EntryKind::Noop => {
+                    let Some(step) = ComparisonEntry::decode(&entry.payload) else { continue };
+                    applied_members.apply_comparison(entry.position.index, step);
+                    prepared.comparison = true;
+                    // The state is frozen right after this entry.
+                    if applied_members.tally.at == entry.position.index {
+                        break;
+                    }
+                }
                 EntryKind::Placeholder => {
                     prepared.placeholder = prepared.placeholder.or(Some(entry.position));
                 }
@@ -224,11 +235,12 @@ impl Node {
         if self.applier.outstanding.is_some()
             || self.snapshots.loading.is_some()
             || !self.lifecycle.has_started()
+            || self.is_paused_for_comparison()
         {
             return;
         }
         if let Some(meta) = self.snapshots.to_load.take() {
-            if meta.last.index <= self.applier.applied.index {
+            if !self.is_worth_loading(meta.last.index) {
                 self.pump(actions);
                 return;
             }
@@ -268,6 +280,12 @@ impl Node {
         }
     }
 
+    /// Whether a snapshot up to `last` is newer than the state, or as new as a state that is lost.
+    pub(crate) fn is_worth_loading(&self, last: Index) -> bool {
+        let applied = self.applier.applied.index;
+        last > applied || last == applied && self.repair.lacks_snapshot()
+    }
+
     fn read_to_apply(&mut self, first: Index, last: Index, actions: &mut Vec<Action>) {
         self.applier.reading = true;
         let id = self.replication.begin_read(ReadPurpose::Apply { first });
@@ -292,7 +310,10 @@ impl Node {
     /// Applies one batch of the entries that were read from the log, and keeps the rest for the
     /// next batch.
     pub(crate) fn apply_read(&mut self, mut entries: IntoIter<Entry>, actions: &mut Vec<Action>) {
-        if self.applier.outstanding.is_some() {
+        if self.applier.outstanding.is_some()
+            || self.is_paused_for_comparison()
+            || self.repair.lacks_snapshot()
+        {
             self.applier.read_ahead = entries;
             return;
         }
@@ -326,6 +347,7 @@ impl Node {
             admitted,
             session_events,
             members,
+            comparison,
             placeholder,
         } = prepared;
         if entries == 0 {
@@ -345,6 +367,7 @@ impl Node {
         if members {
             self.members_changed(actions);
         }
+        self.comparer.is_outdated |= comparison || members;
         self.snapshots.count(entries, bytes);
         for event in session_events {
             match event {
@@ -391,10 +414,15 @@ impl Node {
             return;
         }
         self.sessions.settle(&admitted, replies);
+        let differs = self.differs(self.raft.id());
         let mut fresh = admitted.iter().filter(|admitted| admitted.is_fresh);
         for (admitted, reply) in fresh.by_ref().zip(replies) {
             if let Some(token) = self.proposals.applied(admitted.session, admitted.sequence) {
-                let answer = Answer::Applied { position: admitted.position, reply: reply.clone() };
+                let answer = if differs {
+                    Answer::Refused(RequestError::ReplyLost)
+                } else {
+                    Answer::Applied { position: admitted.position, reply: reply.clone() }
+                };
                 actions.push(Action::Answer { token, answer });
             }
         }

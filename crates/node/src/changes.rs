@@ -369,7 +369,11 @@ impl Node {
         let at = self.raft.trail().membership_index();
         let is_behind = self.applier.applied.index < at;
         let was_removed = |id: NodeId| self.applied_members.is_removed(id);
-        if is_behind || changes.iter().filter_map(added).any(was_removed) {
+        // A new voter may need a snapshot, which a leader whose state differs does not send.
+        if is_behind
+            || self.has_differing_state()
+            || changes.iter().filter_map(added).any(was_removed)
+        {
             return Err(ChangeRefusal::ChangeOpen { at });
         }
         if !self.applied_members.is_founded() && !self.has_founders_in_log() {

@@ -249,7 +249,10 @@ impl Node {
 
     pub(crate) fn serve_reads(&mut self, actions: &mut Vec<Action>) {
         for token in self.reads.ready(self.applier.applied.index) {
-            actions.push(Action::Answer { token, answer: Answer::ReadReady });
+            let differs = self.differs(self.raft.id());
+            let answer =
+                if differs { Answer::Refused(RequestError::Corrupt) } else { Answer::ReadReady };
+            actions.push(Action::Answer { token, answer });
         }
     }
 
@@ -261,6 +264,7 @@ impl Node {
         }
         self.send_due_notices(moment.now, actions);
         self.check_disk_stall(moment, actions);
+        self.advance_comparison(moment, actions);
         if self.lifecycle.housekeeping_at.is_some_and(|at| at <= moment.now) {
             self.lifecycle.housekeeping_at = None;
             self.changes.due = true;

@@ -102,6 +102,8 @@ pub(crate) struct Dialling {
     /// Removed members that are still connected, so that they learn of their removal, and the time
     /// at which their links are closed.
     leaving: BTreeMap<NodeId, Time>,
+    /// Addresses of peers whose IDs are not known, separated by commas.
+    pub(crate) unassigned: String,
 }
 
 impl Dialling {
@@ -149,11 +151,20 @@ impl Dialling {
         // Keep the addresses of callers that a leader does not connect to. This member may need
         // them when it no longer leads, and a caller reports its address only in its hello.
         self.reported.retain(|id, _| wanted.contains(id) || callers.contains(id));
+        // A member that has kept its address is found by the peers that have moved.
+        let has_moved = match (view.named.get(&view.me), known.addresses.get(&view.me)) {
+            (Some(now), Some(before)) => {
+                joined([Some(before), Some(now)]) != joined([Some(before)])
+            }
+            _ => true,
+        };
+        let unassigned = has_moved.then_some(self.unassigned.as_str());
         for &peer in &wanted {
             let reported = self.reported.get(&peer).map(String::as_str);
             let named = view.named.get(&peer).map(String::as_str);
             let known = known.addresses.get(&peer).map(String::as_str);
-            let address = joined([view.applied_members.address(peer), known, named, reported]);
+            let applied = view.applied_members.address(peer);
+            let address = joined([applied, known, named, reported, unassigned]);
             if !address.is_empty() && self.dialled.get(&peer) != Some(&address) {
                 self.dialled.insert(peer, address.clone());
                 actions.push(Action::Dial { peer, address });

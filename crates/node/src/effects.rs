@@ -114,6 +114,7 @@ impl Node {
                     self.leader_requests.requeue_all();
                 }
                 self.changes.due = true;
+                self.changes.transfers.role_changed_at = moment.now;
                 self.versions.due = true;
                 self.links.due = true;
                 actions.push(Action::StatusChanged);

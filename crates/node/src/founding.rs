@@ -15,7 +15,7 @@ use bytes::Bytes;
 use driftless_codec::frame::{HelloRefusal, HelloReply};
 use driftless_codec::{EntryKind, Founders, Founding, PeerAddress};
 use driftless_log::{KnownCluster, KnownPeer};
-use driftless_raft::{Moment, NodeId, Position, Role};
+use driftless_raft::{Membership, Moment, NodeId, Position, Role};
 use std::collections::BTreeMap;
 
 /// The information about the cluster that this member has before it has applied any entry.
@@ -29,6 +29,8 @@ pub(crate) struct ClusterView {
     reported_by_peers: BTreeMap<NodeId, Founding>,
     /// Peers of another founding, with the incarnations of their data directories.
     other_foundings: BTreeMap<NodeId, u64>,
+    /// Peers that have replied as members of another cluster, with its ID and its founding.
+    foreign: BTreeMap<NodeId, (u64, u64)>,
     /// Whether this member, as leader, is adding missing data about the cluster to the log.
     pub(crate) is_publishing: bool,
 }
@@ -36,7 +38,26 @@ pub(crate) struct ClusterView {
 impl ClusterView {
     pub(crate) fn new(known: KnownCluster, random: u64) -> Self {
         let (reported_by_peers, other_foundings) = (BTreeMap::new(), BTreeMap::new());
-        Self { known, random, reported_by_peers, other_foundings, is_publishing: false }
+        let foreign = BTreeMap::new();
+        Self { known, random, reported_by_peers, other_foundings, foreign, is_publishing: false }
+    }
+
+    /// Notes the cluster of `peer`. Returns whether a quorum of `members` belongs to one cluster that
+    /// is not this member's. Only then is it clear which side is wrong.
+    pub(crate) fn is_outvoted(
+        &mut self,
+        peer: NodeId,
+        reply: &HelloReply,
+        cluster_id: u64,
+        members: &Membership,
+    ) -> bool {
+        let theirs = (reply.cluster_id, reply.founding);
+        if theirs.0 == cluster_id && !Founding(theirs.1).differs_from(self.known.founding) {
+            self.foreign.remove(&peer);
+            return false;
+        }
+        self.foreign.insert(peer, theirs);
+        !members.voters.is_empty() && members.is_quorum(|id| self.foreign.get(&id) == Some(&theirs))
     }
 
     /// Whether `peer`, with this data directory, is known to belong to another founding.

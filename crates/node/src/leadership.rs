@@ -1,5 +1,6 @@
 //! Leadership transfers that operators request.
 
+use crate::clients::refuse;
 use crate::node::Node;
 use crate::port::{Action, Answer, RequestError, RequestToken};
 use driftless_raft::{Input, Moment, NodeId, Role, Time, TransferOutcome, TransferRefusal};
@@ -10,6 +11,8 @@ struct Transfer {
     token: RequestToken,
     to: NodeId,
     deadline: Time,
+    /// Set while the target has not answered this leader. The transfer is refused at this time.
+    unreachable_until: Option<Time>,
 }
 
 /// The leadership transfers that operators wait for.
@@ -18,6 +21,7 @@ pub(crate) struct LeadershipTransfers {
     waiting: Vec<Transfer>,
     /// The reason why the Raft algorithm has refused the last requested transfer.
     refusal: Option<TransferRefusal>,
+    pub(crate) role_changed_at: Time,
 }
 
 impl LeadershipTransfers {
@@ -53,7 +57,7 @@ impl LeadershipTransfers {
     /// leader as this member, `me`, knows it.
     fn settle(&mut self, now: Time, me: NodeId, leader: Option<NodeId>) -> Vec<Action> {
         let mut settled = Vec::new();
-        self.waiting.retain(|&Transfer { token, to, deadline }| {
+        self.waiting.retain(|&Transfer { token, to, deadline, .. }| {
             let answer = match leader {
                 Some(leader) if leader == to => Answer::Transferred,
                 Some(other) if other != me => {
@@ -82,17 +86,42 @@ impl Node {
         if self.raft.role() != Role::Leader {
             return Err(RequestError::NotLeader { leader: self.raft.leader() });
         }
-        self.step(moment, Input::TransferLeadership { to, deadline }, actions);
-        if let Some(reason) = self.changes.transfers.take_refusal() {
-            return Err(RequestError::Transfer(reason));
-        }
-        self.changes.transfers.waiting.push(Transfer { token, to, deadline });
+        // A healthy member answers within an election timeout after an election or a new connection.
+        let connected_at = self.links.reached.get(&to).copied().unwrap_or_default();
+        let since = self.changes.transfers.role_changed_at.max(connected_at);
+        let until = deadline.min(since.after(self.options.raft.election_timeout_us));
+        let transfer = Transfer { token, to, deadline, unreachable_until: Some(until) };
         self.changes.due = true;
+        self.begin_transfer(moment, transfer, actions)
+    }
+
+    fn begin_transfer(
+        &mut self,
+        moment: Moment,
+        mut transfer: Transfer,
+        actions: &mut Vec<Action>,
+    ) -> Result<(), RequestError> {
+        let Transfer { to, deadline, unreachable_until, .. } = transfer;
+        self.step(moment, Input::TransferLeadership { to, deadline }, actions);
+        match self.changes.transfers.take_refusal() {
+            None => transfer.unreachable_until = None,
+            Some(TransferRefusal::Unreachable(_)) if Some(moment.now) < unreachable_until => {}
+            Some(reason) => return Err(RequestError::Transfer(reason)),
+        }
+        self.changes.transfers.waiting.push(transfer);
         Ok(())
     }
 
     /// Answers the transfer requests whose result is known.
     pub(crate) fn settle_transfers(&mut self, moment: Moment, actions: &mut Vec<Action>) {
+        let is_refused = |transfer: &mut Transfer| transfer.unreachable_until.is_some();
+        let refused: Vec<_> = self.changes.transfers.waiting.extract_if(.., is_refused).collect();
+        for transfer in refused {
+            let token = transfer.token;
+            if let Err(error) = self.begin_transfer(moment, transfer, actions) {
+                refuse(token, error, actions);
+            }
+        }
         let (me, leader) = (self.raft.id(), self.raft.leader());
         actions.extend(self.changes.transfers.settle(moment.now, me, leader));
     }

@@ -10,7 +10,7 @@ impl Node {
     /// Whether this member can lead, provided that its disk responds.
     fn could_lead(&self) -> bool {
         !self.is_repairing()
-            && !self.repair.lacks_snapshot()
+            && (!self.repair.lacks_snapshot() || self.comparer.must_lead)
             && !self.snapshots.yields
             && self.space.yielded_at.is_none()
     }
@@ -18,8 +18,14 @@ impl Node {
     /// Gives up leadership if writes have to wait because this leader's state machine is loading a
     /// snapshot. To the Raft algorithm, the disk is stalled, so that another member can lead.
     pub(crate) fn yield_while_loading(&mut self, moment: Moment, actions: &mut Vec<Action>) {
-        if self.snapshots.must_load() && !self.snapshots.yields {
-            self.snapshots.yields = true;
+        if self.snapshots.must_load() {
+            self.yield_leadership(moment, actions);
+        }
+    }
+
+    /// Gives up leadership until [`Node::stop_yielding`].
+    pub(crate) fn yield_leadership(&mut self, moment: Moment, actions: &mut Vec<Action>) {
+        if !std::mem::replace(&mut self.snapshots.yields, true) {
             self.step(moment, Input::DiskStalled, actions);
         }
     }

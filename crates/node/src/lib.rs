@@ -16,6 +16,7 @@ mod cache;
 mod changes;
 mod clients;
 mod commit_notices;
+mod comparison;
 mod dialling;
 mod effects;
 mod envelope;
@@ -55,6 +56,7 @@ mod versions;
 pub use cache::CachedEntries;
 #[allow(deprecated)]
 pub use cache::Stretch;
+pub use comparison::{Comparison, ComparisonDone, ComparisonJob};
 pub use driftless_codec as codec;
 pub use driftless_log as log;
 pub use driftless_machine as machine;

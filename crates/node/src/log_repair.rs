@@ -144,7 +144,8 @@ impl Node {
 
     /// Requests damaged entries or a snapshot from other members when a request is due. Stops this
     /// member if it was running and the repair has taken too long.
-    pub(crate) fn request_repair(&mut self, now: Time, actions: &mut Vec<Action>) {
+    pub(crate) fn request_repair(&mut self, moment: Moment, actions: &mut Vec<Action>) {
+        let now = moment.now;
         if let Some(first) = self.repair.damaged.first()
             && self.repair.takes_part_until.is_some_and(|until| until <= now)
         {
@@ -168,8 +169,10 @@ impl Node {
             (None, Some(least)) => {
                 let members = self.raft.membership();
                 let reached = self.links.reached.keys().copied();
-                let senders = reached.filter(|id| !members.is_witness(*id)).collect();
+                let senders =
+                    reached.filter(|id| !members.is_witness(*id) && !self.differs(*id)).collect();
                 self.request_snapshot(now, least, &senders, actions);
+                self.lead_if_needed(moment, actions);
             }
             (None, None) => {}
         }
@@ -326,7 +329,7 @@ impl Node {
         }
         if last <= self.raft.last_applied() && self.raft.trail().position_at(last).is_some() {
             self.snapshots.newest = Some(meta.clone());
-            if last > self.applier.applied.index {
+            if self.is_worth_loading(last) {
                 self.snapshots.to_load = Some(meta.clone());
             }
             self.compact(moment, last, actions);
@@ -382,14 +385,25 @@ impl Node {
         true
     }
 
+    /// Treats the state as lost, because it differs from that of the majority. No snapshot is
+    /// requested before [`LogRepair::defer_request`] sets a time.
+    pub(crate) fn discard_state(&mut self, moment: Moment, actions: &mut Vec<Action>) {
+        self.repair.lost_snapshot = Some(self.applier.applied.index);
+        self.repair.request_at = Time(u64::MAX);
+        self.step(moment, Input::DiskStalled, actions);
+    }
+
     fn can_be_repaired(&self) -> bool {
         can_be_repaired(self.raft.id(), self.is_witness(), self.raft.membership())
     }
 
     /// The state machine has loaded a snapshot, so a lost one is replaced.
     pub(crate) fn on_snapshot_replaced(&mut self, moment: Moment, actions: &mut Vec<Action>) {
-        if self.repair.lost_snapshot.take().is_some() {
-            self.end_repair(moment, actions);
+        let has_differed = self.state_replaced();
+        match self.repair.lost_snapshot.take() {
+            Some(_) if has_differed => self.allow_leading(moment, actions),
+            Some(_) => self.end_repair(moment, actions),
+            None => {}
         }
     }
 

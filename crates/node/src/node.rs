@@ -4,6 +4,7 @@ use crate::applied_members::AppliedMembers;
 use crate::apply::Applier;
 use crate::changes::Changes;
 use crate::clients::{refuse, refuse_all};
+use crate::comparison::Comparer;
 use crate::dialling::MembershipView;
 use crate::forwarded::Forwarded;
 use crate::leader_replies::LeaderReplies;
@@ -120,6 +121,7 @@ pub struct Node {
     pub(crate) applied_members: AppliedMembers,
     pub(crate) changes: Changes,
     pub(crate) versions: VersionAgreement,
+    pub(crate) comparer: Comparer,
     pub(crate) applier: Applier,
     pub(crate) snapshots: Snapshots,
     pub(crate) space: LogSpace,
@@ -229,6 +231,7 @@ impl Node {
             applied_members,
             changes: Changes::new(moment.random.rotate_left(48)),
             versions: VersionAgreement::new(committed_at_start),
+            comparer: Comparer::default(),
             applier: Applier::new(applied, reported_members),
             snapshots,
             space: LogSpace::default(),
@@ -237,6 +240,12 @@ impl Node {
             options,
             raft,
         })
+    }
+
+    /// Sets addresses at which any peer may be found if this member has moved. The handshake shows
+    /// which one answers. To be called before the first event.
+    pub fn set_unassigned_addresses(&mut self, addresses: &[String]) {
+        self.links.dialling.unassigned = addresses.join(",");
     }
 
     /// Handles one event. Adds actions to `actions`, to be executed in order.
@@ -297,16 +306,19 @@ impl Node {
             }
             self.pump(actions);
         }
-        self.request_repair(moment.now, actions);
+        self.request_repair(moment, actions);
         self.advance_changes(moment, actions);
         self.update_links(moment, actions);
         self.agree_on_versions(moment, actions);
+        self.advance_comparison(moment, actions);
         self.manage_full_disks(moment, actions);
         let has_requests = !self.proposals.is_idle() || !self.reads.is_idle();
-        if has_requests && self.is_witness() {
-            // This member may have learnt that it is a witness while requests were waiting.
-            refuse_all(self.proposals.refuse_unsent(RequestError::Witness), actions);
-            refuse_all(self.reads.stop(RequestError::Witness), actions);
+        if has_requests && (self.is_witness() || self.is_corrupt()) {
+            // This member may have learnt of it while requests were waiting.
+            let error =
+                if self.is_witness() { RequestError::Witness } else { RequestError::Corrupt };
+            refuse_all(self.proposals.refuse_unsent(error), actions);
+            refuse_all(self.reads.stop(error), actions);
         }
         match self.raft.leader() {
             Some(leader) if leader == self.raft.id() => self.propose(moment, actions),
@@ -357,7 +369,7 @@ impl Node {
             return None;
         }
         let own = self.lifecycle.housekeeping_at.into_iter().chain(self.stalls.deadline());
-        let own = own.chain(self.replication.notices.deadline());
+        let own = own.chain(self.replication.notices.deadline()).chain(self.comparison_deadline());
         self.raft.deadline().filter(|_| !self.is_repairing()).into_iter().chain(own).min()
     }
 

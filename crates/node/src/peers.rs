@@ -1,5 +1,6 @@
 //! Handles the frames of peers.
 
+use crate::comparison::tally::ComparisonEntry;
 use crate::dialling::MembershipView;
 use crate::envelope::{ENVELOPE_BYTES, OpenSession};
 use crate::links::LinkChange;
@@ -264,12 +265,15 @@ fn is_allowed_during_repair(frame: &PeerFrame) -> bool {
     )
 }
 
-/// Whether a peer may forward this entry: a command, the request for a session of its own, or the
-/// address of a member.
+/// Whether a peer may forward this entry: a command, the request for a session of its own, the
+/// address of a member, or its step in a comparison.
 fn may_forward(peer: NodeId, kind: EntryKind, payload: &Bytes) -> bool {
     match kind {
-        EntryKind::Noop
-        | EntryKind::Membership
+        EntryKind::Noop => ComparisonEntry::decode(payload).is_some_and(|entry| match entry {
+            ComparisonEntry::Begin { .. } => true,
+            ComparisonEntry::Digest { member, .. } => member == peer,
+        }),
+        EntryKind::Membership
         | EntryKind::Founders
         | EntryKind::Placeholder
         | EntryKind::Versions => false,

@@ -1,6 +1,7 @@
 //! Executes snapshot jobs, on the snapshot thread and in the simulator. A file contains the
 //! sidecar (its length, then its bytes), followed by the data of the state machine.
 
+use crate::comparison::{ComparisonDone, ComparisonJob};
 use crate::port::{SnapshotChunk, SnapshotDone};
 use bytes::Bytes;
 use driftless_log::{
@@ -16,7 +17,7 @@ use std::io::{self, Read};
 mod tests;
 
 /// The number of bytes to read from a state machine or a file at once.
-const PIECE_BYTES: usize = 256 << 10;
+pub(crate) const PIECE_BYTES: usize = 256 << 10;
 /// A longer sidecar is not valid.
 const SIDECAR_BYTES_MAX: u64 = 1 << 30;
 
@@ -76,6 +77,11 @@ impl<D: Disk + Clone> SnapshotPort<D> {
                 Err(error)
             }
         }
+    }
+
+    /// Does a part of the work of `job`. Returns the result after the last one.
+    pub fn compare(&self, job: &mut ComparisonJob) -> Option<ComparisonDone> {
+        job.advance(self.store.disk())
     }
 
     /// Loads the snapshot at `meta.last` into the state machine.

@@ -269,6 +269,12 @@ impl Node {
         };
         let &Sending { term, leader, least, .. } = sending;
         match result {
+            Ok(_) if self.has_differing_state() => {
+                let why = "the state of this member differs from that of the majority".into();
+                self.sending_failed(moment, to, term, why, actions);
+                // No entry may be committed until another leader has sent the snapshot.
+                self.yield_leadership(moment, actions);
+            }
             Ok(chunk) if chunk.meta.last.index < least => {
                 let why = "there is no snapshot that is recent enough".into();
                 self.sending_failed(moment, to, term, why, actions);
@@ -428,9 +434,12 @@ impl Node {
             self.snapshots.newest = Some(meta);
         }
         actions.push(Action::Report(Report::SnapshotInstalled { last }));
+        // The log may not refer to a requested snapshot yet. Older ones are removed when it does.
+        if !self.repair.lacks_snapshot() {
+            remove_older_snapshots(last, actions);
+        }
         self.on_snapshot_replaced(moment, actions);
         self.stop_yielding(moment, actions);
-        remove_older_snapshots(last, actions);
         self.members_changed(actions);
         self.answer_from_sessions(actions);
         self.serve_reads(actions);

@@ -221,6 +221,8 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
             "member {} answers {token:?} once more: {answer:?}",
             process.member
         );
+        // A member that differs stays so if no majority agrees.
+        let is_corrupt = matches!(answer, Answer::Refused(RequestError::Corrupt));
         let answer_text = match &answer {
             Answer::Refused(error) => error.to_string(),
             _ => String::new(),
@@ -264,7 +266,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
             }
         };
         ensure!(
-            pending.client.is_some() || matches!(outcome, ClientOutcome::Output(_)),
+            pending.client.is_some() || matches!(outcome, ClientOutcome::Output(_)) || is_corrupt,
             Liveness,
             "all faults are over and member {} does not execute {:?}: {answer_text}",
             process.member,

@@ -20,7 +20,7 @@ const CONVERGENCE_CHECK_US: u64 = 50_000;
 impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
     /// Moves the run to its next phase once all members agree.
     pub(crate) fn check_convergence(&mut self) -> Result<(), Breach> {
-        let has_converged = self.has_converged();
+        let has_converged = self.has_converged() && self.has_settled_comparisons();
         match self.phase {
             Phase::Converging if has_converged => {
                 let text = || "all members agree; last membership change".into();
@@ -178,7 +178,8 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
         }
     }
 
-    fn same_state(&mut self) -> Result<(), Breach> {
+    /// The digests of the running members that store data.
+    pub(crate) fn states(&mut self) -> Vec<(NodeId, u64)> {
         let mut states = Vec::new();
         for (id, member) in &mut self.members {
             if !self.group.committed.contains(*id) || self.group.witnesses.contains(id) {
@@ -186,17 +187,20 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
             }
             let Some(running) = &mut member.running else { continue };
             states.push((*id, self.workload.digest(&mut running.machine)));
+        }
+        states
+    }
+
+    fn same_state(&mut self) -> Result<(), Breach> {
+        let states = self.states();
+        for (id, _) in &states {
+            let running = self.members[id].running.as_ref().expect("the process is running");
             if let Err(why) = self.workload.examine(&running.machine.reader()) {
                 return Err(Breach(Property::Machine, format!("member {id}: {why}")));
             }
         }
-        let first = states.first().map(|(_, state)| *state);
-        ensure!(
-            states.iter().all(|(_, state)| Some(*state) == first),
-            SameState,
-            "members end in different states: {states:x?}"
-        );
-        if let Some(state) = first {
+        self.check_states(&states)?;
+        if let Some(&(_, state)) = states.first() {
             self.trace.digest.word(state);
             self.log(|| format!("all members end in state {state:016x}"));
         }

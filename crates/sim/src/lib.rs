@@ -50,6 +50,7 @@ pub mod campaign;
 mod clients;
 mod clock;
 mod disk;
+mod divergence;
 mod event_text;
 mod expected_log;
 mod fault;

@@ -25,7 +25,8 @@ use driftless_node::raft::{
     Config, GroupId, Index, LogTerms, Membership, Moment, NodeId, Promotion, Time,
 };
 use driftless_node::{
-    ApplyJob, LinkId, LogJob, Node, NodeOptions, SnapshotJob, SnapshotPort, StartError,
+    ApplyJob, ComparisonJob, LinkId, LogJob, Node, NodeOptions, SnapshotJob, SnapshotPort,
+    StartError,
 };
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -115,6 +116,7 @@ pub(crate) struct Running<M: StateMachine> {
     pub(crate) apply: Option<ApplyJob>,
     pub(crate) snapshot_queue: VecDeque<SnapshotWork>,
     pub(crate) snapshot_busy: bool,
+    pub(crate) comparing: Option<ComparisonJob>,
     pub(crate) links: BTreeMap<LinkId, ConnectionId>,
     pub(crate) next_link: u64,
     /// The peers that the node wants connections to, and their addresses.
@@ -312,6 +314,9 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
             Ok(mut node) => {
                 node.set_machine_version(machine.newest_version());
                 node.set_frees_space(M::frees_space);
+                if let Some(interval_us) = self.comparison_interval_us() {
+                    node.compare_states(&mut machine, interval_us);
+                }
                 if self.observing.is_some() {
                     node.record_notes();
                 }
@@ -346,6 +351,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
             apply: None,
             snapshot_queue: VecDeque::new(),
             snapshot_busy: false,
+            comparing: None,
             links: BTreeMap::new(),
             next_link: 0,
             dials: BTreeMap::new(),

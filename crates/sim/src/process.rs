@@ -72,6 +72,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
             ToNode::Apply => self.apply(process),
             ToNode::Application => self.run_application(process),
             ToNode::SnapshotWork => self.snapshot_work(process),
+            ToNode::Compare => self.compare(process),
         }
     }
 
@@ -105,12 +106,17 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
         let Some(running) = &mut member.running else { return Ok(()) };
         let mut actions = Vec::new();
         running.node.flush(moment, &mut actions);
+        self.begin_comparing(process, &mut actions);
         self.observe_step(process, StepInput::Other, &actions);
         self.after_step(process, actions)
     }
 
     /// Checks the state of a node after a step, and executes its actions.
-    fn after_step(&mut self, process: Process, actions: Vec<Action>) -> Result<(), Breach> {
+    pub(crate) fn after_step(
+        &mut self,
+        process: Process,
+        actions: Vec<Action>,
+    ) -> Result<(), Breach> {
         let id = process.member;
         let raft = self.members[&id].running.as_ref().expect("the process is running").node.raft();
         let (members, membership) = (&self.members, raft.membership());
@@ -235,7 +241,10 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
                         let frozen = running.machine.snapshot();
                         SnapshotWork::Save { meta, sidecar, maker, frozen }
                     }
-                    job => SnapshotWork::Other(job),
+                    job => {
+                        running.comparing.take_if(|_| matches!(job, SnapshotJob::Load { .. }));
+                        SnapshotWork::Other(job)
+                    }
                 };
                 running.snapshot_queue.push_back(work);
                 self.schedule_snapshot_work(process);
@@ -296,6 +305,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
                         _ => Situation::CallerRefused,
                     }),
                     _ => {
+                        self.check_comparison(id, &report)?;
                         if let Report::SnapshotNotSent { to, for_leader: Some(_), .. } = report {
                             self.snapshots.without_delegate.insert(to);
                         }

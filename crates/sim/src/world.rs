@@ -8,6 +8,7 @@
 use crate::clients::Clients;
 use crate::clients::PendingRequest;
 use crate::clock::WorldTime;
+use crate::divergence::Divergence;
 use crate::history::History;
 use crate::invariants::InvariantChecker;
 use crate::leader_requests::LeaderRequests;
@@ -84,6 +85,8 @@ pub(crate) enum SimEvent {
     Fault(usize),
     /// A fault ends.
     FaultEnd(FaultEnd),
+    /// The state of a member is changed.
+    Diverge,
     /// All faults end.
     EndFaults,
     /// Clients stop sending requests.
@@ -111,6 +114,8 @@ pub(crate) enum ToNode {
     Apply,
     /// The application runs.
     Application,
+    /// A part of a job for a comparison is complete.
+    Compare,
     /// A snapshot job is complete.
     SnapshotWork,
 }
@@ -177,6 +182,7 @@ pub struct World<'a, M: StateMachine, W: Workload<M>> {
     pub(crate) report: Report,
     pub(crate) trace: Trace<'a>,
     pub(crate) observing: Option<Observing<'a>>,
+    pub(crate) divergence: Option<Divergence<'a, M>>,
     schedule: Schedule,
 }
 
@@ -238,6 +244,7 @@ impl<'a, M: StateMachine, W: Workload<M>> World<'a, M, W> {
             report: Report::of_one_world(),
             trace: Trace::default(),
             observing: None,
+            divergence: None,
             schedule: Schedule::default(),
             random,
             plan,
@@ -340,6 +347,7 @@ impl<'a, M: StateMachine, W: Workload<M>> World<'a, M, W> {
             SimEvent::AddMissingVoters => self.add_missing_voters(),
             SimEvent::KeepAlive(connection) => self.keep_alive(connection),
             SimEvent::AskLeader => self.ask_leader(),
+            SimEvent::Diverge => self.diverge(),
             SimEvent::NextClientRequest(client) => self.send_client_request(client),
             SimEvent::AnswerArrives(token) => self.on_answer_arrival(token),
             SimEvent::StopClients => {

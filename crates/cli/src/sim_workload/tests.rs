@@ -1,7 +1,10 @@
 //! Simulations of the key-value store, and its additional checks.
 
 use super::{Access, Answer, KvWorkload, OpResult, Verb};
+use bytes::Bytes;
+use driftless_kv::{Command, MemberAttributes, Store};
 use driftless_sim::history::History;
+use driftless_sim::node::machine::{AppliedPosition, Batch, StateMachine as _};
 use driftless_sim::plan::Sabotage;
 use driftless_sim::{Campaign, Plan, Situation, World};
 use std::sync::Arc;
@@ -19,6 +22,33 @@ fn three_hundred_simulations_succeed() {
     ] {
         assert!(verdict.report.of(situation) > 0, "{situation:?}\n{}", verdict.report);
     }
+}
+
+/// Changes a part of the store that the clients do not read.
+fn spoil(store: &mut Store, number: u64) {
+    let attributes = MemberAttributes { id: 1_000 + number, ..MemberAttributes::default() };
+    let commands = [Command::Publish(attributes).encode()];
+    let through = AppliedPosition::default();
+    store.apply(&Batch { through, commands: &commands, sidecar: &|_| Bytes::new() });
+}
+
+#[test]
+fn a_fault_in_the_state_of_a_member_is_found_and_healed() {
+    let mut events = ["is changed", "is kept in", "of the majority again", "no majority agrees"]
+        .map(|words| (words, 0));
+    // In 1305, the old snapshot was removed before the log referred to the received one.
+    for seed in (0..40).chain([1305]) {
+        let plan = Plan::draw(seed);
+        let workload = KvWorkload::new(&plan);
+        let count = Box::new(|line: &str| {
+            for (words, count) in &mut events {
+                *count += u64::from(line.contains(*words));
+            }
+        });
+        let outcome = World::new(plan, workload).diverging(spoil).narrated(count).run();
+        assert_eq!(outcome.failure, None, "seed {seed}");
+    }
+    assert!(events.iter().all(|(_, count)| *count >= 10), "{events:?}");
 }
 
 #[test]

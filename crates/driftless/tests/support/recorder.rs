@@ -42,6 +42,10 @@ impl StateMachine for Recorder {
         Box::new(io::Cursor::new(all))
     }
 
+    fn state_to_compare(&mut self) -> Option<Box<dyn Snapshot>> {
+        Some(self.snapshot())
+    }
+
     fn restore(&mut self, snapshot: &mut dyn Read) -> Result<(), RestoreError> {
         let mut all = Vec::new();
         snapshot.read_to_end(&mut all)?;

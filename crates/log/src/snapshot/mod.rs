@@ -100,6 +100,11 @@ impl<D: Disk + Clone> SnapshotStore<D> {
         Ok(store)
     }
 
+    /// The disk of the snapshots.
+    pub fn disk(&self) -> &D {
+        &self.disk
+    }
+
     /// Starts to write a snapshot of `group`. Its length need not be known. `maker` identifies
     /// the member that encoded it: two members may encode the same state differently, so a
     /// file contains only bytes of one of them. An earlier incomplete snapshot of the group is

@@ -125,6 +125,9 @@ impl Links {
         view: MembershipView<'_>,
         actions: &mut Vec<Action>,
     ) -> LinkChange {
+        if self.cluster.is_outvoted(peer, reply, self.identity.cluster_id, view.in_force) {
+            actions.push(Action::Report(Report::MajorityInOtherCluster));
+        }
         if reply.cluster_id == self.identity.cluster_id
             && !self.cluster.accepts_founding(peer, reply)
         {

@@ -161,6 +161,9 @@ pub enum RequestError {
     /// The application on the leader did not answer the request: its handler panicked, or its
     /// reply was larger than a command may be.
     HandlerFailed,
+    /// The state of this member differs from that of the majority, and it has not recovered yet.
+    /// Nothing was done. Use another member.
+    Corrupt,
 }
 
 impl RequestError {
@@ -219,6 +222,10 @@ impl fmt::Display for RequestError {
                 f,
                 "the application on the leader, member {leader}, answers no requests: register a \
                  handler there, or upgrade it"
+            ),
+            Self::Corrupt => f.write_str(
+                "the state of this member differs from that of the majority: use another member \
+                 until it has recovered",
             ),
             Self::HandlerFailed => f.write_str(
                 "the application on the leader did not answer: its handler panicked, or its reply \

@@ -255,6 +255,29 @@ pub enum Report {
         /// The cause.
         why: String,
     },
+    /// A majority of the members that this one knows belongs to one other cluster.
+    MajorityInOtherCluster,
+    /// The state of a member differs from that of the majority.
+    StateDiffers {
+        /// The member, which may be this one.
+        member: NodeId,
+    },
+    /// A member whose state differed has the state of the majority again.
+    StateAgrees {
+        /// The member, which may be this one.
+        member: NodeId,
+    },
+    /// The states of voters differ, and no majority of them agrees.
+    StatesUndecided,
+    /// The state of this member, which differs, was written to a file.
+    StateSetAside {
+        /// Its name in the directory of the log. It contains a snapshot of the state machine.
+        file: String,
+    },
+    /// That file could not be written. The state is not replaced before a retry succeeds.
+    StateNotSetAside(String),
+    /// The state of this member could not be read for a comparison.
+    DigestFailed(String),
 }
 
 /// Why a received frame was refused.
@@ -321,9 +344,11 @@ impl fmt::Display for Report {
             Self::FoundedSeparately { peer } => write!(
                 f,
                 "member {peer} belongs to another cluster with the same name, which was founded \
-                 separately: the two clusters do not mix, and both keep their data. To move a \
-                 member to the other cluster, add it there, and start it as a joining member with \
-                 an empty data directory"
+                 separately, or restored: the two clusters do not mix, and both keep their data"
+            ),
+            Self::MajorityInOtherCluster => f.write_str(
+                "a majority of the members belongs to another cluster than this one, so this member \
+                 cannot serve with its data",
             ),
             Self::PeerLostItsDisk { peer, .. } => write!(
                 f,
@@ -417,6 +442,29 @@ impl fmt::Display for Report {
             Self::SnapshotNotSent { to, why, .. } => {
                 write!(f, "sending a snapshot to member {to} failed: {why}")
             }
+            Self::StateDiffers { member } => write!(
+                f,
+                "the state of member {member} differs from that of the majority: it refuses \
+                 requests until it has recovered from the others; check its memory and its disk"
+            ),
+            Self::StateAgrees { member } => {
+                write!(f, "member {member} has the state of the majority again")
+            }
+            Self::StatesUndecided => f.write_str(
+                "the states of the members differ, and no majority agrees so far: none is replaced \
+                 (docs/recovery.md)",
+            ),
+            Self::StateSetAside { file } => write!(
+                f,
+                "the differing state is kept in the file {file} beside the log; requesting the \
+                 state of another member"
+            ),
+            Self::StateNotSetAside(why) => write!(
+                f,
+                "the differing state cannot be kept in a file ({why}), so it is not replaced yet: \
+                 free space on the disk"
+            ),
+            Self::DigestFailed(why) => write!(f, "the state cannot be compared: {why}"),
         }
     }
 }

@@ -1,0 +1,96 @@
+//! The work of a comparison on a frozen state, which the environment does in the background.
+
+use crate::snapshot_port::PIECE_BYTES;
+use driftless_log::Disk;
+use driftless_log::DiskFile as _;
+use driftless_machine::Snapshot;
+use driftless_raft::Index;
+use std::hash::Hasher as _;
+use std::io;
+use twox_hash::XxHash64;
+
+/// The files with states that differed begin with this.
+const ASIDE_PREFIX: &str = "corrupt-";
+/// The log removes files with this suffix when it is opened.
+const ASIDE_INCOMPLETE: &str = "corrupt.new";
+
+/// A job from [`Node::freeze_for_comparison`](crate::Node::freeze_for_comparison), for
+/// [`SnapshotPort::compare`](crate::SnapshotPort::compare). A newer job replaces it, and so does a
+/// job that loads a snapshot.
+pub struct ComparisonJob {
+    at: Index,
+    frozen: Box<dyn Snapshot>,
+    /// `None`: the state is written to a file.
+    hasher: Option<XxHash64>,
+    piece: Vec<u8>,
+}
+
+/// The result of a [`ComparisonJob`].
+#[derive(Debug)]
+pub struct ComparisonDone {
+    pub(super) at: Index,
+    pub(super) result: JobResult,
+}
+
+#[derive(Debug)]
+pub(super) enum JobResult {
+    Digest(Result<u64, String>),
+    /// The name of the file.
+    SetAside(Result<String, String>),
+}
+
+impl ComparisonJob {
+    pub(super) fn digest(at: Index, frozen: Box<dyn Snapshot>) -> Self {
+        Self { hasher: Some(XxHash64::with_seed(0)), ..Self::set_aside(at, frozen) }
+    }
+
+    pub(super) fn set_aside(at: Index, frozen: Box<dyn Snapshot>) -> Self {
+        Self { at, frozen, hasher: None, piece: Vec::new() }
+    }
+
+    /// Does a part of the work. Returns the result after the last one.
+    pub(crate) fn advance(&mut self, disk: &impl Disk) -> Option<ComparisonDone> {
+        let result = if self.hasher.is_some() {
+            JobResult::Digest(self.hash_piece().transpose()?.map_err(|error| error.to_string()))
+        } else {
+            let written = self.write(disk);
+            // On a full disk, the partial file would take up space that the log needs.
+            let _ = disk.remove(ASIDE_INCOMPLETE);
+            JobResult::SetAside(written.map_err(|error| error.to_string()))
+        };
+        Some(ComparisonDone { at: self.at, result })
+    }
+
+    /// Reads the next piece. Returns false at the end.
+    fn read_piece(&mut self) -> io::Result<bool> {
+        self.piece.clear();
+        self.frozen.read_chunk(PIECE_BYTES, &mut self.piece)?;
+        Ok(!self.piece.is_empty())
+    }
+
+    fn hash_piece(&mut self) -> io::Result<Option<u64>> {
+        let has_more = self.read_piece()?;
+        let hasher = self.hasher.as_mut().expect("this job computes a digest");
+        hasher.write(&self.piece);
+        Ok((!has_more).then(|| hasher.finish()))
+    }
+
+    /// Only the first and the latest of these files are kept, because a state machine with a bug may
+    /// differ again and again.
+    fn write(&mut self, disk: &impl Disk) -> io::Result<String> {
+        let names = disk.list("")?;
+        for name in names.iter().filter(|name| name.starts_with(ASIDE_PREFIX)).skip(1) {
+            disk.remove(name)?;
+        }
+        let (mut file, mut offset) = (disk.create(ASIDE_INCOMPLETE)?, 0);
+        while self.read_piece()? {
+            file.write_at(&self.piece, offset)?;
+            offset += self.piece.len() as u64;
+        }
+        file.sync()?;
+        let name = format!("{ASIDE_PREFIX}{:016}", self.at.0);
+        disk.rename(ASIDE_INCOMPLETE, &name)?;
+        disk.sync_directory("")?;
+        Ok(name)
+    }
+}

@@ -1,0 +1,165 @@
+//! The replicated part of a comparison: its entries, the digests in them, and the verdict. All
+//! members reach the same verdict at the same entry, and snapshots contain it.
+
+use bytes::{BufMut, Bytes, BytesMut};
+use driftless_codec::wire::{DecodeError, Reader};
+use driftless_raft::{Index, Membership, NodeId};
+use std::collections::BTreeMap;
+
+#[cfg(test)]
+#[path = "tally_tests.rs"]
+mod tests;
+
+/// The payload of an entry of kind `Noop` that belongs to a comparison.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ComparisonEntry {
+    /// Begins a comparison of the state at this entry. It has no effect unless `after` is the
+    /// current comparison, so that members that ask at the same time share one.
+    Begin { after: Index },
+    /// The digest of the state that `member` had at entry `at`.
+    Digest { at: Index, member: NodeId, digest: u64 },
+}
+
+const BEGIN: u8 = 1;
+const DIGEST: u8 = 2;
+
+impl ComparisonEntry {
+    pub(crate) fn encode(self) -> Bytes {
+        let (kind, words): (u8, &[u64]) = match self {
+            Self::Begin { after } => (BEGIN, &[after.0]),
+            Self::Digest { at, member, digest } => (DIGEST, &[at.0, member.0, digest]),
+        };
+        std::iter::once(kind).chain(words.iter().flat_map(|word| word.to_le_bytes())).collect()
+    }
+
+    /// `None` for any other payload, such as the empty one of a new leader.
+    pub(crate) fn decode(payload: &[u8]) -> Option<Self> {
+        let (kind, words) = payload.split_first()?;
+        match (*kind, words.as_chunks()) {
+            (BEGIN, ([after], [])) => {
+                Some(Self::Begin { after: Index(u64::from_le_bytes(*after)) })
+            }
+            (DIGEST, (&[at, member, digest], [])) => {
+                let [at, member, digest] = [at, member, digest].map(u64::from_le_bytes);
+                Some(Self::Digest { at: Index(at), member: NodeId(member), digest })
+            }
+            _ => None,
+        }
+    }
+}
+
+/// The current comparison, and the verdicts that no later one has revised.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Tally {
+    /// The entry at which the state is compared; 0 before the first comparison.
+    pub(crate) at: Index,
+    digests: BTreeMap<NodeId, u64>,
+    /// The members that differ from the majority, each with the last comparison that showed it.
+    pub(crate) differing: BTreeMap<NodeId, Index>,
+    /// Whether voters differ, and no majority of them has agreed since.
+    pub(crate) is_undecided: bool,
+}
+
+impl Tally {
+    /// Applies the entry at `index`.
+    pub(crate) fn apply(&mut self, index: Index, entry: ComparisonEntry, members: &Membership) {
+        match entry {
+            ComparisonEntry::Begin { after } if after == self.at => {
+                self.at = index;
+                self.digests.clear();
+            }
+            ComparisonEntry::Digest { at, member, digest }
+                if at == self.at && members.contains(member) =>
+            {
+                self.digests.entry(member).or_insert(digest);
+                self.judge(members);
+            }
+            ComparisonEntry::Begin { .. } | ComparisonEntry::Digest { .. } => {}
+        }
+    }
+
+    fn judge(&mut self, members: &Membership) {
+        let Some(majority) = self.majority(members) else {
+            let counts =
+                |id: &NodeId| members.voters.contains(id) && !self.differing.contains_key(id);
+            let mut digests = self.digests.iter().filter(|(id, _)| counts(id)).map(|(_, it)| it);
+            let first = digests.next();
+            self.is_undecided |= digests.any(|digest| Some(digest) != first);
+            return;
+        };
+        self.is_undecided = false;
+        for (member, digest) in &self.digests {
+            if *digest == majority {
+                self.differing.remove(member);
+            } else {
+                self.differing.insert(*member, self.at);
+            }
+        }
+    }
+
+    /// The digest of more than half of the voters that store data.
+    fn majority(&self, members: &Membership) -> Option<u64> {
+        let voters = || members.voters.iter().filter(|id| !members.is_witness(**id));
+        let digests = || voters().filter_map(|id| self.digests.get(id)).copied();
+        let count = |digest: u64| digests().filter(|other| *other == digest).count();
+        digests().find(|digest| 2 * count(*digest) > voters().count())
+    }
+
+    /// Whether `member` has a digest in the current comparison.
+    pub(crate) fn has_digest_of(&self, member: NodeId) -> bool {
+        self.digests.contains_key(&member)
+    }
+
+    /// Whether a majority has the digest of `member` in the current comparison.
+    pub(crate) fn confirms(&self, member: NodeId, members: &Membership) -> bool {
+        self.digests.get(&member).is_some_and(|digest| self.majority(members) == Some(*digest))
+    }
+
+    /// Forgets a member that was removed.
+    pub(crate) fn remove(&mut self, member: NodeId) {
+        self.digests.remove(&member);
+        self.differing.remove(&member);
+    }
+
+    /// Appends nothing before the first comparison, so that the releases can read the sidecar until
+    /// the members agree on a version with comparisons.
+    pub(crate) fn put(&self, out: &mut BytesMut) {
+        if self.at == Index(0) {
+            return;
+        }
+        out.put_u64_le(self.at.0);
+        out.put_u8(u8::from(self.is_undecided));
+        put_rows(out, self.digests.iter().map(|(id, digest)| (*id, *digest)));
+        put_rows(out, self.differing.iter().map(|(id, at)| (*id, at.0)));
+    }
+
+    /// Decodes the result of [`Tally::put`], at the end of a sidecar.
+    pub(crate) fn take(reader: &mut Reader) -> Result<Self, DecodeError> {
+        if reader.remaining() == 0 {
+            return Ok(Self::default());
+        }
+        Ok(Self {
+            at: Index(reader.u64("the entry of the comparison")?),
+            is_undecided: reader.bool("whether the comparison is undecided")?,
+            digests: take_rows(reader, |digest| digest)?,
+            differing: take_rows(reader, Index)?,
+        })
+    }
+}
+
+fn put_rows(out: &mut BytesMut, rows: impl ExactSizeIterator<Item = (NodeId, u64)>) {
+    out.put_u32_le(rows.len() as u32);
+    for (id, value) in rows {
+        out.put_u64_le(id.0);
+        out.put_u64_le(value);
+    }
+}
+
+fn take_rows<T>(
+    reader: &mut Reader,
+    value: impl Fn(u64) -> T,
+) -> Result<BTreeMap<NodeId, T>, DecodeError> {
+    (0..reader.count(16, "the number of compared members")?)
+        .map(|_| Ok((NodeId(reader.u64("a compared member")?), value(reader.u64("its result")?))))
+        .collect()
+}
