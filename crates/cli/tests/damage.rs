@@ -130,3 +130,94 @@ fn a_single_member_does_not_start_on_a_damaged_log() {
     let text = failed(&output, 5);
     assert!(text.contains("is damaged on this disk, and no other member can supply it"), "{text}");
 }
+
+/// Restores three members from one snapshot. Then each gets its own value of `k`, in a file whose
+/// checksums are correct.
+fn cluster_with_values(values: [&str; 3]) -> Cluster {
+    let cluster = Cluster::of(3);
+    let all = cluster.initial_cluster(3);
+    let restore = |value: &str, name: &str, directory: &Path| {
+        let file = cluster.home.path().join(format!("{value}.db"));
+        if !file.exists() {
+            let mut source = Cluster::of(1);
+            source.start("n1", "new", &source.initial_cluster(1), &[]);
+            source.expect_ready("n1");
+            source.exec(&["put", "k", value]);
+            source.exec(&["snapshot", "save", file.to_str().expect("UTF-8")]);
+        }
+        let mut restore = common::command(common::DRIFTLESS);
+        restore.args(["snapshot", "restore", "--name", name, "--initial-cluster", &all]).arg(file);
+        common::succeeded(&restore.arg("--data-dir").arg(directory).output().expect("it is built"));
+    };
+    for (name, value) in NAMES.into_iter().zip(values) {
+        restore(values[0], name, &cluster.data_dir(name));
+        let other = format!("{name}-other");
+        restore(value, name, &cluster.data_dir(&other));
+        for file in files(&cluster.files(&other).join("snapshots")) {
+            let snapshots = cluster.files(name).join("snapshots");
+            fs::copy(&file, snapshots.join(file.file_name().expect("a file"))).expect("disk space");
+        }
+    }
+    cluster
+}
+
+fn own_value(cluster: &Cluster, name: &str) -> String {
+    let client = common::Client { endpoints: cluster.endpoint(name) };
+    client.exec(&["get", "k", "--serializable", "--value-only"])
+}
+
+fn states_set_aside(cluster: &Cluster, name: &str) -> Vec<PathBuf> {
+    let is_aside = |path: &PathBuf| path.to_string_lossy().contains("/corrupt-");
+    files(&cluster.data_dir(name)).into_iter().filter(is_aside).collect()
+}
+
+#[test]
+fn a_member_that_differs_never_serves_its_state_and_recovers() {
+    let mut cluster = cluster_with_values(["right", "right", "wrong"]);
+    for name in NAMES {
+        cluster.restart(name, &["--feature-gates=InitialCorruptCheck=true"]);
+    }
+    cluster.process("n3").expect("serving clients");
+    let client = common::Client { endpoints: cluster.endpoint("n3") };
+    let first = common::eventually("it answers", || {
+        let output = client.run(&["get", "k", "--serializable", "--value-only"]);
+        output.status.success().then_some(output.stdout)
+    });
+    assert_eq!(first, b"right\n");
+    for words in ["differs from that of the majority", "is kept in the file", "majority again"] {
+        cluster.process("n3").expect(words);
+    }
+    cluster.process("n1").expect("differs from that of the majority");
+    assert!(states_set_aside(&cluster, "n1").is_empty());
+    let [aside] = &states_set_aside(&cluster, "n3")[..] else { panic!("not one file") };
+    assert!(fs::read(aside).expect("a file").windows(5).any(|bytes| bytes == b"wrong"));
+
+    cluster.kill("n3");
+    cluster.restart("n3", &[]);
+    cluster.expect_ready("n3");
+    assert_eq!(own_value(&cluster, "n3"), "right\n");
+}
+
+#[test]
+fn without_a_majority_that_agrees_nothing_is_overwritten() {
+    let values = ["one", "two", "three"];
+    let mut cluster = cluster_with_values(values);
+    for name in NAMES {
+        cluster.restart(name, &["--corrupt-check-time=100ms"]);
+    }
+    for name in NAMES {
+        cluster.process(name).expect("no majority agrees");
+    }
+    let applied = || common::metric(&cluster.endpoint("n1"), "etcd_server_proposals_applied_total");
+    let before = applied().expect("a metric");
+    common::eventually("more comparisons", || applied().filter(|now| *now > before + 12));
+    for (name, value) in NAMES.into_iter().zip(values) {
+        assert_eq!(own_value(&cluster, name).trim(), value);
+        assert!(states_set_aside(&cluster, name).is_empty());
+        let page = |path| common::get(&cluster.endpoint(name), path).expect("it listens");
+        assert!(page("/metrics").contains("alarm_type=\"CORRUPT\",server_id=\"0\"} 1"));
+        assert!(page("/health").contains("ALARM CORRUPT"));
+        assert!(page("/readyz").contains("[-]data_corruption failed"));
+        assert!(page("/livez").starts_with("HTTP/1.1 200"));
+    }
+}

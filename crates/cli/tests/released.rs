@@ -18,6 +18,8 @@ use tempfile::TempDir;
 const MEMBERS: [(&str, u16, u16); 4] =
     [("a", 25771, 25781), ("b", 25772, 25782), ("c", 25773, 25783), ("d", 25774, 25784)];
 const LEARNER: &str = "d";
+/// From then on, no member can go back to the release.
+const AGREED: &str = "all members support version";
 
 fn unpacked(release: &str) -> TempDir {
     let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../released").join(release);
@@ -32,7 +34,7 @@ fn start(home: &Path, (name, client, peer): (&str, u16, u16)) -> LoggedProcess {
     let client = format!("http://127.0.0.1:{client}");
     let mut serve = command(DRIFTLESS);
     serve.args(["serve", "--name", name, "--listen-client-urls", &client]);
-    serve.args(["--advertise-client-urls", &client]);
+    serve.args(["--advertise-client-urls", &client, "--initial-corrupt-check"]);
     serve.args(["--listen-peer-urls", &format!("http://127.0.0.1:{peer}")]);
     serve.arg("--data-dir").arg(home.join("data").join(name));
     LoggedProcess::spawn(serve)
@@ -42,10 +44,14 @@ fn client(port: u16) -> Client {
     Client { endpoints: format!("127.0.0.1:{port}") }
 }
 
+fn read_json(home: &Path, file: &str) -> Value {
+    serde_json::from_reader(File::open(home.join(file)).expect("file in the archive"))
+        .expect("JSON")
+}
+
 /// The keys that `etcdctl` printed, as `driftless get --json` prints them.
 fn recorded(home: &Path, file: &str) -> Vec<Value> {
-    let file = File::open(home.join(file)).expect("file in the archive");
-    let recorded: Value = serde_json::from_reader(file).expect("valid JSON");
+    let recorded = read_json(home, file);
     let text = |value: &Value| {
         let bytes = BASE64_STANDARD.decode(value.as_str().unwrap_or_default());
         Value::from(String::from_utf8(bytes.expect("valid base64")).expect("UTF-8 text"))
@@ -68,10 +74,17 @@ fn assert_keys(client: &Client, revision: &[&str], expected: &[Value]) {
     });
 }
 
+/// One after the other, because their members have the same ports.
 #[test]
-fn data_of_117c33d_can_be_opened() {
-    let home = unpacked("117c33d");
+fn data_of_each_release_can_be_opened() {
+    check_release("117c33d", &[]);
+    check_release("b9ccd0d", &["--user", "root:root-password"]);
+}
+
+fn check_release(release: &str, user: &[&str]) {
+    let home = unpacked(release);
     let home = home.path();
+    let as_user = |arguments: &[&'static str]| [arguments, user].concat();
     for (name, ..) in MEMBERS {
         let directory = home.join("data").join(name);
         let text = succeeded(&driftless(["log", "verify", directory.to_str().expect("UTF-8")]));
@@ -82,14 +95,15 @@ fn data_of_117c33d_can_be_opened() {
         process.expect("ready to serve client requests");
     }
     let (latest, older) = (recorded(home, "latest.json"), recorded(home, "at-415.json"));
-    for (_, port, _) in MEMBERS {
-        assert_keys(&client(port), &[], &latest);
-        assert_keys(&client(port), &["--rev", "415"], &older);
+    // As in etcd, a learner checks no passwords. The comparison at its start covers it.
+    for (_, port, _) in MEMBERS.into_iter().filter(|it| it.0 != LEARNER || user.is_empty()) {
+        assert_keys(&client(port), user, &latest);
+        assert_keys(&client(port), &as_user(&["--rev", "415"]), &older);
     }
 
     let all = [client(25771), client(25772), client(25773)];
     for client in &all {
-        let listed = client.json(&["member", "list"]);
+        let listed = client.json(&as_user(&["member", "list"]));
         for (name, port, peer) in MEMBERS {
             let members = listed["members"].as_array().expect("a list");
             let member = members.iter().find(|member| member["name"] == name);
@@ -101,16 +115,33 @@ fn data_of_117c33d_can_be_opened() {
         }
     }
 
+    if let Ok(leases) = std::fs::read_to_string(home.join("leases.txt")) {
+        let listed = all[0].exec(&as_user(&["lease", "list"]));
+        let mut ids = leases.lines().filter(|line| !line.starts_with("found"));
+        assert!(ids.all(|id| listed.contains(id)), "{listed}");
+    }
+
     // It continues from there, and new writes survive a restart.
-    let stored = all[0].json(&["put", "after", "the upgrade"]);
-    assert_eq!(stored["revision"], 666);
+    let revision = read_json(home, "latest.json")["header"]["revision"].as_i64();
+    let stored = all[0].json(&as_user(&["put", "after", "the upgrade"]));
+    assert_eq!(stored["revision"].as_i64(), revision.map(|revision| revision + 1));
+    for process in &mut running {
+        if !process.output.join("\n").contains(AGREED) {
+            process.expect(AGREED);
+        }
+    }
     for process in &mut running {
         signal(process.pid(), Signal::TERM);
         assert!(process.ended().success(), "{}", process.output.join("\n"));
     }
+    for (name, ..) in MEMBERS {
+        assert!(home.join("data").join(name).join("member/driftless/identity").exists());
+    }
+    // These members serve only if the majority has their state.
     let mut running = MEMBERS.map(|member| start(home, member));
     for process in &mut running {
         process.expect("ready to serve client requests");
+        assert!(!process.output.join("\n").contains("differ"), "{:?}", process.output);
     }
-    assert_eq!(all[2].exec(&["get", "after", "--value-only"]), "the upgrade\n");
+    assert_eq!(all[2].exec(&as_user(&["get", "after", "--value-only"])), "the upgrade\n");
 }

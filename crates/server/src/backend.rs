@@ -6,7 +6,8 @@
 use bytes::Bytes;
 use driftless::raft::Term;
 use driftless::{
-    Applied, FullDisks, Handle, MemberChange, Members, NodeId, RequestError, Status, VersionStatus,
+    Applied, Comparison, FullDisks, Handle, MemberChange, Members, NodeId, RequestError, Status,
+    VersionStatus,
 };
 use driftless_kv::{Reader, Store};
 use std::future::Future;
@@ -112,6 +113,11 @@ pub trait Backend: Clone + Send + Sync + 'static {
         FullDisks::default()
     }
 
+    /// What the comparisons of the members' stores have shown, and changes of it.
+    fn watch_comparison(&self) -> watch::Receiver<Comparison> {
+        watch::channel(Comparison::default()).1
+    }
+
     /// The counters of this member since its start.
     fn metrics(&self) -> driftless::Metrics;
 }
@@ -187,6 +193,10 @@ impl Backend for Handle<Store> {
 
     fn full_disks(&self) -> FullDisks {
         Self::full_disks(self)
+    }
+
+    fn watch_comparison(&self) -> watch::Receiver<Comparison> {
+        Self::watch_comparison(self)
     }
 
     fn metrics(&self) -> driftless::Metrics {

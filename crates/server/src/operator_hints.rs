@@ -16,20 +16,16 @@ const ENABLE_READMISSION: &str = "a member with a different data directory than 
                             it: restart another member with that option, and transfer leadership \
                             to it: `driftless move-leader NAME`";
 
-/// For a member that connects to members of another cluster.
-const JOIN_THEIR_CLUSTER: &str = "the members in --initial-cluster belong to another cluster than this \
-                         one. If this member was added to their cluster, start it with an empty \
-                         --data-dir and --initial-cluster-state existing";
+/// For a member that is outvoted by another cluster. No other member gets advice that discards data.
+const JOIN_THEIR_CLUSTER: &str = "to continue with the data of that majority, move this member's \
+                                  --data-dir away, and start it with an empty one and \
+                                  --initial-cluster-state existing. If their cluster already had \
+                                  this member, see \"A member that lost its disk\" in docs/recovery.md";
 
-/// For the members to which it connects.
-const ADD_CALLER: &str = "a member of another cluster connects to this one. If it was added to \
-                           this cluster, start it with an empty --data-dir and \
-                           --initial-cluster-state existing";
-
-/// For both, if the two clusters have the same name.
-const JOIN_OTHER_CLUSTER: &str = "to let a member join the other cluster, run `driftless member add` there, \
-                        and start it with an empty --data-dir and --initial-cluster-state \
-                        existing";
+/// For members of two clusters, as long as it is unknown which one is wrong.
+const FIND_WRONG_SIDE: &str = "members of two clusters are configured as peers: check their \
+                               options, and how they were restored. `driftless status` shows the \
+                               side that serves; keep the data there (docs/recovery.md)";
 
 /// The hint for a report, if there is one. `readmits`: whether this member runs with
 /// `--readmit-lost-disks`.
@@ -44,9 +40,10 @@ pub(crate) fn operator_hint(
         Report::CallerRefused { refusal: Incarnation, .. } | Report::PeerLostItsDisk { .. } => {
             (status.role == Role::Leader && !readmits).then_some(ENABLE_READMISSION)
         }
-        Report::FoundedSeparately { .. } => Some(JOIN_OTHER_CLUSTER),
-        Report::RefusedBy { refusal: Cluster, .. } => Some(JOIN_THEIR_CLUSTER),
-        Report::CallerRefused { refusal: Cluster, .. } => Some(ADD_CALLER),
+        Report::MajorityInOtherCluster => Some(JOIN_THEIR_CLUSTER),
+        Report::FoundedSeparately { .. }
+        | Report::RefusedBy { refusal: Cluster, .. }
+        | Report::CallerRefused { refusal: Cluster, .. } => Some(FIND_WRONG_SIDE),
         _ => None,
     }
 }

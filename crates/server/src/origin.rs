@@ -23,6 +23,8 @@ pub(crate) struct Origin {
     pub(crate) is_witness: bool,
     /// The members' addresses, including its own, as far as the options contain them.
     pub(crate) addresses: BTreeMap<NodeId, String>,
+    /// The addresses of other members in the options, if their IDs do not follow from them.
+    pub(crate) unassigned: Vec<String>,
 }
 
 /// The options that matter for a member without data.
@@ -62,29 +64,39 @@ pub(crate) async fn origin(
 }
 
 /// For a member with data. The data directory also contains the addresses of its peers, except
-/// if it is from the first release. So the addresses in the options are tried as well, if they
-/// are for the same cluster.
+/// if it is from the first release, or all members have moved. So the addresses in the options are
+/// tried as well.
 fn restarted(config: &MemberConfig, (cluster_id, node_id): (ClusterId, NodeId)) -> Origin {
-    let mut addresses = BTreeMap::new();
-    if let Ok(Bootstrap { cluster, .. }) = config.initial.bootstrap(&config.name)
-        && cluster.id == cluster_id.0
-    {
-        let address = |member: &InitialMember| (NodeId(member.id), joined(&member.peer_urls));
-        addresses.extend(cluster.members.iter().map(address));
+    let (mut addresses, mut unassigned) = (BTreeMap::new(), Vec::new());
+    match config.initial.bootstrap(&config.name) {
+        Ok(Bootstrap { cluster, .. }) if cluster.id == cluster_id.0 => {
+            let address = |member: &InitialMember| (NodeId(member.id), joined(&member.peer_urls));
+            addresses.extend(cluster.members.iter().map(address));
+        }
+        Ok(Bootstrap { cluster, .. }) => {
+            let others = cluster.members.iter().filter(|member| member.name != config.name);
+            unassigned.extend(others.map(|member| joined(&member.peer_urls)));
+        }
+        Err(_) => {}
     }
-    let advertised = config.initial.advertise_peer_urls.as_deref();
-    if let Some(Ok(urls)) =
-        advertised.map(|urls| Url::parse_list("initial-advertise-peer-urls", urls))
-    {
-        addresses.insert(node_id, joined(&urls));
-    }
+    addresses.extend(advertised_peer_urls(config).map(|urls| (node_id, urls)));
     let own = pb::Member {
         id: node_id.0,
         client_urls: strings(&config.advertise_client_urls),
         ..pb::Member::default()
     };
     let identity = Identity { cluster_id: cluster_id.0, member_id: node_id.0, members: vec![own] };
-    Origin { identity, start_mode: None, is_witness: false, addresses }
+    Origin { identity, start_mode: None, is_witness: false, addresses, unassigned }
+}
+
+/// The peer URLs that the options state for this member, separated by commas.
+pub(crate) fn advertised_peer_urls(config: &MemberConfig) -> Option<String> {
+    if let Some(urls) = &config.initial.advertise_peer_urls {
+        return Some(joined(&Url::parse_list("initial-advertise-peer-urls", urls).ok()?));
+    }
+    config.initial.cluster.as_ref()?;
+    let cluster = config.initial.bootstrap(&config.name).ok()?.cluster;
+    Some(joined(&cluster.member(&config.name)?.peer_urls))
 }
 
 /// For a founding member, unless the other members already run and report that it was added to
@@ -123,7 +135,13 @@ fn founder(config: &Options<'_>, start_mode: StartMode) -> Origin {
     let address = |member: &pb::Member| (NodeId(member.id), member.peer_urls.join(","));
     let addresses = members.iter().map(address).collect();
     let identity = Identity { cluster_id: cluster.id, member_id: own.id, members };
-    Origin { identity, start_mode: Some(start_mode), is_witness: false, addresses }
+    Origin {
+        identity,
+        start_mode: Some(start_mode),
+        is_witness: false,
+        addresses,
+        unassigned: Vec::new(),
+    }
 }
 
 /// For a new member of a running cluster.
@@ -183,7 +201,7 @@ fn from_cluster(
     let members = ids.iter().map(member).collect();
     let identity = Identity { cluster_id: found.cluster_id.0, member_id: node_id.0, members };
     let is_witness = is_known_witness(found, node_id);
-    Origin { identity, start_mode: Some(start_mode), is_witness, addresses }
+    Origin { identity, start_mode: Some(start_mode), is_witness, addresses, unassigned: Vec::new() }
 }
 
 /// The name in `--initial-cluster` of the member with one of these URLs.

@@ -7,8 +7,10 @@ mod client_threads;
 mod handover;
 mod ignored;
 mod listen;
+mod moved;
 mod node;
 mod publish;
+mod start;
 mod supervisor;
 mod tls;
 
@@ -23,7 +25,6 @@ use crate::service::{ETCD_VERSION, Limits, Services};
 use crate::value_file::Evictor;
 use announce::{log_leader_changes, log_peer_addresses};
 use client_threads::ClientThreads;
-use driftless::StartMode;
 use driftless::{
     Binder, Builder, ClusterId, NodeFailure, NodeId, NodeOptions, StopReason, Version,
 };
@@ -31,8 +32,10 @@ use driftless_kv::Store;
 use handover::hand_over;
 use ignored::ignored_options;
 use listen::{connections_possible, listen};
+use moved::publish_new_address;
 use node::{node_options, start_node};
-use publish::{attributes, publish, wait_for_state};
+use publish::{attributes, publish};
+use start::{wait_for_own_log, wait_for_state};
 use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
@@ -79,7 +82,7 @@ pub async fn serve(
     let data_dir = DataDir::open(&config.data_dir)?;
     let tls = MemberTls::load(&config)?;
     let auth = config.auth.load().map_err(ServeError::Config)?;
-    let Origin { identity, start_mode, is_witness, addresses } =
+    let Origin { identity, start_mode, is_witness, addresses, unassigned } =
         origin(&config, &data_dir, &tls.peers).await?;
     // A member with data keeps its name, which `--name` may contradict.
     let name = if start_mode.is_none() { "" } else { &config.name };
@@ -120,7 +123,8 @@ pub async fn serve(
     let (store, files) = (Store::new(), data_dir.files());
     let evictor = config.value_cache_bytes.map(|bytes| Evictor::start(&store, &files, bytes));
     let _evictor = evictor.transpose().map_err(ServeError::System)?;
-    let builder = Builder::new(ids.1, ids.0, files, store).tls(tls.peers).options(options);
+    let builder = Builder::new(ids.1, ids.0, files, store).tls(tls.peers.clone()).options(options);
+    let builder = builder.unassigned_addresses(unassigned);
     let node = start_node(&config, builder, start_mode, addresses).map_err(ServeError::Start)?;
     let runtimes = client_threads.runtimes();
     log_peer_addresses(&node.handle());
@@ -156,22 +160,32 @@ pub async fn serve(
     for url in &config.listen_client_urls {
         log::info!("serving clients on {url}");
     }
+    let (serves, serving) = tokio::sync::oneshot::channel();
     let restored = first_runtime.spawn({
         let (services, config) = (services.clone(), config.clone());
         async move {
-            wait_for_state(services.backend(), start_mode != Some(StartMode::Bootstrap)).await;
+            wait_for_state(services.backend(), config.corruption_check.before_serving).await;
             services.set_has_state(true);
-            if start_mode.is_none()
-                && let Some(ignored) = ignored_options(&config, ids.1.0, &services.members())
-            {
-                log::info!("{ignored}");
-            }
-            services.tidy().await;
+            let _ = serves.send(());
+            let options = async {
+                if start_mode.is_none()
+                    && !publish_new_address(services.backend(), &config, ids, &tls.peers).await
+                    && let Some(ignored) = ignored_options(&config, ids.1.0, &services.members())
+                {
+                    log::info!("{ignored}");
+                }
+            };
+            tokio::join!(options, services.tidy(), publish(services.backend().clone(), attributes));
         }
     });
-    let starting = tokio::spawn(supervisor.clone().notify_ready(services.clone()));
+    let handle = node.handle();
+    let starting = tokio::spawn(supervisor.clone().notify_ready(async move {
+        tokio::select! {
+            _ = serving => {}
+            () = wait_for_own_log(&handle) => {}
+        }
+    }));
     let leader_log = first_runtime.spawn(log_leader_changes(services.clone()));
-    let published = first_runtime.spawn(publish(node.handle().clone(), attributes));
     let background = background::spawn(&services, &config, first_runtime);
 
     let result = tokio::select! {
@@ -205,7 +219,6 @@ pub async fn serve(
     hand_over(services.backend()).await;
     restored.abort();
     leader_log.abort();
-    published.abort();
     drop(background);
     // End the streams, finish the calls in progress, then stop the node.
     services.stop();
@@ -213,7 +226,7 @@ pub async fn serve(
     while listeners.join_next().await.is_some() {}
     let agreed = node.handle().versions().agreed;
     node.stop().await;
-    if agreed.protocol > Version::LEADER_REQUESTS {
+    if agreed.protocol >= Version::COMPARISON {
         data_dir.leave_released_layout();
     }
     // Writes the last calls.

@@ -315,6 +315,10 @@ impl From<RequestError> for Status {
             RequestError::TimedOut => Self::TIMED_OUT,
             RequestError::Stopped => Self::STOPPED,
             RequestError::Witness => Self::WITNESS,
+            // Not etcd's `DataLoss`, after which clients would not try another member.
+            RequestError::Corrupt => {
+                Self::with(Code::Unavailable, format!("driftless: alarm CORRUPT: {error}"))
+            }
             other => Self::with(Code::Unavailable, format!("etcdserver: {other}")),
         }
     }

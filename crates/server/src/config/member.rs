@@ -1,5 +1,6 @@
 //! The configuration of a member, parsed and checked.
 
+use super::corruption::CorruptionCheck;
 use super::default_host::default_host;
 use super::given::Given;
 use super::options::{Support, find};
@@ -70,6 +71,8 @@ pub struct MemberConfig {
     pub quota_backend_bytes: Option<u64>,
     /// The revisions that automatic compaction keeps.
     pub auto_compaction: AutoCompaction,
+    /// When the members compare their states.
+    pub(crate) corruption_check: CorruptionCheck,
     /// The number of entries between snapshots. `None`: the default of the node.
     pub snapshot_count: Option<u64>,
     /// The number of entries that are kept behind a snapshot for members that lag slightly. `None`:
@@ -244,6 +247,7 @@ impl MemberConfig {
             commit_zones,
             quota_backend_bytes,
             auto_compaction: AutoCompaction::from_given(given)?,
+            corruption_check: CorruptionCheck::from_given(given, &mut warnings)?,
             snapshot_count: positive("snapshot-count", "a number of entries")?,
             snapshot_catchup_entries: positive("snapshot-catchup-entries", "a number of entries")?,
             max_request_bytes,

@@ -6,6 +6,7 @@ mod auth;
 mod cluster;
 mod command_line;
 mod compaction;
+mod corruption;
 mod default_host;
 mod error;
 mod file;

@@ -150,7 +150,6 @@ const NO_V2: &str = "configures etcd's v2 API";
 const NO_PROXY: &str = "configures etcd's proxy mode";
 const NO_TRACING: &str = "configures traces, which are not supported";
 const NO_LOG_FILES: &str = "configures log files: the log goes to standard error";
-const NO_CORRUPTION_CHECK: &str = "configures checks between members, which are not supported yet";
 const LEASE_CHECKPOINTS: &str = "enables checkpoints of leases, which are always written";
 
 use Section::{Auth, Cluster, Limits, Member, Tls};
@@ -242,6 +241,34 @@ pub(crate) const FLAGS: &[Flag] = &[
         ("COUNT", "1"),
         "number of zones that must store a write before it is acknowledged, in addition to a \
          majority: with 2, the loss of a zone loses no acknowledged write. Set it on every member",
+    ),
+    used_duration(
+        Member,
+        "corrupt-check-time",
+        "5m",
+        "time between two comparisons of the members' states; it grows if they would take more than \
+         0.5% of a core. 0: only at the start",
+    ),
+    used(
+        Member,
+        "feature-gates",
+        ("GATES", ""),
+        "with InitialCorruptCheck=true, the member serves only after the comparison at its start. \
+         CompactHashCheck=true shortens the time between comparisons to --compact-hash-check-time. \
+         etcd's other gates have no effect",
+    ),
+    used_duration(Member, "compact-hash-check-time", "1m", "see --feature-gates"),
+    used_switch(
+        Member,
+        "initial-corrupt-check",
+        "false",
+        "the same as the gate InitialCorruptCheck",
+    ),
+    used_switch(
+        Member,
+        "compact-hash-check-enabled",
+        "false",
+        "the same as the gate CompactHashCheck",
     ),
     used(
         Member,
@@ -556,7 +583,6 @@ pub(crate) const FLAGS: &[Flag] = &[
     ignored("compaction-sleep-interval", NO_BBOLT),
     ignored_switch("memory-mlock", NO_BBOLT),
     ignored_switch("unsafe-no-fsync", "disables fsync; every write is synced"),
-    ignored("feature-gates", "configures features of etcd"),
     ignored("proxy-dial-timeout", NO_PROXY),
     ignored("proxy-failure-wait", NO_PROXY),
     ignored("proxy-read-timeout", NO_PROXY),
@@ -581,10 +607,6 @@ pub(crate) const FLAGS: &[Flag] = &[
     ignored_switch("enable-log-rotation", NO_LOG_FILES),
     ignored("log-rotation-config-json", NO_LOG_FILES),
     ignored_switch("debug", NO_LOG_FILES),
-    ignored_switch("initial-corrupt-check", NO_CORRUPTION_CHECK),
-    ignored("corrupt-check-time", NO_CORRUPTION_CHECK),
-    ignored_switch("compact-hash-check-enabled", NO_CORRUPTION_CHECK),
-    ignored("compact-hash-check-time", NO_CORRUPTION_CHECK),
     ignored_switch("enable-lease-checkpoint", LEASE_CHECKPOINTS),
     ignored_switch("enable-lease-checkpoint-persist", LEASE_CHECKPOINTS),
     ignored_switch("txn-mode-write-with-shared-buffer", NO_TUNING),

@@ -178,6 +178,7 @@ impl From<ServeConfig> for MemberConfig {
             listen_metrics_urls: endpoints(config.listen_metrics_urls),
             initial: InitialOptions::checked(config.initial_cluster, config.existing),
             auto_compaction: AutoCompaction::Off,
+            corruption_check: super::corruption::CorruptionCheck::default(),
             enable_grpc_gateway: true,
             cors: AllowList::All,
             host_whitelist: AllowList::All,

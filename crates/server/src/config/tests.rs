@@ -243,9 +243,9 @@ fn unsupported_options_are_refused_if_ignoring_them_is_unsafe() {
         parse(&["--auth-token=simple", "--force-new-cluster=false", "--proxy=off"]).unwrap();
     assert!(config.warnings.is_empty());
     let config =
-        parse(&["--backend-batch-limit=5", "--experimental-corrupt-check-time=1m"]).unwrap();
+        parse(&["--backend-batch-limit=5", "--experimental-downgrade-check-time=1m"]).unwrap();
     let [line] = &config.warnings[..] else { panic!("{:?}", config.warnings) };
-    assert!(line.contains("--backend-batch-limit (") && line.contains("--corrupt-check-time ("));
+    assert!(line.contains("--backend-batch-limit (") && line.contains("--downgrade-check-time ("));
     // A member that has its data does not need to discover its cluster.
     let config = parse(&["--discovery=https://discovery.example/x"]).unwrap();
     let refused = config.initial.bootstrap("default").unwrap_err();
@@ -514,7 +514,7 @@ fn the_command_line_of_kubeadm_is_accepted() {
     ])
     .unwrap();
     assert_eq!(config.progress_notify_interval, Duration::from_secs(5));
-    assert_eq!(config.warnings.len(), 1, "{:?}", config.warnings);
+    assert!(config.warnings.is_empty() && config.corruption_check.before_serving);
     assert_eq!(config.advertise_client_urls[0].to_string(), "https://10.0.0.1:2379");
     assert!(config.client_tls.options.require_client_certificate);
     assert!(config.peer_tls.options.check_client_address);

@@ -3,7 +3,8 @@
 use super::page::{JSON, Page};
 use crate::backend::Backend;
 use crate::exposition;
-use crate::service::{ETCD_CLUSTER_VERSION, ETCD_VERSION, Services};
+use crate::grpc::Method;
+use crate::service::{Call, ETCD_CLUSTER_VERSION, ETCD_VERSION, Services};
 use bytes::Bytes;
 use std::fmt::Write;
 use std::time::Duration;
@@ -85,12 +86,15 @@ impl Query<'_> {
 
 /// etcd's `/health`: there is space for writes, a leader, and a read succeeds (a linearizable one by
 /// default). A witness, which cannot read, is healthy if it knows a leader. With `serializable=true` a
-/// missing leader is no failure: a liveness probe would otherwise restart the remaining members.
+/// missing leader is no failure: a liveness probe would otherwise restart the remaining members. Nor
+/// is the alarm CORRUPT, because a restart would interrupt the recovery.
 async fn health<B: Backend>(services: &Services<B>, query: &Query<'_>) -> Page {
     let is_serializable = query.is_true("serializable");
     let is_out_of_space = !query.excludes("NOSPACE") && services.refuses_writes().is_some();
     let reason = if is_out_of_space {
         Some("ALARM NOSPACE".to_owned())
+    } else if !is_serializable && !query.excludes("CORRUPT") && services.may_be_corrupt() {
+        Some("ALARM CORRUPT".to_owned())
     } else if !is_serializable && services.backend().status().leader.is_none() {
         Some("RAFT NO LEADER".to_owned())
     } else if services.is_witness() {
@@ -114,7 +118,11 @@ async fn health<B: Backend>(services: &Services<B>, query: &Query<'_>) -> Page {
 
 async fn linearizable_read<B: Backend>(services: &Services<B>) -> Result<(), String> {
     let deadline = Instant::now() + CHECK_TIMEOUT;
-    services.backend().read_barrier(deadline).await.map_err(|error| error.to_string())
+    services.backend().read_barrier(deadline).await.map_err(|error| error.to_string())?;
+    // A member that starts is ready a moment after its first read.
+    let call = Call { deadline, ..services.message_call() };
+    let ready = services.wait_until_ready(Method::Range, call).await;
+    ready.map_err(|_| "this member is checking its data".to_owned())
 }
 
 /// A health check.
@@ -145,7 +153,9 @@ impl Check {
             }
             Self::LinearizableRead => linearizable_read(services).await,
             Self::NonLearner if services.is_learner() => Err("not supported for learner".into()),
-            // There is no alarm for corrupt data yet.
+            Self::DataCorruption if services.may_be_corrupt() => {
+                Err("alarm activated: CORRUPT".into())
+            }
             Self::NonLearner | Self::DataCorruption => Ok(()),
         }
     }

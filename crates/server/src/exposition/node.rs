@@ -202,7 +202,8 @@ fn space<B: Backend>(text: &mut Text, services: &Services<B>) {
     let name = "etcd_debugging_server_alarms";
     text.head(name, "gauge", "Alarms for every member in cluster. 1 while the alarm is raised.");
     for alarm in services.alarms() {
-        let labels = format!("alarm_type=\"NOSPACE\",server_id=\"{:x}\"", alarm.member_id);
+        let kind = crate::service::alarm_name(&alarm);
+        let labels = format!("alarm_type=\"{kind}\",server_id=\"{:x}\"", alarm.member_id);
         let _ = writeln!(text.0, "{name}{{{labels}}} 1");
     }
     let name = "driftless_writes_refused";

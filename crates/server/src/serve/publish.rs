@@ -14,26 +14,6 @@ const RETRY_DELAY: Duration = Duration::from_millis(500);
 /// How often a member checks whether its client URLs are still published.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Waits until a member has applied all entries that were acknowledged before its start,
-/// according to the leader. Without a leader, the entries that it knows to be committed are
-/// enough, except for a member that `joins`, because it knows none.
-pub(super) async fn wait_for_state<B: Backend>(backend: &B, joins: bool) {
-    const CHECK_INTERVAL: Duration = Duration::from_millis(5);
-    let known = backend.status().commit_index;
-    loop {
-        match backend.read_barrier(Instant::now() + REQUEST_TIMEOUT).await {
-            Ok(()) | Err(RequestError::Witness) => return,
-            // The node has stopped and will never have the state.
-            Err(RequestError::Stopped) => std::future::pending().await,
-            Err(_) if joins && known.0 == 0 => sleep(RETRY_DELAY).await,
-            Err(_) => break,
-        }
-    }
-    while backend.status().applied_index < known {
-        sleep(CHECK_INTERVAL).await;
-    }
-}
-
 /// Publishes this member's client URLs once there is a leader, unless they are published
 /// already. Then, as in etcd, the member is ready: it has applied all entries that were
 /// acknowledged before its start. A published name does not change.

@@ -3,8 +3,6 @@
 //!
 //! The `sd-notify` crate cannot reach sockets in the abstract namespace.
 
-use crate::backend::Backend;
-use crate::service::Services;
 use parking_lot::Mutex;
 use std::io;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
@@ -53,9 +51,9 @@ impl Supervisor {
         }
     }
 
-    /// Notifies the service manager when the member is ready.
-    pub(super) async fn notify_ready<B: Backend>(self, services: Services<B>) {
-        services.served().await;
+    /// Notifies the service manager that the member is ready, once `started` completes.
+    pub(super) async fn notify_ready(self, started: impl Future<Output = ()>) {
+        started.await;
         drop(self.starting.lock().take());
         self.notify("READY=1");
     }

@@ -301,7 +301,7 @@ impl<B: Backend> Services<B> {
         members.get(&own).is_some_and(|member| member.kind == MemberKind::Learner)
     }
 
-    fn update_role(&self) {
+    pub(super) fn update_role(&self) {
         let own = self.identity().member_id;
         let is_learner =
             self.learns() && self.backend().reader().declared_learners().contains(&own);

@@ -1,7 +1,7 @@
 //! Passes each call to the service that implements its RPC, if this kind of member supports it and
 //! the user may make it.
 
-use super::auth::{Requirement, requirement};
+use super::auth::{Requirement, is_checked_again, requirement};
 use super::{Call, Requests, Responses, Services, decode};
 use crate::backend::Backend;
 use crate::grpc::{AuthToken, Method, encode};
@@ -18,19 +18,28 @@ impl<B: Backend> Services<B> {
         call: Call,
         token: Option<AuthToken>,
     ) -> Result<Bytes, Status> {
-        self.check_kind(method, &message)?;
         self.wait_for_leader(call).await?;
+        if !self.is_ready() {
+            Box::pin(self.wait_until_ready(method, call)).await?;
+        }
+        self.check_kind(method, &message)?;
+        if token.as_ref().is_some_and(|token| self.is_call_of_parent(method, token)) {
+            return Box::pin(self.answer(method, message, call)).await;
+        }
+        let requirement = requirement(method, &message);
+        let epoch = self.backend().reader().auth_epoch();
         let authorized;
-        let services = match &token {
-            None if self.backend().reader().auth_epoch() == 0 => self,
-            Some(token) if self.is_call_of_parent(method, token) => self,
-            _ => {
-                let requirement = requirement(method, &message);
-                authorized = Box::pin(self.authorize(requirement, token.as_ref(), call)).await?;
-                &authorized
-            }
+        let services = if token.is_none() && epoch == 0 {
+            self
+        } else {
+            authorized = Box::pin(self.authorize(requirement, token.as_ref(), call)).await?;
+            &authorized
         };
-        services.answer(method, message, call).await
+        let answer = services.answer(method, message, call).await;
+        if is_checked_again(method, requirement) && self.backend().reader().auth_epoch() != epoch {
+            self.try_authorize(requirement, token.as_ref())?;
+        }
+        answer
     }
 
     /// Handles a call that the client may make.
@@ -83,8 +92,8 @@ impl<B: Backend> Services<B> {
             Method::Status => Ok(encode(&self.member_status())),
             Method::Alarm => self.alarm(decode(message)?).map(|m| encode(&m)),
             Method::Defragment => self.defragment(call).await.map(|m| encode(&m)),
-            Method::Hash => self.hash(call).await.map(|m| encode(&m)),
-            Method::HashKv => self.hash_kv(decode(message)?, call).await.map(|m| encode(&m)),
+            Method::Hash => self.hash().await.map(|m| encode(&m)),
+            Method::HashKv => self.hash_kv(decode(message)?).await.map(|m| encode(&m)),
             Method::Downgrade => {
                 Box::pin(self.downgrade(decode(message)?, call)).await.map(|m| encode(&m))
             }
@@ -141,22 +150,37 @@ impl<B: Backend> Services<B> {
         call: Call,
         token: Option<AuthToken>,
     ) -> Result<(), Status> {
-        self.check_kind(method, &Bytes::new())?;
         let requirement = requirement(method, &Bytes::new());
         if requirement != Requirement::KeysOfMessages {
             self.wait_for_leader(call).await?;
         }
+        self.wait_until_ready(method, call).await?;
+        self.check_kind(method, &Bytes::new())?;
         let services = self.authorize(requirement, token.as_ref(), call).await?;
+        tokio::select! {
+            biased;
+            status = self.found_corrupt(), if method != Method::HealthWatch => Err(status),
+            ended = services.answer_stream(method, requests, responses, call, token) => ended,
+        }
+    }
+
+    /// Handles a streaming call that the client may make.
+    async fn answer_stream(
+        &self,
+        method: Method,
+        requests: impl Requests,
+        responses: Responses,
+        call: Call,
+        token: Option<AuthToken>,
+    ) -> Result<(), Status> {
         match method {
             // A watch is served while it waits for a leader, like one that is already open.
-            Method::Watch => services.watch(requests, responses, call, token).await,
-            Method::RangeStream => services.range_stream(requests, responses, call).await,
-            Method::Snapshot => Box::pin(services.snapshot(requests, responses, call)).await,
-            Method::LeaseKeepAlive => {
-                services.lease_keep_alive(requests, responses, call, token).await
-            }
-            Method::HealthWatch => services.health_watch(requests, responses).await,
-            Method::Observe => Box::pin(services.observe(requests, responses, call)).await,
+            Method::Watch => self.watch(requests, responses, call, token).await,
+            Method::RangeStream => self.range_stream(requests, responses, call).await,
+            Method::Snapshot => Box::pin(self.snapshot(requests, responses, call)).await,
+            Method::LeaseKeepAlive => self.lease_keep_alive(requests, responses, call, token).await,
+            Method::HealthWatch => self.health_watch(requests, responses).await,
+            Method::Observe => Box::pin(self.observe(requests, responses, call)).await,
             other => Err(unimplemented(other)),
         }
     }

@@ -140,6 +140,9 @@ impl<B: Backend> Services<B> {
         request: pb::CompactionRequest,
         call: Call,
     ) -> Result<pb::CompactionResponse, Status> {
+        // The store cannot check this command, because members also compact without a user.
+        self.read_barrier(call).await?;
+        self.check_root()?;
         match self.propose(&Command::Compact(convert::compact(request)), call).await? {
             Response::Compact(response) => {
                 Ok(pb::CompactionResponse { header: Some(self.header(response.revision)) })
@@ -155,7 +158,6 @@ impl<B: Backend> Services<B> {
             .propose(command.encode_for(self.reader().caller()), call.deadline)
             .await
             .map_err(|error| call.refusal(error))?;
-        self.confirm_state();
         match Reply::decode(&applied.reply) {
             Ok(Reply(reply)) => Ok(reply?),
             Err(error) => Err(Status::with(
@@ -175,7 +177,6 @@ impl<B: Backend> Services<B> {
         if !is_serializable {
             return self.read_barrier(call).await;
         }
-        self.own_state(call).await?;
         if revision > self.backend().reader().revision() {
             // Clients that read from several members may know revisions that this one has not applied.
             // The barrier waits for all that exist, according to the leader. Without one, the read
@@ -188,9 +189,7 @@ impl<B: Backend> Services<B> {
     }
 
     pub(super) async fn read_barrier(&self, call: Call) -> Result<(), Status> {
-        self.backend().read_barrier(call.deadline).await.map_err(|error| call.refusal(error))?;
-        self.confirm_state();
-        Ok(())
+        self.backend().read_barrier(call.deadline).await.map_err(|error| call.refusal(error))
     }
 
     fn check_size(&self, bytes: usize) -> Result<(), Status> {

@@ -39,7 +39,7 @@ impl<B: Backend> Services<B> {
         if status.leader.is_none() {
             errors.push(Status::NO_LEADER.message.into_owned());
         }
-        errors.extend(self.space_errors());
+        errors.extend(self.alarm_errors());
         if is_witness {
             errors.push(WITNESS_NOTE.to_owned());
         }
@@ -89,8 +89,7 @@ impl<B: Backend> Services<B> {
     }
 
     /// The hash of this member's whole store.
-    pub(super) async fn hash(&self, call: Call) -> Result<pb::HashResponse, Status> {
-        self.own_state(call).await?;
+    pub(super) async fn hash(&self) -> Result<pb::HashResponse, Status> {
         let reader = self.backend().reader().clone();
         let hash = off_thread(move || reader.hash_all()).await??;
         Ok(pb::HashResponse {
@@ -102,9 +101,7 @@ impl<B: Backend> Services<B> {
     pub(super) async fn hash_kv(
         &self,
         request: pb::HashKvRequest,
-        call: Call,
     ) -> Result<pb::HashKvResponse, Status> {
-        self.own_state(call).await?;
         let reader = self.backend().reader().clone();
         let revision = request.revision;
         let hash = off_thread(move || reader.hash(revision)).await??;

@@ -13,6 +13,7 @@ mod lock;
 mod long_reads;
 mod maintenance;
 mod range_stream;
+mod readiness;
 mod reconfig_check;
 mod snapshot;
 mod space;
@@ -22,7 +23,7 @@ mod watch;
 pub(crate) use auth::command_without_password;
 pub use auth::{AuthOptions, JwtKeys, ParentToken, TokenType};
 pub(crate) use cluster::urls_of;
-pub(crate) use space::OutOfSpace;
+pub(crate) use space::{OutOfSpace, alarm_name};
 
 use crate::backend::Backend;
 use crate::client::Client;
@@ -122,9 +123,6 @@ impl Limits {
         i64::try_from(ttl_ms.div_ceil(1_000)).unwrap_or(i64::MAX).max(1)
     }
 }
-
-/// How long a new member waits for its cluster before it counts as started.
-const CLUSTER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How often to look for memory to release, and the pause between two steps.
 const TIDY_INTERVAL: Duration = Duration::from_secs(1);
@@ -243,10 +241,7 @@ struct Inner<B> {
     leases: lease::LeaseManager,
     auth: Authenticator,
     stopping: tokio::sync::watch::Sender<bool>,
-    /// Whether the store contains all writes that were acknowledged before the start.
-    has_state: tokio::sync::watch::Sender<bool>,
-    /// The same, for reads that must not compete for a lock.
-    is_readable: AtomicBool,
+    readiness: readiness::Readiness,
     /// Whether this member was added as a learner and still is one. It supports only a few
     /// calls.
     is_learner: AtomicBool,
@@ -273,8 +268,7 @@ impl<B: Backend> Services<B> {
             leases,
             auth,
             stopping,
-            has_state: tokio::sync::watch::Sender::new(true),
-            is_readable: AtomicBool::new(true),
+            readiness: readiness::Readiness::default(),
             is_learner,
             is_witness,
         };
@@ -294,46 +288,6 @@ impl<B: Backend> Services<B> {
     /// certificate of the client is the user of calls without a token.
     pub(crate) fn for_connection(&self, client: Client) -> Self {
         Self::for_one(Arc::clone(&self.inner.shared), client)
-    }
-
-    /// Sets whether the store contains all writes that were acknowledged before the start.
-    /// Until then, serializable reads and watches wait. (etcd serves no requests until then.)
-    pub fn set_has_state(&self, has_state: bool) {
-        self.inner.has_state.send_replace(has_state);
-        self.inner.is_readable.store(has_state, Ordering::Release);
-    }
-
-    /// To be called after a write or a read barrier has succeeded: the store then contains all earlier
-    /// writes, even if the barrier of the start is still waiting for its retry.
-    #[inline]
-    fn confirm_state(&self) {
-        if !self.inner.is_readable.load(Ordering::Relaxed) {
-            self.set_has_state(true);
-        }
-    }
-
-    /// Waits until the store contains all writes that were acknowledged before the start. A
-    /// new member that cannot reach its cluster stops waiting after a timeout.
-    pub(crate) async fn served(&self) {
-        let mut has_state = self.inner.has_state.subscribe();
-        let state = wait_until_true(&mut has_state);
-        if self.backend().status().commit_index.0 == 0 {
-            // Like etcd's `--wait-cluster-ready-timeout`.
-            let _ = tokio::time::timeout(CLUSTER_TIMEOUT, state).await;
-        } else {
-            state.await;
-        }
-    }
-
-    /// Waits until serializable reads are possible.
-    async fn own_state(&self, call: Call) -> Result<(), Status> {
-        if self.inner.is_readable.load(Ordering::Acquire) {
-            return Ok(());
-        }
-        let mut has_state = self.inner.has_state.subscribe();
-        let waited =
-            Box::pin(tokio::time::timeout_at(call.deadline, has_state.wait_for(|it| *it))).await;
-        waited.map(drop).map_err(|_| call.refusal(driftless::RequestError::TimedOut))
     }
 
     /// Releases the memory of compacted revisions, until it is dropped. Writes do this too,

@@ -24,7 +24,7 @@ impl<B: Backend> Services<B> {
         call: Call,
     ) -> Result<(), Status> {
         let pb::SnapshotRequest {} = only_request(requests).await?;
-        self.own_state(call).await?;
+        self.wait_until_complete(call).await?;
         let status = self.backend().status();
         let cluster = ClusterData {
             cluster_id: self.identity().cluster_id,
@@ -33,8 +33,13 @@ impl<B: Backend> Services<B> {
             term: status.term.0,
             token_seed: new_token_key()?,
         };
-        let reader = self.backend().reader().clone();
-        let begin = move || SnapshotStream::new(reader.history(), &cluster);
+        let reader = self.reader().clone();
+        let begin = move || {
+            let history = reader.history();
+            // The users may have changed since the call began.
+            history.auth().check_root(reader.caller())?;
+            Ok::<_, Status>(SnapshotStream::new(history, &cluster)?)
+        };
         let mut stream = off_thread(begin).await??;
         let mut remaining_bytes = stream.file_bytes();
         let stopping = self.inner.stopping.subscribe();

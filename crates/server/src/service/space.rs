@@ -1,8 +1,8 @@
-//! The quota of the store, full disks, and etcd's NOSPACE alarm.
+//! The quota of the store, full disks, and etcd's alarms.
 //!
 //! In etcd an alarm is replicated and lasts until an operator disarms it. Here it depends on
-//! the current state: it is raised while the store has reached its quota or a disk is nearly
-//! full, and ends when there is space again. Disarming it is accepted but not needed.
+//! the current state. NOSPACE is raised while the store has reached its quota or a disk is nearly
+//! full, and CORRUPT while members differ. Disarming an alarm is accepted but not needed.
 
 use super::Services;
 use crate::backend::Backend;
@@ -30,6 +30,11 @@ impl OutOfSpace {
     }
 }
 
+/// The name of an active alarm in etcd's messages and metrics.
+pub(crate) fn alarm_name(alarm: &pb::AlarmMember) -> &'static str {
+    if alarm.alarm == pb::AlarmType::Corrupt as i32 { "CORRUPT" } else { "NOSPACE" }
+}
+
 impl<B: Backend> Services<B> {
     /// The quota in bytes; -1 means none, as in etcd.
     pub(crate) fn quota(&self) -> i64 {
@@ -46,7 +51,8 @@ impl<B: Backend> Services<B> {
 
     fn is_at_quota(&self) -> bool {
         let quota = self.limits().quota_bytes;
-        quota != 0 && self.backend().reader().size().total_bytes >= quota
+        // Not the total size: an operator cannot release the gaps that a compaction leaves.
+        quota != 0 && self.backend().reader().size().in_use_bytes >= quota
     }
 
     /// The reason if writes are refused because space is missing.
@@ -57,23 +63,30 @@ impl<B: Backend> Services<B> {
         self.backend().full_disks().refuses_writes.then_some(OutOfSpace::Disk)
     }
 
-    /// The active alarms: NOSPACE for each member that is known to be out of space.
+    /// The active alarms: NOSPACE for each member that is known to be out of space, and CORRUPT for
+    /// each that differs. As in etcd, the member is 0 if no majority shows which one is wrong.
     pub(crate) fn alarms(&self) -> Vec<pb::AlarmMember> {
         let full = self.backend().full_disks().members;
         let mut members: BTreeSet<u64> = full.into_iter().map(|member| member.0).collect();
         if self.is_at_quota() {
             members.insert(self.identity().member_id);
         }
-        let alarm = pb::AlarmType::Nospace as i32;
-        members.into_iter().map(|member_id| pb::AlarmMember { member_id, alarm }).collect()
+        let comparison = self.backend().watch_comparison().borrow().clone();
+        let differing = comparison.differing.iter().map(|member| member.0);
+        // A witness misses the verdicts that snapshots cover.
+        let corrupt = differing.chain(comparison.is_undecided.then_some(0));
+        let corrupt = corrupt.filter(|_| !self.is_witness());
+        let of = |alarm| move |member_id| pb::AlarmMember { member_id, alarm: alarm as i32 };
+        let full = members.into_iter().map(of(pb::AlarmType::Nospace));
+        full.chain(corrupt.map(of(pb::AlarmType::Corrupt))).collect()
     }
 
     /// The errors in `endpoint status`: the alarms in etcd's format, and what to do.
-    pub(super) fn space_errors(&self) -> Vec<String> {
+    pub(super) fn alarm_errors(&self) -> Vec<String> {
         let alarms = self.alarms();
         let mut errors: Vec<String> = alarms
             .iter()
-            .map(|alarm| format!("memberID:{} alarm:NOSPACE", alarm.member_id))
+            .map(|alarm| format!("memberID:{} alarm:{}", alarm.member_id, alarm_name(alarm)))
             .collect();
         if self.is_at_quota() {
             errors.push(

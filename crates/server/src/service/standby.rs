@@ -31,6 +31,7 @@ impl<B: Backend> Services<B> {
     ) -> Result<pb::StandbyResponse, Status> {
         if request.command.is_empty() {
             self.read_barrier(call).await?;
+            self.check_root()?;
             return Ok(self.standby_response(self.backend().reader().standby_status()));
         }
         let Ok(Command::Standby(mut command)) = Command::decode(&request.command) else {

@@ -3,6 +3,8 @@
 use crate::support::{
     Server, put_request, range_request, start, start_on, start_with, watch_request,
 };
+use driftless_kv::Command;
+use driftless_kv::auth::{AuthCommand, TokenKey};
 use driftless_server::grpc::{Kind, METHODS};
 use driftless_server::pb::client::{
     AuthClient, ClientChannel, ClusterClient, KvClient, LeaseClient, Login, MaintenanceClient,
@@ -309,5 +311,37 @@ async fn the_common_name_of_a_certificate_is_a_user() {
         let channel = endpoint.connect_with_connector(connector).await.unwrap();
         let put = KvClient::new(channel).put(put_request("a", "1")).await;
         assert_eq!(put.err().as_ref().map(Status::message), expected, "{name}");
+    }
+}
+
+/// Authentication is enabled after these calls were admitted, and before they are answered.
+#[tokio::test]
+async fn permissions_are_checked_in_the_state_of_the_answer() {
+    for call in ["snapshot", "members", "compact", "time to live"] {
+        let server = start_with(limits(), ConnectionLimits::default()).await;
+        let mut root = enable(&server).await;
+        root.auth_disable(pb::AuthDisableRequest {}).await.unwrap();
+        server.put("k", "v").await;
+        let token_key = TokenKey([7; 32]);
+        server.backend.lag_behind([Command::Auth(AuthCommand::Enable { token_key })]);
+        let refused = match call {
+            "snapshot" => {
+                let stream = server.maintenance().snapshot(pb::SnapshotRequest {}).await;
+                refusal(async { stream?.into_inner().message().await }.await)
+            }
+            "members" => {
+                let request = pb::MemberListRequest { linearizable: true };
+                refusal(server.cluster().member_list(request).await)
+            }
+            "compact" => {
+                let request = pb::CompactionRequest { revision: 2, physical: false };
+                refusal(server.kv().compact(request).await)
+            }
+            _ => {
+                let request = pb::LeaseTimeToLiveRequest { id: 1, keys: false };
+                refusal(server.leases().lease_time_to_live(request).await)
+            }
+        };
+        assert_eq!(refused, NO_USER, "{call}");
     }
 }

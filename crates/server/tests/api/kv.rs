@@ -384,6 +384,22 @@ async fn a_store_at_its_quota_accepts_only_deletions() {
     }
 }
 
+/// The newest revision keeps its whole segment of a MiB in memory.
+#[tokio::test]
+async fn a_compaction_frees_space_under_a_small_quota() {
+    let limits = Limits { quota_bytes: 200 << 10, ..Limits::default() };
+    let server = start_with(limits, ConnectionLimits::default()).await;
+    let put = async || server.kv().put(put_request("k", &"v".repeat(10 << 10))).await;
+    let mut revision = 0;
+    while let Ok(response) = put().await {
+        revision = response.into_inner().header.unwrap().revision;
+        assert!(revision < 100, "the quota was never reached");
+    }
+    server.compact(revision).await;
+    server.maintenance().defragment(pb::DefragmentRequest {}).await.unwrap();
+    put().await.unwrap();
+}
+
 /// During the load of a snapshot the store is empty, and a read would return that no key
 /// exists.
 #[tokio::test]
@@ -398,19 +414,6 @@ async fn serializable_reads_and_watches_wait_until_the_state_is_loaded() {
     assert!(waits.is_err(), "{waits:?}");
     server.services.set_has_state(true);
     assert_eq!(reading.await.unwrap().unwrap().into_inner().count, 1);
-}
-
-/// A new leader can commit a write before it confirms the read with which a member checks its state.
-#[tokio::test]
-async fn a_write_or_a_linearizable_read_shows_that_the_state_is_loaded() {
-    let server = start().await;
-    let range = pb::RangeRequest { serializable: true, ..range_request("k", "") };
-    server.services.set_has_state(false);
-    server.put("k", "v").await;
-    assert_eq!(server.kv().range(range.clone()).await.unwrap().into_inner().count, 1);
-    server.services.set_has_state(false);
-    server.kv().range(range_request("k", "")).await.unwrap();
-    assert_eq!(server.kv().range(range).await.unwrap().into_inner().count, 1);
 }
 
 #[tokio::test]

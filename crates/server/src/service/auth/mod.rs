@@ -14,7 +14,7 @@ mod tokens;
 
 pub(crate) use jwt::{Algorithm, KeyError};
 pub use parent::ParentToken;
-pub(crate) use requirement::{Requirement, requirement};
+pub(crate) use requirement::{Requirement, is_checked_again, requirement};
 pub use tokens::{JwtKeys, TokenType};
 
 use super::kv::mismatched;
@@ -119,7 +119,8 @@ impl<B: Backend> Services<B> {
         self.try_authorize(requirement, token)
     }
 
-    fn try_authorize(
+    /// The same in the current state of the store, without waiting.
+    pub(super) fn try_authorize(
         &self,
         requirement: Requirement,
         token: Option<&AuthToken>,
@@ -188,7 +189,7 @@ impl<B: Backend> Services<B> {
     }
 
     /// The deadline for a message of a stream.
-    pub(super) fn message_call(&self) -> Call {
+    pub(crate) fn message_call(&self) -> Call {
         Call {
             deadline: Instant::now() + self.limits().request_timeout,
             client_deadline: None,

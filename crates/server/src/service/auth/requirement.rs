@@ -23,6 +23,35 @@ pub(crate) enum Requirement {
     KeysOfMessages,
 }
 
+/// Whether the requirement is checked again when the answer is complete, because the answer may come
+/// from a later state than the first check. That is so unless the store checks the call itself, or the
+/// call has changed something and must not be reported as refused.
+pub(crate) fn is_checked_again(method: Method, requirement: Requirement) -> bool {
+    matches!(requirement, Requirement::User | Requirement::Root)
+        && !matches!(
+            method,
+            Method::Compact
+                | Method::LeaseGrant
+                | Method::MemberAdd
+                | Method::MemberRemove
+                | Method::MemberUpdate
+                | Method::MemberPromote
+                | Method::MoveLeader
+                | Method::Standby
+                | Method::AuthEnable
+                | Method::AuthDisable
+                | Method::UserAdd
+                | Method::UserDelete
+                | Method::UserChangePassword
+                | Method::UserGrantRole
+                | Method::UserRevokeRole
+                | Method::RoleAdd
+                | Method::RoleDelete
+                | Method::RoleGrantPermission
+                | Method::RoleRevokePermission
+        )
+}
+
 /// What a client needs for a call of this method. `message` is empty for streams.
 #[expect(clippy::match_same_arms, reason = "methods with the same reason are together")]
 pub(crate) fn requirement(method: Method, message: &Bytes) -> Requirement {

@@ -117,9 +117,6 @@ impl<'a, B: Backend> WatchStream<'a, B> {
         let interval = limits.progress_interval + jitter;
         let mut progress_round = interval_at(Instant::now() + interval, interval);
         progress_round.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        // Before the state is loaded, the current revision is unknown.
-        let mut state = self.services.inner.has_state.subscribe();
-        let mut has_state = *state.borrow_and_update();
         // The stream stays open after the client has closed its side.
         let mut half_closed = false;
         loop {
@@ -130,8 +127,7 @@ impl<'a, B: Backend> WatchStream<'a, B> {
             }
             self.output.flush().await?;
             tokio::select! {
-                () = wait_until_true(&mut state), if !has_state => has_state = true,
-                request = requests.next(), if has_state && !half_closed => match request? {
+                request = requests.next(), if !half_closed => match request? {
                     Some(message) => self.handle(decode(message)?).await?,
                     None => half_closed = true,
                 },

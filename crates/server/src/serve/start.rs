@@ -1,0 +1,60 @@
+//! Decides when a member that has started begins to answer calls.
+
+use super::REQUEST_TIMEOUT;
+use crate::backend::Backend;
+use driftless::{MemberKind, RequestError, Version};
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+/// How often a condition is checked that has no notification.
+const CHECK_INTERVAL: Duration = Duration::from_millis(10);
+
+/// How long a member waits for the digests of members that are connected, but send none.
+const COMPARISON_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Waits until this member has applied all entries that were committed before its start. With
+/// `compares`, also until a majority has confirmed its state.
+pub(super) async fn wait_for_state<B: Backend>(backend: &B, compares: bool) {
+    loop {
+        match backend.read_barrier(Instant::now() + REQUEST_TIMEOUT).await {
+            Ok(()) => break,
+            Err(RequestError::Witness) if backend.status().is_witness => return,
+            // The node has stopped and will never have the state.
+            Err(RequestError::Stopped) => std::future::pending().await,
+            Err(_) => sleep(CHECK_INTERVAL).await,
+        }
+    }
+    let (comparison, until) = (backend.watch_comparison(), Instant::now() + COMPARISON_TIMEOUT);
+    let is_settled = || {
+        let comparison = comparison.borrow();
+        let gives_up = || Instant::now() >= until || !can_be_compared(backend);
+        comparison.is_confirmed || !comparison.is_undecided && gives_up()
+    };
+    while compares && !is_settled() {
+        sleep(CHECK_INTERVAL).await;
+    }
+}
+
+/// Whether a comparison can reach a verdict now. If it cannot, the member serves, as in etcd.
+fn can_be_compared<B: Backend>(backend: &B) -> bool {
+    let (status, versions) = (backend.status(), backend.versions());
+    let members = backend.members().members;
+    let voters =
+        || members.iter().filter(|(_, it)| it.kind == MemberKind::Voter).map(|(id, _)| *id);
+    let is_up = |id: &_| *id == status.node_id || backend.reached_for(*id).is_some();
+    versions.agreed.protocol >= Version::COMPARISON
+        && versions.agreed == versions.supported
+        && !status.low_space
+        && 2 * voters().filter(is_up).count() > voters().count()
+}
+
+/// Returns when a member that finds no majority has done all that it can alone. The service manager
+/// must not wait longer, because the operator may start the members one after the other.
+pub(super) async fn wait_for_own_log<B: Backend>(backend: &B) {
+    let known = backend.status().commit_index;
+    // Like etcd's `--wait-cluster-ready-timeout`.
+    sleep(REQUEST_TIMEOUT).await;
+    while backend.status().applied_index < known {
+        sleep(CHECK_INTERVAL).await;
+    }
+}
