@@ -1,15 +1,9 @@
 //! The fields of a certificate that `rustls` does not expose.
 
 use std::net::IpAddr;
-use std::time::SystemTime;
-use x509_cert::certificate::Version;
-use x509_cert::der::Decode;
-use x509_cert::der::oid::ObjectIdentifier;
-use x509_cert::ext::pkix::name::{DirectoryString, GeneralName};
-use x509_cert::ext::pkix::{ExtendedKeyUsage, SubjectAltName};
-
-const COMMON_NAME: ObjectIdentifier = ObjectIdentifier::new_unwrap("2.5.4.3");
-const ANY_USAGE: ObjectIdentifier = ObjectIdentifier::new_unwrap("2.5.29.37.0");
+use std::time::{SystemTime, UNIX_EPOCH};
+use x509_parser::asn1_rs::Tag;
+use x509_parser::prelude::{GeneralName, X509Certificate, X509Version};
 
 /// What a certificate is presented for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,7 +13,7 @@ pub(crate) enum Usage {
 }
 
 /// A parsed certificate.
-pub(crate) struct Certificate(x509_cert::Certificate);
+pub(crate) struct Certificate<'a>(pub(crate) X509Certificate<'a>);
 
 /// The host names and addresses for which a certificate is valid.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -28,69 +22,61 @@ pub(crate) struct Hosts {
     pub(crate) addresses: Vec<IpAddr>,
 }
 
-impl Certificate {
+impl<'a> Certificate<'a> {
     /// `None` if it is invalid.
-    pub(crate) fn parse(der: &[u8]) -> Option<Self> {
-        x509_cert::Certificate::from_der(der).ok().map(Self)
+    pub(crate) fn parse(der: &'a [u8]) -> Option<Self> {
+        let (rest, certificate) = x509_parser::parse_x509_certificate(der).ok()?;
+        rest.is_empty().then_some(Self(certificate))
     }
 
     /// The common name of the subject. If there are several, the last one, as in Go.
     pub(crate) fn common_name(&self) -> Option<String> {
-        let subject = self.0.tbs_certificate().subject();
-        let names = subject.iter().filter(|attribute| attribute.oid == COMMON_NAME);
-        let name = DirectoryString::try_from(&names.last()?.value).ok()?;
-        Some(name.value().into_owned())
+        let name = self.0.subject().iter_common_name().last()?;
+        let bytes = name.as_slice();
+        match name.attr_value().tag() {
+            Tag::TeletexString => Some(bytes.iter().copied().map(char::from).collect()),
+            Tag::BmpString => {
+                let (units, []) = bytes.as_chunks() else { return None };
+                let units = units.iter().copied().map(u16::from_be_bytes);
+                char::decode_utf16(units).map(Result::ok).collect()
+            }
+            _ => name.as_str().ok().map(str::to_owned),
+        }
     }
 
     /// Whether it has extensions, which `rustls` requires. `openssl x509 -req` creates certificates of
     /// version 1 by default.
     pub(crate) fn is_version_3(&self) -> bool {
-        self.0.tbs_certificate().version() == Version::V3
+        self.0.version() == X509Version::V3
     }
 
     pub(crate) fn serial_number(&self) -> &[u8] {
-        self.0.tbs_certificate().serial_number().as_bytes()
+        self.0.raw_serial()
     }
 
-    /// When it expires.
-    pub(crate) fn not_after(&self) -> SystemTime {
-        self.0.tbs_certificate().validity().not_after.to_system_time()
-    }
-
-    /// Whether it is valid at this time.
-    pub(crate) fn is_valid_at(&self, now: SystemTime) -> bool {
-        let not_before = self.0.tbs_certificate().validity().not_before.to_system_time();
-        (not_before..=self.not_after()).contains(&now)
-    }
-
-    /// Whether it may be used for this. A certificate that lists no usages may be used for all.
-    pub(crate) fn allows(&self, usage: Usage) -> bool {
-        let usage = ObjectIdentifier::new_unwrap(match usage {
-            Usage::Server => "1.3.6.1.5.5.7.3.1",
-            Usage::Client => "1.3.6.1.5.5.7.3.2",
-        });
-        match self.0.tbs_certificate().get_extension::<ExtendedKeyUsage>() {
-            Ok(None) => true,
-            Ok(Some((_, ExtendedKeyUsage(usages)))) => {
-                usages.contains(&usage) || usages.contains(&ANY_USAGE)
-            }
-            Err(_) => false,
-        }
+    pub(crate) fn has_expired_at(&self, now: SystemTime) -> bool {
+        self.0.validity().not_after.timestamp() < seconds_since_1970(now)
     }
 
     /// `None` if they are invalid.
     pub(crate) fn hosts(&self) -> Option<Hosts> {
         let mut hosts = Hosts::default();
-        let extension = self.0.tbs_certificate().get_extension::<SubjectAltName>().ok()?;
-        for name in extension.map(|(_, SubjectAltName(names))| names).unwrap_or_default() {
+        let extension = self.0.subject_alternative_name().ok()?;
+        for name in extension.iter().flat_map(|extension| &extension.value.general_names) {
             match name {
-                GeneralName::DnsName(name) => hosts.names.push(name.to_string()),
-                GeneralName::IpAddress(bytes) => hosts.addresses.extend(address(bytes.as_bytes())),
+                GeneralName::DNSName(name) => hosts.names.push((*name).to_owned()),
+                GeneralName::IPAddress(bytes) => hosts.addresses.push(address(bytes)?),
+                GeneralName::Invalid(..) => return None,
                 _ => {}
             }
         }
         Some(hosts)
     }
+}
+
+pub(crate) fn seconds_since_1970(time: SystemTime) -> i64 {
+    let seconds = time.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
+    seconds.try_into().unwrap_or(i64::MAX)
 }
 
 /// The address with these bytes, in network order.

@@ -1,26 +1,24 @@
 //! The configuration of `rustls`, from the options and the content of their files.
 
 use crate::address::VerifiedAddresses;
-use crate::certificate::Certificate;
+use crate::certificate::{Certificate, Usage};
 use crate::cipher::provider;
 use crate::error::{FileProblem, FileRole, LoadError};
 use crate::options::{IdentityFiles, TlsOptions};
+use crate::path::Authorities;
 use crate::pem::PemFile;
-use crate::verify::{ClientVerifier, Requirements, ServerVerifier};
-use rustls::client::WebPkiServerVerifier;
+use crate::verify::{Requirements, Verifier};
 use rustls::crypto::CryptoProvider;
 use rustls::crypto::aws_lc_rs::Ticketer;
-use rustls::pki_types::CertificateDer;
+use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::ClientCertVerifier;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
-use rustls::{ClientConfig, InconsistentKeys, RootCertStore, ServerConfig};
+use rustls::{ClientConfig, InconsistentKeys, ServerConfig};
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::time::SystemTime;
-use x509_cert::crl::CertificateList;
-use x509_cert::der::Decode;
 
 /// The configuration for new connections. It is replaced when a file changes, which also ends the
 /// sessions that clients could resume: their certificates may be revoked.
@@ -38,8 +36,8 @@ pub(crate) struct Config {
 struct Material {
     provider: Arc<CryptoProvider>,
     client_identity: Option<Arc<CertifiedKey>>,
-    /// `None`: the authorities that the operating system trusts.
-    trusted: Option<Arc<RootCertStore>>,
+    /// Without a file, those of the operating system are loaded when they are needed.
+    authorities: OnceLock<Arc<Authorities>>,
     requirements: Arc<Requirements>,
 }
 
@@ -55,24 +53,20 @@ impl Config {
             Some(files) => Some(load(files, (FileRole::ClientCertificate, FileRole::ClientKey))?),
             None => identity.clone(),
         };
-        let trusted = match &options.trusted_ca_file {
-            Some(path) => trusted(path).map_err(in_file(FileRole::TrustedCa, path))?,
-            None => Vec::new(),
+        let authorities = match &options.trusted_ca_file {
+            Some(path) => trusted(path).map_err(in_file(FileRole::TrustedCa, path))?.into(),
+            None => OnceLock::new(),
         };
         let revoked = match &options.revocation_file {
             Some(path) => revoked(path).map_err(in_file(FileRole::Revocations, path))?,
             None => BTreeSet::new(),
         };
-        let roots = match &options.trusted_ca_file {
-            Some(path) => Some(roots(&trusted).map_err(in_file(FileRole::TrustedCa, path))?),
-            None => None,
-        };
         let allowed_names = options.allowed_names.clone();
         let material = Material {
             provider,
             client_identity,
-            trusted: roots,
-            requirements: Arc::new(Requirements { trusted, revoked, allowed_names }),
+            authorities,
+            requirements: Arc::new(Requirements { revoked, allowed_names }),
         };
         let server = match identity {
             Some(identity) => Some(material.server(options, identity)?),
@@ -91,6 +85,22 @@ impl Config {
         // Another thread may have created it meanwhile. Then both are equal.
         Ok(self.client.get_or_init(|| client).clone())
     }
+
+    /// Checks the certificates of a resumed session, which `rustls` does not do. One of them, or their
+    /// authority, may have expired since the session began.
+    pub(crate) fn verify_again(
+        &self,
+        presented: &[CertificateDer<'_>],
+        usage: Usage,
+    ) -> Result<(), rustls::Error> {
+        match (self.material.authorities.get(), presented) {
+            (Some(authorities), [leaf, intermediates @ ..]) => {
+                let algorithms = self.material.provider.signature_verification_algorithms;
+                authorities.verify(leaf, intermediates, usage, UnixTime::now(), algorithms.all)
+            }
+            _ => Ok(()),
+        }
+    }
 }
 
 impl Material {
@@ -100,10 +110,7 @@ impl Material {
         identity: Arc<CertifiedKey>,
     ) -> Result<Arc<ServerConfig>, LoadError> {
         let verifier: Arc<dyn ClientCertVerifier> = if options.require_client_certificate {
-            let builder =
-                WebPkiClientVerifier::builder_with_provider(self.roots()?, self.provider.clone());
-            let chain = builder.build().map_err(|_| LoadError::NoTrustedCa)?;
-            Arc::new(ClientVerifier { chain, requirements: self.requirements.clone() })
+            self.verifier(Some(self.authorities()?))
         } else {
             WebPkiClientVerifier::no_client_auth()
         };
@@ -119,23 +126,12 @@ impl Material {
     }
 
     fn client(&self, options: &TlsOptions) -> Result<Arc<ClientConfig>, LoadError> {
-        let chain = if options.accept_any_server {
-            None
-        } else {
-            let builder =
-                WebPkiServerVerifier::builder_with_provider(self.roots()?, self.provider.clone());
-            Some(builder.build().map_err(|_| LoadError::NoTrustedCa)?)
-        };
-        let verifier = ServerVerifier {
-            chain,
-            requirements: self.requirements.clone(),
-            provider: self.provider.clone(),
-        };
+        let authorities = if options.accept_any_server { None } else { Some(self.authorities()?) };
         let builder = ClientConfig::builder_with_provider(self.provider.clone())
             .with_protocol_versions(options.versions.supported())
             .map_err(LoadError::Options)?
             .dangerous()
-            .with_custom_certificate_verifier(Arc::new(verifier));
+            .with_custom_certificate_verifier(self.verifier(authorities));
         let mut config = match &self.client_identity {
             Some(identity) => builder
                 .with_client_cert_resolver(Arc::new(SingleCertAndKey::from(identity.clone()))),
@@ -145,14 +141,24 @@ impl Material {
         Ok(Arc::new(config))
     }
 
-    fn roots(&self) -> Result<Arc<RootCertStore>, LoadError> {
-        if let Some(trusted) = &self.trusted {
-            return Ok(trusted.clone());
+    fn verifier(&self, authorities: Option<Arc<Authorities>>) -> Arc<Verifier> {
+        let algorithms = self.provider.signature_verification_algorithms;
+        Arc::new(Verifier { authorities, requirements: self.requirements.clone(), algorithms })
+    }
+
+    fn authorities(&self) -> Result<Arc<Authorities>, LoadError> {
+        if let Some(authorities) = self.authorities.get() {
+            return Ok(authorities.clone());
         }
-        let mut roots = RootCertStore::empty();
-        // Operating systems also have certificates that `rustls` does not support.
-        roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-        if roots.is_empty() { Err(LoadError::NoTrustedCa) } else { Ok(Arc::new(roots)) }
+        let mut authorities = Authorities::default();
+        for certificate in rustls_native_certs::load_native_certs().certs {
+            // Operating systems also have certificates that are not supported.
+            let _ = authorities.add(certificate);
+        }
+        if authorities.subjects().is_empty() {
+            return Err(LoadError::NoTrustedCa);
+        }
+        Ok(self.authorities.get_or_init(|| Arc::new(authorities)).clone())
     }
 }
 
@@ -180,6 +186,7 @@ fn identity(
     if !first.is_version_3() {
         return Err(in_certificate(FileProblem::Version1));
     }
+    let has_expired = first.has_expired_at(SystemTime::now());
     let key = PemFile::read(&files.key).and_then(|file| file.private_key()).map_err(&in_key)?;
     let key = provider.key_provider.load_private_key(key);
     let key = key.map_err(|_| in_key(FileProblem::InvalidKey))?;
@@ -189,7 +196,7 @@ fn identity(
         Err(rustls::Error::InconsistentKeys(_)) => return Err(in_key(FileProblem::KeyMismatch)),
         Err(_) => return Err(in_certificate(FileProblem::InvalidCertificate(1))),
     }
-    if first.not_after() < SystemTime::now() {
+    if has_expired {
         log::warn!(
             "the {certificate_role} {} has expired: replace it, because others refuse it",
             files.certificate.display()
@@ -198,17 +205,12 @@ fn identity(
     Ok(Arc::new(identity))
 }
 
-fn trusted(path: &Path) -> Result<Vec<CertificateDer<'static>>, FileProblem> {
-    PemFile::read(path)?.certificates()
-}
-
-fn roots(trusted: &[CertificateDer<'static>]) -> Result<Arc<RootCertStore>, FileProblem> {
-    let mut roots = RootCertStore::empty();
-    for (number, certificate) in (1..).zip(trusted) {
-        let added = roots.add(certificate.clone());
-        added.map_err(|_| FileProblem::InvalidCertificate(number))?;
+fn trusted(path: &Path) -> Result<Arc<Authorities>, FileProblem> {
+    let mut authorities = Authorities::default();
+    for (number, certificate) in (1..).zip(PemFile::read(path)?.certificates()?) {
+        authorities.add(certificate).ok_or(FileProblem::InvalidCertificate(number))?;
     }
-    Ok(Arc::new(roots))
+    Ok(Arc::new(authorities))
 }
 
 /// The serial numbers in a revocation list. As in etcd, they count for certificates of all
@@ -216,10 +218,9 @@ fn roots(trusted: &[CertificateDer<'static>]) -> Result<Arc<RootCertStore>, File
 fn revoked(path: &Path) -> Result<BTreeSet<Vec<u8>>, FileProblem> {
     let mut revoked = BTreeSet::new();
     for der in PemFile::read(path)?.revocation_lists()? {
-        let list: CertificateList =
-            CertificateList::from_der(&der).map_err(|_| FileProblem::NoRevocations)?;
-        let certificates = list.tbs_cert_list.revoked_certificates.into_iter().flatten();
-        revoked.extend(certificates.map(|revoked| revoked.serial_number.as_bytes().to_vec()));
+        let (_, list) =
+            x509_parser::parse_x509_crl(&der).map_err(|_| FileProblem::NoRevocations)?;
+        revoked.extend(list.iter_revoked_certificates().map(|it| it.raw_serial().to_vec()));
     }
     Ok(revoked)
 }

@@ -1,13 +1,13 @@
 //! Accepts and opens connections.
 
-use crate::certificate::Certificate;
+use crate::certificate::Usage;
+use crate::config::Config;
 use crate::failure::TlsFailure;
 use crate::reload::Tls;
 use crate::stream::TlsStream;
-use rustls::HandshakeKind;
 use rustls::pki_types::ServerName;
+use rustls::{CommonState, HandshakeKind};
 use std::net::IpAddr;
-use std::time::SystemTime;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
@@ -24,20 +24,11 @@ impl Tls {
         let server = config.server.clone().ok_or(TlsFailure::NoCertificate)?;
         let stream = TlsAcceptor::from(server).accept(socket).await?;
         let (_, session) = stream.get_ref();
-        if let Some([certificate, ..]) = session.peer_certificates() {
-            // The certificate is not verified again when a session is resumed.
-            if session.handshake_kind() == Some(HandshakeKind::Resumed)
-                && !Certificate::parse(certificate)
-                    .is_some_and(|certificate| certificate.is_valid_at(SystemTime::now()))
-            {
-                let expired = rustls::CertificateError::Expired;
-                return Err(TlsFailure::Refused(expired.into()));
-            }
-            if self.options().check_client_address
-                && let Some(address) = address
-            {
-                config.verified_addresses.check(address, certificate).await?;
-            }
+        verify_if_resumed(&config, session, Usage::Client)?;
+        if self.options().check_client_address
+            && let (Some(address), Some([certificate, ..])) = (address, session.peer_certificates())
+        {
+            config.verified_addresses.check(address, certificate).await?;
         }
         Ok(stream.into())
     }
@@ -54,10 +45,26 @@ impl Tls {
         let name = server_name(authority);
         let name = ServerName::try_from(name.to_owned())
             .map_err(|_| TlsFailure::HostName(name.to_owned()))?;
-        let client = self.config().client(self.options()).map_err(TlsFailure::Load)?;
+        let config = self.config();
+        let client = config.client(self.options()).map_err(TlsFailure::Load)?;
         let stream = TlsConnector::from(client).connect(name, socket).await?;
+        if !self.options().accept_any_server {
+            verify_if_resumed(&config, stream.get_ref().1, Usage::Server)?;
+        }
         Ok(stream.into())
     }
+}
+
+fn verify_if_resumed(
+    config: &Config,
+    session: &CommonState,
+    usage: Usage,
+) -> Result<(), TlsFailure> {
+    if session.handshake_kind() != Some(HandshakeKind::Resumed) {
+        return Ok(());
+    }
+    let presented = session.peer_certificates().unwrap_or_default();
+    config.verify_again(presented, usage).map_err(TlsFailure::Refused)
 }
 
 /// The name for which the certificate of a server must be valid.

@@ -22,7 +22,9 @@ mod error;
 mod failure;
 mod handshake;
 mod options;
+mod path;
 mod pem;
+mod refusal;
 mod reload;
 #[cfg(feature = "self-signed")]
 mod self_signed;

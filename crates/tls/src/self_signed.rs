@@ -1,11 +1,12 @@
 //! Creates self-signed certificates.
 
+use crate::certificate::seconds_since_1970;
 use rcgen::{
     CertificateParams, DistinguishedName, DnType, Error, ExtendedKeyUsagePurpose, IsCa, KeyPair,
     KeyUsagePurpose, PKCS_ECDSA_P256_SHA256,
 };
 use std::time::{Duration, SystemTime};
-use x509_cert::der::DateTime;
+use x509_parser::time::ASN1Time;
 
 const YEAR: Duration = Duration::from_secs(365 * 24 * 3600);
 
@@ -33,8 +34,9 @@ pub fn self_signed(hosts: Vec<String>, years: u32) -> Result<SelfSigned, Error> 
     let end = now.checked_add(YEAR.saturating_mul(years)).unwrap_or(now + YEAR);
     for (field, time) in [(&mut parameters.not_before, now), (&mut parameters.not_after, end)] {
         // The format ends with the year 9999.
-        if let Ok(date) = DateTime::from_system_time(time) {
-            *field = rcgen::date_time_ymd(date.year().into(), date.month(), date.day());
+        if let Ok(time) = ASN1Time::from_timestamp(seconds_since_1970(time)) {
+            let date = time.to_datetime();
+            *field = rcgen::date_time_ymd(date.year(), date.month().into(), date.day());
         }
     }
     let certificate = parameters.self_signed(&key)?;

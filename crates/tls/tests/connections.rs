@@ -7,10 +7,14 @@ use driftless_tls::{
     AllowedNames, CipherSuite, IdentityFiles, Tls, TlsFailure, TlsOptions, Versions, common_name,
     self_signed,
 };
+use rcgen::{
+    BasicConstraints, CertificateParams, CertifiedIssuer, CustomExtension, DnType,
+    ExtendedKeyUsagePurpose, IsCa, KeyPair, KeyUsagePurpose, date_time_ymd,
+};
 use rustls::HandshakeKind;
 use std::net::IpAddr;
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex};
 use tokio::time::timeout;
 
@@ -206,6 +210,90 @@ async fn a_self_signed_certificate_can_be_trusted() {
         let accepted = connect(options.clone(), options).await;
         assert!(accepted.is_ok(), "{accepted:?}");
     }
+}
+
+/// Options with a certificate for `localhost`, an intermediate CA and a root. `change` gets the two CAs.
+fn chain(directory: &Path, change: impl FnOnce([&mut CertificateParams; 2])) -> TlsOptions {
+    let [leaf, mut intermediate, mut root] = ["localhost", "intermediate", "root"].map(|name| {
+        let mut parameters = CertificateParams::new([name.to_owned()]).unwrap();
+        parameters.distinguished_name.push(DnType::CommonName, name);
+        parameters
+    });
+    intermediate.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    root.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    change([&mut intermediate, &mut root]);
+    let new_key = || KeyPair::generate().unwrap();
+    let root = CertifiedIssuer::self_signed(root, new_key()).unwrap();
+    let intermediate = CertifiedIssuer::signed_by(intermediate, new_key(), &root).unwrap();
+    let key = new_key();
+    let leaf = leaf.signed_by(&key, &intermediate).unwrap();
+    let [own, trusted] = ["chain.pem", "root.pem"].map(|name| directory.join(name));
+    std::fs::write(&own, leaf.pem() + &intermediate.pem() + &key.serialize_pem()).unwrap();
+    std::fs::write(&trusted, root.pem()).unwrap();
+    TlsOptions::mutual(&own, &own, trusted)
+}
+
+/// `interop/go` compares many more chains with etcd.
+#[tokio::test]
+async fn the_fields_of_issuers_count_for_clients_and_servers() {
+    type Change = fn([&mut CertificateParams; 2]);
+    let cases: [(Change, Option<&str>); 10] = [
+        (|_| {}, None),
+        (|[_, root]| root.not_before = date_time_ymd(1950, 1, 1), None),
+        (|[_, root]| root.is_ca = IsCa::ExplicitNoCa, Some("`CN=root` is no CA")),
+        (|[_, root]| root.not_after = date_time_ymd(2020, 1, 1), Some("`CN=root` has expired")),
+        (|[_, root]| root.not_before = date_time_ymd(3000, 1, 1), Some("is not valid yet")),
+        (|[_, root]| root.is_ca = IsCa::Ca(BasicConstraints::Constrained(0)), Some("pathlen")),
+        (|[_, root]| root.key_usages = vec![KeyUsagePurpose::CrlSign], Some("keyCertSign")),
+        (
+            |[ca, _]| ca.key_usages = vec![KeyUsagePurpose::CrlSign],
+            Some("`CN=intermediate` may not"),
+        ),
+        (
+            |[_, root]| root.extended_key_usages = vec![ExtendedKeyUsagePurpose::CodeSigning],
+            Some("extendedKeyUsage"),
+        ),
+        (
+            |[_, root]| {
+                root.custom_extensions =
+                    vec![CustomExtension::from_oid_content(&[1, 2, 3], vec![])];
+                root.custom_extensions[0].set_criticality(true);
+            },
+            Some("critical extension"),
+        ),
+    ];
+    let directory = tempfile::tempdir().unwrap();
+    for (change, refusal) in cases {
+        let checking = chain(directory.path(), change);
+        let trusting = changed(checking.clone(), |it| {
+            (it.accept_any_server, it.require_client_certificate) = (true, false);
+        });
+        for (server, client) in [(&checking, &trusting), (&trusting, &checking)] {
+            match (connect(server.clone(), client.clone()).await, refusal) {
+                (Ok(_), None) => {}
+                (Err(error), Some(expected)) => assert!(error.contains(expected), "{error}"),
+                (result, expected) => panic!("{result:?}, expected {expected:?}"),
+            }
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_session_is_not_resumed_after_its_authority_has_expired() {
+    let directory = tempfile::tempdir().unwrap();
+    let end = SystemTime::now() + Duration::from_secs(3);
+    let options = chain(directory.path(), |[_, root]| root.not_after = end.into());
+    let client = Tls::load(changed(options.clone(), |it| it.accept_any_server = true)).unwrap();
+    let server = Tls::load(options).unwrap();
+    // Each connection resumes the session of the previous one.
+    let refusal = loop {
+        match exchange(None, &server, &client).await {
+            Ok(_) => assert!(SystemTime::now() < end + Duration::from_secs(20)),
+            Err(refusal) => break refusal,
+        }
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    };
+    assert!(refusal.contains("`CN=root` has expired"), "{refusal}");
 }
 
 #[tokio::test]

@@ -1,0 +1,77 @@
+//! Why a certificate is refused, if `rustls` has no error for it.
+
+use crate::error::VERSION_1;
+use rustls::{CertificateError, Error, OtherError};
+use std::fmt;
+use std::sync::Arc;
+
+#[derive(Debug)]
+pub(crate) enum Refusal {
+    CommonName(Option<String>),
+    HostName,
+    Invalid,
+    InvalidIssuer,
+    Version1,
+    /// A certificate of the path has a flaw. `issuer` is its subject; `None` for the leaf.
+    Path {
+        issuer: Option<String>,
+        flaw: Flaw,
+    },
+}
+
+/// What is wrong with a certificate at its place in a path.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Flaw {
+    Expired,
+    NotValidYet,
+    Malformed,
+    CriticalExtension,
+    ExtendedKeyUsage,
+    NoAuthority,
+    KeyUsage,
+    PathLength,
+    UncheckableName,
+    Policy,
+}
+
+impl fmt::Display for Refusal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::CommonName(Some(name)) => write!(f, "its common name `{name}` is not allowed"),
+            Self::CommonName(None) => f.write_str("it has no common name, and some are required"),
+            Self::HostName => f.write_str("it is not valid for any of the allowed host names"),
+            Self::Invalid => f.write_str("it cannot be parsed"),
+            Self::InvalidIssuer => {
+                f.write_str("it comes with a malformed certificate of an issuer")
+            }
+            Self::Version1 => f.write_str(VERSION_1),
+            Self::Path { issuer: None, flaw } => write!(f, "it {flaw}"),
+            Self::Path { issuer: Some(name), flaw } => write!(f, "its issuer `{name}` {flaw}"),
+        }
+    }
+}
+
+impl fmt::Display for Flaw {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Expired => "has expired",
+            Self::NotValidYet => "is not valid yet",
+            Self::Malformed => "has a malformed serial number or extension",
+            Self::CriticalExtension => "has a critical extension that is not supported",
+            Self::ExtendedKeyUsage => "does not allow this use in extendedKeyUsage",
+            Self::NoAuthority => "is no CA: basicConstraints lacks CA:TRUE",
+            Self::KeyUsage => "may not sign certificates: keyUsage lacks keyCertSign",
+            Self::PathLength => "allows fewer intermediate CAs (pathlen)",
+            Self::UncheckableName => "has a name that the name constraints cannot be applied to",
+            Self::Policy => "has a policy constraint or mapping that the path does not satisfy",
+        })
+    }
+}
+
+impl std::error::Error for Refusal {}
+
+impl From<Refusal> for Error {
+    fn from(refusal: Refusal) -> Self {
+        CertificateError::Other(OtherError(Arc::new(refusal))).into()
+    }
+}
