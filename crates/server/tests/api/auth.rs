@@ -74,6 +74,23 @@ fn refusal<T: std::fmt::Debug>(result: Result<T, Status>) -> String {
 }
 
 #[tokio::test]
+async fn no_password_matches_after_a_change_to_none() {
+    let server = start_with(limits(), ConnectionLimits::default()).await;
+    let mut root = enable(&server).await;
+    let change = pb::AuthUserChangePasswordRequest { name: "alice".into(), ..Default::default() };
+    root.user_change_password(change.clone()).await.unwrap();
+    for password in ["", "alice's password"] {
+        let login = pb::AuthenticateRequest { name: "alice".into(), password: password.into() };
+        assert!(refusal(root.authenticate(login).await).contains("authentication failed"));
+    }
+    let password = "alice's password".to_owned();
+    root.user_change_password(pb::AuthUserChangePasswordRequest { password, ..change })
+        .await
+        .unwrap();
+    log_in(&server, "alice").await;
+}
+
+#[tokio::test]
 async fn users_have_the_permissions_of_their_roles() {
     let server = start_with(limits(), ConnectionLimits::default()).await;
     let mut root = enable(&server).await;

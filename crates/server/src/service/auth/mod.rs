@@ -132,7 +132,8 @@ impl<B: Backend> Services<B> {
             Requirement::User => table.check_user(caller.as_deref())?,
             Requirement::Root => table.check_root(caller.as_deref())?,
             Requirement::Keys | Requirement::KeysOfMessages => {
-                let is_old = |caller: &Arc<Caller>| caller.revision < table.revision();
+                // As in etcd, this includes a later revision, as from before a restore.
+                let is_old = |caller: &Arc<Caller>| caller.revision != table.revision();
                 if self.auth().tokens.end_with_changes() && caller.as_ref().is_some_and(is_old) {
                     return Err(AuthError::OldRevision.into());
                 }
@@ -296,7 +297,7 @@ impl<B: Backend> Services<B> {
             Method::UserChangePassword => {
                 let pb::AuthUserChangePasswordRequest { name, password, hashed_password } =
                     decode(message)?;
-                let password = passwords.hash(password, &hashed_password, call).await?;
+                let password = passwords.changed_hash(password, &hashed_password, call).await?;
                 AuthCommand::ChangePassword { name, password }
             }
             other => return command_without_password(other, message),

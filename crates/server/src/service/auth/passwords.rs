@@ -74,6 +74,20 @@ impl Passwords {
         hash.map(PasswordHash).map_err(failed)
     }
 
+    /// The hash that replaces a user's password. As in etcd, a change to nothing leaves a hash that no
+    /// password matches.
+    pub(super) async fn changed_hash(
+        &self,
+        password: String,
+        hashed: &str,
+        call: Call,
+    ) -> Result<PasswordHash, Status> {
+        if password.is_empty() && hashed.is_empty() {
+            return Ok(PasswordHash(String::new()));
+        }
+        self.hash(password, hashed, call).await
+    }
+
     fn foreign_hash(&self, hashed: &str) -> Option<PasswordHash> {
         let hash = String::from_utf8(STANDARD.decode(hashed).ok()?).ok()?;
         let parts: bcrypt::HashParts = hash.parse().ok()?;
@@ -81,7 +95,7 @@ impl Passwords {
         is_affordable.then_some(PasswordHash(hash))
     }
 
-    /// Whether the password is correct. Without a hash it is not, but this takes the same time, so that
+    /// Whether the password is correct. Without a valid hash it is not, but this takes the same time, so that
     /// the time does not show which users exist.
     pub(super) async fn verify(
         &self,
@@ -91,8 +105,8 @@ impl Passwords {
     ) -> Result<bool, Status> {
         let (cost, decoy) = (self.cost, Arc::clone(&self.decoy));
         self.run(call, move || {
-            if let Some(PasswordHash(hash)) = hash {
-                return bcrypt::verify(password, &hash).unwrap_or(false);
+            if let Some(Ok(is_correct)) = hash.map(|hash| bcrypt::verify(&password, &hash.0)) {
+                return is_correct;
             }
             let hash = decoy.get_or_init(|| bcrypt::hash("", cost).unwrap_or_default());
             let _ = bcrypt::verify(password, hash);

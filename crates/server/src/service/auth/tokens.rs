@@ -18,12 +18,16 @@ use parking_lot::Mutex;
 use serde_json::{Value, json};
 use std::collections::{HashMap, HashSet};
 use std::fmt;
+use std::hash::{BuildHasher as _, RandomState};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::time::Instant;
 
 /// The default lifetime of a token, as in etcd.
 const TTL: Duration = Duration::from_secs(300);
+
+/// The latest end of a token, in seconds since 1970: the last second of the year 9999.
+const END_MAX: u64 = 253_402_300_799;
 
 /// How many tokens of each kind a member remembers.
 const REMEMBERED_MAX: usize = 50_000;
@@ -81,8 +85,10 @@ pub(super) struct Tokens {
     kind: TokenType,
     /// The tokens that this member has verified, so that most calls need no cryptography.
     verified: Mutex<Verified>,
-    /// Tokens that clients send although authentication is disabled.
-    ineffective: Mutex<HashSet<AuthToken>>,
+    /// The hashes of tokens that clients send although authentication is disabled. Such tokens can be
+    /// any text, so they are not kept.
+    ineffective: Mutex<HashSet<u64>>,
+    hasher: RandomState,
 }
 
 #[derive(Default)]
@@ -121,21 +127,28 @@ impl Entry {
 
 impl Tokens {
     pub(super) fn new(kind: TokenType) -> Self {
-        Self { kind, verified: Mutex::default(), ineffective: Mutex::default() }
+        Self {
+            kind,
+            verified: Mutex::default(),
+            ineffective: Mutex::default(),
+            hasher: RandomState::new(),
+        }
     }
 
     /// Whether authentication was disabled when a client last sent this token. Clients continue to send
     /// their tokens after it was disabled, and only the first call needs to confirm that.
     pub(super) fn is_ineffective(&self, token: &AuthToken) -> bool {
-        self.ineffective.lock().contains(token)
+        let hash = self.hasher.hash_one(token);
+        self.ineffective.lock().contains(&hash)
     }
 
     pub(super) fn set_ineffective(&self, token: &AuthToken) {
+        let hash = self.hasher.hash_one(token);
         let mut ineffective = self.ineffective.lock();
         if ineffective.len() >= REMEMBERED_MAX {
             ineffective.clear();
         }
-        ineffective.insert(token.clone());
+        ineffective.insert(hash);
     }
 
     /// Whether tokens end with every change of users and roles.
@@ -147,14 +160,15 @@ impl Tokens {
     /// etcd's.
     pub(super) fn issue(&self, user: &str, table: &AuthTable) -> Result<String, Status> {
         let sign = |signer: &Signer, ttl: Duration| {
-            let ends = seconds_since_1970().saturating_add(ttl.as_secs());
+            let ends = seconds_since_1970().saturating_add(ttl.as_secs()).min(END_MAX);
             let claims = json!({ "username": user, "revision": table.revision(), "exp": ends });
             signer.sign(&claims).ok_or(VERIFY_ONLY)
         };
         match &self.kind {
             TokenType::Simple { ttl } => {
-                let key = table.token_key().ok_or(Status::AUTH_NOT_ENABLED)?;
-                sign(&Signer::of_secret(&key.0), *ttl)
+                // The end is in whole seconds, and the token must last for all of `ttl`.
+                let ttl = ttl.saturating_add(Duration::from_secs(1));
+                sign(&shared_signer(table).ok_or(Status::AUTH_NOT_ENABLED)?, ttl)
             }
             TokenType::Jwt(keys) => sign(&keys.signer, keys.ttl),
         }
@@ -199,18 +213,14 @@ impl Tokens {
         now: Instant,
     ) -> Option<Arc<Caller>> {
         let claims = match &self.kind {
-            TokenType::Simple { .. } => {
-                Signer::of_secret(&table.token_key()?.0).verify(token.as_str())?
-            }
+            TokenType::Simple { .. } => shared_signer(table)?.verify(token.as_str())?,
             TokenType::Jwt(keys) => keys.signer.verify(token.as_str())?,
         };
         let user = claims.get("username")?.as_str()?.to_owned();
         let revision = claims.get("revision")?.as_u64()?;
         // Other programs may issue tokens without an end.
         let left = match claims.get("exp") {
-            Some(exp) => {
-                Some(Duration::from_secs(seconds(exp)?.checked_sub(seconds_since_1970())?))
-            }
+            Some(exp) => Some(time(exp)?.duration_since(SystemTime::now()).ok()?),
             None => None,
         };
         let left = match (&self.kind, left) {
@@ -227,9 +237,14 @@ impl Tokens {
     }
 }
 
-/// A time in a token, which may have a fraction.
-fn seconds(value: &Value) -> Option<u64> {
-    value.as_u64().or_else(|| value.as_f64().map(|seconds| seconds as u64))
+/// Signs and verifies `simple` tokens. `None` while authentication is disabled.
+fn shared_signer(table: &AuthTable) -> Option<Signer> {
+    Signer::of_secret(&table.token_key()?.0)
+}
+
+/// A time in a token. As in etcd, a fraction of a second is dropped.
+fn time(value: &Value) -> Option<SystemTime> {
+    UNIX_EPOCH.checked_add(Duration::from_secs(value.as_f64()? as u64))
 }
 
 fn seconds_since_1970() -> u64 {
