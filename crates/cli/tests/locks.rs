@@ -3,9 +3,10 @@
 mod common;
 
 use common::cluster::Cluster;
-use common::{DRIFTLESS, LoggedProcess, command, signal};
+use common::{DRIFTLESS, LoggedProcess, command, is_alive, signal};
 use rustix::process::Signal;
-use std::process::Command;
+use std::io::Write as _;
+use std::process::{Command, Stdio};
 
 /// A command for the members that run now.
 fn with(cluster: &Cluster, name: &str, arguments: &[&str]) -> Command {
@@ -32,6 +33,47 @@ fn a_command_runs_while_it_holds_the_lock() {
     let output = with(&cluster, "lock", &["l", "/no/such/program"]).output().unwrap();
     assert_eq!(output.status.code(), Some(1));
     assert_eq!(keys(&cluster, "l/"), [""; 0]);
+}
+
+/// Starts a child, an orphan and a process in a session of its own, which each print their ID.
+const JOB: &str = "work='echo pid $$; exec sleep 60'
+    (sh -c \"$work\" &)
+    setsid sh -c \"$work\" &
+    sh -c \"$work\"; true";
+
+#[test]
+fn all_processes_of_a_command_end_before_the_lock_is_left() {
+    let cluster = Cluster::of_three();
+    for is_lost in [true, false] {
+        let mut holder =
+            LoggedProcess::spawn(with(&cluster, "lock", &["--ttl", "6", "l", "sh", "-c", JOB]));
+        let pids = [(); 3].map(|()| holder.expect("pid ")[4..].parse::<i32>().unwrap());
+        if is_lost {
+            cluster.exec(&["lease", "revoke", &keys(&cluster, "l/")[0][2..]]);
+        } else {
+            signal(holder.pid(), Signal::TERM);
+        }
+        common::eventually("the holder ends", || (!is_alive(holder.pid())).then_some(()));
+        assert_eq!(pids.map(is_alive), [false; 3]);
+        assert_eq!(holder.ended().code(), Some(if is_lost { 1 } else { 128 + 15 }));
+    }
+}
+
+#[test]
+fn a_command_can_read_from_the_terminal() {
+    if command("script").arg("--version").output().is_err() {
+        return eprintln!("SKIPPED: the terminal needs `script` from util-linux");
+    }
+    let cluster = Cluster::of_three();
+    let endpoints = cluster.client().endpoints;
+    let job = "read code </dev/tty; exit $code";
+    let line = format!("'{DRIFTLESS}' lock --endpoints {endpoints} l sh -c '{job}'");
+    let mut script = command("script");
+    script.args(["-qec", &line, "/dev/null"]).stdin(Stdio::piped()).stdout(Stdio::null());
+    let mut terminal = script.spawn().unwrap();
+    terminal.stdin.as_ref().unwrap().write_all(b"7\n").unwrap();
+    let status = common::eventually("the command ends", || terminal.try_wait().unwrap());
+    assert_eq!(status.code(), Some(7));
 }
 
 /// One client holds the lock and another waits while the leader is killed.

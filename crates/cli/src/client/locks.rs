@@ -2,6 +2,7 @@
 
 use super::Connection;
 use super::cluster::Cluster;
+use super::job::Job;
 use super::keys::kv_json;
 use super::leases::{grant_lease, renew, revoke_lease};
 use crate::failure::{Context as _, Failure};
@@ -9,7 +10,6 @@ use crate::output::{print, print_json, readable};
 use clap::Args;
 use driftless_server::pb;
 use driftless_server::pb::client::{ElectionClient, LockClient};
-use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
 use std::cell::Cell;
 use std::ffi::OsString;
@@ -17,7 +17,7 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::process::ExitStatusExt as _;
 use std::process::ExitStatus;
 use std::time::Duration;
-use tokio::process::{Child, Command};
+use tokio::process::Command;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
@@ -32,7 +32,7 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 #[command(after_help = "\
 Only one client at a time holds a lock; the others wait in the order in which they came. The lock is
 released when the command ends, or without one when you press Ctrl-C. It is lost if this program cannot
-renew its lease for --ttl seconds; then the command is stopped.
+renew its lease for --ttl seconds; then the command is stopped, with all processes that it has started.
 
 The command gets the key of the lock in ETCD_LOCK_KEY, and a fencing token in ETCD_LOCK_REV: a number
 that is higher for each later holder. Its exit code becomes that of this program.
@@ -171,9 +171,9 @@ pub(super) async fn lock(arguments: &LockArguments) -> Result<(), Failure> {
         command.args(options);
         command.env("ETCD_LOCK_KEY", std::ffi::OsStr::from_bytes(&key));
         command.env("ETCD_LOCK_REV", fencing_token.to_string());
-        let child = command.spawn().context(format!("cannot run {}", program.display()));
-        let status = match child {
-            Ok(child) => run_child(child, &session).await,
+        let job = Job::start(&mut command).context(format!("cannot run {}", program.display()));
+        let status = match job {
+            Ok(job) => run_job(job, &session).await,
             Err(failure) => Err(failure),
         };
         let released = session.end().await;
@@ -188,31 +188,24 @@ pub(super) async fn lock(arguments: &LockArguments) -> Result<(), Failure> {
 }
 
 /// Waits for a command. If the lock is lost, the command is stopped.
-async fn run_child(mut child: Child, session: &Session) -> Result<ExitStatus, Failure> {
-    let pid = child.id().and_then(|id| Pid::from_raw(id.cast_signed()));
-    let terminate = || {
-        if let Some(pid) = pid {
-            // It may have ended.
-            let _ = kill_process(pid, Signal::TERM);
-        }
-    };
+async fn run_job(mut job: Job, session: &Session) -> Result<ExitStatus, Failure> {
     let mut interrupt = signal(SignalKind::interrupt()).context("cannot handle signals")?;
     let mut termination = signal(SignalKind::terminate()).context("cannot handle signals")?;
     let lost = session.lost();
     tokio::pin!(lost);
     loop {
         tokio::select! {
-            status = child.wait() => return status.context("cannot wait for the command"),
+            status = job.wait() => return status.context("cannot wait for the command"),
             failure = &mut lost => {
-                terminate();
-                if timeout(STOP_TIMEOUT, child.wait()).await.is_err() {
-                    child.kill().await.context("cannot stop the command")?;
+                job.terminate();
+                if timeout(STOP_TIMEOUT, job.wait()).await.is_err() {
+                    job.kill().await;
                 }
                 return Err(failure);
             }
             // The terminal sends it to the command too.
             _ = interrupt.recv() => {}
-            _ = termination.recv() => terminate(),
+            _ = termination.recv() => job.terminate(),
         }
     }
 }

@@ -7,6 +7,7 @@ mod connector;
 mod endpoints;
 mod follow;
 mod inspect;
+mod job;
 mod keys;
 mod leases;
 mod load;
