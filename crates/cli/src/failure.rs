@@ -1,5 +1,6 @@
 //! Errors of commands, and their exit codes.
 
+use crate::output::escape_within_lines;
 use std::fmt::{self, Display};
 use std::io;
 use std::process::ExitCode;
@@ -46,7 +47,7 @@ impl Failure {
         // If stderr is closed too, the message is lost.
         let _ = io::Write::write_all(
             &mut io::stderr(),
-            format!("driftless: {}\n", message.trim_end()).as_bytes(),
+            format!("driftless: {}\n", escape_within_lines(message.trim_end())).as_bytes(),
         );
         code
     }
@@ -56,7 +57,7 @@ impl Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Failed(message) | Self::Unreachable(message) | Self::Absent(message) => {
-                f.write_str(message)
+                f.write_str(&escape_within_lines(message))
             }
             Self::Command(code) => write!(f, "a command ended with exit code {code}"),
             Self::OutputClosed => f.write_str("the output was closed"),

@@ -3,16 +3,29 @@
 use crate::failure::{Failure, output_failed};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use driftless_server::escape_controls;
 use serde::Serialize;
 use serde_json::Value;
 use std::io::Write as _;
 
-/// Writes to stdout and flushes it, so that a pipe gets each line at once.
+/// Writes to stdout and flushes it, so that a pipe gets each line at once. Control characters other than
+/// line breaks are escaped.
 pub(crate) fn print(text: &str) -> Result<(), Failure> {
-    print_bytes(text.as_bytes())
+    print_bytes(escape_within_lines(text).as_bytes())
 }
 
-/// Like [`print()`], for any bytes.
+/// Escapes all control characters but line breaks.
+pub(crate) fn escape_within_lines(text: &str) -> String {
+    join_lines(text.split('\n'))
+}
+
+/// One line for each item, whatever it contains.
+pub(crate) fn join_lines(items: impl IntoIterator<Item = impl AsRef<str>>) -> String {
+    let lines = items.into_iter().map(|item| escape_controls(item.as_ref()).into_owned());
+    lines.collect::<Vec<_>>().join("\n")
+}
+
+/// Like [`print()`], for any bytes, which are written as they are.
 pub(crate) fn print_bytes(bytes: &[u8]) -> Result<(), Failure> {
     let mut stdout = std::io::stdout().lock();
     stdout.write_all(bytes).and_then(|()| stdout.flush()).map_err(|error| output_failed(&error))
@@ -20,10 +33,9 @@ pub(crate) fn print_bytes(bytes: &[u8]) -> Result<(), Failure> {
 
 /// One line of JSON.
 pub(crate) fn print_json(value: &impl Serialize) -> Result<(), Failure> {
-    let mut line = serde_json::to_vec(value)
+    let line = serde_json::to_string(value)
         .map_err(|error| Failure::new(format!("cannot write the output as JSON: {error}")))?;
-    line.push(b'\n');
-    print_bytes(&line)
+    print(&(line + "\n"))
 }
 
 /// Longer cells do not widen their column.
@@ -47,7 +59,7 @@ impl Table {
 
     /// Adds a row.
     pub(crate) fn row<const COLUMNS: usize>(&mut self, cells: [String; COLUMNS]) {
-        self.rows.push(cells.into());
+        self.rows.push(cells.map(|cell| escape_controls(&cell).into_owned()).into());
     }
 
     /// The table as lines, each after `indent`.

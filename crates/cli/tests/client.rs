@@ -7,9 +7,11 @@ use common::{
     Client, DRIFTLESS, LoggedProcess, Up, command, driftless, eventually, failed, metric, signal,
     succeeded,
 };
+use driftless_tls::testing::Authority;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use std::io::Write as _;
+use std::path::Path;
 use std::process::Stdio;
 
 #[test]
@@ -232,4 +234,69 @@ fn an_isolated_member_returns_no_stale_data() {
     assert!(text.contains("may or may not"), "{text}");
     let count = ["get", "--prefix", "", "--count", "--serializable"];
     assert_eq!(client.exec(&[&count, &alone[..]].concat()), "0\n");
+}
+
+#[test]
+fn names_cannot_add_lines_or_control_the_terminal() {
+    let name = "a\nforged\x1b[2J\u{9b}";
+    let mut cluster = Cluster::of(1);
+    let (_, client_port, peer_port) = cluster.places[0].clone();
+    cluster.places[0] = (name.to_owned(), client_port, peer_port);
+    cluster.start(name, "new", &cluster.initial_cluster(1), &[]);
+    cluster.expect_ready(name);
+    let mut outputs = vec![cluster.process(name).output.join("\n")];
+    for arguments in [
+        &["user", "add", name, "--no-password"][..],
+        &["role", "add", name],
+        &["user", "grant-role", name, name],
+        &["user", "get", name],
+        &["user", "list"],
+        &["role", "list"],
+        &["role", "list", "--json"],
+        &["members"],
+        &["status"],
+        &["move-leader", name],
+    ] {
+        outputs.push(cluster.exec(arguments));
+    }
+    for output in outputs {
+        assert!(output.contains(r"a\nforged\u001b[2J\u009b"), "{output:?}");
+        assert!(!output.contains(['\x1b', '\u{9b}']) && !output.contains("\nforged"), "{output:?}");
+    }
+    assert_eq!(cluster.json(&["role", "list"])["roles"][0], name);
+}
+
+#[test]
+fn a_running_command_uses_its_replaced_certificate() {
+    let mut cluster = Cluster::of(2);
+    let [old, new] = ["old", "new"].map(|name| Authority::new(&cluster.home.path().join(name)));
+    let (server, client) = (old.issue("server", &["127.0.0.1"]), old.issue("client", &[]));
+    let option = |name: &str, path: &Path| format!("--{name}={}", path.display());
+    let url = format!("https://{}", cluster.endpoint("n2"));
+    let start = |cluster: &mut Cluster, trusted: &Authority| {
+        let options = [
+            &*format!("--listen-client-urls={url},http://{}", cluster.endpoint("n1")),
+            &option("cert-file", &server.certificate),
+            &option("key-file", &server.key),
+            &option("trusted-ca-file", &trusted.certificate()),
+        ];
+        cluster.start("n1", "new", &cluster.initial_cluster(1), &options);
+        cluster.expect_ready("n1");
+    };
+    start(&mut cluster, &old);
+    let mut watch = command(DRIFTLESS);
+    watch.args(["watch", "k", "--rev=1", "--timeout=60", "--endpoints", &url]);
+    watch.args([option("cacert", &old.certificate()), option("cert", &client.certificate)]);
+    watch.arg(option("key", &client.key));
+    let mut watch = LoggedProcess::spawn(watch);
+    cluster.exec(&["put", "k", "before"]);
+    watch.expect("before");
+
+    let renewed = new.issue("client", &[]);
+    std::fs::rename(renewed.certificate, client.certificate).unwrap();
+    std::fs::rename(renewed.key, client.key).unwrap();
+    cluster.stop("n1");
+    start(&mut cluster, &new);
+    cluster.exec(&["put", "k", "after"]);
+    watch.expect("after");
 }

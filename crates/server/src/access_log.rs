@@ -4,6 +4,7 @@
 //! disk delays no call. If the list is full, records are dropped and counted.
 
 use crate::client::Client;
+use crate::escape::escape_controls;
 use crate::grpc::Method;
 use crate::logger::timestamp;
 use crate::status::Code;
@@ -21,6 +22,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// How many records may wait.
 const RECORDS_MAX: usize = 32 << 10;
+/// How many are written at once. As text, a record can be five times as large.
+const BATCH_RECORDS: usize = 1 << 10;
 /// How often they are written.
 const INTERVAL: Duration = Duration::from_millis(100);
 /// How long the last ones may delay the end of the process.
@@ -123,11 +126,14 @@ impl Queue {
     /// Writes all records.
     fn write(&self, file: &mut LogFile) {
         let records = std::mem::take(&mut *self.records.lock());
-        if records.is_empty() {
-            return;
+        for batch in records.chunks(BATCH_RECORDS) {
+            self.write_batch(batch, file);
         }
+    }
+
+    fn write_batch(&self, records: &[(SystemTime, AccessRecord)], file: &mut LogFile) {
         let mut text = String::with_capacity(records.len() * 256);
-        for (time, record) in &records {
+        for (time, record) in records {
             text.push_str(&line(*time, record));
             text.push('\n');
         }
@@ -189,7 +195,7 @@ fn line(time: SystemTime, record: &AccessRecord) -> String {
     insert("took_us", (record.took.as_micros() as u64).into());
     insert("received_bytes", record.received_bytes.into());
     insert("sent_bytes", record.sent_bytes.into());
-    Value::Object(object).to_string()
+    escape_controls(&Value::Object(object).to_string()).into_owned()
 }
 
 #[cfg(test)]

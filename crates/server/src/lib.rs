@@ -17,6 +17,7 @@ pub mod convert;
 mod data_dir;
 mod edge;
 mod error;
+mod escape;
 mod exposition;
 mod gateway;
 pub mod grpc;
@@ -46,6 +47,8 @@ pub use edge::{
     serve_connections,
 };
 pub use error::{OriginError, ServeError};
+#[doc(hidden)]
+pub use escape::escape_controls;
 pub use exposition::render as render_metrics;
 pub use metrics::Metrics;
 pub use serve::{run, serve};

@@ -1,5 +1,6 @@
 //! The log of the process, on standard error.
 
+use crate::escape::escape_controls;
 use driftless::LEADERSHIP_LOG_TARGET;
 use log::{LevelFilter, Log, Metadata, Record};
 use std::io::Write;
@@ -40,7 +41,7 @@ impl Log for Logger {
         let time = timestamp(now.as_secs(), now.subsec_millis());
         // A single write, so that lines of several threads do not mix. Errors cannot be
         // reported.
-        let line = format!("{time} {level} {}\n", record.args());
+        let line = format!("{time} {level} {}\n", escape_controls(&record.args().to_string()));
         let _ = std::io::stderr().lock().write_all(line.as_bytes());
     }
 

@@ -2,6 +2,7 @@
 
 use super::connector::Connector;
 use crate::failure::Failure;
+use driftless_server::escape_controls;
 use driftless_server::pb::{self, client::ClientChannel};
 use std::cell::Cell;
 use std::collections::VecDeque;
@@ -156,7 +157,7 @@ pub(crate) fn root_cause(error: &(dyn std::error::Error + 'static)) -> String {
     while let Some(deeper) = cause.source() {
         cause = deeper;
     }
-    cause.to_string()
+    escape_controls(&cause.to_string()).into_owned()
 }
 
 /// The error of a member, for a person.
@@ -167,6 +168,7 @@ pub(crate) fn describe(status: &Status) -> String {
         (_, "") => status.code().description(),
         (_, message) => message,
     };
+    let text = escape_controls(text);
     if is_unhealthy_cluster(status) {
         return format!(
             "{text}: nothing was changed. Retry after the member that received the request has \
@@ -176,7 +178,7 @@ pub(crate) fn describe(status: &Status) -> String {
     }
     match status.code() {
         Code::Unimplemented => format!("{text} (the server does not support this call)"),
-        Code::Unknown | Code::Unavailable => text.to_owned(),
+        Code::Unknown | Code::Unavailable => text.into_owned(),
         code => format!("{text} ({code:?})"),
     }
 }

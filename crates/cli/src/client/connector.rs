@@ -77,7 +77,7 @@ impl TlsArguments {
         }
     }
 
-    /// Loads the certificates.
+    /// Loads the certificates. When their files are replaced, new connections use the new ones.
     pub(crate) fn connector(&self) -> Result<Connector, Failure> {
         let file = |given: &Option<PathBuf>, option| {
             given.clone().or_else(|| variable(option).map(PathBuf::from))
@@ -110,6 +110,7 @@ impl TlsArguments {
             || options.trusted_ca_file.is_some()
             || options.identity.is_some();
         let tls = Tls::load(options).map_err(|error| Failure::new(error.to_string()))?;
+        tls.reload_changed_files().context("cannot watch the certificates")?;
         Ok(Connector { tls, by_default, credentials: None })
     }
 }

@@ -5,7 +5,7 @@ use super::cluster::{Cluster, Endpoint, accepts_connections, describe};
 use super::connector::Connector;
 use super::load::Load;
 use crate::failure::Failure;
-use crate::output::{Table, human_bytes, print, print_json};
+use crate::output::{Table, human_bytes, join_lines, print, print_json};
 use clap::Args;
 use driftless_server::pb;
 use driftless_server::pb::client::{ClusterClient, LoadClient, MaintenanceClient};
@@ -280,7 +280,7 @@ fn status_errors(statuses: &[MemberStatus]) -> Option<String> {
             }
         }
     }
-    (!errors.is_empty()).then(|| errors.join("\n"))
+    (!errors.is_empty()).then(|| join_lines(errors))
 }
 
 fn is_witness(member: &pb::Member) -> bool {

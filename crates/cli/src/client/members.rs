@@ -6,6 +6,7 @@ use super::inspect::{MembersArguments, member_json, member_list, members};
 use crate::failure::Failure;
 use crate::output::{print, print_json};
 use clap::{Args, Subcommand};
+use driftless_server::escape_controls;
 use driftless_server::pb;
 use driftless_server::pb::client::{ClusterClient, MaintenanceClient};
 use serde_json::{Value, json};
@@ -165,6 +166,8 @@ async fn add(arguments: AddArguments) -> Result<(), Failure> {
         () => "votes when it has caught up",
     };
     let urls = added.peer_urls.join(",");
+    let [name, urls, initial_cluster] =
+        [&name, &urls, &initial_cluster].map(|it| escape_controls(it));
     print(&format!(
         "added {name} as member {:x} of cluster {cluster_id:x}; it {votes}\n\
          Start it with these options, and its own client URLs:\n\
@@ -339,7 +342,7 @@ fn display_name(member: &pb::Member) -> String {
     if member.name.is_empty() {
         format!("member {:x}", member.id)
     } else {
-        format!("{} ({:x})", member.name, member.id)
+        format!("{} ({:x})", escape_controls(&member.name), member.id)
     }
 }
 

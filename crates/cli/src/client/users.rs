@@ -5,9 +5,10 @@ use super::cluster::Cluster;
 use super::keys::range;
 use super::login::read_password;
 use crate::failure::Failure;
-use crate::output::{insert_bytes, print, print_json, readable};
+use crate::output::{insert_bytes, join_lines, print, print_json, readable};
 use bytes::Bytes;
 use clap::{Args, Subcommand, ValueEnum};
+use driftless_server::escape_controls;
 use driftless_server::pb;
 use driftless_server::pb::client::{AuthClient, ClientChannel};
 use serde_json::{Map, Value, json};
@@ -406,7 +407,11 @@ async fn change(
             call(&cluster, &mut AuthClient::new(channel)).await
         })
         .await?;
-    if connection.json { print_json(&json!({})) } else { print(&format!("{done}\n")) }
+    if connection.json {
+        print_json(&json!({}))
+    } else {
+        print(&format!("{}\n", escape_controls(done)))
+    }
 }
 
 async fn read<T>(
@@ -430,7 +435,7 @@ fn print_names(connection: &Connection, what: &str, names: &[String]) -> Result<
     if names.is_empty() {
         print(&format!("no {what}\n"))
     } else {
-        print(&format!("{}\n", names.join("\n")))
+        print(&format!("{}\n", join_lines(names)))
     }
 }
 
