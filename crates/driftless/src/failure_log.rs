@@ -11,6 +11,9 @@ const REPEAT_INTERVAL: Duration = Duration::from_secs(600);
 /// The maximum number of messages that are stored, to recognise repetitions.
 const REMEMBERED_MAX: usize = 1000;
 
+/// Longer messages are cut. They can contain what an unknown caller has sent.
+const CHARS_MAX: usize = 1000;
+
 /// Logs why connections are refused.
 #[derive(Debug, Default)]
 pub struct FailureLog {
@@ -20,7 +23,10 @@ pub struct FailureLog {
 
 impl FailureLog {
     /// Logs a message, which should name the host and not its port.
-    pub fn log(&self, message: String) {
+    pub fn log(&self, mut message: String) {
+        if let Some((end, _)) = message.char_indices().nth(CHARS_MAX) {
+            message = message[..end].to_owned();
+        }
         let mut warned = self.warned.lock();
         if warned.get(&message).is_some_and(|last| last.elapsed() < REPEAT_INTERVAL) {
             return log::debug!("{message}");

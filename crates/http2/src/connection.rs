@@ -273,6 +273,13 @@ impl<F: RequestFields> Connection<F> {
         self.streams.len()
     }
 
+    /// An estimate of the memory that grows with what the peer sends, or does not read. This looks at
+    /// every stream.
+    pub fn held_bytes(&self) -> usize {
+        let header_block = self.header_block.as_ref().map_or(0, |block| block.bytes.capacity());
+        header_block + self.streams.held_bytes() + self.output.capacity()
+    }
+
     /// Sends a ping, to check that the peer is alive.
     pub fn ping(&mut self) {
         frame::put_ping(self.output.buffer(), 0, PING_KEEPALIVE);

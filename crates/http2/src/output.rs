@@ -29,6 +29,10 @@ impl Output {
         self.buffer.len() - self.sent
     }
 
+    pub(crate) fn capacity(&self) -> usize {
+        self.buffer.capacity()
+    }
+
     /// The first `bytes` of [`Self::unsent`] were sent.
     pub(crate) fn advance(&mut self, bytes: usize) {
         assert!(bytes <= self.len());

@@ -84,6 +84,13 @@ impl Streams {
         self.slots.get_mut(key)
     }
 
+    /// The memory of the streams, with their pending data.
+    pub(crate) fn held_bytes(&self) -> usize {
+        let pending = self.slots.iter().flat_map(|(_, stream)| &stream.pending);
+        let pending: usize = pending.map(|bytes| size_of::<Bytes>() + bytes.len()).sum();
+        self.slots.capacity() * size_of::<Stream>() + pending
+    }
+
     pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = (StreamKey, &mut Stream)> {
         self.slots.iter_mut()
     }

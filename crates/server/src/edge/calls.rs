@@ -110,7 +110,7 @@ impl StreamCall {
         format: MessageFormat,
     ) -> Self {
         let (responses, frames) = mpsc::channel(STREAM_QUEUE);
-        let (end, ended) = oneshot::channel();
+        let (mut end, ended) = oneshot::channel();
         let (writer, body) = request_body();
         let encoding = format.encoding();
         let mut timer = CallTimer::begin(&services, method, token.as_ref());
@@ -119,9 +119,13 @@ impl StreamCall {
             FramedRequests { body, buffer: MessageBuffer::new(format), meter: Arc::clone(&meter) };
         tokio::spawn(async move {
             let stream = pin!(services.stream(method, requests, responses, call, token));
-            let status = match yielding_to_consensus(services.backend(), stream).await {
-                Ok(()) => Status::new(Code::Ok, ""),
-                Err(status) => status,
+            let status = tokio::select! {
+                biased;
+                result = yielding_to_consensus(services.backend(), stream) => {
+                    result.err().unwrap_or(Status::new(Code::Ok, ""))
+                }
+                // The call may wait for a leader, and its memory counts only while its stream is open.
+                () = end.closed() => return,
             };
             timer.end_answered(&services, status.code);
             let _ = end.send(status);

@@ -10,7 +10,7 @@ use super::listen::ConnectionLimits;
 use super::page::{JSON, Page};
 use crate::backend::Backend;
 use crate::gateway::{Documents, Message, Route, find_route, to_json, to_protobuf};
-use crate::grpc::{CallMetadata, Kind, OVERHEAD_BYTES_MAX, PREFIX_BYTES};
+use crate::grpc::{CallMetadata, Kind, PREFIX_BYTES};
 use crate::metrics::{CallTimer, StreamMeter};
 use crate::service::{Call, Requests, Services, off_thread};
 use crate::status::{Code, Status};
@@ -73,7 +73,7 @@ pub(super) fn start<B: Backend>(
     let services = services.without_certificate_user();
     let (parts, response) = mpsc::channel(QUEUE);
     let GatewayRequest { route, metadata, content_length } = request;
-    let message_bytes_max = services.limits().request_bytes_max.saturating_add(OVERHEAD_BYTES_MAX);
+    let message_bytes_max = services.message_bytes_max(route.method);
     let mut body = JsonBody {
         body,
         documents: Documents::default(),

@@ -4,11 +4,13 @@ use super::access::Target;
 use super::body::Pieces;
 use super::gateway::{self, GatewayRequest, Part};
 use super::listen::ConnectionLimits;
+use super::memory::{HTTP1_BYTES, idle_bytes};
 use super::operator;
 use super::page::{JSON, Page};
 use crate::backend::Backend;
 use crate::grpc::CallMetadata;
 use crate::service::Services;
+use crate::service::auth::Account;
 use crate::status::{Code, Status};
 use bytes::Bytes;
 use driftless_http2::HttpMethod;
@@ -28,6 +30,7 @@ type ResponseBody = Either<Full<Bytes>, Lines>;
 /// Responds to a request. `is_encrypted`: the client uses TLS.
 pub(super) async fn respond<B: Backend>(
     services: Services<B>,
+    account: &Account,
     limits: &ConnectionLimits,
     is_encrypted: bool,
     request: Request<Incoming>,
@@ -62,6 +65,7 @@ pub(super) async fn respond<B: Backend>(
             for (name, value) in &head.headers {
                 metadata.heed(name.as_str().as_bytes(), value.as_bytes());
             }
+            services.exempt_user(account, metadata.token.as_ref());
             let content_length = body.size_hint().exact();
             let request = GatewayRequest { route, metadata, content_length };
             let mut parts = gateway::start(&services, limits, request, body);
@@ -78,6 +82,7 @@ pub(super) async fn respond<B: Backend>(
     };
     let page = Page { origin, ..page };
     let text = page.text.clone();
+    account.set(idle_bytes(is_encrypted) + HTTP1_BYTES + text.len());
     Ok(response(&page, Either::Left(Full::new(text))))
 }
 

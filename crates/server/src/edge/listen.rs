@@ -4,12 +4,14 @@ use super::access::HttpAccess;
 use super::fast_path::FastPath;
 use super::http1::respond;
 use super::http2;
+use super::memory::{CONNECTION_BYTES, HTTP1_BYTES};
 use super::opening::{Opened, open};
 use super::runtimes::Runtimes;
 use super::socket::{ClientPort, Encryption, Socket};
 use crate::backend::Backend;
 use crate::client::Client;
 use crate::service::Services;
+use crate::service::auth::Account;
 use crate::yielding::yielding_to_consensus;
 use driftless::FailureLog;
 use driftless_tls::Stream;
@@ -71,6 +73,9 @@ impl Default for ConnectionLimits {
 /// How long an HTTP/1.1 connection may be idle: longer than the interval of monitoring systems.
 const HTTP1_PAUSE_MAX: Duration = Duration::from_secs(3600);
 
+const OUT_OF_MEMORY: &str =
+    "connections without a user hold too much memory: closing the largest ones";
+
 /// Serves clients on this port until `stop` is `true` or its sender is dropped. Then it accepts no
 /// more connections, waits for the calls in progress for as long as `limits.grace`, and returns.
 pub async fn serve_connections<B: Backend>(
@@ -117,11 +122,18 @@ pub(crate) async fn serve_connections_on<B: Backend>(
                     let (encryption, failures) = (encryption.clone(), failures.clone());
                     let fast_path = runtimes.fast_path.clone();
                     async move |stream| {
-                        let opening = (encryption, failures);
+                        let (account, closed) = services.open_account();
+                        let opening = (encryption, account, &*failures);
                         let own = services.clone();
-                        let served =
-                            serve_connection(stream, opening, own, limits, stop, fast_path);
-                        yielding_to_consensus(services.backend(), Box::pin(served).as_mut()).await;
+                        let mut served = Box::pin(serve_connection(
+                            stream, opening, own, limits, stop, fast_path,
+                        ));
+                        tokio::select! {
+                            biased;
+                            Ok(()) = closed => failures.log(OUT_OF_MEMORY.to_owned()),
+                            () = yielding_to_consensus(services.backend(), served.as_mut()) => {}
+                        }
+                        drop(served);
                         drop(slot);
                     }
                 };
@@ -154,16 +166,18 @@ pub(crate) async fn serve_connections_on<B: Backend>(
 }
 
 async fn serve_connection<B: Backend>(
-    stream: Socket,
-    (encryption, failures): (Encryption, Arc<FailureLog>),
+    mut stream: Socket,
+    (encryption, account, failures): (Encryption, Arc<Account>, &FailureLog),
     services: Services<B>,
     limits: ConnectionLimits,
     mut stop: watch::Receiver<bool>,
     fast_path: Option<Arc<FastPath>>,
 ) {
     stream.set_up();
+    account.set(CONNECTION_BYTES);
+    stream.count_input(Arc::clone(&account));
     let opened = tokio::select! {
-        opened = timeout(limits.first_word, open(stream, &encryption, &failures)) => opened,
+        opened = timeout(limits.first_word, open(stream, &encryption, &account, failures)) => opened,
         // There is no request yet.
         _ = stop.wait_for(|stop| *stop) => return,
     };
@@ -173,14 +187,18 @@ async fn serve_connection<B: Backend>(
         log::debug!("a client with the common name {name} has connected");
     }
     let services = services.for_connection(Client::new(address, common_name));
+    // The port for metrics may be open to more callers than those for clients.
+    if !limits.operator_only {
+        services.exempt_user(&account, None);
+    }
     let stop = async move {
         // A dropped sender stops the server too.
         let _ = stop.wait_for(|stop| *stop).await;
     };
     if is_http2 {
-        http2::serve(stream, services, limits, stop, fast_path).await;
+        http2::serve(stream, services, account, limits, stop, fast_path).await;
     } else {
-        serve_http1(stream, services, &limits, stop).await;
+        serve_http1(stream, services, &account, &limits, stop).await;
     }
 }
 
@@ -188,10 +206,12 @@ async fn serve_connection<B: Backend>(
 async fn serve_http1<B: Backend>(
     mut stream: Stream<Socket>,
     services: Services<B>,
+    account: &Account,
     limits: &ConnectionLimits,
     stop: impl Future<Output = ()>,
 ) {
     let is_encrypted = matches!(stream, Stream::Tls(_));
+    account.add(HTTP1_BYTES);
     // `hyper` would wait for ever.
     stream.get_ref().set_write_timeout(limits.write_timeout);
     let mut connection = http1::Builder::new()
@@ -200,7 +220,9 @@ async fn serve_http1<B: Backend>(
         .max_buf_size((limits.header_bytes_max as usize).max(8 << 10))
         .serve_connection(
             TokioIo::new(&mut stream),
-            service_fn(move |request| respond(services.clone(), limits, is_encrypted, request)),
+            service_fn(move |request| {
+                respond(services.clone(), account, limits, is_encrypted, request)
+            }),
         );
     let ended = tokio::select! {
         ended = &mut connection => Some(ended),

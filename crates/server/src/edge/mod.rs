@@ -11,6 +11,7 @@ mod gateway;
 mod http1;
 mod http2;
 mod listen;
+mod memory;
 mod opening;
 mod operator;
 mod page;

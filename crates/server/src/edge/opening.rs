@@ -1,7 +1,9 @@
 //! The beginning of a connection: the TLS handshake, and the version of HTTP.
 
 use super::http2::close;
+use super::memory::TLS_BYTES;
 use super::socket::{Encryption, Socket};
+use crate::service::auth::Account;
 use driftless::FailureLog;
 use driftless_tls::{Stream, Tls, TlsFailure, TlsStream, in_turns};
 use std::net::SocketAddr;
@@ -44,6 +46,7 @@ enum FirstWord {
 pub(super) async fn open(
     mut socket: Socket,
     encryption: &Encryption,
+    account: &Account,
     failures: &FailureLog,
 ) -> Option<Opened> {
     let address = socket.address();
@@ -53,7 +56,7 @@ pub(super) async fn open(
     );
     match (first_word(&socket).await?, encryption) {
         (FirstWord::Tls, Encryption::Required(tls) | Encryption::Optional(tls)) => {
-            match accept(socket, tls).await {
+            match accept(socket, tls, account).await {
                 Ok(opened) => opened,
                 Err(TlsFailure::Closed | TlsFailure::Socket(_)) => None,
                 Err(failure) => {
@@ -88,9 +91,17 @@ pub(super) async fn open(
     }
 }
 
-async fn accept(socket: Socket, tls: &Tls) -> Result<Option<Opened>, TlsFailure> {
+async fn accept(
+    socket: Socket,
+    tls: &Tls,
+    account: &Account,
+) -> Result<Option<Opened>, TlsFailure> {
     let address = socket.address();
-    let handshake = tls.accept(socket, address.map(|address| address.ip()));
+    let handshake = async {
+        // A client that waits for its turn holds nothing yet.
+        account.add(TLS_BYTES);
+        tls.accept(socket, address.map(|address| address.ip())).await
+    };
     let mut stream = Box::new(in_turns(handshake).await?);
     let Some(is_http2) = is_http2(&mut stream).await? else { return Ok(None) };
     Ok(Some(Opened { stream: Stream::Tls(stream), address, is_http2 }))

@@ -1,5 +1,7 @@
 //! The sockets of clients: TCP and Unix.
 
+use super::memory::INPUT_FACTOR;
+use crate::service::auth::Account;
 use driftless_tls::Tls;
 use rustix::net::RecvFlags;
 use socket2::{SockRef, TcpKeepalive};
@@ -8,7 +10,8 @@ use std::net::SocketAddr;
 use std::os::fd::AsFd;
 use std::path::PathBuf;
 use std::pin::Pin;
-use std::task::{Context, Poll};
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf};
 use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
@@ -69,7 +72,13 @@ pub struct UnixSocket {
 }
 
 /// The connection of a client.
-pub(super) enum Socket {
+pub(super) struct Socket {
+    transport: Transport,
+    /// Counts the input until the connection is exempt.
+    account: Option<Arc<Account>>,
+}
+
+enum Transport {
     Tcp(TcpStream),
     Unix(UnixStream),
 }
@@ -89,10 +98,10 @@ impl From<TcpListener> for Listener {
 impl Listener {
     /// Accepts the next connection.
     pub(super) async fn accept(&self) -> io::Result<Socket> {
-        match self {
-            Self::Tcp(listener) => listener.accept().await.map(|(stream, _)| Socket::Tcp(stream)),
-            Self::Unix(socket) => socket.listener.accept().await.map(|(s, _)| Socket::Unix(s)),
-        }
+        Ok(Socket::new(match self {
+            Self::Tcp(listener) => Transport::Tcp(listener.accept().await?.0),
+            Self::Unix(socket) => Transport::Unix(socket.listener.accept().await?.0),
+        }))
     }
 }
 
@@ -111,27 +120,37 @@ impl Drop for UnixSocket {
 }
 
 impl Socket {
+    fn new(transport: Transport) -> Self {
+        Self { transport, account: None }
+    }
+
+    /// Adds all further input to this account. The owner of the socket corrects the account when it has
+    /// released the memory.
+    pub(super) fn count_input(&mut self, account: Arc<Account>) {
+        self.account = Some(account);
+    }
+
     /// Removes the connection from the current runtime.
     pub(super) fn detach(self) -> io::Result<Detached> {
-        match self {
-            Self::Tcp(stream) => stream.into_std().map(Detached::Tcp),
-            Self::Unix(stream) => stream.into_std().map(Detached::Unix),
+        match self.transport {
+            Transport::Tcp(stream) => stream.into_std().map(Detached::Tcp),
+            Transport::Unix(stream) => stream.into_std().map(Detached::Unix),
         }
     }
 
     /// Moves an open connection from its runtime to the current one.
     pub(super) fn move_here(&mut self) -> io::Result<()> {
-        let copy = match self {
-            Self::Tcp(stream) => Detached::Tcp(stream.as_fd().try_clone_to_owned()?.into()),
-            Self::Unix(stream) => Detached::Unix(stream.as_fd().try_clone_to_owned()?.into()),
+        let copy = match &self.transport {
+            Transport::Tcp(stream) => Detached::Tcp(stream.as_fd().try_clone_to_owned()?.into()),
+            Transport::Unix(stream) => Detached::Unix(stream.as_fd().try_clone_to_owned()?.into()),
         };
-        *self = copy.attach()?;
+        self.transport = copy.attach()?.transport;
         Ok(())
     }
 
     /// Sets the options of a new connection. Errors are ignored: a closed connection is detected later.
     pub(super) fn set_up(&self) {
-        if let Self::Tcp(stream) = self {
+        if let Transport::Tcp(stream) = &self.transport {
             // Responses must not wait for the acknowledgements of earlier ones.
             let _ = stream.set_nodelay(true);
             let keepalive = TcpKeepalive::new().with_time(KEEPALIVE).with_interval(KEEPALIVE);
@@ -144,27 +163,27 @@ impl Socket {
     #[cfg_attr(not(target_os = "linux"), expect(unused_variables, reason = "only Linux has it"))]
     pub(super) fn set_write_timeout(&self, timeout: Duration) {
         #[cfg(target_os = "linux")]
-        if let Self::Tcp(stream) = self {
+        if let Transport::Tcp(stream) = &self.transport {
             let _ = SockRef::from(stream).set_tcp_user_timeout(Some(timeout));
         }
     }
 
     /// The address of the client. A Unix socket has none.
     pub(super) fn address(&self) -> Option<SocketAddr> {
-        match self {
-            Self::Tcp(stream) => stream
+        match &self.transport {
+            Transport::Tcp(stream) => stream
                 .peer_addr()
                 .ok()
                 .map(|address| SocketAddr::new(address.ip().to_canonical(), address.port())),
-            Self::Unix(_) => None,
+            Transport::Unix(_) => None,
         }
     }
 
     /// Waits for input, and copies it without removing it from the socket.
     pub(super) async fn peek(&self, into: &mut [u8]) -> io::Result<usize> {
-        match self {
-            Self::Tcp(stream) => stream.peek(into).await,
-            Self::Unix(stream) => {
+        match &self.transport {
+            Transport::Tcp(stream) => stream.peek(into).await,
+            Transport::Unix(stream) => {
                 let peek = || Ok(rustix::net::recv(stream, &mut *into, RecvFlags::PEEK)?.1);
                 stream.async_io(Interest::READABLE, peek).await
             }
@@ -175,36 +194,43 @@ impl Socket {
 impl Detached {
     /// Adds the connection to the current runtime.
     pub(super) fn attach(self) -> io::Result<Socket> {
-        match self {
-            Self::Tcp(stream) => TcpStream::from_std(stream).map(Socket::Tcp),
-            Self::Unix(stream) => UnixStream::from_std(stream).map(Socket::Unix),
-        }
+        Ok(Socket::new(match self {
+            Self::Tcp(stream) => Transport::Tcp(TcpStream::from_std(stream)?),
+            Self::Unix(stream) => Transport::Unix(UnixStream::from_std(stream)?),
+        }))
     }
 }
 
 /// Calls a method of the inner socket.
 macro_rules! on_socket {
     ($socket:expr, $stream:ident => $call:expr) => {
-        match $socket.get_mut() {
-            Socket::Tcp($stream) => $call,
-            Socket::Unix($stream) => $call,
+        match &mut $socket.transport {
+            Transport::Tcp($stream) => $call,
+            Transport::Unix($stream) => $call,
         }
     };
 }
 
 impl AsyncRead for Socket {
     fn poll_read(
-        self: Pin<&mut Self>,
+        mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
         into: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        on_socket!(self, stream => Pin::new(stream).poll_read(context, into))
+        let before = into.filled().len();
+        ready!(on_socket!(self, stream => Pin::new(stream).poll_read(context, into)))?;
+        let held = INPUT_FACTOR * (into.filled().len() - before);
+        if self.account.as_ref().is_some_and(|account| !account.add(held)) {
+            into.set_filled(before);
+            return Poll::Ready(Err(io::ErrorKind::OutOfMemory.into()));
+        }
+        Poll::Ready(Ok(()))
     }
 }
 
 impl AsyncWrite for Socket {
     fn poll_write(
-        self: Pin<&mut Self>,
+        mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
@@ -212,7 +238,7 @@ impl AsyncWrite for Socket {
     }
 
     fn poll_write_vectored(
-        self: Pin<&mut Self>,
+        mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
         slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
@@ -223,11 +249,11 @@ impl AsyncWrite for Socket {
         true
     }
 
-    fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         on_socket!(self, stream => Pin::new(stream).poll_flush(context))
     }
 
-    fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         on_socket!(self, stream => Pin::new(stream).poll_shutdown(context))
     }
 }

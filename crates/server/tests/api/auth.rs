@@ -27,7 +27,7 @@ const NO_USER: &str = "etcdserver: user name is empty";
 const DENIED: &str = "etcdserver: permission denied";
 const INVALID_TOKEN: &str = "etcdserver: invalid auth token";
 
-fn limits() -> Limits {
+pub fn limits() -> Limits {
     let auth = AuthOptions { bcrypt_cost: 4, ..AuthOptions::default() };
     Limits { auth, ..Limits::default() }
 }
@@ -57,7 +57,7 @@ async fn log_in(server: &Server, name: &str) -> ClientChannel {
 }
 
 /// Enables authentication. The user `alice` may read and write the keys from `a` to `b`.
-async fn enable(server: &Server) -> AuthClient {
+pub async fn enable(server: &Server) -> AuthClient {
     let mut auth = AuthClient::new(server.channel.clone());
     for name in ["root", "alice"] {
         auth.user_add(user(name)).await.unwrap();
@@ -326,8 +326,13 @@ async fn the_common_name_of_a_certificate_is_a_user() {
         });
         let endpoint = tonic::transport::Endpoint::from_static("http://x");
         let channel = endpoint.connect_with_connector(connector).await.unwrap();
-        let put = KvClient::new(channel).put(put_request("a", "1")).await;
+        let mut kv = KvClient::new(channel);
+        let put = kv.put(put_request("a", "1")).await;
         assert_eq!(put.err().as_ref().map(Status::message), expected, "{name}");
+        // The certificate of a gateway does not count for its clients.
+        let mut forwarded = tonic::Request::new(put_request("a", "1"));
+        forwarded.metadata_mut().insert("grpcgateway-accept", "*/*".parse().unwrap());
+        assert_eq!(refusal(kv.put(forwarded).await), NO_USER);
     }
 }
 

@@ -24,7 +24,7 @@ const CANCELED: &str = "grpc_server_handled_total{grpc_type=\"unary\",\
 const PREFACE_AND_SETTINGS: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
 
 /// Connects a client with these flow-control windows.
-async fn connect(server: &Server, window: u32, connection_window: u32) -> SendRequest<Bytes> {
+pub async fn connect(server: &Server, window: u32, connection_window: u32) -> SendRequest<Bytes> {
     let stream = TcpStream::connect(server.address).await.unwrap();
     stream.set_nodelay(true).unwrap();
     let (client, connection) = h2::client::Builder::new()
@@ -38,7 +38,7 @@ async fn connect(server: &Server, window: u32, connection_window: u32) -> SendRe
 }
 
 /// Sends a call whose body is split into pieces. Returns its messages and its status.
-async fn call(
+pub async fn call(
     client: &SendRequest<Bytes>,
     path: &str,
     body: Bytes,

@@ -1,6 +1,7 @@
 //! The server over a socket, with a single copy of the store in this process as its backend.
 #![allow(unreachable_pub, clippy::unwrap_used, reason = "helpers of tests are tests")]
 
+mod anonymous;
 mod auth;
 mod cluster;
 mod connections;

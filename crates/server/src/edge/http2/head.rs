@@ -1,6 +1,6 @@
 //! The header fields of a request that the server stores.
 
-use crate::grpc::{self, CallMetadata, Method};
+use crate::grpc::{self, AuthToken, CallMetadata, Method};
 use driftless_http2::RequestFields;
 
 /// The path and the metadata of a request.
@@ -10,6 +10,20 @@ pub(super) struct CallHead {
     pub(super) metadata: CallMetadata,
     /// `origin`, which browsers send.
     pub(super) origin: Option<Box<str>>,
+    /// Whether a gRPC gateway has passed the request on.
+    pub(super) is_from_gateway: bool,
+}
+
+impl CallHead {
+    /// The memory of the fields.
+    pub(super) fn held_bytes(&self) -> usize {
+        let path = match &self.path {
+            Path::Method(_) => None,
+            Path::Other(path) => Some(&**path),
+        };
+        let token = self.metadata.token.as_ref().map(AuthToken::as_str);
+        [path, token, self.origin.as_deref()].into_iter().flatten().map(str::len).sum()
+    }
 }
 
 /// `:path`.
@@ -38,6 +52,8 @@ impl RequestFields for CallHead {
     fn add(&mut self, name: &[u8], value: &[u8]) {
         if name == b"origin" {
             self.origin = std::str::from_utf8(value).ok().map(Into::into);
+        } else if name == b"grpcgateway-accept" {
+            self.is_from_gateway = true;
         } else {
             self.metadata.heed(name, value);
         }

@@ -13,8 +13,9 @@ use super::socket::Socket;
 use super::{ConnectionLimits, answer};
 use crate::backend::Backend;
 use crate::service::Services;
+use crate::service::auth::Account;
 use driftless_tls::Stream;
-use session::Session;
+use session::{Memory, Session};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
@@ -30,11 +31,13 @@ const LINGER_BYTES: u64 = 1 << 20;
 pub(super) async fn serve<B: Backend>(
     stream: Stream<Socket>,
     services: Services<B>,
+    account: Arc<Account>,
     limits: ConnectionLimits,
     stop: impl Future<Output = ()> + Send + 'static,
     fast_path: Option<Arc<FastPath>>,
 ) {
-    let session = Box::new(Session::new(stream, services, answer::<B>, limits, stop));
+    let memory = Memory::new(account, matches!(stream, Stream::Tls(_)));
+    let session = Box::new(Session::new(stream, services, memory, answer::<B>, limits, stop));
     if let Some(stream) = session.serve(fast_path).await {
         close(stream).await;
     }

@@ -27,6 +27,8 @@ pub(super) struct Slot<F> {
     pub(super) key_to_prefetch: Vec<u8>,
     /// How much the window of a large request was enlarged; 0 once the request was processed.
     pub(super) granted: usize,
+    /// The memory of the call, while the connection has shown no user.
+    pub(super) held_bytes: usize,
     pub(super) call_waker: Arc<CallWaker>,
     pub(super) waker: Waker,
 }
@@ -83,6 +85,7 @@ impl<F> Slot<F> {
             future: None,
             key_to_prefetch: Vec::new(),
             granted: 0,
+            held_bytes: 0,
             call_waker,
             waker,
         }

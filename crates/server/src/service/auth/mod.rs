@@ -6,12 +6,14 @@
 //! [`Services::reader`] refuses reads that the user may not make, and [`Services::propose`] adds the user
 //! to each command, which the store checks when it applies it (`driftless_kv::auth`).
 
+mod anonymous;
 mod jwt;
 mod parent;
 mod passwords;
 mod requirement;
 mod tokens;
 
+pub(crate) use anonymous::Account;
 pub(crate) use jwt::{Algorithm, KeyError};
 pub use parent::ParentToken;
 pub(crate) use requirement::{Requirement, is_checked_again, requirement};
@@ -66,6 +68,7 @@ impl Default for AuthOptions {
 pub(super) struct Authenticator {
     tokens: Arc<Tokens>,
     passwords: Passwords,
+    accounts: Arc<anonymous::Accounts>,
 }
 
 impl Authenticator {
@@ -73,6 +76,7 @@ impl Authenticator {
         Self {
             tokens: Arc::new(Tokens::new(options.tokens.clone())),
             passwords: Passwords::new(options.bcrypt_cost),
+            accounts: Arc::default(),
         }
     }
 }
@@ -131,6 +135,8 @@ impl<B: Backend> Services<B> {
             Requirement::Nothing => {}
             Requirement::User => table.check_user(caller.as_deref())?,
             Requirement::Root => table.check_root(caller.as_deref())?,
+            // The store would refuse it too, but only after it is decoded, and written to the log.
+            Requirement::Keys if caller.is_none() => table.check_user(None)?,
             Requirement::Keys | Requirement::KeysOfMessages => {
                 // As in etcd, this includes a later revision, as from before a restore.
                 let is_old = |caller: &Arc<Caller>| caller.revision != table.revision();

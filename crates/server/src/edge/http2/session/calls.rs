@@ -5,7 +5,7 @@ use crate::backend::Backend;
 use crate::edge::calls::{LONG_BYTES, Outcome, StreamCall};
 use crate::edge::http2::activity::is_short;
 use crate::edge::http2::head::{CallHead, Path};
-use crate::edge::http2::slot::{Slot, State};
+use crate::edge::http2::slot::State;
 use crate::edge::{Answer, UnaryCall, Work};
 use crate::grpc::{self, Kind};
 use crate::metrics::CallTimer;
@@ -35,8 +35,9 @@ where
         head: RequestHead<CallHead>,
         is_ended: bool,
     ) {
-        while self.slots.len() <= key {
-            self.slots.push(Slot::new(&self.woken_calls, self.slots.len()));
+        if head.fields.is_from_gateway {
+            // As in etcd: the certificate is that of the gateway, not of its clients.
+            self.services = self.services.without_certificate_user();
         }
         if !head.is_grpc || self.limits.operator_only {
             self.activity.mark_expensive();
@@ -57,9 +58,7 @@ where
         let token = metadata.token.take();
         let now = tokio::time::Instant::now();
         let call = Call::started_at(now, &metadata, self.services.limits());
-        let request_bytes_max = self.services.limits().request_bytes_max;
-        let message_bytes_max = request_bytes_max.saturating_add(grpc::OVERHEAD_BYTES_MAX);
-        let format = MessageFormat::new(head.encoding, message_bytes_max);
+        let format = MessageFormat::new(head.encoding, self.services.message_bytes_max(method));
         if head.encoding != Encoding::Identity {
             self.activity.mark_expensive();
         }

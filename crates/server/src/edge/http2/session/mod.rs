@@ -6,8 +6,11 @@
 
 mod calls;
 mod gets;
+mod memory;
 mod plain;
 mod timeouts;
+
+pub(super) use memory::Memory;
 
 use super::activity::Activity;
 use super::head::CallHead;
@@ -70,6 +73,7 @@ pub(super) struct Session<B, Io, A, F> {
     /// The calls, by the keys of their streams.
     slots: Vec<Slot<F>>,
     window_budget: WindowBudget,
+    memory: Memory,
     pub(super) activity: Activity,
     pub(super) is_on_fast_path: bool,
     /// The beginning of a frame that is not complete. With `has_backlog`, complete frames precede it.
@@ -96,6 +100,7 @@ where
     pub(super) fn new(
         io: Io,
         services: Services<B>,
+        memory: Memory,
         answer: A,
         limits: ConnectionLimits,
         stop: impl Future<Output = ()> + Send + 'static,
@@ -118,6 +123,7 @@ where
             limits,
             slots: Vec::new(),
             window_budget: WindowBudget::default(),
+            memory,
             activity: Activity::new(Instant::now().into_std()),
             is_on_fast_path: false,
             has_backlog: false,
@@ -180,6 +186,7 @@ where
         if self.slots.len() > SLOTS_KEPT && self.connection.open_streams() == 0 {
             self.slots.truncate(SLOTS_KEPT);
         }
+        self.count_memory();
         let is_more_to_poll = !self.ready.is_empty();
         if is_more_to_poll || is_more_to_read || is_more_to_write || is_unblocked {
             // Other tasks have their turn first.
@@ -262,9 +269,17 @@ where
         loop {
             match self.connection.next_event(&mut bytes, now) {
                 Ok(Some(Event::Request { key, head, is_ended })) => {
+                    while self.slots.len() <= key {
+                        self.slots.push(Slot::new(&self.woken_calls, self.slots.len()));
+                    }
+                    if let Err(error) = self.count_call(key, &head) {
+                        self.error = Some(error);
+                        return &[];
+                    }
                     self.start_call(key, head, is_ended);
                 }
                 Ok(Some(Event::Data { key, bytes, is_ended })) => {
+                    self.count_data(key, bytes.len(), is_ended);
                     self.receive_data(key, bytes, is_ended);
                 }
                 Ok(Some(Event::Reset { key })) => self.drop_call(key),

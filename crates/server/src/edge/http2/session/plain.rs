@@ -30,7 +30,7 @@ where
         head: RequestHead<CallHead>,
         is_ended: bool,
     ) {
-        let CallHead { path, metadata, origin } = head.fields;
+        let CallHead { path, metadata, origin, .. } = head.fields;
         let path = match path {
             Path::Method(method) => format!("/{}/{}", method.service(), method.name()).into(),
             Path::Other(path) => path,

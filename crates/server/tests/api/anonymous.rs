@@ -1,0 +1,130 @@
+//! What callers without a user can make a member hold.
+
+use crate::auth::{enable, limits};
+use crate::http2::{call, connect};
+use crate::support::{Server, put_request, start, start_with};
+use bytes::Bytes;
+use driftless_server::grpc::encode;
+use driftless_server::{Backend as _, ConnectionLimits, pb};
+use h2::client::SendRequest;
+use http::Request;
+use std::time::Duration;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpStream;
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+
+const TIMEOUT: Duration = Duration::from_secs(60);
+const PUT: &str = "/etcdserverpb.KV/Put";
+const AUTH_STATUS: &str = "/etcdserverpb.Auth/AuthStatus";
+const GZIP: (&str, &str) = ("grpc-encoding", "gzip");
+
+async fn start_with_users() -> (Server, String) {
+    let server = start_with(limits(), ConnectionLimits::default()).await;
+    let login = pb::AuthenticateRequest { name: "root".into(), password: "root's password".into() };
+    let token = enable(&server).await.authenticate(login).await.unwrap().into_inner().token;
+    (server, token)
+}
+
+/// Begins calls that never end. Returns whether the connection still answers afterwards.
+async fn survives(
+    client: SendRequest<Bytes>,
+    count: usize,
+    path: &str,
+    fields: &[(&str, &str)],
+    body: &Bytes,
+) -> bool {
+    let mut open = Vec::new();
+    for _ in 0..count {
+        let mut request = Request::post(format!("http://x{path}"));
+        if !path.starts_with("/v3/") {
+            request = request.header("content-type", "application/grpc");
+        }
+        let request = fields.iter().fold(request, |it, (name, value)| it.header(*name, *value));
+        let Ok(mut client) = client.clone().ready().await else { return false };
+        let Ok((response, mut sending)) = client.send_request(request.body(()).unwrap(), false)
+        else {
+            return false;
+        };
+        let _ = sending.send_data(body.clone(), false);
+        open.push((response, sending));
+    }
+    // The client sends its streams in turns, one frame of each.
+    for _ in 0..=body.len() >> 14 {
+        let status = call(&client, AUTH_STATUS, encode(&pb::AuthStatusRequest {}), 5);
+        if timeout(TIMEOUT, status).await.unwrap().is_err() {
+            return false;
+        }
+    }
+    true
+}
+
+#[tokio::test]
+async fn a_connection_that_holds_too_much_is_closed_unless_it_has_a_user() {
+    let (server, token) = start_with_users().await;
+    let connect = async || connect(&server, 1 << 16, 1 << 16).await;
+    let bystander = connect().await;
+    let incomplete = encode(&put_request("k", &"x".repeat(1 << 20))).slice(..100 << 10);
+    let json = Bytes::from(format!("{{\"key\":\"{}", "x".repeat(60 << 10)));
+    let (nothing, long_token) = (Bytes::new(), "x".repeat(15 << 10));
+    for (count, path, fields, body) in [
+        (12_000, PUT, &[][..], &nothing),
+        (6_000, PUT, &[("token", &*long_token)], &nothing),
+        (100, PUT, &[GZIP], &nothing),
+        (800, PUT, &[], &incomplete),
+        (800, "/etcdserverpb.Watch/Watch", &[], &incomplete),
+        (1_300, "/v3/kv/put", &[], &json),
+    ] {
+        assert!(survives(connect().await, count / 10, path, fields, body).await, "{path} {count}");
+        assert!(!survives(connect().await, count, path, fields, body).await, "{path} {count}");
+    }
+    assert!(survives(bystander, 0, PUT, &[], &nothing).await);
+    assert!(survives(connect().await, 1_000, PUT, &[GZIP, ("token", &token)], &nothing).await);
+}
+
+#[tokio::test]
+async fn no_user_is_needed_while_authentication_is_known_to_be_disabled() {
+    let server = start().await;
+    for has_state in [false, true] {
+        server.services.set_has_state(has_state);
+        let client = connect(&server, 1 << 16, 1 << 16).await;
+        assert_eq!(survives(client, 100, PUT, &[GZIP], &Bytes::new()).await, has_state);
+    }
+}
+
+#[tokio::test]
+async fn the_limit_is_for_all_connections_together() {
+    let (server, _) = start_with_users().await;
+    let patient = ConnectionLimits::default().first_word;
+    let request = format!(
+        "POST /v3/kv/put HTTP/1.1\r\nHost: x\r\nContent-Length: 4000000\r\n\r\n{{}}{}",
+        " ".repeat(3 << 20)
+    );
+    let mut connections = JoinSet::new();
+    for _ in 0..30 {
+        let mut stream = TcpStream::connect(server.address).await.unwrap();
+        let _ = stream.write_all(request.as_bytes()).await;
+        connections.spawn(async move { stream.read_u8().await });
+    }
+    // A connection that is not closed gets the answer that its request is too slow.
+    let first = timeout(patient + TIMEOUT, connections.join_next()).await.unwrap();
+    assert!(first.unwrap().unwrap().is_err());
+}
+
+#[tokio::test]
+async fn a_call_that_needs_no_user_is_short() {
+    let server = start().await;
+    let client = connect(&server, 1 << 16, 1 << 16).await;
+    let login = pb::AuthenticateRequest { name: "root".into(), password: "x".repeat(16 << 10) };
+    let answer = call(&client, "/etcdserverpb.Auth/Authenticate", encode(&login), 1 << 14).await;
+    assert_eq!(answer.unwrap().1, (tonic::Code::ResourceExhausted as i32).to_string());
+}
+
+#[tokio::test]
+async fn a_write_without_a_user_does_not_reach_the_log() {
+    let (server, _) = start_with_users().await;
+    let before = server.backend.status().commit_index;
+    let refusal = server.kv().put(put_request("k", "v")).await.unwrap_err();
+    assert_eq!(refusal.message(), "etcdserver: user name is empty");
+    assert_eq!(server.backend.status().commit_index, before);
+}
