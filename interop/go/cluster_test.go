@@ -22,13 +22,13 @@ import (
 
 var (
 	program = flag.String("program", "../../target/debug/driftless", "the program to test: driftless or etcd")
-	seed    = flag.Int64("seed", time.Now().UnixNano()%1_000_000, "seed of the faults")
+	seed    = flag.Int64("seed", time.Now().UnixNano()%1_000_000, "seed of the faults, certificates and tokens")
 )
 
 // TestMain reports the seed, because go test prints nothing of a test that passes.
 func TestMain(m *testing.M) {
 	flag.Parse()
-	fmt.Printf("faults with -seed %d\n", *seed)
+	fmt.Printf("running with -seed %d\n", *seed)
 	os.Exit(m.Run())
 }
 
@@ -69,11 +69,7 @@ func startCluster(t *testing.T, secure bool) *cluster {
 	}
 	for n, m := range c.members {
 		name, peerURL, _ := strings.Cut(peers[n], "=")
-		m.command = []string{*program}
-		if strings.HasPrefix(filepath.Base(*program), "driftless") {
-			m.command = append(m.command, "serve")
-		}
-		m.command = append(m.command,
+		m.command = append(serveCommand(),
 			"--name", name, "--data-dir", filepath.Join(c.dir, name),
 			"--listen-client-urls", m.clientURL, "--advertise-client-urls", m.clientURL,
 			"--listen-peer-urls", peerURL, "--initial-advertise-peer-urls", peerURL,
@@ -83,6 +79,14 @@ func startCluster(t *testing.T, secure bool) *cluster {
 	}
 	c.awaitAll()
 	return c
+}
+
+// serveCommand returns the words that start a member of the program.
+func serveCommand() []string {
+	if strings.HasPrefix(filepath.Base(*program), "driftless") {
+		return []string{*program, "serve"}
+	}
+	return []string{*program}
 }
 
 // newCluster returns a cluster without members. Those that are added later are killed at the end of the test.

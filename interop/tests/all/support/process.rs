@@ -21,7 +21,7 @@ pub(crate) fn etcd() -> Option<(PathBuf, String)> {
         Some(text.lines().next()?.strip_prefix("etcd Version: ")?.to_owned())
     });
     if version.is_none() {
-        report_skipped("etcd is not installed (Debian: etcd-server)");
+        report_skipped("etcd is not installed: build interop/etcd, and set $ETCD");
     }
     version.map(|version| (program.into(), version))
 }
