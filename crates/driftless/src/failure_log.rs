@@ -25,7 +25,8 @@ impl FailureLog {
     /// Logs a message, which should name the host and not its port.
     pub fn log(&self, mut message: String) {
         if let Some((end, _)) = message.char_indices().nth(CHARS_MAX) {
-            message = message[..end].to_owned();
+            message.truncate(end);
+            message.shrink_to_fit();
         }
         let mut warned = self.warned.lock();
         if warned.get(&message).is_some_and(|last| last.elapsed() < REPEAT_INTERVAL) {

@@ -10,7 +10,7 @@ use super::listen::ConnectionLimits;
 use super::page::{JSON, Page};
 use crate::backend::Backend;
 use crate::gateway::{Documents, Message, Route, find_route, to_json, to_protobuf};
-use crate::grpc::{CallMetadata, Kind, PREFIX_BYTES};
+use crate::grpc::{CallMetadata, Kind, OVERHEAD_BYTES_MAX, PREFIX_BYTES};
 use crate::metrics::{CallTimer, StreamMeter};
 use crate::service::{Call, Requests, Services, off_thread};
 use crate::status::{Code, Status};
@@ -326,7 +326,10 @@ impl<P: Pieces> JsonBody<P> {
 
     fn too_large(&self) -> Status {
         let max = self.json_bytes_max();
-        let text = format!("the request is larger than {max} bytes, see --max-request-bytes");
+        // Calls that need no user have a smaller limit, without an option.
+        let has_option = self.message_bytes_max >= OVERHEAD_BYTES_MAX;
+        let remedy = if has_option { ", see --max-request-bytes" } else { "" };
+        let text = format!("the request is larger than {max} bytes{remedy}");
         Status::with(Code::ResourceExhausted, text)
     }
 }

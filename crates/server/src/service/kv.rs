@@ -8,6 +8,7 @@ use crate::pb;
 use crate::status::{Code, Status};
 use crate::yielding::yield_to_consensus;
 use bytes::Bytes;
+use driftless_kv::lease::LeaseCommand;
 use driftless_kv::{
     Command, PointResponse, RangeRequest, RangeResponse, Reply, RequestOp, Response, TxnRequest,
     TxnResponse,
@@ -21,6 +22,9 @@ const RESPONSE_BYTES_MAX: usize = i32::MAX as usize;
 
 /// How long a serializable read waits for a revision that this member has not applied.
 const CATCH_UP_MAX: Duration = Duration::from_secs(1);
+
+/// As in etcd, an error in a transaction is reported before a missing user, but only up to this size.
+const ANONYMOUS_TXN_BYTES_MAX: usize = 64 << 10;
 
 impl<B: Backend> Services<B> {
     /// Returns the framed response.
@@ -103,6 +107,15 @@ impl<B: Backend> Services<B> {
     /// Returns the framed response.
     pub(super) async fn txn(&self, message: Bytes, call: Call) -> Result<Bytes, Status> {
         let bytes = message.len();
+        // A decoded transaction can be a hundred times as large as its message.
+        if self.lacks_user()
+            && let Err(refusal) = Box::pin(self.require_user(call)).await
+        {
+            if bytes <= ANONYMOUS_TXN_BYTES_MAX {
+                convert::txn(decode(message)?, self.limits().txn_ops_max)?;
+            }
+            return Err(refusal);
+        }
         let txn = convert::txn(decode(message)?, self.limits().txn_ops_max)?;
         if !txn.is_read_only() {
             self.check_size(bytes)?;
@@ -153,6 +166,14 @@ impl<B: Backend> Services<B> {
 
     /// Replicates a command with the rights of the user of the current call.
     pub(super) async fn propose(&self, command: &Command, call: Call) -> Result<Response, Status> {
+        let needs_user = matches!(
+            command,
+            Command::Put(_) | Command::DeleteRange(_) | Command::Lease(LeaseCommand::Revoke { .. })
+        );
+        // The store would refuse it too, but only from the logs of all members.
+        if needs_user && self.lacks_user() {
+            Box::pin(self.require_user(call)).await?;
+        }
         let applied = self
             .backend()
             .propose(command.encode_for(self.reader().caller()), call.deadline)

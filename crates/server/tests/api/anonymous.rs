@@ -124,7 +124,19 @@ async fn a_call_that_needs_no_user_is_short() {
 async fn a_write_without_a_user_does_not_reach_the_log() {
     let (server, _) = start_with_users().await;
     let before = server.backend.status().commit_index;
-    let refusal = server.kv().put(put_request("k", "v")).await.unwrap_err();
-    assert_eq!(refusal.message(), "etcdserver: user name is empty");
+    let put = put_request("k", "v");
+    let request = Some(pb::request_op::Request::RequestPut(put.clone()));
+    let txn = pb::TxnRequest { success: vec![pb::RequestOp { request }], ..Default::default() };
+    let long = pb::TxnRequest { success: vec![pb::RequestOp::default(); 1 << 16], ..txn.clone() };
+    let delete = pb::DeleteRangeRequest { key: "k".into(), ..Default::default() };
+    for refusal in [
+        server.kv().put(put).await.unwrap_err(),
+        server.kv().txn(txn).await.unwrap_err(),
+        server.kv().txn(long).await.unwrap_err(),
+        server.kv().delete_range(delete).await.unwrap_err(),
+        server.leases().lease_revoke(pb::LeaseRevokeRequest { id: 1 }).await.unwrap_err(),
+    ] {
+        assert_eq!(refusal.message(), "etcdserver: user name is empty");
+    }
     assert_eq!(server.backend.status().commit_index, before);
 }

@@ -10,8 +10,10 @@
 use super::{Requirement, requirement};
 use crate::backend::Backend;
 use crate::grpc::{AuthToken, Method, OVERHEAD_BYTES_MAX};
-use crate::service::Services;
+use crate::service::{Call, Services};
+use crate::status::Status;
 use bytes::Bytes;
+use driftless_kv::auth::AuthError;
 use parking_lot::Mutex;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -138,6 +140,17 @@ impl<B: Backend> Services<B> {
             account.exempt();
         }
         true
+    }
+
+    /// Whether authentication is enabled, and the current call has no user.
+    pub(in crate::service) fn lacks_user(&self) -> bool {
+        self.reader().caller().is_none() && self.reader().auth_epoch() != 0
+    }
+
+    /// Refuses a call that [lacks a user](Self::lacks_user), unless authentication was just disabled.
+    pub(in crate::service) async fn require_user(&self, call: Call) -> Result<(), Status> {
+        self.catch_up(call).await;
+        if self.lacks_user() { Err(AuthError::UserEmpty.into()) } else { Ok(()) }
     }
 
     /// The limit for a message of this method, before and after decompression.

@@ -135,8 +135,6 @@ impl<B: Backend> Services<B> {
             Requirement::Nothing => {}
             Requirement::User => table.check_user(caller.as_deref())?,
             Requirement::Root => table.check_root(caller.as_deref())?,
-            // The store would refuse it too, but only after it is decoded, and written to the log.
-            Requirement::Keys if caller.is_none() => table.check_user(None)?,
             Requirement::Keys | Requirement::KeysOfMessages => {
                 // As in etcd, this includes a later revision, as from before a restore.
                 let is_old = |caller: &Arc<Caller>| caller.revision != table.revision();
