@@ -7,11 +7,10 @@ use common::{
     Client, DRIFTLESS, LoggedProcess, Up, command, driftless, eventually, failed, metric, signal,
     succeeded,
 };
-use driftless_tls::testing::Authority;
+use driftless_server::tls::self_signed;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use std::io::Write as _;
-use std::path::Path;
 use std::process::Stdio;
 
 #[test]
@@ -269,34 +268,34 @@ fn names_cannot_add_lines_or_control_the_terminal() {
 #[test]
 fn a_running_command_uses_its_replaced_certificate() {
     let mut cluster = Cluster::of(2);
-    let [old, new] = ["old", "new"].map(|name| Authority::new(&cluster.home.path().join(name)));
-    let (server, client) = (old.issue("server", &["127.0.0.1"]), old.issue("client", &[]));
-    let option = |name: &str, path: &Path| format!("--{name}={}", path.display());
+    let [server, client] = ["server.pem", "client.pem"]
+        .map(|name| cluster.home.path().join(name).to_str().unwrap().to_owned());
+    let renew = |path: &str| {
+        let created = self_signed(vec!["127.0.0.1".to_owned()], 1).unwrap();
+        std::fs::write(path, created.certificate + &created.key).unwrap();
+    };
     let url = format!("https://{}", cluster.endpoint("n2"));
-    let start = |cluster: &mut Cluster, trusted: &Authority| {
-        let options = [
-            &*format!("--listen-client-urls={url},http://{}", cluster.endpoint("n1")),
-            &option("cert-file", &server.certificate),
-            &option("key-file", &server.key),
-            &option("trusted-ca-file", &trusted.certificate()),
-        ];
+    // The member trusts only the current certificate of the client.
+    let start = |cluster: &mut Cluster| {
+        let listen = format!("--listen-client-urls={url},http://{}", cluster.endpoint("n1"));
+        let options =
+            [&listen, "--cert-file", &server, "--key-file", &server, "--trusted-ca-file", &client];
         cluster.start("n1", "new", &cluster.initial_cluster(1), &options);
         cluster.expect_ready("n1");
     };
-    start(&mut cluster, &old);
+    renew(&server);
+    renew(&client);
+    start(&mut cluster);
     let mut watch = command(DRIFTLESS);
     watch.args(["watch", "k", "--rev=1", "--timeout=60", "--endpoints", &url]);
-    watch.args([option("cacert", &old.certificate()), option("cert", &client.certificate)]);
-    watch.arg(option("key", &client.key));
+    watch.args(["--cacert", &server, "--cert", &client]);
     let mut watch = LoggedProcess::spawn(watch);
     cluster.exec(&["put", "k", "before"]);
     watch.expect("before");
 
-    let renewed = new.issue("client", &[]);
-    std::fs::rename(renewed.certificate, client.certificate).unwrap();
-    std::fs::rename(renewed.key, client.key).unwrap();
+    renew(&client);
     cluster.stop("n1");
-    start(&mut cluster, &new);
+    start(&mut cluster);
     cluster.exec(&["put", "k", "after"]);
     watch.expect("after");
 }
