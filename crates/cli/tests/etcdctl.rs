@@ -7,7 +7,7 @@ use std::process::{Command, Output};
 
 /// Whether `etcdctl` is installed. If not, the tests are skipped with a message.
 fn has_etcdctl() -> bool {
-    let found = Command::new("etcdctl").arg("version").env("ETCDCTL_API", "3").output().is_ok();
+    let found = Command::new("etcdctl").arg("version").output().is_ok();
     if !found {
         eprintln!("SKIPPED: there is no etcdctl on this machine (Debian: etcd-client)");
     }
@@ -21,7 +21,7 @@ struct Etcdctl {
 impl Etcdctl {
     fn command(&self, arguments: &[&str]) -> Command {
         let mut etcdctl = command("etcdctl");
-        etcdctl.env("ETCDCTL_API", "3").arg("--endpoints").arg(&self.endpoints).args(arguments);
+        etcdctl.arg("--endpoints").arg(&self.endpoints).args(arguments);
         etcdctl
     }
 
@@ -179,12 +179,16 @@ fn leases(etcdctl: &Etcdctl) {
     assert_eq!(etcdctl.exec(&["get", "leased"]), "");
 }
 
+/// A line of `endpoint status`. Its columns depend on the version, but IS LEADER is the first Boolean one.
+fn is_leader(line: &str) -> bool {
+    line.split(", ").find_map(|field| field.parse().ok()).expect("a Boolean column")
+}
+
 fn inspects(etcdctl: &Etcdctl, up: &Up) {
     let status = etcdctl.exec(&["endpoint", "status"]);
     assert_eq!(status.lines().count(), 3, "{status}");
-    // ENDPOINT, ID, VERSION, SIZE, IS LEADER, IS LEARNER, TERM, INDEX, APPLIED, ERRORS
     let fields: Vec<Vec<&str>> = status.lines().map(|line| line.split(", ").collect()).collect();
-    let leaders = fields.iter().filter(|fields| fields[4] == "true").count();
+    let leaders = status.lines().filter(|line| is_leader(line)).count();
     assert_eq!(leaders, 1, "{status}");
     for fields in &fields {
         assert!(up.endpoints.iter().any(|endpoint| endpoint == fields[0]), "{status}");
@@ -243,7 +247,7 @@ fn changes_members(etcdctl: &Etcdctl, up: &Up) {
     assert_eq!(etcdctl.exec(&["member", "list"]), members);
 
     let status = etcdctl.exec(&["endpoint", "status"]);
-    let follower = status.lines().find(|line| line.split(", ").nth(4) == Some("false"));
+    let follower = status.lines().find(|line| !is_leader(line));
     let follower = follower.and_then(|line| line.split(", ").nth(1)).expect("there is a follower");
     let moved = etcdctl.exec(&["move-leader", follower]);
     assert!(moved.contains(&format!("to {follower}")), "{moved}");

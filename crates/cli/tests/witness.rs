@@ -194,14 +194,15 @@ fn a_witness_does_not_elect_a_member_that_lacks_acknowledged_writes() {
 /// `etcdctl`, where it is installed, sees a voter.
 #[test]
 fn etcdctl_lists_a_witness() {
-    if command("etcdctl").arg("version").output().is_err() {
-        return;
-    }
+    let Ok(help) = command("etcdctl").args(["member", "list", "--help"]).output() else { return };
+    // Newer versions ask for a linearizable list by default, which a witness refuses.
+    let has_option = String::from_utf8_lossy(&help.stdout).contains("--consistency");
     let cluster = cluster();
     let endpoints = [cluster.endpoint("n1"), cluster.endpoint("n3")];
     for endpoint in endpoints {
         let mut list = command("etcdctl");
-        list.env("ETCDCTL_API", "3").args(["member", "list", "--endpoints", &endpoint]);
+        list.args(["member", "list", "--endpoints", &endpoint]);
+        list.args(has_option.then_some("--consistency=s"));
         let text = succeeded(&list.output().expect("etcdctl is installed"));
         let row = text.lines().find(|line| line.contains(&cluster.peer_url("n3")));
         let row = row.expect("member is listed");
