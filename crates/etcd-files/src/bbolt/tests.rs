@@ -164,3 +164,23 @@ fn cycles_end_with_an_error() {
     }
     assert!(matches!(read(damaged), Err(DatabaseError::Damaged { .. })));
 }
+
+/// bbolt stops with a failed assertion when it deletes below a branch page with one child.
+#[test]
+fn each_branch_page_has_two_children_also_with_long_keys() {
+    for (key_bytes, counts) in [(17, 100..260), (2100, 1..20), (4100, 1..20), (32 << 10, 1..20)] {
+        for count in counts {
+            let entry =
+                |n: u32| ([&n.to_be_bytes()[..], &vec![0; key_bytes]].concat(), vec![0; 3000]);
+            let content = Content::from([("a".to_owned(), (0..count).map(entry).collect())]);
+            let file = write(&content);
+            let mut at = 0;
+            while at < file.len() {
+                let (flags, children) = (u32_at(&file, at + 8) as u16, u32_at(&file, at + 8) >> 16);
+                assert!(flags != BRANCH || children >= 2, "{count} keys of {key_bytes} bytes");
+                at += (1 + u32_at(&file, at + 12) as usize) * PAGE_BYTES;
+            }
+            assert_eq!(read(file).unwrap(), content);
+        }
+    }
+}

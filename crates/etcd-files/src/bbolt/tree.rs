@@ -4,6 +4,9 @@
 //! is written at once. Its parent then gets an element with its first key. So the memory does not
 //! depend on the number of entries, and pages are written in the order of their numbers.
 //!
+//! bbolt needs two children in each branch page. So a branch page grows beyond a page if its keys are
+//! long, and its last child moves to the next page, which may get only one more.
+//!
 //! The layout depends only on the lengths of keys and values. So the same code first counts the
 //! pages, without the values, and then writes them.
 
@@ -49,7 +52,8 @@ impl PageContent {
     }
 
     fn has_space_for(&self, bytes: usize) -> bool {
-        self.elements.is_empty() || self.bytes() + ELEMENT_BYTES + bytes <= PAGE_BYTES
+        let elements_min = if self.flags == LEAF { 1 } else { 3 };
+        self.elements.len() < elements_min || self.bytes() + ELEMENT_BYTES + bytes <= PAGE_BYTES
     }
 
     /// Adds an element to a leaf page. `value` is `None` if the pages are only counted.
@@ -73,6 +77,13 @@ impl PageContent {
 
     fn push_child(&mut self, key: &[u8], child: u64) {
         self.push(Element { flags: 0, key_bytes: key.len() as u32, value_bytes: 0, child }, key);
+    }
+
+    /// Removes the last element of a branch page. Returns its key and its child.
+    fn pop_child(&mut self) -> (Vec<u8>, u64) {
+        let last = self.elements.pop().expect("a complete page has elements");
+        self.data_bytes -= last.key_bytes as usize;
+        (self.data.split_off(self.data_bytes), last.child)
     }
 
     fn push(&mut self, element: Element, key: &[u8]) {
@@ -153,7 +164,9 @@ impl Tree {
         if level + 1 == self.levels.len() {
             self.levels.push(PageContent::new(BRANCH));
         } else if !self.levels[level + 1].has_space_for(first_key.len()) {
+            let (key, child) = self.levels[level + 1].pop_child();
             self.complete(level + 1, output);
+            self.levels[level + 1].push_child(&key, child);
         }
         self.levels[level + 1].push_child(&first_key, id);
     }
