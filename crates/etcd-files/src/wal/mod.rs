@@ -4,15 +4,19 @@
 //! type, a checksum and data. The checksum of a record covers the data of all records before it. A
 //! file starts with the checksum so far. The end of the last file is filled with zeros, or contains a
 //! record whose write was interrupted.
+//!
+//! The checksum covers neither the length nor the type of a record. So both are checked against its
+//! content, and only a record that nothing follows can be an interrupted write.
 
 #[cfg(test)]
 mod tests;
 
+use crate::bbolt::ReadAt;
 use bytes::{Buf as _, Bytes};
 use prost::Message;
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
 use std::fmt;
-use std::fs;
+use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -24,6 +28,8 @@ const SNAPSHOT: i64 = 5;
 
 const LENGTH_BYTES: usize = 8;
 const SECTOR_BYTES: usize = 512;
+/// The type, the checksum and the length of the data are within these first bytes of a record.
+const RECORD_START_BYTES: u64 = 32;
 
 /// Why a write-ahead log cannot be read.
 #[derive(Debug)]
@@ -164,6 +170,13 @@ pub struct HardState {
     pub commit: u64,
 }
 
+/// Any record except an entry, which has a fourth field.
+#[derive(Clone, PartialEq, Eq, Message)]
+struct NoEntry {
+    #[prost(bytes = "bytes", optional, tag = "4")]
+    data: Option<Bytes>,
+}
+
 /// The content of a write-ahead log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Wal {
@@ -178,20 +191,31 @@ pub struct Wal {
 /// Reads the log in `directory`. Only the entries after the index `after` are returned.
 pub fn read(directory: &Path, after: u64) -> Result<Wal, WalError> {
     let files = files(directory)?;
-    let mut reading = Reading { after, checksum: 0, wal: Wal::default() };
+    let mut reading = Reading { after, ..Reading::default() };
     let last = files.len() - 1;
     for (n, file) in files.iter().enumerate() {
-        let bytes = fs::read(file).map_err(|error| WalError::Io { path: file.clone(), error })?;
-        let damaged = |(offset, what)| WalError::Damaged { file: file.clone(), offset, what };
-        reading.read_file(&bytes.into(), n == last).map_err(damaged)?;
+        let read = File::open(file).and_then(|opened| reading.read_file(&opened, n == last));
+        let read = read.map_err(|error| WalError::Io { path: file.clone(), error })?;
+        read.map_err(|(offset, what)| WalError::Damaged { file: file.clone(), offset, what })?;
     }
     let wal = reading.wal;
-    if let Some(first) = wal.entries.first()
-        && first.index != after + 1
-    {
-        return Err(WalError::MissingEntries { first: after + 1, next: first.index });
+    let first = after.saturating_add(1);
+    if let Some(next) = wal.entries.first().map(|entry| entry.index).filter(|next| *next != first) {
+        return Err(WalError::MissingEntries { first, next });
+    }
+    let last = wal.entries.last().map_or(after, |entry| entry.index);
+    if wal.hard_state.commit > last {
+        let next = wal.hard_state.commit.saturating_add(1);
+        return Err(WalError::MissingEntries { first: last + 1, next });
     }
     Ok(wal)
+}
+
+/// Reads a log of one file, for fuzzing.
+#[doc(hidden)]
+pub fn parse(file: &[u8]) -> Option<Wal> {
+    let mut reading = Reading::default();
+    reading.read_file(&file, true).ok()?.ok().map(|()| reading.wal)
 }
 
 /// The files of the log in order. Their names consist of their number and of the index of their first
@@ -221,42 +245,65 @@ fn files(directory: &Path) -> Result<Vec<PathBuf>, WalError> {
 /// Offset and description of a damaged record.
 type Damage = (usize, &'static str);
 
+#[derive(Default)]
 struct Reading {
     after: u64,
+    /// The number of records that were read from the current file.
+    records: u64,
     checksum: u32,
     wal: Wal,
 }
 
 impl Reading {
-    fn read_file(&mut self, bytes: &Bytes, is_last: bool) -> Result<(), Damage> {
+    fn read_file(&mut self, file: &impl ReadAt, is_last: bool) -> io::Result<Result<(), Damage>> {
+        let (file_bytes, used_bytes) = (file.bytes_len()?, used_bytes(file)?);
+        let read = |from: u64, until: u64| {
+            let mut bytes = vec![0; until.min(file_bytes).saturating_sub(from) as usize];
+            file.read_at(&mut bytes, from.min(file_bytes)).map(|()| bytes)
+        };
+        // A write is interrupted at the end of a sector, or of the file.
+        let written_bytes = used_bytes.next_multiple_of(SECTOR_BYTES as u64).min(file_bytes);
         let mut offset = 0;
-        while let Some(header) = bytes.get(offset..offset + LENGTH_BYTES) {
+        self.records = 0;
+        while offset < used_bytes {
+            let from = offset + LENGTH_BYTES as u64;
+            let mut header = read(offset, from)?;
+            header.resize(LENGTH_BYTES, 0);
             let header = u64::from_le_bytes(header.try_into().expect("eight bytes"));
-            if header == 0 {
-                return Ok(()); // The rest of the file is unused.
-            }
             let len = header & ((1 << 56) - 1);
             let padding = if header >> 63 == 1 { header >> 56 & 7 } else { 0 };
-            let from = offset + LENGTH_BYTES;
-            let left = (bytes.len() - from) as u64;
-            if len + padding > left {
-                // The write of the last record was interrupted.
-                return if is_last { Ok(()) } else { Err((offset, "a record is incomplete")) };
+            let until = from + len;
+            let result = if until > file_bytes {
+                Err("a record is longer than the file")
+            } else {
+                self.read_record(read(from, until)?.into())
+            };
+            if let Err(what) = result {
+                let start = read(from, written_bytes.min(from + RECORD_START_BYTES))?;
+                if is_last && until > written_bytes && may_have_length(&start, len) {
+                    break;
+                }
+                return Ok(Err((offset as usize, what)));
             }
-            let until = from + len as usize;
-            let next = until + padding as usize;
-            if let Err(what) = self.read_record(bytes.slice(from..until)) {
-                let is_torn = is_last && has_empty_sector(&bytes[from..next], from);
-                return if is_torn { Ok(()) } else { Err((offset, what)) };
-            }
-            offset = next;
+            offset = until + padding;
         }
-        Ok(())
+        // etcd gives a file its name after it has written these records.
+        Ok(if self.records < 2 { Err((0, "the first records are missing")) } else { Ok(()) })
     }
 
     fn read_record(&mut self, bytes: Bytes) -> Result<(), &'static str> {
         let Record { kind, checksum, data } =
             Record::decode(bytes).map_err(|_| "a record is invalid")?;
+        let is_in_place = match self.records {
+            0 => kind == CHECKSUM,
+            1 => kind == METADATA,
+            _ => [ENTRY, STATE, SNAPSHOT].contains(&kind),
+        };
+        let is_no_entry = || NoEntry::decode(data.clone()).is_ok_and(|other| other.data.is_none());
+        if !is_in_place || kind != ENTRY && !is_no_entry() {
+            return Err("a record has the wrong type");
+        }
+        self.records += 1;
         if kind == CHECKSUM {
             if self.checksum != 0 && self.checksum != checksum {
                 return Err("the file does not continue the one before it");
@@ -278,14 +325,17 @@ impl Reading {
                 self.wal.hard_state =
                     HardState::decode(data).map_err(|_| "the state is invalid")?;
             }
-            SNAPSHOT => {}
-            _ => return Err("a record has an unknown type"),
+            _ => {}
         }
         Ok(())
     }
 
     /// Adds an entry. It replaces those from its index on, which a new leader has truncated.
     fn add(&mut self, entry: LogEntry) -> Result<(), &'static str> {
+        // etcd writes requests, and changes of members with their content.
+        if entry.kind != 0 && (entry.kind != 1 || entry.data.is_empty()) {
+            return Err("an entry has the wrong type");
+        }
         if entry.index <= self.after {
             self.wal.entries.clear();
             return Ok(());
@@ -303,12 +353,40 @@ impl Reading {
     }
 }
 
-/// Whether the part of a record in one of its sectors consists of zeros, because it was never written.
-/// `offset` is the position of `bytes` in the file.
-fn has_empty_sector(bytes: &[u8], offset: usize) -> bool {
-    let first = (SECTOR_BYTES - offset % SECTOR_BYTES).min(bytes.len());
-    let (first, rest) = bytes.split_at(first);
-    std::iter::once(first)
-        .chain(rest.chunks(SECTOR_BYTES))
-        .any(|sector| sector.iter().all(|byte| *byte == 0))
+/// The length of a file without the zeros at its end.
+fn used_bytes(file: &impl ReadAt) -> io::Result<u64> {
+    static ZEROS: [u8; 1 << 16] = [0; 1 << 16];
+    let mut piece = ZEROS.to_vec();
+    let mut until = file.bytes_len()?;
+    while until > 0 {
+        let from = until.saturating_sub(ZEROS.len() as u64);
+        let piece = &mut piece[..(until - from) as usize];
+        file.read_at(piece, from)?;
+        if *piece != ZEROS[..piece.len()] {
+            let zeros = piece.iter().rev().take_while(|byte| **byte == 0).count();
+            return Ok(until - zeros as u64);
+        }
+        until = from;
+    }
+    Ok(0)
+}
+
+/// Whether a [`Record`] that begins with these bytes can have `len` bytes. Its third field tells.
+fn may_have_length(start: &[u8], len: u64) -> bool {
+    let mut rest = start;
+    let mut number = 0;
+    for expected in [1 << 3, 2 << 3, 3 << 3 | WireType::LengthDelimited as u8] {
+        let Some((key, value)) = rest.split_first() else { return true };
+        rest = value;
+        if *key != expected {
+            return false;
+        }
+        // The write has ended within the number.
+        if rest.iter().all(|byte| *byte >= 0x80) {
+            return true;
+        }
+        let Ok(decoded) = decode_varint(&mut rest) else { return false };
+        number = decoded;
+    }
+    number.checked_add((start.len() - rest.len()) as u64) == Some(len)
 }

@@ -105,3 +105,62 @@ fn missing_files_and_entries_are_errors() {
     assert!(matches!(read(other.path(), 0), Err(WalError::MissingEntries { first: 1, next: 4 })));
     assert_eq!(read(other.path(), 3).unwrap().entries.len(), 3);
 }
+
+#[test]
+fn no_damaged_byte_changes_or_ends_the_log() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut log = Encoder::default();
+    log.begin();
+    log.record(SNAPSHOT, &Metadata::default());
+    // The first entry has a sector of zeros, as after an interrupted write.
+    log.record(ENTRY, &LogEntry { kind: 0, term: 2, index: 1, data: vec![0; 1100].into() });
+    log.record(STATE, &HardState { term: 2, vote: 1, commit: 1 });
+    log.entry(2, 2);
+    let mut whole = log.bytes;
+    let used = whole.len();
+    whole.resize(used + 70_000, 0);
+    write(directory.path(), 0, &whole);
+    let expected = read(directory.path(), 0).unwrap();
+    let check = |damaged: &[u8], what: String| {
+        write(directory.path(), 0, damaged);
+        if let Ok(wal) = read(directory.path(), 0) {
+            assert_eq!(
+                (positions(&wal), wal.metadata),
+                (positions(&expected), expected.metadata),
+                "{what}"
+            );
+            assert!(wal.entries == expected.entries, "{what}");
+        }
+    };
+    // The data of entries is all alike.
+    let is_alike =
+        |at: &usize| whole[at.saturating_sub(24)..at + 24].iter().all(|byte| *byte == whole[*at]);
+    for at in (0..used).filter(|at| at % 97 == 0 || !is_alike(at)) {
+        for byte in [0, 1, 2, 3, 4, 5, whole[at] ^ 1, whole[at] ^ 0x80] {
+            let mut damaged = whole.clone();
+            damaged[at] = byte;
+            check(&damaged, format!("byte {at} is {byte}"));
+        }
+    }
+    for sector in 0..used / SECTOR_BYTES {
+        let mut damaged = whole.clone();
+        damaged[sector * SECTOR_BYTES..][..SECTOR_BYTES].fill(0);
+        check(&damaged, format!("sector {sector} is empty"));
+    }
+}
+
+#[test]
+fn committed_entries_must_be_in_the_log_or_the_database() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut log = Encoder::default();
+    log.begin();
+    log.entry(1, 1);
+    // The member was killed while it received a snapshot.
+    log.record(STATE, &HardState { term: 2, vote: 1, commit: 9 });
+    write(directory.path(), 0, &log.bytes);
+    assert!(matches!(
+        read(directory.path(), 0),
+        Err(WalError::MissingEntries { first: 2, next: 10 })
+    ));
+    assert!(read(directory.path(), 9).is_ok());
+}
