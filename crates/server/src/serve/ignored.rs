@@ -13,7 +13,8 @@ pub(super) fn ignored_options(
 ) -> Option<String> {
     let own = members.iter().find(|member| member.id == own)?;
     let mut ignored = Vec::new();
-    let is_named = config.name != "default" && !own.name.is_empty();
+    // Before its first start, a member has no client URLs, and takes the name.
+    let is_named = config.name != "default" && !own.name.is_empty() && !own.client_urls.is_empty();
     if is_named && config.name != own.name {
         ignored.push(format!("--name {}", config.name));
     }
@@ -68,6 +69,7 @@ mod tests {
             id,
             name: format!("m{id}"),
             peer_urls: vec![format!("http://m{id}:2380")],
+            client_urls: vec![format!("http://m{id}:2379")],
             ..pb::Member::default()
         };
         ignored_options(&config, 1, &[member(1), member(2)])

@@ -16,7 +16,8 @@ const RECHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Publishes this member's client URLs once there is a leader, unless they are published
 /// already. Then, as in etcd, the member is ready: it has applied all entries that were
-/// acknowledged before its start. A published name does not change.
+/// acknowledged before its start. A published name does not change, except at the first start after a
+/// restore.
 pub(super) async fn publish<B: Backend>(backend: B, mut attributes: MemberAttributes) {
     let mut is_ready = false;
     loop {
@@ -29,7 +30,11 @@ pub(super) async fn publish<B: Backend>(backend: B, mut attributes: MemberAttrib
         if barrier.is_ok() {
             let known = backend.reader().members();
             let own = known.iter().find(|known| known.id == attributes.id);
-            if let Some(own) = own.filter(|own| !own.name.is_empty()) {
+            // A member has no client URLs before its first start. `default` means no `--name`.
+            let is_renamed = |own: &MemberAttributes| {
+                own.name.is_empty() || own.client_urls.is_empty() && attributes.name != "default"
+            };
+            if let Some(own) = own.filter(|own| !is_renamed(own)) {
                 attributes.name = own.name.clone();
             }
             if own == Some(&attributes) {
