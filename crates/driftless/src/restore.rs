@@ -6,7 +6,7 @@ use crate::storage::GROUP;
 use driftless_node::log::{Disk as _, Identity, Log, OpenError, Opened, Options, SnapshotStore};
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::{Membership, NodeId};
-use driftless_node::{SnapshotDone, SnapshotPort, restored_state};
+use driftless_node::{SnapshotDone, SnapshotPort, restored_state_of};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::{fmt, fs, io};
@@ -72,7 +72,8 @@ pub fn restore_member<M: StateMachine>(
     checksum: u64,
 ) -> Result<(), RestoreMemberError> {
     let mut restoring = Restoring::begin(directory.as_ref())?;
-    restoring.complete(cluster.into(), node_id, members, machine, checksum)
+    let voters = Membership::of(members.keys().copied());
+    restoring.complete(cluster.into(), node_id, voters, members, machine, checksum)
 }
 
 /// A directory that is being restored. It is emptied again if this is dropped before it is complete.
@@ -109,6 +110,7 @@ impl Restoring {
         &mut self,
         cluster: ClusterId,
         node_id: NodeId,
+        membership: Membership,
         members: &BTreeMap<NodeId, String>,
         machine: &mut M,
         checksum: u64,
@@ -117,7 +119,7 @@ impl Restoring {
             return Err(RestoreMemberError::NotAMember(node_id));
         }
         let directory = || self.path().to_owned();
-        create(self.disk.clone(), cluster, node_id, members, machine, checksum)
+        create(self.disk.clone(), cluster, node_id, membership, members, machine, checksum)
             .map_err(|error| RestoreMemberError::Open { directory: directory(), error })?;
         let unmarked = self.disk.remove(RESTORING).and_then(|()| self.disk.sync_directory(""));
         unmarked.map_err(|error| RestoreMemberError::Write { directory: directory(), error })?;
@@ -161,17 +163,17 @@ fn create<M: StateMachine>(
     disk: RealDisk,
     cluster: ClusterId,
     node_id: NodeId,
+    membership: Membership,
     members: &BTreeMap<NodeId, String>,
     machine: &mut M,
     checksum: u64,
 ) -> Result<(), OpenError> {
     let random = || getrandom::u64().map_err(io::Error::from);
     let identity = Identity::new(cluster.0, node_id, random()?);
-    let membership = Membership::of(members.keys().copied());
     let options = Options { drawn: random()?, ..Options::default() };
-    let groups = [(GROUP, membership)];
+    let groups = [(GROUP, membership.clone())];
     let Opened { mut log, .. } = Log::create(disk.clone(), &identity, &groups, options)?;
-    let state = restored_state(GROUP, members, checksum);
+    let state = restored_state_of(GROUP, membership, members, checksum);
     let mut snapshots = SnapshotPort::new(SnapshotStore::open(disk)?, GROUP);
     let mut frozen = machine.snapshot();
     let saved = snapshots.save(&state.meta, &state.sidecar, identity.incarnation, frozen.as_mut());

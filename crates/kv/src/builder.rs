@@ -2,12 +2,14 @@
 
 use crate::auth::AuthTable;
 use crate::command::MemberAttributes;
+use crate::eviction::{Eviction, ValueStorage};
 use crate::history::Version;
 use crate::machine::{Pinned, Store};
 use crate::store::arena::SEGMENT_BYTES;
 use crate::store::record::{REVISION_MAX, Record};
 use crate::store::value::Value;
 use crate::store::{At, State};
+use driftless_machine::StateMachine as _;
 use std::fmt;
 use std::sync::Arc;
 
@@ -18,6 +20,7 @@ pub struct StoreBuilder {
     state: State,
     /// Revision and position of the last version.
     last: (i64, i64),
+    eviction: Option<Eviction>,
 }
 
 /// Why a version or a lease cannot be added.
@@ -69,7 +72,14 @@ impl std::error::Error for BuildError {}
 impl StoreBuilder {
     /// An empty store.
     pub fn new() -> Self {
-        Self { state: State::new(SEGMENT_BYTES), last: (1, 0) }
+        Self { state: State::new(SEGMENT_BYTES), last: (1, 0), eviction: None }
+    }
+
+    /// Like [`Store::evict_values_to`], for the builder and its store. The builder moves the values
+    /// itself.
+    #[doc(hidden)]
+    pub fn evict_values_to(&mut self, storage: Arc<dyn ValueStorage>, resident_bytes_max: usize) {
+        self.eviction = Some(Eviction { storage, resident_bytes_max });
     }
 
     /// Adds the name and the client URLs of a member.
@@ -116,7 +126,18 @@ impl StoreBuilder {
         self.last = at;
         let is_later = self.state.load(&record);
         assert!(is_later, "all versions before this one have lower revisions");
+        while self.transfer_values() {}
         Ok(())
+    }
+
+    /// Returns whether any values have moved.
+    fn transfer_values(&mut self) -> bool {
+        let Some(Eviction { storage, resident_bytes_max }) = &self.eviction else { return false };
+        let arena = &mut self.state.versioned.arena;
+        let Some(transfer) = arena.next_transfer(*resident_bytes_max) else { return false };
+        let Some(moved) = transfer.execute(&**storage) else { return false };
+        arena.complete_transfer(transfer, moved);
+        true
     }
 
     /// Adds a version like [`StoreBuilder::add_version`], if all versions before it have been added. So
@@ -146,7 +167,7 @@ impl StoreBuilder {
         self.state.revision = self.last.0;
         if self.state.compact(self.last.0).is_ok() {
             let pinned = Pinned { oldest_revision: i64::MAX, has_locations: false };
-            while self.state.sweep(STEP_RECORDS, pinned) {}
+            while self.state.sweep(STEP_RECORDS, pinned) | self.transfer_values() {}
         }
     }
 
@@ -167,7 +188,21 @@ impl StoreBuilder {
         if compact_revision > self.state.compact_revision.max(0) {
             self.state.compact(compact_revision).expect("the revision exists and is not compacted");
         }
-        Store::from_state(self.state)
+        let store = Store::from_state(self.state);
+        if let Some(Eviction { storage, resident_bytes_max }) = self.eviction {
+            store.evict_values_to(storage, resident_bytes_max);
+        }
+        store
+    }
+
+    /// Removes the order in which leases were granted and users were changed from a store that is not
+    /// replicated yet. It then equals a store that was built with the same content.
+    #[doc(hidden)]
+    pub fn normalize(store: &mut Store) {
+        let reader = store.reader();
+        let mut state = reader.shared().state.write();
+        state.leases.records.renumber();
+        Arc::make_mut(&mut state.auth.table).invalidate_credentials();
     }
 }
 

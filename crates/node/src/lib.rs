@@ -70,7 +70,7 @@ pub use node::{Node, StartError};
 pub use payloads::Payloads;
 pub use port::*;
 pub use recovery::{NoSurvivor, Recovered, recovery};
-pub use restored_state::{RestoredState, restored_state};
+pub use restored_state::{RestoredState, restored_state, restored_state_of};
 pub use snapshot_port::SnapshotPort;
 
 #[cfg(test)]

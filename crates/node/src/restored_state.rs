@@ -37,7 +37,17 @@ pub fn restored_state(
     addresses: &BTreeMap<NodeId, String>,
     checksum: u64,
 ) -> RestoredState {
-    let membership = Membership::of(addresses.keys().copied());
+    restored_state_of(group, Membership::of(addresses.keys().copied()), addresses, checksum)
+}
+
+/// The same for a group whose members are not all voters with data.
+#[doc(hidden)]
+pub fn restored_state_of(
+    group: GroupId,
+    membership: Membership,
+    addresses: &BTreeMap<NodeId, String>,
+    checksum: u64,
+) -> RestoredState {
     let founding = Founding::by(&membership).completed(checksum ^ checksum >> 32);
     let address =
         |(id, address): (&NodeId, &String)| PeerAddress { node_id: *id, address: address.clone() };

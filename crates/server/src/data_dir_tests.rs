@@ -22,7 +22,8 @@ fn upgraded(root: &Path) -> DataDir {
 fn restore(root: &Path) -> Result<(), RestoreMemberError> {
     let mut store = Store::new();
     let mut target = RestoreTarget::reserve(root)?;
-    target.restoring.complete(ClusterId(7), NodeId(1), &members(), &mut store, 0)
+    let voters = driftless::raft::Membership::of([NodeId(1)]);
+    target.restoring.complete(ClusterId(7), NodeId(1), voters, &members(), &mut store, 0)
 }
 
 /// The member that would start.

@@ -4,14 +4,16 @@ use super::time::format_time;
 use crate::failure::Failure;
 use crate::output::{Table, print, print_json};
 use clap::Args;
-use driftless_server::backup::continuous::{BackupDirectory, Moment};
+use driftless_server::backup::BackupError;
+use driftless_server::backup::continuous::{BackupDirectory, Moment, MomentError, Span};
 use serde_json::{Value, json};
 use std::path::PathBuf;
 
 /// Show which moments can be restored
 #[derive(Args)]
 #[command(after_help = "\
-Each line is a period without gaps: any revision and any time in it can be restored.
+Each line is a period without gaps. The command reads only the last file of each period:
+`driftless backup verify` reads all files.
 
 Example:
   driftless backup list ./backup")]
@@ -24,9 +26,16 @@ pub(crate) struct ListArguments {
 }
 
 pub(super) fn run(arguments: &ListArguments) -> Result<(), Failure> {
-    let directory = BackupDirectory::open(&arguments.directory);
-    let spans = directory.and_then(|directory| directory.spans());
-    let spans = spans.map_err(|error| Failure::new(error.to_string()))?;
+    let refused = |error: BackupError| Failure::new(error.to_string());
+    let directory = BackupDirectory::open(&arguments.directory).map_err(refused)?;
+    print_periods(arguments, directory.spans().map_err(refused)?)?;
+    match directory.last() {
+        Err(error @ MomentError::Damaged { .. }) => Err(Failure::new(error.to_string())),
+        _ => Ok(()),
+    }
+}
+
+fn print_periods(arguments: &ListArguments, spans: Vec<Span>) -> Result<(), Failure> {
     if arguments.json {
         let moment = |Moment { revision, time_ms }: Moment| json!({ "revision": revision, "time": format_time(time_ms) });
         let spans = spans

@@ -3,6 +3,7 @@
 mod list;
 mod restore;
 mod time;
+mod verify;
 
 pub(crate) use time::parse_duration;
 
@@ -19,10 +20,12 @@ state at any revision or time can be restored. docs/backup.md is a short manual.
 Examples:
   driftless backup run ./backup
   driftless backup list ./backup
+  driftless backup verify ./backup
   driftless backup restore ./backup --time '10 minutes ago' --data-dir ./restored")]
 pub(crate) enum BackupCommand {
     Run(BackupRunArguments),
     List(list::ListArguments),
+    Verify(verify::VerifyArguments),
     Restore(restore::RestoreArguments),
 }
 
@@ -31,6 +34,7 @@ pub(crate) fn run(command: BackupCommand) -> Result<(), Failure> {
     match command {
         BackupCommand::Run(arguments) => client::run_backup(&arguments),
         BackupCommand::List(arguments) => list::run(&arguments),
+        BackupCommand::Verify(arguments) => verify::run(&arguments),
         BackupCommand::Restore(arguments) => restore::run(&arguments),
     }
 }

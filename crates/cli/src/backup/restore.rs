@@ -28,12 +28,15 @@ pub(crate) struct RestoreArguments {
     /// '10 minutes ago'. Without an offset, it is in the local time zone
     #[arg(long, value_name = "TIME", value_parser = parse_time, conflicts_with = "revision")]
     time: Option<i64>,
+    /// If the backup lacks the users and roles of the moment, restore those from before their change
+    #[arg(long)]
+    accept_older_users: bool,
     #[command(flatten)]
     options: RestoreOptions,
 }
 
 pub(super) fn run(arguments: &RestoreArguments) -> Result<(), Failure> {
-    let RestoreArguments { directory, revision, time, options } = arguments;
+    let RestoreArguments { directory, revision, time, accept_older_users, options } = arguments;
     let backup =
         BackupDirectory::open(directory).map_err(|error| Failure::new(error.to_string()))?;
     let moment = match (revision, time) {
@@ -42,7 +45,9 @@ pub(super) fn run(arguments: &RestoreArguments) -> Result<(), Failure> {
         (None, None) => backup.last(),
     };
     let moment = moment.map_err(|error| failure(&error))?;
-    options.create(|bump_revision| backup.load(moment, bump_revision))
+    options.create(|bump_revision, values_directory| {
+        backup.load_in(moment, bump_revision, values_directory, *accept_older_users)
+    })
 }
 
 fn failure(error: &MomentError) -> Failure {
@@ -56,6 +61,11 @@ fn failure(error: &MomentError) -> Failure {
         MomentError::NotReceived { last } => format!(
             "the backup has not received the state at that moment. The last state before is {}: to \
              restore it, use --revision {}",
+            describe(last),
+            last.revision
+        ),
+        MomentError::Damaged { last, error } => format!(
+            "{error}. The last state before the damage is {}: to restore it, use --revision {}",
             describe(last),
             last.revision
         ),

@@ -198,6 +198,11 @@ impl Cluster {
         Self { endpoints, connector, timeout, needs_leader: Cell::new(false) }
     }
 
+    /// The same cluster with only this member.
+    pub(super) fn only(&self, endpoint: &Endpoint) -> Self {
+        Self::new(vec![endpoint.clone()], self.connector.clone(), self.timeout)
+    }
+
     pub(super) fn connector(&self) -> &Connector {
         &self.connector
     }
@@ -263,6 +268,20 @@ impl Cluster {
             tried.push((endpoint, describe(&status)));
         }
         Err(unreachable(what, &tried))
+    }
+
+    /// Repeats a refused request once with a new token, because the users may have changed.
+    pub(super) async fn with_new_login<T>(
+        &self,
+        request: impl AsyncFn() -> Result<T, Failure>,
+    ) -> Result<T, Failure> {
+        match request().await {
+            Err(Failure::Failed(_)) => {
+                self.connector.forget_login().await;
+                request().await
+            }
+            answer => answer,
+        }
     }
 
     /// Sends the request to the first member that accepts the connection and stores data. It

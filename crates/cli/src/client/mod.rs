@@ -15,6 +15,7 @@ mod locks;
 mod login;
 mod members;
 mod revisions;
+mod session;
 mod snapshot;
 mod users;
 mod watch;

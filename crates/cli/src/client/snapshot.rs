@@ -1,6 +1,7 @@
 //! `driftless snapshot save`: receives a snapshot file from a member.
 
 use super::cluster::{describe, is_unanswered, refused, unreachable};
+use super::keys::current_header;
 use super::{Cluster, Connection};
 use crate::failure::{Context as _, Failure};
 use crate::output::{human_bytes, print, print_json};
@@ -17,6 +18,8 @@ use std::time::Duration;
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 use tonic::Status;
+
+const WHAT: &str = "snapshot save";
 
 /// How long a member may take for the next part. It reads all data before it sends the first one.
 const PART_TIMEOUT: Duration = Duration::from_secs(300);
@@ -40,11 +43,31 @@ pub(crate) struct SaveArguments {
 
 pub(super) async fn save(arguments: &SaveArguments) -> Result<(), Failure> {
     let path = &arguments.file;
-    let bytes = save_to(&arguments.connection.cluster()?, path).await?;
+    let bytes = save_latest(&arguments.connection.cluster()?, path).await?;
     if arguments.connection.json {
         return print_json(&json!({ "file": path, "bytes": bytes }));
     }
     print(&format!("saved {} to {}\n", human_bytes(bytes), path.display()))
+}
+
+/// Prefers a member that has all acknowledged writes. One that is cut off sends its older state without
+/// an error.
+async fn save_latest(cluster: &Cluster, path: &Path) -> Result<u64, Failure> {
+    for endpoint in cluster.endpoints() {
+        let member = cluster.only(endpoint);
+        if current_header(&member, WHAT).await.is_ok() {
+            match save_to(&member, path).await {
+                Err(Failure::Unreachable(_)) => {}
+                saved => return saved,
+            }
+        }
+    }
+    let bytes = save_to(cluster, path).await?;
+    eprintln!(
+        "driftless: no majority has confirmed the state of the member that sent the snapshot, so it \
+         may lack the latest writes"
+    );
+    Ok(bytes)
 }
 
 /// Saves a snapshot. The file appears when it is complete and verified. Returns its size.
@@ -56,7 +79,7 @@ pub(super) async fn save_to(cluster: &Cluster, path: &Path) -> Result<u64, Failu
     let mut partial = path.as_os_str().to_owned();
     partial.push(".part");
     let partial = PathBuf::from(partial);
-    let received = receive(cluster, "snapshot save", &partial).await;
+    let received = receive(cluster, WHAT, &partial).await;
     if received.is_err() {
         // It may not exist.
         let _ = fs::remove_file(&partial);

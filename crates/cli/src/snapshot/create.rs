@@ -8,7 +8,7 @@ use driftless_server::RestoreTarget;
 use driftless_server::backup::{Backup, BackupError, LoadOptions, NewCluster};
 use serde_json::json;
 use std::fmt::Write as _;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 const DEFAULT_NAME: &str = "default";
 const DEFAULT_PEER_URL: &str = "http://localhost:2380";
@@ -64,8 +64,8 @@ SOURCE is the data directory of a stopped etcd (3.5 to 3.7), or a snapshot file.
 has the same revisions, leases and IDs, so clients notice nothing.
 
 For a cluster with several members, stop all of them. Copy the data directory of one to all
-machines: the one whose log ends last, which this command shows. Then run this command on each
-machine with that copy and the --name of the member there.
+machines: the one whose last log entry has the highest term, and then the highest index. This command
+shows both. Then run it on each machine with that copy and the --name of the member there.
 
 The old data is not changed. Start the new members with their usual options, and the new
 --data-dir.
@@ -150,10 +150,10 @@ impl MemberArguments {
         let (revision, keys, leases) =
             (backup.revision(), backup.key_count(), backup.lease_count());
         let uncommitted = backup.uncommitted_entries;
-        let last_entry = backup.last_entry;
+        let (last_entry, last_term) = (backup.last_entry, backup.last_term);
         let users = backup.user_count();
         let is_authentication_enabled = backup.is_authentication_enabled();
-        let id = backup.create_member_in(name, cluster, target).map_err(failure)?;
+        let (id, checksum) = backup.create_member_in(name, cluster, target).map_err(failure)?;
         let cluster_id = cluster.id();
         if self.json {
             return print_json(&json!({
@@ -165,13 +165,15 @@ impl MemberArguments {
                 "leases": leases,
                 "users": users,
                 "last_entry": last_entry,
+                "last_term": last_term,
                 "uncommitted_entries": uncommitted,
+                "checksum": format!("{checksum:016x}"),
             }));
         }
         let mut text = format!(
             "{} contains the member {name} ({id:x}) of cluster {cluster_id:x}\n\
              Revision {revision}, {keys} keys, {leases} leases, {users} users, log entries up to \
-             {last_entry}\n",
+             {last_entry} of term {last_term}\n",
             directory.display()
         );
         if uncommitted > 0 {
@@ -182,33 +184,39 @@ impl MemberArguments {
             text.push_str("Authentication is enabled: clients need a user of the backup.\n");
         }
         if cluster.names().len() > 1 {
-            text.push_str("Run this command for the other members too, before you start any.\n");
+            writeln!(
+                text,
+                "The state has the checksum {checksum:016x}. Before you start any member, run this \
+                 command for each of the others with a copy of the same source: members with \
+                 different checksums refuse each other."
+            )
+            .expect("writing to a String");
         }
         print(&text)
     }
 }
 
 impl RestoreOptions {
-    /// Creates the data directory. `load` reads the backup, and increases its revision by the given
-    /// number.
+    /// Creates the data directory. `load` reads the backup. It gets the number by which to increase the
+    /// revision, and a directory for temporary files.
     pub(crate) fn create(
         &self,
-        load: impl FnOnce(u64) -> Result<Backup, BackupError>,
+        load: impl FnOnce(u64, &Path) -> Result<Backup, BackupError>,
     ) -> Result<(), Failure> {
         // Before the backup is read, which may take long.
         let cluster = self.member.cluster(&self.name).map_err(failure)?;
         let target = self.member.reserve(&self.name)?;
-        let backup = load(self.bump_revision).map_err(failure)?;
+        let backup = load(self.bump_revision, target.directory()).map_err(failure)?;
         self.member.create(backup, &self.name, &cluster, target)
     }
 }
 
 pub(super) fn restore(arguments: &RestoreArguments) -> Result<(), Failure> {
     let RestoreArguments { file, options, skip_hash_check } = arguments;
-    options.create(|bump_revision| {
+    options.create(|bump_revision, values_directory| {
         let skip_hash_check = *skip_hash_check;
         let options = LoadOptions { skip_hash_check, bump_revision, ..LoadOptions::default() };
-        Backup::of_snapshot(file, &options)
+        Backup::of_snapshot_in(file, &options, values_directory)
     })
 }
 
@@ -224,10 +232,11 @@ pub(crate) fn import(arguments: &ImportArguments) -> Result<(), Failure> {
     let is_known = member.data_dir.is_some() || name.is_some();
     let target = is_known.then(|| member.reserve(name.as_deref().unwrap_or_default()));
     let target = target.transpose()?;
+    let values_directory = target.as_ref().map_or(Path::new("."), RestoreTarget::directory);
     let backup = if source.is_dir() {
-        Backup::of_data_directory(source, &options)
+        Backup::of_data_directory_in(source, &options, values_directory)
     } else {
-        Backup::of_snapshot(source, &options)
+        Backup::of_snapshot_in(source, &options, values_directory)
     };
     let backup = backup.map_err(failure)?;
     let known = NewCluster::of_backup(&backup, *cluster_id).map_err(failure)?;
@@ -248,7 +257,8 @@ pub(crate) fn import(arguments: &ImportArguments) -> Result<(), Failure> {
         }
     };
     let cluster = if member.initial_cluster.is_some() {
-        let cluster = member.cluster(&name).map_err(failure)?;
+        let cluster = member.cluster(&name).and_then(|cluster| cluster.with_kinds_of(&backup));
+        let cluster = cluster.map_err(failure)?;
         match backup.cluster_id.or(*cluster_id) {
             Some(id) => cluster.with_id(id),
             None => cluster,

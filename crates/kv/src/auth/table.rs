@@ -276,6 +276,13 @@ impl AuthTable {
         self.token_key = self.token_key.map(|_| token_key);
     }
 
+    /// Only credentials from the current auth revision on are valid, as in [`AuthTable::new`].
+    pub(crate) fn invalidate_credentials(&mut self) {
+        for user in self.users.values_mut() {
+            Arc::make_mut(user).since = self.revision;
+        }
+    }
+
     fn enable(&mut self, token_key: TokenKey) -> Result<(), AuthError> {
         if self.is_enabled() {
             return Ok(());

@@ -306,6 +306,16 @@ impl LeaseRecords {
         self.leases.iter().map(with_grant)
     }
 
+    /// Numbers the leases as if they were the only ones ever granted, in the order of their IDs.
+    pub(crate) fn renumber(&mut self) {
+        let mut ids: Vec<i64> = self.leases.iter().map(|(id, _)| id).collect();
+        ids.sort_unstable();
+        self.granted = ids.len() as u64;
+        for (number, id) in (1..).zip(ids) {
+            self.leases.get_mut(id).expect("listed above").number = number;
+        }
+    }
+
     /// A part of the leases. `None` after the last one.
     pub(crate) fn shard(&self, number: usize) -> Option<impl Iterator<Item = (GrantId, Lease)>> {
         Some(self.leases.shard(number)?.map(with_grant))

@@ -1,18 +1,31 @@
 //! Creates the data directories of a new cluster from a backup.
 
 use super::{Backup, BackupError, auth};
-use crate::config::{InitialCluster, InitialMember, Url};
+use crate::config::{ConfigError, InitialCluster, InitialMember, Url};
 use crate::data_dir::RestoreTarget;
 use driftless::NodeId;
 use driftless::machine::{AppliedPosition, Batch, StateMachine as _};
+use driftless::raft::Membership;
 use driftless_etcd_files::schema::Member;
-use driftless_kv::{Command, MemberAttributes};
+use driftless_kv::{Command, MemberAttributes, MemberIntent, Store};
 use std::collections::BTreeMap;
 use std::path::Path;
 
 /// The members of a new cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct NewCluster(InitialCluster);
+pub struct NewCluster {
+    initial: InitialCluster,
+    /// The members that are no voters with data, by their IDs.
+    kinds: BTreeMap<u64, Kind>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Kind {
+    Learner,
+    /// A learner that is promoted as soon as it has caught up.
+    FutureVoter,
+    Witness,
+}
 
 impl NewCluster {
     /// The cluster that these options of etcd describe. It must contain the member `name`, with its
@@ -23,11 +36,13 @@ impl NewCluster {
         token: &str,
         advertised: Option<&str>,
     ) -> Result<Self, BackupError> {
-        Ok(Self(InitialCluster::for_member(name, initial_cluster, token, advertised)?))
+        let initial = InitialCluster::for_member(name, initial_cluster, token, advertised)?;
+        Ok(Self { initial, kinds: BTreeMap::new() })
     }
 
-    /// The cluster of the backup, with its IDs. `cluster_id` is used if the backup does not contain it.
-    /// If that is `None` too, the cluster ID is that of a cluster whose members never changed.
+    /// The cluster of the backup, with its IDs and the kinds of its members. `cluster_id` is used if the
+    /// backup does not contain it. If that is `None` too, the cluster ID is that of a cluster whose
+    /// members never changed.
     pub fn of_backup(backup: &Backup, cluster_id: Option<u64>) -> Result<Self, BackupError> {
         let member = |member: &Member| -> Result<InitialMember, BackupError> {
             let urls = member.peer_urls.iter().map(|url| Url::parse("initial-cluster", url));
@@ -39,24 +54,52 @@ impl NewCluster {
         if let Some(id) = backup.cluster_id.or(cluster_id) {
             cluster.id = id;
         }
-        Ok(Self(cluster))
+        let kind = |member: &Member| Some((member.id, backup.kind_of(member)?));
+        Ok(Self { initial: cluster, kinds: backup.members.iter().filter_map(kind).collect() })
+    }
+
+    /// The same members, each of the kind that the member with its name has in the backup.
+    #[doc(hidden)]
+    pub fn with_kinds_of(mut self, backup: &Backup) -> Result<Self, BackupError> {
+        let kind = |old: &Member| Some((self.initial.member(&old.name)?.id, backup.kind_of(old)?));
+        self.kinds = backup.members.iter().filter_map(kind).collect();
+        if self.kinds.len() == self.initial.members.len() {
+            let text = "--initial-cluster contains only learners and witnesses: add a voter";
+            return Err(ConfigError::Contradiction(text.to_owned()).into());
+        }
+        Ok(self)
     }
 
     /// The same members with another cluster ID.
     #[must_use]
     pub fn with_id(mut self, cluster_id: u64) -> Self {
-        self.0.id = cluster_id;
+        self.initial.id = cluster_id;
         self
     }
 
     /// The cluster ID.
     pub fn id(&self) -> u64 {
-        self.0.id
+        self.initial.id
     }
 
     /// The names of the members.
     pub fn names(&self) -> Vec<String> {
-        self.0.members.iter().map(|member| member.name.clone()).collect()
+        self.initial.members.iter().map(|member| member.name.clone()).collect()
+    }
+
+    fn membership(&self) -> Membership {
+        let mut membership = Membership::default();
+        for member in &self.initial.members {
+            let (id, kind) = (NodeId(member.id), self.kinds.get(&member.id));
+            if kind == Some(&Kind::Witness) {
+                membership.witnesses.insert(id);
+            }
+            match kind {
+                Some(Kind::Learner | Kind::FutureVoter) => membership.learners.insert(id),
+                Some(Kind::Witness) | None => membership.voters.insert(id),
+            };
+        }
+        membership
     }
 }
 
@@ -70,19 +113,20 @@ impl Backup {
         directory: &Path,
     ) -> Result<u64, BackupError> {
         let target = RestoreTarget::reserve(directory).map_err(BackupError::Create)?;
-        self.create_member_in(name, cluster, target)
+        self.create_member_in(name, cluster, target).map(|(id, _)| id)
     }
 
-    /// The same in a directory that was reserved before the backup was read.
+    /// The same in a directory that was reserved before the backup was read. Also returns the checksum
+    /// of the state, which all members need.
     #[doc(hidden)]
     pub fn create_member_in(
         mut self,
         name: &str,
         cluster: &NewCluster,
         mut target: RestoreTarget,
-    ) -> Result<u64, BackupError> {
-        let NewCluster(InitialCluster { members, id: cluster_id }) = cluster;
-        let own = cluster.0.member(name).ok_or_else(|| {
+    ) -> Result<(u64, u64), BackupError> {
+        let InitialCluster { members, id: cluster_id } = &cluster.initial;
+        let own = cluster.initial.member(name).ok_or_else(|| {
             let (name, members) = (name.to_owned(), cluster.names());
             BackupError::NoMember { name, members }
         })?;
@@ -92,7 +136,10 @@ impl Backup {
             let (id, name) = (member.id, member.name.clone().into());
             Command::Publish(MemberAttributes { id, name, client_urls: Vec::new() }).encode()
         };
-        let commands: Vec<_> = members.iter().map(publish).collect();
+        let learners = cluster.kinds.iter().filter(|(_, kind)| **kind == Kind::Learner);
+        let declared = learners
+            .map(|(id, _)| Command::Declare { id: *id, intent: MemberIntent::Learner }.encode());
+        let commands: Vec<_> = members.iter().map(publish).chain(declared).collect();
         let through = AppliedPosition { term: 1, index: 1 };
         self.store.apply(&Batch {
             through,
@@ -106,11 +153,21 @@ impl Backup {
         let addresses: BTreeMap<_, _> = members.iter().map(address).collect();
         let checksum =
             self.store.reader().hash_all().expect("the latest revision is readable").hash;
-        let id = NodeId(own.id);
+        let (id, membership) = (NodeId(own.id), cluster.membership());
+        let mut store = if membership.is_witness(id) { Store::new() } else { self.store };
         (target.restoring)
-            .complete((*cluster_id).into(), id, &addresses, &mut self.store, checksum)
+            .complete((*cluster_id).into(), id, membership, &addresses, &mut store, checksum)
             .map_err(BackupError::Create)?;
-        Ok(own.id)
+        Ok((own.id, checksum))
+    }
+
+    /// `None` for a voter with data.
+    fn kind_of(&self, member: &Member) -> Option<Kind> {
+        match () {
+            () if member.is_learner => Some(Kind::Learner),
+            () if self.witnesses.contains(&member.id) => Some(Kind::Witness),
+            () => self.non_voters.contains(&member.id).then_some(Kind::FutureVoter),
+        }
     }
 
     /// Sets the key with which the members of this cluster sign tokens.

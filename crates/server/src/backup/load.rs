@@ -1,16 +1,20 @@
 //! Reads a snapshot file, or the data directory of a stopped etcd.
 
 use super::BackupError;
+use super::database::DatabaseFile;
 use super::loader::Loader;
 use super::replay::replay;
+use super::replay_members::replay_members;
 use crate::pb;
 use bytes::Bytes;
 use driftless::machine::StateMachine as _;
 use driftless_etcd_files::schema::Member;
 use driftless_etcd_files::wal;
-use driftless_kv::{Reader, Store};
+use driftless_kv::auth::AuthTable;
+use driftless_kv::{Reader, Store, StoreBuilder};
 use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
+use std::env::temp_dir;
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
@@ -26,7 +30,7 @@ pub struct LoadOptions {
     pub wal_directory: Option<PathBuf>,
 }
 
-/// The content of a backup.
+/// The content of a backup. Its keys are in memory, and most of its values in a temporary file.
 #[derive(Debug)]
 pub struct Backup {
     pub(super) store: Store,
@@ -36,9 +40,16 @@ pub struct Backup {
     pub members: Vec<Member>,
     /// The last log entry that is included.
     pub last_entry: u64,
+    /// The term of that entry.
+    #[doc(hidden)]
+    pub last_term: u64,
     /// The number of entries at the end of the write-ahead log that this member did not know to be
     /// committed. They are included, because they may have been acknowledged by others.
     pub uncommitted_entries: u64,
+    /// The members that vote and store no data.
+    pub(super) witnesses: Vec<u64>,
+    /// The members of Driftless that do not vote, among them future voters.
+    pub(super) non_voters: Vec<u64>,
     /// See [`auth::token_seed`](super::auth::token_seed).
     pub(super) token_seed: Bytes,
     /// The active alarms.
@@ -48,12 +59,40 @@ pub struct Backup {
 impl Backup {
     /// Reads a snapshot file.
     pub fn of_snapshot(path: &Path, options: &LoadOptions) -> Result<Self, BackupError> {
-        Loader::of_snapshot(path, options.skip_hash_check)?.finish(options.bump_revision)
+        Self::of_snapshot_in(path, options, &temp_dir())
+    }
+
+    /// The same, with the temporary file in `values_directory`.
+    #[doc(hidden)]
+    pub fn of_snapshot_in(
+        path: &Path,
+        options: &LoadOptions,
+        values_directory: &Path,
+    ) -> Result<Self, BackupError> {
+        let open =
+            if options.skip_hash_check { DatabaseFile::unverified } else { DatabaseFile::verified };
+        Loader::new(&open(path)?, values_directory)?.finish(options.bump_revision)
+    }
+
+    /// Reads only the users and roles of a snapshot file, whose checksum was verified.
+    #[doc(hidden)]
+    pub fn users_of_snapshot(path: &Path) -> Result<AuthTable, BackupError> {
+        DatabaseFile::unverified(path)?.users()
     }
 
     /// Reads the data directory of a stopped etcd: its database, and the entries of the write-ahead log
     /// that the database does not contain.
     pub fn of_data_directory(directory: &Path, options: &LoadOptions) -> Result<Self, BackupError> {
+        Self::of_data_directory_in(directory, options, &temp_dir())
+    }
+
+    /// The same, with the temporary file in `values_directory`.
+    #[doc(hidden)]
+    pub fn of_data_directory_in(
+        directory: &Path,
+        options: &LoadOptions,
+        values_directory: &Path,
+    ) -> Result<Self, BackupError> {
         let member = directory.join("member");
         let path = member.join("snap").join("db");
         let failed = |error| BackupError::Io { path: path.clone(), error };
@@ -64,14 +103,17 @@ impl Backup {
             Err(Errno::WOULDBLOCK) => return Err(BackupError::InUse(path)),
             Err(error) => return Err(failed(error.into())),
         }
-        let _lock = file.try_clone().map_err(failed)?;
-        let mut backup = Loader::of_database(&path, file)?.finish(0)?;
+        let locked = DatabaseFile::of_file(&path, file)?;
+        let mut backup = Loader::checked(&locked, values_directory)?.finish(0)?;
         let directory = options.wal_directory.clone().unwrap_or_else(|| member.join("wal"));
         let log = wal::read(&directory, backup.last_entry)?;
         replay(&mut backup.store, &log.entries, &backup.alarms)?;
+        replay_members(&mut backup.members, &log.entries)?;
+        // Members with the same log have the same state, however much of it their databases contain.
+        StoreBuilder::normalize(&mut backup.store);
         backup.cluster_id = Some(log.metadata.cluster_id);
         if let Some(last) = log.entries.last() {
-            backup.last_entry = last.index;
+            (backup.last_entry, backup.last_term) = (last.index, last.term);
         }
         let committed = log.hard_state.commit;
         backup.uncommitted_entries = match backup.members.len() {

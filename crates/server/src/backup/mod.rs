@@ -3,21 +3,26 @@
 //! `snapshot_stream.rs` writes the snapshots that `Maintenance.Snapshot` sends. [`Backup`] is the
 //! content of a snapshot file, of the data directory of a stopped etcd, or of a moment in a
 //! [continuous backup](continuous). [`Backup::create_member`] creates the data directory of a member
-//! that starts with this content. `loader.rs` builds the store, and `auth.rs` converts users and roles.
+//! that starts with this content. `database.rs` reads a database, `loader.rs` builds the store from it,
+//! and `replay.rs` applies etcd's log. `auth.rs` converts users and roles, and `supplement.rs` has the
+//! state for which etcd's format has no place.
 
 mod auth;
 pub mod continuous;
 mod create;
+mod database;
 mod load;
 mod loader;
 mod replay;
+mod replay_members;
 mod snapshot_stream;
+mod supplement;
 #[cfg(test)]
 mod tests;
 
 pub use create::NewCluster;
 pub use load::{Backup, LoadOptions};
-pub(crate) use snapshot_stream::{ClusterData, SnapshotStream};
+pub(crate) use snapshot_stream::{ClusterData, SnapshotPlan};
 
 use crate::config::ConfigError;
 use continuous::LogError;
@@ -99,6 +104,22 @@ pub enum BackupError {
     },
     /// A continuous backup has no snapshot before the moment.
     NoSnapshot(PathBuf),
+    /// A continuous backup lacks the users and roles of a moment.
+    MissingUsers {
+        /// The revision of the moment.
+        revision: i64,
+        /// The last revision before the users have changed.
+        unchanged: i64,
+    },
+    /// A snapshot of a continuous backup does not have the state that its name and the log say.
+    Contradiction(PathBuf),
+    /// The cluster does not continue the history in a continuous backup.
+    OtherHistory {
+        /// The directory.
+        path: PathBuf,
+        /// The last revision in it.
+        recorded: i64,
+    },
     /// The options are invalid.
     Options(ConfigError),
     /// The cluster has no member with this name.
@@ -170,6 +191,25 @@ impl fmt::Display for BackupError {
             Self::NoSnapshot(path) => {
                 write!(f, "{} contains no snapshot before that moment", path.display())
             }
+            Self::MissingUsers { revision, unchanged } => write!(
+                f,
+                "the users or roles have changed after revision {unchanged}, and the backup lacks \
+                 those of revision {revision}. Choose an earlier or a later moment, or use \
+                 --accept-older-users to restore its keys with the users from before the change"
+            ),
+            Self::Contradiction(path) => write!(
+                f,
+                "{} does not have the state that its name and the log before it say: the directory \
+                 mixes two histories. Do not restore the moments between the previous snapshot and \
+                 this one",
+                path.display()
+            ),
+            Self::OtherHistory { path, recorded } => write!(
+                f,
+                "{} ends with revision {recorded}, and the cluster does not have that state: it was \
+                 restored to an earlier one. Choose another directory for its new history",
+                path.display()
+            ),
             Self::Options(error) => error.fmt(f),
             Self::NoMember { name, members } => write!(
                 f,

@@ -89,6 +89,7 @@ pub(super) fn replay(
         if alarms.is_corrupt() {
             return Err(BackupError::Corrupt);
         }
+        while store.reader().transfer_values() {}
     }
     Ok(())
 }

@@ -1,6 +1,7 @@
 //! A snapshot in etcd's format, written while it is sent.
 
 use super::auth;
+use super::supplement::Supplement;
 use crate::pb;
 use crate::status::{Code, Status};
 use driftless_etcd_files::bbolt::{Entry, Planner, WriteError, Writer};
@@ -11,9 +12,13 @@ use driftless_etcd_files::snapshot::{CHECKSUM_BYTES, Checksum};
 use driftless_kv::auth::TokenKey;
 use driftless_kv::{History, StateReplaced, Version};
 use prost::Message as _;
+use std::ops::ControlFlow;
 
 /// The approximate size of a part. Others can use the thread after each one.
 const PART_BYTES: usize = 512 << 10;
+
+/// The number of reads of the history in a step of the plan. Each takes less than a millisecond.
+const PLAN_READS: usize = 64;
 
 /// What a snapshot contains besides the store.
 pub(crate) struct ClusterData {
@@ -23,6 +28,14 @@ pub(crate) struct ClusterData {
     pub(crate) term: u64,
     /// A new random number. The key for tokens of a restored cluster is derived from it.
     pub(crate) token_seed: TokenKey,
+}
+
+/// Reads the whole content once, to determine the layout of the database. It works in steps, so that
+/// the work ends when the client leaves.
+pub(crate) struct SnapshotPlan {
+    history: History,
+    planner: Planner,
+    small_buckets: Vec<(&'static str, Vec<Entry>)>,
 }
 
 /// Writes the database of a snapshot in parts, and then its checksum.
@@ -66,9 +79,8 @@ impl From<StreamError> for Status {
     }
 }
 
-impl SnapshotStream {
-    /// Reads the whole content once, to determine the layout of the database.
-    pub(crate) fn new(mut history: History, cluster: &ClusterData) -> Result<Self, StreamError> {
+impl SnapshotPlan {
+    pub(crate) fn new(history: History, cluster: &ClusterData) -> Result<Self, StreamError> {
         let small_buckets = small_buckets(&history, cluster);
         let mut planner = Planner::default();
         for (name, entries) in &small_buckets {
@@ -78,14 +90,28 @@ impl SnapshotStream {
             }
         }
         planner.bucket(schema::KEY)?;
-        let mut planned = Ok(());
+        Ok(Self { history, planner, small_buckets })
+    }
+
+    /// Reads the next versions. Returns the stream after the last ones.
+    pub(crate) fn step(mut self) -> Result<ControlFlow<SnapshotStream, Self>, StreamError> {
+        let (planner, mut planned) = (&mut self.planner, Ok(()));
         let mut plan = |version: Version<'_>| {
             let (key, kv) = encoded(version);
             planned =
                 planned.and_then(|()| key.encoded(|key| planner.entry(key, kv.encoded_len())));
         };
-        while history.read(&mut plan)? {}
+        let (mut has_more, mut reads) = (true, 0);
+        while has_more && reads < PLAN_READS {
+            has_more = self.history.read(&mut plan)?;
+            reads += 1;
+        }
         planned?;
+        Ok(if has_more { ControlFlow::Continue(self) } else { ControlFlow::Break(self.finish()?) })
+    }
+
+    fn finish(self) -> Result<SnapshotStream, StreamError> {
+        let Self { mut history, planner, small_buckets } = self;
         history.restart();
         let plan = planner.finish();
         let file_bytes = plan.file_bytes() + CHECKSUM_BYTES as u64;
@@ -98,9 +124,11 @@ impl SnapshotStream {
         }
         writer.bucket(schema::KEY)?;
         let (checksum, value) = (Some(Checksum::default()), Vec::new());
-        Ok(Self { history, writer, checksum, file_bytes, has_all_versions: false, value })
+        Ok(SnapshotStream { history, writer, checksum, file_bytes, has_all_versions: false, value })
     }
+}
 
+impl SnapshotStream {
     /// The size of all parts.
     pub(crate) fn file_bytes(&self) -> u64 {
         self.file_bytes
@@ -150,12 +178,10 @@ fn encoded(version: Version<'_>) -> (RevisionKey, KeyValue<'_>) {
 
 /// All buckets except that of the versions.
 fn small_buckets(history: &History, cluster: &ClusterData) -> Vec<(&'static str, Vec<Entry>)> {
-    let (leases, clock_ms) = history.leases();
-    let leases = leases.iter().map(|lease| {
-        let remaining = |at_ms: u64| at_ms.saturating_sub(clock_ms).div_ceil(1000).max(1) as i64;
-        let remaining_ttl = lease.expiry_ms.map_or(0, remaining);
+    let leases = history.leases().0.iter().map(|lease| {
         let id = lease.grant.id;
-        let value = Lease { id, ttl: lease.ttl, remaining_ttl }.encode_to_vec();
+        // etcd would renew the lease only to its remaining time. The supplement has that.
+        let value = Lease { id, ttl: lease.ttl, remaining_ttl: 0 }.encode_to_vec();
         Entry { key: id.to_be_bytes().to_vec().into(), value: value.into() }
     });
     let member = |member: &pb::Member| Member {
@@ -180,7 +206,7 @@ fn small_buckets(history: &History, cluster: &ClusterData) -> Vec<(&'static str,
         (schema::AUTH, state),
         (schema::AUTH_ROLES, roles),
         (schema::AUTH_USERS, users),
-        (schema::CLUSTER, vec![cluster_id]),
+        (schema::CLUSTER, vec![cluster_id, Supplement::new(history, cluster).entry()]),
         (schema::LEASE, leases.collect()),
         (schema::MEMBERS, members),
         (schema::MEMBERS_REMOVED, Vec::new()),

@@ -1,18 +1,20 @@
 //! Users and roles in snapshots and in the write-ahead log.
 
 use super::replay::{Header, replay, request};
-use super::{Backup, BackupError, ClusterData, LoadOptions, SnapshotStream, auth};
+use super::{Backup, BackupError, ClusterData, LoadOptions, SnapshotPlan, auth};
 use crate::pb;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use driftless::machine::{AppliedPosition, Batch, StateMachine as _};
-use driftless_etcd_files::schema::RawAuth;
+use driftless_etcd_files::bbolt::Database;
+use driftless_etcd_files::schema::{self, Lease, RawAuth};
 use driftless_etcd_files::wal::LogEntry;
 use driftless_kv::auth::{Access, AuthCommand, Caller, PasswordHash, Permission, TokenKey};
 use driftless_kv::{Command, PutRequest, RangeRequest, Store, StoreBuilder};
 use prost::Message;
 use prost::encoding::{WireType, encode_key, encode_varint};
+use std::ops::ControlFlow;
 use std::sync::Arc;
 
 /// A value in the format of bcrypt.
@@ -72,17 +74,24 @@ fn raw(store: &Store) -> RawAuth {
     auth::buckets(&store.reader().auth(), &[])
 }
 
+/// The content of a snapshot file.
+pub(super) fn snapshot(store: &Store, cluster: &ClusterData) -> Vec<u8> {
+    let mut plan = SnapshotPlan::new(store.reader().history(), cluster).unwrap();
+    let mut stream = loop {
+        match plan.step().unwrap() {
+            ControlFlow::Continue(rest) => plan = rest,
+            ControlFlow::Break(stream) => break stream,
+        }
+    };
+    std::iter::from_fn(|| stream.next_part().unwrap()).flatten().collect()
+}
+
 fn load(store: &Store, token_seed: TokenKey) -> [Backup; 2] {
     let member = pb::Member { id: 1, name: "n1".into(), ..pb::Member::default() };
     let (cluster_id, members) = (5, vec![member]);
     let cluster = ClusterData { cluster_id, members, applied_index: 9, term: 2, token_seed };
-    let mut stream = SnapshotStream::new(store.reader().history(), &cluster).unwrap();
-    let mut content = Vec::new();
-    while let Some(part) = stream.next_part().unwrap() {
-        content.extend(part);
-    }
     let file = tempfile::NamedTempFile::new().unwrap();
-    std::fs::write(file.path(), content).unwrap();
+    std::fs::write(file.path(), snapshot(store, &cluster)).unwrap();
     [(); 2].map(|()| Backup::of_snapshot(file.path(), &LoadOptions::default()).unwrap())
 }
 
@@ -252,4 +261,40 @@ fn the_log_of_etcd_changes_users_and_is_checked_like_in_etcd() {
     let old = pb::AuthUserAddRequest { password: "p".into(), ..pb::AuthUserAddRequest::default() };
     let refused = replay(&mut store, &[entry(request::USER_ADD, &old, "", 0)], &[]);
     assert!(matches!(refused, Err(BackupError::Entry { .. })));
+}
+
+#[test]
+fn only_driftless_reads_the_remaining_time_of_a_lease() {
+    let mut builder = StoreBuilder::new();
+    builder.add_lease(7, 30, Some(6)).unwrap();
+    let store = builder.finish(1, 0);
+    let token_seed = TokenKey([1; 32]);
+    let cluster =
+        ClusterData { cluster_id: 5, members: Vec::new(), applied_index: 9, term: 2, token_seed };
+    let database = Database::open(snapshot(&store, &cluster)).unwrap();
+    // etcd would renew the lease to a remaining time.
+    assert_eq!(schema::leases(&database).unwrap(), [Lease { id: 7, ttl: 30, remaining_ttl: 0 }]);
+    let [backup, _] = load(&store, token_seed);
+    assert_eq!(backup.reader().lease(7).unwrap().expiry_ms, Some(6000));
+}
+
+#[test]
+fn a_large_snapshot_is_planned_in_steps_and_its_values_are_not_held_in_memory() {
+    const VALUE_BYTES: usize = 200_000;
+    let mut store = Store::new();
+    let put = |n: u8| {
+        let (key, value) = (vec![n].into(), vec![n; VALUE_BYTES].into());
+        Command::Put(PutRequest { key, value, ..PutRequest::default() })
+    };
+    apply(&mut store, &(1..=80).map(put).collect::<Vec<_>>());
+    let token_seed = TokenKey([1; 32]);
+    let cluster =
+        ClusterData { cluster_id: 5, members: Vec::new(), applied_index: 9, term: 2, token_seed };
+    let plan = SnapshotPlan::new(store.reader().history(), &cluster).unwrap();
+    assert!(plan.step().unwrap().is_continue());
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(file.path(), snapshot(&store, &cluster)).unwrap();
+    let restored = Backup::of_snapshot(file.path(), &LoadOptions::default()).unwrap().reader();
+    assert!(restored.resident_value_bytes() < 50 * VALUE_BYTES as u64);
+    assert_eq!(restored.hash_all(), store.reader().hash_all());
 }

@@ -6,11 +6,12 @@
 use super::auth::new_token_key;
 use super::{Call, ETCD_CLUSTER_VERSION, Requests, Responses, Services, off_thread, only_request};
 use crate::backend::Backend;
-use crate::backup::{ClusterData, SnapshotStream};
+use crate::backup::{ClusterData, SnapshotPlan};
 use crate::grpc::encode;
 use crate::pb;
 use crate::status::Status;
 use bytes::Bytes;
+use std::ops::ControlFlow;
 
 /// The size of the data in a response, as in etcd.
 const BLOB_BYTES: usize = 32 << 10;
@@ -38,11 +39,23 @@ impl<B: Backend> Services<B> {
             let history = reader.history();
             // The users may have changed since the call began.
             history.auth().check_root(reader.caller())?;
-            Ok::<_, Status>(SnapshotStream::new(history, &cluster)?)
+            Ok::<_, Status>(SnapshotPlan::new(history, &cluster)?)
         };
-        let mut stream = off_thread(begin).await??;
-        let mut remaining_bytes = stream.file_bytes();
+        let mut plan = off_thread(begin).await??;
         let stopping = self.inner.stopping.subscribe();
+        let mut stream = loop {
+            if *stopping.borrow() {
+                return Err(Status::STOPPED);
+            }
+            if responses.is_closed() {
+                return Ok(());
+            }
+            match off_thread(move || plan.step()).await?? {
+                ControlFlow::Continue(rest) => plan = rest,
+                ControlFlow::Break(stream) => break stream,
+            }
+        };
+        let mut remaining_bytes = stream.file_bytes();
         loop {
             if *stopping.borrow() {
                 return Err(Status::STOPPED);

@@ -63,6 +63,11 @@ impl Drop for Evictor {
     }
 }
 
+/// A file in `directory` without a thread, for an owner that moves the values itself.
+pub(crate) fn without_thread(directory: &Path) -> Arc<dyn ValueStorage> {
+    Arc::new(ValueFile::new(directory, 0))
+}
+
 struct ValueFile {
     directory: PathBuf,
     keep_free_bytes: u64,
@@ -179,6 +184,9 @@ impl ValueFile {
 
 impl ValueStorage for ValueFile {
     fn write(&self, values: &[u8]) -> Option<Arc<dyn StoredValues>> {
+        if self.thread.get().is_none() {
+            self.reclaim();
+        }
         let written = self.try_write(values);
         let had_failed = self.has_failed.swap(written.is_err(), Relaxed);
         if !had_failed && let Err(error) = &written {

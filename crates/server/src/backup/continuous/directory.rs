@@ -6,13 +6,15 @@
 //! | `revisions-NUMBER.log` | a part of the log |
 //!
 //! The log and the snapshots are independent: a moment can be restored if there is a snapshot before
-//! it, and the log contains all revisions from there on.
+//! it, and the log contains all revisions from there on. A log file that is no continuation begins a
+//! *period*. Nothing from one period is combined with another, which may belong to another history.
 
 use super::log::{LogError, LogHeader, LogReader, LogRecord};
-use crate::backup::loader::Loader;
-use crate::backup::{Backup, BackupError};
-use driftless_kv::BuildError;
+use crate::backup::BackupError;
+use crate::backup::database::DatabaseFile;
+use driftless_etcd_files::schema;
 use rustix::fs::{FlockOperation, flock};
+use std::cell::Cell;
 use std::ffi::OsStr;
 use std::fmt;
 use std::fs::{self, DirBuilder, File};
@@ -57,6 +59,13 @@ pub enum MomentError {
         /// The last known moment before.
         last: Moment,
     },
+    /// The log is damaged before that moment.
+    Damaged {
+        /// The last moment before the damage.
+        last: Moment,
+        /// The damage.
+        error: Arc<LogError>,
+    },
     /// The backup cannot be read.
     Backup(BackupError),
 }
@@ -80,6 +89,9 @@ impl fmt::Display for MomentError {
                  {}",
                 last.revision
             ),
+            Self::Damaged { last, error } => {
+                write!(f, "{error}. The last revision before the damage is {}", last.revision)
+            }
             Self::Backup(error) => error.fmt(f),
         }
     }
@@ -88,16 +100,33 @@ impl fmt::Display for MomentError {
 impl std::error::Error for MomentError {}
 
 #[derive(Debug)]
-struct SnapshotFile {
-    path: PathBuf,
-    moment: Moment,
+pub(super) struct SnapshotFile {
+    pub(super) path: PathBuf,
+    pub(super) moment: Moment,
 }
 
 #[derive(Debug)]
-struct LogFile {
-    path: PathBuf,
+pub(super) struct LogFile {
+    pub(super) path: PathBuf,
     number: u64,
-    header: LogHeader,
+    pub(super) header: LogHeader,
+    /// Whether no file is missing or unreadable between the previous one and this one.
+    pub(super) follows_previous: bool,
+}
+
+/// A log file with a damaged header.
+#[derive(Debug)]
+pub(super) struct UnreadableFile {
+    pub(super) path: PathBuf,
+    number: u64,
+    pub(super) error: Arc<LogError>,
+}
+
+/// How far the log was read.
+pub(super) struct Scan {
+    pub(super) last: Moment,
+    /// Set if damage hides what follows.
+    pub(super) damage: Option<Arc<LogError>>,
 }
 
 /// The files of a backup.
@@ -105,12 +134,13 @@ struct LogFile {
 pub struct BackupDirectory {
     path: PathBuf,
     /// Ordered by revision and time.
-    snapshots: Vec<SnapshotFile>,
+    pub(super) snapshots: Vec<SnapshotFile>,
     /// Ordered by number.
-    logs: Vec<LogFile>,
+    pub(super) logs: Vec<LogFile>,
+    pub(super) unreadable: Vec<UnreadableFile>,
+    /// The numbers of the log files whose creation was interrupted.
+    empty: Vec<u64>,
     next_log_number: u64,
-    /// Why a log file is not in `logs`.
-    damage: Option<Arc<LogError>>,
 }
 
 pub(super) fn log_path(directory: &Path, number: u64) -> PathBuf {
@@ -139,14 +169,20 @@ impl BackupDirectory {
             path: path.to_owned(),
             snapshots: Vec::new(),
             logs: Vec::new(),
+            unreadable: Vec::new(),
+            empty: Vec::new(),
             next_log_number: 1,
-            damage: None,
         };
         for entry in fs::read_dir(path).map_err(failed)? {
             directory.add(entry.map_err(failed)?.path())?;
         }
         directory.snapshots.sort_by_key(|file| (file.moment.revision, file.moment.time_ms));
         directory.logs.sort_by_key(|file| file.number);
+        directory.unreadable.sort_by_key(|file| file.number);
+        for n in 1..directory.logs.len() {
+            let mut between = (directory.logs[n - 1].number..directory.logs[n].number).skip(1);
+            directory.logs[n].follows_previous = between.all(|it| directory.empty.contains(&it));
+        }
         Ok(directory)
     }
 
@@ -156,7 +192,7 @@ impl BackupDirectory {
             let (revision, time_ms) = name.strip_suffix(".db")?.split_once('-')?;
             Some(Moment { revision: revision.parse().ok()?, time_ms: time_ms.parse().ok()? })
         });
-        if let Some(moment) = snapshot {
+        if let Some(moment) = snapshot.filter(|moment| moment.revision < i64::MAX) {
             self.snapshots.push(SnapshotFile { path, moment });
             return Ok(());
         }
@@ -166,12 +202,20 @@ impl BackupDirectory {
         };
         self.next_log_number = self.next_log_number.max(number.saturating_add(1));
         match LogReader::open(&path) {
-            Ok(reader) => self.logs.push(LogFile { path, number, header: reader.header() }),
+            Ok(reader) => {
+                let header = reader.header();
+                self.logs.push(LogFile { path, number, header, follows_previous: false });
+            }
+            Err(LogError::Truncated { .. }) => self.empty.push(number),
+            // A running backup has just deleted it.
+            Err(LogError::Io { error, .. }) if error.kind() == io::ErrorKind::NotFound => {}
             Err(error @ (LogError::NewerVersion { .. } | LogError::Io { .. })) => {
                 return Err(error.into());
             }
             // The other files may contain all that is needed.
-            Err(error) => self.damage = Some(Arc::new(error)),
+            Err(error) => {
+                self.unreadable.push(UnreadableFile { path, number, error: error.into() });
+            }
         }
         Ok(())
     }
@@ -190,10 +234,10 @@ impl BackupDirectory {
         self.next_log_number
     }
 
-    /// The last revision in the log.
+    /// The last revision in the log, or before its damage.
     pub fn last_log_revision(&self) -> Result<Option<i64>, BackupError> {
-        let last = self.logs.last().map(|log| last_moment(log, |_| true)).transpose()?;
-        Ok(last.map(|last| last.revision))
+        let scan = self.logs.last().map(|log| log.scan(|_| true)).transpose()?;
+        Ok(scan.map(|scan| scan.last.revision))
     }
 
     /// The last snapshot, if the log continues it.
@@ -218,12 +262,13 @@ impl BackupDirectory {
         for snapshot in &self.snapshots[..first] {
             fs::remove_file(&snapshot.path)?;
         }
-        let next_revision = self.snapshots[first].moment.revision + 1;
-        for files in self.logs.windows(2) {
-            if files[1].header.first_revision > next_revision {
-                break;
+        let kept = self.first_log(self.snapshots[first].moment).map(|n| &self.logs[n]);
+        let numbers = self.logs.iter().map(|log| log.number);
+        let numbers = numbers.chain(self.unreadable.iter().map(|log| log.number));
+        for number in numbers.chain(self.empty.iter().copied()) {
+            if kept.is_some_and(|kept| number < kept.number) {
+                fs::remove_file(log_path(&self.path, number))?;
             }
-            fs::remove_file(&files[0].path)?;
         }
         Ok(first)
     }
@@ -238,7 +283,7 @@ impl BackupDirectory {
             let snapshots = self.snapshots.iter().map(|file| file.moment);
             let mut snapshots = snapshots.filter(|at| (begins..until).contains(&at.revision));
             if let Some(first) = snapshots.next() {
-                let logged = last_moment(&chain[chain.len() - 1], |_| true)?;
+                let logged = chain[chain.len() - 1].scan(|_| true)?.last;
                 let last = later(logged, snapshots.next_back().unwrap_or(first));
                 spans.push(Span { first, last });
             }
@@ -248,38 +293,58 @@ impl BackupDirectory {
 
     /// The last moment.
     pub fn last(&self) -> Result<Moment, MomentError> {
-        let snapshot = self.snapshots.last().ok_or(MomentError::TooEarly { first: None })?.moment;
-        let logged = self.logs.last().map(|log| last_moment(log, |_| true)).transpose()?;
-        self.restorable(logged.map_or(snapshot, |logged| later(logged, snapshot)))
+        self.intact(self.end()?.ok_or_else(|| self.too_early())?)
+    }
+
+    /// The last moment in the log or in a snapshot. `None` if there is neither.
+    pub(super) fn end(&self) -> Result<Option<Scan>, BackupError> {
+        let snapshot = self.snapshots.last().map(|file| Scan { last: file.moment, damage: None });
+        let logged = self.logs.last().map(|log| log.scan(|_| true)).transpose()?;
+        let end = logged
+            .into_iter()
+            .chain(snapshot)
+            .reduce(|logged, snapshot| Scan { last: later(logged.last, snapshot.last), ..logged });
+        let hidden = self.damage_after(self.logs.len().checked_sub(1));
+        Ok(end.map(|end| Scan { damage: end.damage.or(hidden), ..end }))
     }
 
     /// The last moment with this revision.
     pub fn at_revision(&self, revision: i64) -> Result<Moment, MomentError> {
         let snapshots = self.snapshots.iter().map(|file| file.moment);
         let snapshot = snapshots.rev().find(|moment| moment.revision == revision);
-        let log = self.logs.iter().rposition(|log| log.header.first_revision <= revision + 1);
-        let logged = match log {
-            Some(n) => Some(last_moment(&self.logs[n], |record| record.revision <= revision)?),
-            None => None,
-        };
-        match (logged, snapshot) {
-            (Some(logged), Some(snapshot)) => self.restorable(later(logged, snapshot)),
+        let log = self.logs.iter().rposition(|log| log.header.first_revision - 1 <= revision);
+        let scan = log.map(|n| self.logs[n].scan(|record| record.revision <= revision));
+        match (scan.transpose()?, snapshot) {
+            (Some(logged), Some(snapshot)) => self.restorable(later(logged.last, snapshot)),
             (None, Some(snapshot)) => Ok(snapshot),
-            (Some(last), None) if last.revision < revision => {
-                self.restorable(last)?;
+            (Some(Scan { last, damage }), None) if last.revision < revision => {
+                self.intact(Scan { last, damage: damage.or_else(|| self.damage_after(log)) })?;
                 Err(MomentError::NotReceived { last })
             }
-            (Some(logged), None) => self.restorable(logged),
+            (Some(logged), None) => self.restorable(logged.last),
             (None, None) => Err(self.too_early()),
         }
     }
 
     /// The moment at this time, in milliseconds since 1970.
     pub fn at_time(&self, time_ms: i64) -> Result<Moment, MomentError> {
-        let log = self.logs.iter().rfind(|log| log.header.time_ms <= time_ms);
-        let log = log.ok_or_else(|| self.too_early())?;
-        let last = self.restorable(last_moment(log, |record| record.time_ms <= time_ms)?)?;
-        if time_ms - last.time_ms > SILENCE_MS_MAX {
+        let n = self.logs.iter().rposition(|log| log.header.time_ms <= time_ms);
+        let n = n.ok_or_else(|| self.too_early())?;
+        let has_later = Cell::new(false);
+        let Scan { last, damage } = self.logs[n].scan(|record| {
+            has_later.set(record.time_ms > time_ms);
+            !has_later.get()
+        })?;
+        if has_later.get() {
+            self.restorable(last)?;
+        } else {
+            self.intact(Scan { last, damage: damage.or_else(|| self.damage_after(Some(n))) })?;
+        }
+        let is_lost = |next: &LogFile| {
+            next.header.is_continuation && next.header.first_revision - 1 > last.revision
+        };
+        let lacks_records = !has_later.get() && self.logs.get(n + 1).is_some_and(is_lost);
+        if lacks_records || time_ms.saturating_sub(last.time_ms) > SILENCE_MS_MAX {
             return Err(MomentError::NotReceived { last });
         }
         Ok(last)
@@ -289,12 +354,19 @@ impl BackupDirectory {
         MomentError::TooEarly { first: self.snapshots.first().map(|file| file.moment) }
     }
 
+    fn intact(&self, Scan { last, damage }: Scan) -> Result<Moment, MomentError> {
+        match damage {
+            Some(error) => Err(MomentError::Damaged { last, error }),
+            None => self.restorable(last),
+        }
+    }
+
     fn restorable(&self, moment: Moment) -> Result<Moment, MomentError> {
         self.base(moment).map(|_| moment).ok_or_else(|| self.too_early())
     }
 
-    /// The last snapshot before a moment. Its users are those of the moment.
-    fn base(&self, moment: Moment) -> Option<&SnapshotFile> {
+    /// The last snapshot before a moment.
+    pub(super) fn base(&self, moment: Moment) -> Option<&SnapshotFile> {
         let has_earlier = |file: &&SnapshotFile| file.moment.revision <= moment.revision;
         let mut earlier = self.snapshots.iter().filter(has_earlier);
         // The first snapshot may come from a member that had fewer revisions than the log.
@@ -302,80 +374,69 @@ impl BackupDirectory {
         earlier.rfind(|file| file.moment.time_ms <= moment.time_ms).or(first)
     }
 
-    /// Loads the state at a moment, which one of the methods above has returned. Then increases the
-    /// revision like [`LoadOptions::bump_revision`](crate::backup::LoadOptions::bump_revision).
-    pub fn load(&self, moment: Moment, bump_revision: u64) -> Result<Backup, BackupError> {
-        let base = self.base(moment).ok_or_else(|| BackupError::NoSnapshot(self.path.clone()))?;
-        let mut loader = Loader::of_snapshot(&base.path, false)?;
-        self.read(base.moment.revision, moment.revision, &mut |record| loader.add(record))?;
-        loader.finish(bump_revision)
+    /// The log file with the first record after the snapshot of a moment.
+    pub(super) fn first_log(&self, base: Moment) -> Option<usize> {
+        self.logs.iter().rposition(|log| {
+            let is_before = log.header.time_ms <= base.time_ms || !log.header.is_continuation;
+            is_before && log.header.first_revision <= base.revision + 1
+        })
     }
 
-    /// Passes the records that contain the revisions after `after` up to `last` to `add`, in order.
-    /// There may be earlier ones before them.
-    fn read(
-        &self,
-        after: i64,
-        last: i64,
-        add: &mut dyn FnMut(&LogRecord) -> Result<(), BuildError>,
-    ) -> Result<(), BackupError> {
-        let mut read = after;
-        let mut damage = None;
-        let first = self.logs.iter().rposition(|log| log.header.first_revision <= after + 1);
-        for log in &self.logs[first.unwrap_or(0)..] {
-            if read >= last || log.header.first_revision > read + 1 {
-                break;
-            }
-            let mut reader = LogReader::open(&log.path)?;
-            while read < last {
-                let record = match reader.next_record() {
-                    Ok(Some(record)) if record.revision <= read + 1 => record,
-                    Ok(_) => break,
-                    Err(error @ LogError::Io { .. }) => return Err(error.into()),
-                    // The next file may contain the same revisions.
-                    Err(error) => {
-                        damage = Some(Arc::new(error));
-                        break;
-                    }
-                };
-                let invalid = |error| BackupError::Content { path: log.path.clone(), error };
-                add(&record).map_err(invalid)?;
-                read = read.max(record.revision);
-            }
-        }
-        if read < last {
-            let damage = damage.or_else(|| self.damage.clone());
-            return Err(BackupError::MissingRevisions { first: read + 1, last, damage });
-        }
-        Ok(())
+    /// The log file that begins the period of a snapshot. `None` if that file was deleted.
+    pub(super) fn period_of(&self, snapshot: &SnapshotFile) -> Option<usize> {
+        self.logs.iter().rposition(|log| {
+            !log.header.is_continuation && log.header.first_revision <= snapshot.moment.revision + 1
+        })
+    }
+
+    /// The damage of a file between the log file with this position and the next one.
+    pub(super) fn damage_after(&self, n: Option<usize>) -> Option<Arc<LogError>> {
+        let number = |n: usize| self.logs.get(n).map(|log| log.number);
+        let from = n.and_then(number).unwrap_or(0);
+        let until = number(n.map_or(0, |n| n + 1)).unwrap_or(u64::MAX);
+        let between = self.unreadable.iter().find(|log| (from..until).contains(&log.number));
+        between.map(|log| Arc::clone(&log.error))
     }
 }
 
-fn is_continued(log: &LogFile, next: &LogFile) -> bool {
-    next.header.is_continuation && next.number == log.number + 1
+impl SnapshotFile {
+    /// Opens the file, and verifies its checksum and its name.
+    pub(super) fn open(&self) -> Result<DatabaseFile, BackupError> {
+        let file = DatabaseFile::verified(&self.path)?;
+        if file.read(schema::revision)? != self.moment.revision {
+            return Err(BackupError::Contradiction(self.path.clone()));
+        }
+        Ok(file)
+    }
+}
+
+impl LogFile {
+    /// Reads up to the first record that is not included.
+    pub(super) fn scan(
+        &self,
+        is_included: impl Fn(&LogRecord) -> bool,
+    ) -> Result<Scan, BackupError> {
+        let LogHeader { first_revision, time_ms, .. } = self.header;
+        let mut last = Moment { revision: first_revision - 1, time_ms };
+        let mut reader = LogReader::open(&self.path)?;
+        loop {
+            match reader.next_record() {
+                Ok(Some(record)) if is_included(&record) => {
+                    last.revision = last.revision.max(record.revision);
+                    last.time_ms = record.time_ms;
+                }
+                Ok(_) | Err(LogError::Truncated { .. }) => return Ok(Scan { last, damage: None }),
+                Err(error @ LogError::Io { .. }) => return Err(error.into()),
+                Err(error) => return Ok(Scan { last, damage: Some(Arc::new(error)) }),
+            }
+        }
+    }
+}
+
+fn is_continued(_: &LogFile, next: &LogFile) -> bool {
+    next.header.is_continuation && next.follows_previous
 }
 
 fn later(one: Moment, other: Moment) -> Moment {
     if (one.revision, one.time_ms) < (other.revision, other.time_ms) { other } else { one }
-}
-
-/// The last moment in a file before the first record that is not included. Damaged records end the
-/// file.
-fn last_moment(
-    log: &LogFile,
-    is_included: impl Fn(&LogRecord) -> bool,
-) -> Result<Moment, BackupError> {
-    let LogHeader { first_revision, time_ms, .. } = log.header;
-    let mut last = Moment { revision: first_revision - 1, time_ms };
-    let mut reader = LogReader::open(&log.path)?;
-    loop {
-        match reader.next_record() {
-            Ok(Some(record)) if is_included(&record) => {
-                last.revision = last.revision.max(record.revision);
-                last.time_ms = record.time_ms;
-            }
-            Err(error @ LogError::Io { .. }) => return Err(error.into()),
-            Ok(_) | Err(_) => return Ok(last),
-        }
-    }
 }

@@ -2,27 +2,29 @@
 //!
 //! ```text
 //! magic      16 bytes  "driftless backup"
-//! version     4 bytes  little-endian, as the next numbers
-//! records:
-//!   length    4 bytes  of the message
-//!   checksum  4 bytes  CRC-32C of all lengths and messages so far
-//!   message            a protocol buffer: first a LogHeader, then LogRecords
+//! version     4 bytes  little-endian
+//! records              see `frame.rs`: first a LogHeader, then LogRecords with their Notes
 //! ```
 //!
 //! A file is never changed after a restart: the next file continues after its last complete record.
 
+use super::frame::{self, HEAD_BYTES};
+use super::notes::{Entry, Notes};
 use crate::pb;
+use driftless_kv::{BuildError, Version};
 use prost::Message;
 use std::fmt;
 use std::fs::{File, OpenOptions};
 use std::io::{self, BufReader, BufWriter, Read as _, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
+use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
 const MAGIC: &[u8; 16] = b"driftless backup";
 /// The newest version of the format.
 const VERSION: u32 = 1;
-const RECORD_HEADER_BYTES: u64 = 8;
+const START_BYTES: usize = MAGIC.len() + 4;
+/// The start and the header are synced before anything follows.
+const HEADER_END_MAX: u64 = 64;
 
 /// The first record of a file.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
@@ -53,9 +55,31 @@ pub struct LogRecord {
     /// All events of the revision, in order.
     #[prost(message, repeated, tag = "3")]
     pub events: Vec<pb::Event>,
-    /// The leases in these events that the file has not named before.
+    /// The leases in these events that the file has not named before. Without events: the leases that
+    /// were granted since the last such record.
     #[prost(message, repeated, tag = "4")]
     pub leases: Vec<LeaseTtl>,
+}
+
+impl LogRecord {
+    /// The events as versions.
+    pub(super) fn changes(&self) -> Result<Vec<Version<'_>>, BuildError> {
+        let revision = self.revision;
+        let changes = (0..).zip(&self.events).map(|(sub_revision, event)| {
+            let kv = event.kv.as_ref().ok_or(BuildError::InvalidVersion { revision })?;
+            let is_put = event.r#type == pb::EventType::Put as i32;
+            Ok(Version {
+                revision,
+                sub_revision,
+                key: &kv.key,
+                value: is_put.then_some(&kv.value),
+                create_revision: kv.create_revision,
+                version: kv.version,
+                lease: kv.lease,
+            })
+        });
+        changes.collect()
+    }
 }
 
 /// The TTL of a lease.
@@ -82,7 +106,7 @@ pub enum LogError {
         /// The version of its format.
         version: u32,
     },
-    /// The file ends within a record.
+    /// The file ends within a record, because its last write was interrupted. That is no damage.
     Truncated {
         /// The file.
         path: PathBuf,
@@ -162,7 +186,7 @@ impl LogWriter {
         file.write_all(MAGIC)?;
         file.write_all(&VERSION.to_le_bytes())?;
         let mut writer = Self { file, checksum: first_checksum(), bytes: 0, has_unsynced: true };
-        writer.write(header)?;
+        writer.write(&header.encode_to_vec())?;
         writer.sync()?;
         if let Some(directory) = path.parent() {
             File::open(directory)?.sync_all()?;
@@ -172,7 +196,13 @@ impl LogWriter {
 
     /// Appends a record, which is durable after the next [`LogWriter::sync`].
     pub fn append(&mut self, record: &LogRecord) -> io::Result<()> {
-        self.write(record)
+        self.append_with(record, &Notes::default())
+    }
+
+    pub(super) fn append_with(&mut self, record: &LogRecord, notes: &Notes) -> io::Result<()> {
+        let mut message = record.encode_to_vec();
+        message.extend(notes.encode_to_vec());
+        self.write(&message)
     }
 
     /// The approximate size of the file.
@@ -190,21 +220,16 @@ impl LogWriter {
         Ok(())
     }
 
-    fn write(&mut self, message: &impl Message) -> io::Result<()> {
-        let message = message.encode_to_vec();
+    fn write(&mut self, message: &[u8]) -> io::Result<()> {
         let length = u32::try_from(message.len()).map_err(|_| io::ErrorKind::FileTooLarge)?;
-        self.checksum = next_checksum(self.checksum, length, &message);
+        self.checksum = frame::checksum(self.checksum, message);
         self.file.write_all(&length.to_le_bytes())?;
         self.file.write_all(&self.checksum.to_le_bytes())?;
-        self.file.write_all(&message)?;
-        self.bytes += RECORD_HEADER_BYTES + u64::from(length);
+        self.file.write_all(message)?;
+        self.bytes += (HEAD_BYTES + message.len()) as u64;
         self.has_unsynced = true;
         Ok(())
     }
-}
-
-fn next_checksum(checksum: u32, length: u32, message: &[u8]) -> u32 {
-    crc32c::crc32c_append(crc32c::crc32c_append(checksum, &length.to_le_bytes()), message)
 }
 
 /// Reads a log file, which may be damaged.
@@ -214,7 +239,7 @@ pub struct LogReader {
     file: BufReader<File>,
     header: LogHeader,
     offset: u64,
-    unread_bytes: u64,
+    file_bytes: u64,
     checksum: u32,
 }
 
@@ -225,29 +250,44 @@ impl LogReader {
         let file = File::open(path).map_err(failed)?;
         let file_bytes = file.metadata().map_err(failed)?.len();
         let mut file = BufReader::new(file);
-        let mut start = [0; MAGIC.len() + 4];
-        let Some(unread_bytes) = file_bytes.checked_sub(start.len() as u64) else {
-            return Err(LogError::NotALog(path.to_owned()));
-        };
-        file.read_exact(&mut start).map_err(failed)?;
-        let (magic, version) = start.split_at(MAGIC.len());
-        let version = u32::from_le_bytes(version.try_into().expect("four bytes"));
-        match version {
-            _ if magic != MAGIC => return Err(LogError::NotALog(path.to_owned())),
-            VERSION => {}
-            0 => return Err(LogError::NotALog(path.to_owned())),
-            _ => return Err(LogError::NewerVersion { path: path.to_owned(), version }),
+        let mut start = Vec::new();
+        file.by_ref()
+            .take(file_bytes.min(START_BYTES as u64))
+            .read_to_end(&mut start)
+            .map_err(failed)?;
+        let expected = [&MAGIC[..], &VERSION.to_le_bytes()].concat();
+        let same =
+            start.iter().zip(&expected).take_while(|(found, expected)| found == expected).count();
+        let truncated = || LogError::Truncated { path: path.to_owned(), offset: 0 };
+        if same < START_BYTES {
+            let mut rest = start[same..].to_vec();
+            file.take(HEADER_END_MAX).read_to_end(&mut rest).map_err(failed)?;
+            let version = start.strip_prefix(MAGIC).and_then(|version| version.try_into().ok());
+            return Err(match version.map(u32::from_le_bytes) {
+                _ if same == start.len() => truncated(),
+                _ if file_bytes <= HEADER_END_MAX && rest.iter().all(|byte| *byte == 0) => {
+                    truncated()
+                }
+                Some(version @ 1..) => LogError::NewerVersion { path: path.to_owned(), version },
+                _ => LogError::NotALog(path.to_owned()),
+            });
         }
         let mut reader = Self {
             path: path.to_owned(),
             file,
             header: LogHeader::default(),
-            offset: start.len() as u64,
-            unread_bytes,
+            offset: START_BYTES as u64,
+            file_bytes,
             checksum: first_checksum(),
         };
-        let header = reader.read()?;
-        reader.header = header.ok_or_else(|| LogError::NotALog(path.to_owned()))?;
+        let is_valid = |header: &LogHeader| header.first_revision > 0;
+        reader.header =
+            match reader.read(|message| LogHeader::decode(message).ok().filter(is_valid)) {
+                Err(LogError::Truncated { path, offset }) if file_bytes > HEADER_END_MAX => {
+                    return Err(LogError::Damaged { path, offset });
+                }
+                header => header?.ok_or_else(truncated)?,
+            };
         Ok(reader)
     }
 
@@ -258,26 +298,51 @@ impl LogReader {
 
     /// The next record; `None` at the end. Nothing can be read after an error.
     pub fn next_record(&mut self) -> Result<Option<LogRecord>, LogError> {
-        self.read()
+        Ok(self.next_entry()?.map(|entry| entry.record))
     }
 
-    fn read<M: Message + Default>(&mut self) -> Result<Option<M>, LogError> {
-        if self.unread_bytes == 0 {
+    pub(super) fn next_entry(&mut self) -> Result<Option<Entry>, LogError> {
+        self.read(|message| {
+            let (record, notes) = (LogRecord::decode(message).ok()?, Notes::decode(message).ok()?);
+            Some(Entry { record, notes })
+        })
+    }
+
+    fn read<M>(&mut self, decode: impl Fn(&[u8]) -> Option<M>) -> Result<Option<M>, LogError> {
+        let (offset, rest_bytes) = (self.offset, self.file_bytes - self.offset);
+        if rest_bytes == 0 {
             return Ok(None);
         }
-        let (path, offset) = (&self.path, self.offset);
-        let failed = |error| LogError::Io { path: path.clone(), error };
-        let truncated = || LogError::Truncated { path: path.clone(), offset };
-        let left = self.unread_bytes.checked_sub(RECORD_HEADER_BYTES).ok_or_else(truncated)?;
-        let mut numbers = [[0; 4]; 2];
-        self.file.read_exact(numbers.as_flattened_mut()).map_err(failed)?;
-        let [length, checksum] = numbers.map(u32::from_le_bytes);
-        self.unread_bytes = left.checked_sub(length.into()).ok_or_else(truncated)?;
+        let message = self.read_message();
+        let failed = |error| LogError::Io { path: self.path.clone(), error };
+        let damaged = || LogError::Damaged { path: self.path.clone(), offset };
+        if let Some(message) = message.map_err(failed)? {
+            return decode(&message).map(Some).ok_or_else(damaged);
+        }
+        let mut rest = vec![0; rest_bytes as usize];
+        self.file.get_ref().read_exact_at(&mut rest, offset).map_err(failed)?;
+        if frame::is_incomplete(self.checksum, &rest) {
+            return Err(LogError::Truncated { path: self.path.clone(), offset });
+        }
+        Err(damaged())
+    }
+
+    /// `None` if the next record is not complete and intact.
+    fn read_message(&mut self) -> io::Result<Option<Vec<u8>>> {
+        let from = self.offset + HEAD_BYTES as u64;
+        let Some(rest_bytes) = self.file_bytes.checked_sub(from) else { return Ok(None) };
+        let mut head = [0; HEAD_BYTES];
+        self.file.read_exact(&mut head)?;
+        let (length, checksum) = frame::parse_head(head);
+        if u64::from(length) > rest_bytes {
+            return Ok(None);
+        }
         let mut message = vec![0; length as usize];
-        self.file.read_exact(&mut message).map_err(failed)?;
-        self.offset += RECORD_HEADER_BYTES + u64::from(length);
-        self.checksum = next_checksum(self.checksum, length, &message);
-        let message = M::decode(&*message).ok().filter(|_| self.checksum == checksum);
-        message.map(Some).ok_or_else(|| LogError::Damaged { path: path.clone(), offset })
+        self.file.read_exact(&mut message)?;
+        if frame::checksum(self.checksum, &message) != checksum {
+            return Ok(None);
+        }
+        (self.offset, self.checksum) = (from + u64::from(length), checksum);
+        Ok(Some(message))
     }
 }

@@ -1,17 +1,29 @@
 //! Continuous backups: snapshots, and a log of all revisions since the first of them.
 //!
-//! [`LogAppender`] writes the log. [`BackupDirectory`] finds the moments that can be restored, and
-//! loads one: the last snapshot before it, and the revisions after that.
+//! `recorder.rs` decides what is written, and [`LogAppender`] writes the log. [`BackupDirectory`]
+//! finds the moments that can be restored, and loads one (`replay.rs`): the last snapshot before it,
+//! and the revisions after that.
 
 mod appender;
+mod digest;
 mod directory;
+mod frame;
 mod log;
+mod notes;
+mod recorder;
+mod replay;
 #[cfg(test)]
 mod tests;
+mod verify;
 
 pub use appender::LogAppender;
 pub use directory::{BackupDirectory, Moment, MomentError, Span};
 pub use log::{LeaseTtl, LogError, LogHeader, LogReader, LogRecord, LogWriter};
+#[doc(hidden)]
+pub use {
+    notes::UsersVersion,
+    recorder::{Check, Recorder, Start},
+};
 
 use std::time::{SystemTime, UNIX_EPOCH};
 

@@ -3,11 +3,12 @@
 
 use super::directory::log_path;
 use super::*;
-use crate::backup::{BackupError, ClusterData, SnapshotStream};
+use crate::backup::tests::snapshot;
+use crate::backup::{BackupError, ClusterData};
 use crate::pb;
-use driftless::machine::StateMachine as _;
 use driftless_kv::auth::TokenKey;
 use driftless_kv::{RangeRequest, StoreBuilder, Version};
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 use tempfile::TempDir;
@@ -62,14 +63,8 @@ fn add_snapshot(directory: &Path, revision: i64) {
         term: 1,
         token_seed: TokenKey([1; 32]),
     };
-    let history = builder.finish(0, 0).reader().history();
-    let mut stream = SnapshotStream::new(history, &cluster).unwrap();
-    let mut content = Vec::new();
-    while let Some(part) = stream.next_part().unwrap() {
-        content.extend(part);
-    }
     let file = directory.join("incoming.db");
-    fs::write(&file, content).unwrap();
+    fs::write(&file, snapshot(&builder.finish(0, 0), &cluster)).unwrap();
     let moment = Moment { revision, time_ms: revision * 1000 };
     BackupDirectory::add_snapshot(directory, &file, moment).unwrap();
 }
@@ -164,6 +159,84 @@ fn a_damaged_file_only_affects_the_moments_that_need_it() {
 }
 
 #[test]
+fn damage_is_not_the_end_of_the_log() {
+    // In the header of the last file, and in its last record.
+    for (from_end, intact) in [(false, 5), (true, 8)] {
+        let home = example();
+        fs::remove_file(log_path(home.path(), 3)).unwrap();
+        fs::remove_file(home.path().join("snapshot-0000000000000006-6000.db")).unwrap();
+        assert_eq!(open(&home).verify(), [""; 0]);
+        let path = log_path(home.path(), 2);
+        let mut log = fs::read(&path).unwrap();
+        let at = if from_end { log.len() - 3 } else { 22 };
+        log[at] ^= 1;
+        fs::write(&path, log).unwrap();
+        let backup = open(&home);
+        for refused in [backup.last(), backup.at_time(9500), backup.at_revision(9)] {
+            assert!(
+                matches!(refused, Err(MomentError::Damaged { last, .. }) if last.revision == intact)
+            );
+        }
+        assert_eq!(restored(&backup, backup.at_revision(intact).unwrap()).unwrap().0, intact);
+        let [problem] = &backup.verify()[..] else { panic!() };
+        assert!(problem.contains("revisions-00000002.log is damaged"), "{problem}");
+    }
+}
+
+#[test]
+fn verify_finds_missing_files_and_mixed_histories() {
+    let problems = |change: &dyn Fn(&Path)| {
+        let home = example();
+        add_snapshot(home.path(), 22);
+        change(home.path());
+        open(&home).verify().concat()
+    };
+    assert_eq!(problems(&|_| {}), "");
+    let remove = |name: &'static str| move |home: &Path| fs::remove_file(home.join(name)).unwrap();
+    assert!(problems(&remove("revisions-00000001.log")).contains("lacks the revisions from 4"));
+    assert!(problems(&remove("revisions-00000002.log")).contains("00003.log is missing"));
+    assert!(problems(&remove("snapshot-0000000000000022-22000.db")).contains("no snapshot"));
+    let other_history = |home: &Path| {
+        let header = LogReader::open(&log_path(home, 2)).unwrap().header();
+        fs::remove_file(log_path(home, 2)).unwrap();
+        let mut other = record(6);
+        other.events[0].kv.as_mut().unwrap().value = "other".into();
+        let mut writer = LogWriter::create(&log_path(home, 2), &header).unwrap();
+        writer.append(&other).and_then(|()| writer.sync()).unwrap();
+    };
+    assert!(problems(&other_history).contains("mixes two histories"));
+}
+
+#[test]
+fn users_that_no_snapshot_has_are_refused_or_older() {
+    let home = tempfile::tempdir().unwrap();
+    add_snapshot(home.path(), 3);
+    let incoming = home.path().join("incoming.db");
+    fs::rename(home.path().join("snapshot-0000000000000003-3000.db"), &incoming).unwrap();
+    let (mut recorder, _) = Recorder::start(home.path(), 5, &incoming, 3000).unwrap();
+    // The users change between two checks, at one of the revisions 4 to 6.
+    for (revisions, auth_revision) in [(4..=4, 1), (5..=6, 2)] {
+        let last = *revisions.end();
+        let users = Some((UsersVersion::new(auth_revision, false), last));
+        let check = Check { moment: Moment { revision: last, time_ms: 0 }, users, leases: None };
+        recorder.begin_check(&check);
+        for revision in revisions {
+            recorder.append(revision, vec![event(revision)], &BTreeMap::new()).unwrap();
+        }
+        recorder.end_check(&check).unwrap();
+    }
+    assert!(recorder.lacks_users());
+    let backup = open(&home);
+    assert_eq!(restored(&backup, backup.at_revision(4).unwrap()).unwrap().0, 4);
+    for revision in [5, 6] {
+        let moment = backup.at_revision(revision).unwrap();
+        let refused = restored(&backup, moment);
+        assert!(matches!(refused, Err(BackupError::MissingUsers { unchanged: 4, .. })));
+        assert_eq!(backup.load_in(moment, 0, home.path(), true).unwrap().revision(), revision);
+    }
+}
+
+#[test]
 fn files_are_deleted_when_no_moment_needs_them() {
     let home = example();
     let names = || {
@@ -197,7 +270,7 @@ fn read(path: &Path) -> (Vec<LogRecord>, Option<LogError>) {
 }
 
 #[test]
-fn every_damaged_byte_and_every_truncation_is_noticed() {
+fn every_damaged_byte_is_told_from_every_incomplete_write() {
     let home = tempfile::tempdir().unwrap();
     add_log(home.path(), 1, 3..=5);
     let path = log_path(home.path(), 1);
@@ -209,12 +282,23 @@ fn every_damaged_byte_and_every_truncation_is_noticed() {
         fs::write(&path, &whole[..at]).unwrap();
         let (found, error) = read(&path);
         assert!(records.starts_with(&found));
+        assert!(matches!(error, None | Some(LogError::Truncated { .. })), "{at}: {error:?}");
         complete += usize::from(error.is_none());
-        let mut damaged = whole.clone();
-        damaged[at] ^= 0x10;
-        fs::write(&path, damaged).unwrap();
-        let (found, error) = read(&path);
-        assert!(error.is_some() && found.len() < 3 && records.starts_with(&found), "{at}");
+        // After a power failure, the file may be longer than its content.
+        if at > 64 {
+            fs::write(&path, [&whole[..at], &[0; 512]].concat()).unwrap();
+            assert!(
+                matches!(read(&path), (same, Some(LogError::Truncated { .. })) if same == found)
+            );
+        }
+        for byte in [0, 1, 0x1a, 0xff, whole[at] ^ 0x10].into_iter().filter(|it| *it != whole[at]) {
+            let mut damaged = whole.clone();
+            damaged[at] = byte;
+            fs::write(&path, damaged).unwrap();
+            let (found, error) = read(&path);
+            assert!(found.len() < 3 && records.starts_with(&found), "{at}");
+            assert!(!matches!(error, None | Some(LogError::Truncated { .. })), "{at}: {error:?}");
+        }
     }
     // After the header and after each record except the last.
     assert_eq!(complete, 3);
