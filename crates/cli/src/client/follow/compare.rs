@@ -71,8 +71,8 @@ fn different(expected: &[pb::KeyValue], found: &[pb::KeyValue], revision: i64) -
     };
     Failure::new(format!(
         "follow: the clusters differ at revision {revision}: the first different key is {}\n\
-         Do not switch. Start the members of the new cluster with empty data directories, and repeat \
-         this command.",
+         Do not switch. The source may have been restored. Start the members of the new cluster with \
+         empty data directories, and repeat this command.",
         readable(key)
     ))
 }

@@ -72,7 +72,7 @@ impl<'a> Leases<'a> {
         Ok((existing, ended))
     }
 
-    /// The times of leases. Those that have ended are left out.
+    /// The times of leases. One that has expired gets a second, because its keys may still be there.
     async fn times(&self, ids: &[i64]) -> Result<Vec<SourceLease>, Failure> {
         let cluster = self.source.cluster();
         let mut leases = Vec::with_capacity(ids.len());
@@ -87,7 +87,7 @@ impl<'a> Leases<'a> {
                 }
                 Ok(times)
             });
-            leases.extend(times.await?.into_iter().filter(|lease| lease.ttl >= 0).map(|lease| {
+            leases.extend(times.await?.into_iter().map(|lease| {
                 let remaining = Some(lease.ttl.max(1));
                 SourceLease { id: lease.id, ttl: lease.granted_ttl, remaining }
             }));
@@ -98,7 +98,8 @@ impl<'a> Leases<'a> {
 
 async fn ids(cluster: &Cluster) -> Result<BTreeSet<i64>, Failure> {
     let answer = read(cluster, async |channel| {
-        LeaseClient::new(channel).lease_leases(cluster.request(pb::LeaseLeasesRequest {})).await
+        let mut client = LeaseClient::new(channel).max_decoding_message_size(usize::MAX);
+        client.lease_leases(cluster.request(pb::LeaseLeasesRequest {})).await
     });
     Ok(answer.await?.into_inner().leases.into_iter().map(|lease| lease.id).collect())
 }

@@ -7,9 +7,10 @@ use super::source::Source;
 use super::target::Target;
 use crate::failure::{Context as _, Failure};
 use bytes::Bytes;
+use driftless_kv::auth::AuthTable;
 use driftless_kv::standby::StandbyCommand;
 use driftless_kv::{Event, EventKind, KeyValue, Version};
-use driftless_server::backup::Backup;
+use driftless_server::backup::{Backup, LoadOptions};
 use std::sync::Arc;
 
 /// Copies a new snapshot.
@@ -18,12 +19,11 @@ pub(super) async fn load(
     target: &Target<'_>,
     monitor: &Monitor<'_>,
 ) -> Result<(), Failure> {
-    let backup = source.snapshot().await?;
+    let backup = source.snapshot(|file| Backup::of_snapshot(file, &LoadOptions::default())).await?;
     monitor.report_loading(backup.revision(), backup.key_count())?;
+    let mut history = backup.reader().history();
     // First, so that permissions apply to the keys from the beginning.
-    copy_users(target, &backup).await?;
-    let reader = backup.reader();
-    let mut history = reader.history();
+    copy_users(target, history.auth().clone()).await?;
     leases::load(target, history.leases().0).await?;
     let mut outbox = Outbox::new(target);
     let mut revision = Vec::new();
@@ -44,14 +44,14 @@ pub(super) async fn load(
     }
     outbox.add(revision).await?;
     outbox.flush().await?;
-    target.run(StandbyCommand::EndSnapshot).await?;
-    target.compact(history.compact_revision()).await
+    // Before the end, after which nothing is loaded again: the earlier revisions are incomplete.
+    target.compact(history.compact_revision()).await?;
+    target.run(StandbyCommand::EndSnapshot).await.map(drop)
 }
 
 /// Copies the users and roles.
-pub(super) async fn copy_users(target: &Target<'_>, backup: &Backup) -> Result<(), Failure> {
-    let users = Arc::new(backup.reader().history().auth().clone());
-    target.run(StandbyCommand::Users(users)).await.map(drop)
+pub(super) async fn copy_users(target: &Target<'_>, users: AuthTable) -> Result<(), Failure> {
+    target.run(StandbyCommand::Users(Arc::new(users))).await.map(drop)
 }
 
 fn event(version: &Version<'_>) -> Event {

@@ -1,8 +1,9 @@
 //! `follow`: keeps a standby cluster identical to a running etcd, until clients switch to it.
 //!
-//! Three tasks run at the same time: one receives the revisions of the source, one sends them to the
-//! standby ([`copy`]), and one compares both clusters and reports ([`monitor`]). The rules of a standby
-//! cluster are in `driftless_kv::standby`.
+//! It works in [sessions](super::session) with one member of the source each. Three tasks run at the
+//! same time in a session: one receives the revisions of the source, one sends them to the standby
+//! ([`copy`]), and one compares both clusters and reports ([`monitor`]). The rules of a standby cluster
+//! are in `driftless_kv::standby`.
 
 mod compare;
 mod copy;
@@ -14,14 +15,22 @@ mod target;
 
 use super::Connection;
 use super::cluster::{Cluster, Endpoint};
+use super::session::Sessions;
 use crate::failure::Failure;
+use crate::output::{print, print_json};
 use clap::Args;
 use copy::Copier;
 use driftless_kv::standby::StandbyCommand;
-use monitor::Monitor;
+use monitor::{Equal, Monitor, still_writing};
+use serde_json::json;
 use source::Source;
 use std::path::PathBuf;
+use std::time::Duration;
 use target::Target;
+use tokio::time::sleep;
+
+/// The pause between two sessions.
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// Keep this cluster identical to a running etcd, and switch to it
 ///
@@ -103,14 +112,72 @@ pub(super) async fn follow(arguments: &FollowArguments) -> Result<(), Failure> {
              --initial-cluster-id={kept:x}"
         );
     }
-    let mut monitor = Monitor::new(&source, &target, arguments.switch, arguments.connection.json);
-    let status = target.run(StandbyCommand::Begin { source: source.cluster_id() }).await?;
-    if status.is_loading {
-        load::load(&source, &target, &monitor).await?;
+    let mut sessions = Sessions::new(source.cluster(), "follow");
+    let mut reported = None;
+    let equal = loop {
+        let session = sessions.run(async |member, header| {
+            reported = None;
+            Box::pin(run_session(&source.at(member, &header)?, &target, arguments)).await
+        });
+        match session.await.and_then(|ended| ended) {
+            Err(Failure::Unreachable(reason)) => {
+                if reported.as_ref() != Some(&reason) {
+                    eprintln!("{}\nTrying again.", reason.trim_end());
+                }
+                reported = Some(reason);
+                sleep(RETRY_PAUSE).await;
+            }
+            ended => break ended?,
+        }
+    };
+    // Nothing else runs now, so no other failure can end the command after the switch.
+    switch(&source, &target, equal, arguments.connection.json).await
+}
+
+/// Ends without an error if the switch is due.
+async fn run_session(
+    source: &Source<'_>,
+    target: &Target<'_>,
+    arguments: &FollowArguments,
+) -> Result<Equal, Failure> {
+    let mut monitor = Monitor::new(source, target, arguments.switch, arguments.connection.json);
+    if target.run(StandbyCommand::Begin { source: source.cluster_id() }).await?.is_loading {
+        load::load(source, target, &monitor).await?;
+    } else {
+        monitor.resume().await?;
     }
-    let mut copier = Copier::new(&source, &target);
+    let mut copier = Copier::new(source, target);
     tokio::select! {
-        ended = copier.run() => ended,
+        Err(failure) = copier.run() => Err(failure),
         ended = monitor.run() => ended,
     }
+}
+
+async fn switch(
+    source: &Source<'_>,
+    target: &Target<'_>,
+    Equal { revision, keys }: Equal,
+    json: bool,
+) -> Result<(), Failure> {
+    let status = target.run(StandbyCommand::Promote { revision }).await?;
+    if status.source.is_some() {
+        return Err(still_writing(revision, status.position.revision));
+    }
+    // The exit code tells whether the switch was made, even if the output is closed.
+    let _ = if json {
+        print_json(&json!({ "state": "switched", "revision": revision, "keys": keys }))
+    } else {
+        print(&format!(
+            "switched at revision {revision}: {keys} keys are equal, and the new cluster accepts writes\n\
+             Start the clients with its addresses, and stop the source.\n"
+        ))
+    };
+    if let Some(latest) = source.revision().await.ok().filter(|latest| *latest > revision) {
+        eprintln!(
+            "follow: warning: the source has accepted writes after the switch (revisions {} to \
+             {latest}), which the new cluster does not have: stop the clients of the source",
+            revision + 1
+        );
+    }
+    Ok(())
 }

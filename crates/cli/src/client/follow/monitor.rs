@@ -1,4 +1,4 @@
-//! Reports how far the standby is, and switches to it.
+//! Reports how far the standby is, and determines when the switch is due.
 
 use super::compare::compare;
 use super::leases::Leases;
@@ -7,7 +7,7 @@ use super::source::{AuthVersion, Source, auth_version};
 use super::target::Target;
 use crate::failure::Failure;
 use crate::output::{print, print_json};
-use driftless_kv::standby::StandbyCommand;
+use driftless_server::backup::Backup;
 use serde_json::json;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -24,6 +24,15 @@ const QUIET_TIME: Duration = Duration::from_secs(3);
 const REPORT_INTERVAL: Duration = Duration::from_secs(10);
 /// Comparing all keys takes at most this fraction of the time.
 const COMPARISON_SHARE: u32 = 20;
+/// The session ends if this many checks in a row get no answer.
+const ATTEMPTS: u32 = 3;
+
+/// Both clusters have the same state.
+pub(super) struct Equal {
+    pub(super) revision: i64,
+    /// The number of keys.
+    pub(super) keys: u64,
+}
 
 /// Compares the clusters regularly.
 pub(super) struct Monitor<'a> {
@@ -74,27 +83,39 @@ impl<'a> Monitor<'a> {
         }
     }
 
-    /// Ends after the switch, or with an error that does not pass.
-    pub(super) async fn run(&mut self) -> Result<(), Failure> {
-        let mut has_reported = false;
+    /// Checks that the source has the history that earlier sessions have copied.
+    pub(super) async fn resume(&mut self) -> Result<(), Failure> {
+        let (copied, latest) = (self.target.revision(), self.source.revision().await?);
+        if latest < copied {
+            return Err(Failure::new(format!(
+                "follow: the new cluster has revision {copied}, and the source only {latest}: it was \
+                 restored to an earlier state\n\
+                 Start the members of the new cluster with empty data directories, and repeat this \
+                 command."
+            )));
+        }
+        let keys = compare(self.source.cluster(), self.target.cluster(), copied).await?;
+        self.compared = keys.map(|keys| (copied, keys));
+        // Another history may have other users with the same version.
+        copy_users(self.target, self.source.snapshot(Backup::users_of_snapshot).await?).await
+    }
+
+    /// Ends when the switch is due, or with an error that ends the session.
+    pub(super) async fn run(&mut self) -> Result<Equal, Failure> {
+        let mut unanswered = 0;
         loop {
             match self.check().await {
-                Ok(true) => return Ok(()),
-                Ok(false) => has_reported = false,
-                Err(Failure::Unreachable(reason)) => {
-                    if !has_reported {
-                        eprintln!("{}\nTrying again.", reason.trim_end());
-                    }
-                    has_reported = true;
-                }
+                Ok(Some(equal)) => return Ok(equal),
+                Ok(None) => unanswered = 0,
+                Err(Failure::Unreachable(_)) if unanswered + 1 < ATTEMPTS => unanswered += 1,
                 Err(failure) => return Err(failure),
             }
             sleep(CHECK_INTERVAL).await;
         }
     }
 
-    /// Compares the clusters. Returns whether the switch is complete.
-    async fn check(&mut self) -> Result<bool, Failure> {
+    /// Compares the clusters. Returns their state if the switch is due.
+    async fn check(&mut self) -> Result<Option<Equal>, Failure> {
         let revision = self.source.revision().await?;
         if revision != self.source_revision {
             if self.switches && self.is_in_step {
@@ -111,14 +132,14 @@ impl<'a> Monitor<'a> {
         match self.compared {
             Some((compared, keys)) if is_quiet && compared == revision => {
                 if self.switches {
-                    self.switch(revision, keys).await?;
-                    return Ok(true);
+                    self.prepare_switch(revision).await?;
+                    return Ok(Some(Equal { revision, keys }));
                 }
                 self.report_ready(revision, keys)?;
             }
             _ => self.report_following(revision)?,
         }
-        Ok(false)
+        Ok(None)
     }
 
     /// Copies what a watch does not report: leases, users and compactions.
@@ -147,7 +168,7 @@ impl<'a> Monitor<'a> {
             None => auth_version(self.target.cluster()).await?,
         };
         if copied != current {
-            copy_users(self.target, &self.source.snapshot().await?).await?;
+            copy_users(self.target, self.source.snapshot(Backup::users_of_snapshot).await?).await?;
             self.report("users", "copied changed users and roles\n", &json!({}))?;
         }
         self.users = Some(current);
@@ -167,31 +188,16 @@ impl<'a> Monitor<'a> {
         Ok(())
     }
 
-    async fn switch(&mut self, revision: i64, keys: u64) -> Result<(), Failure> {
-        self.copy_users().await?;
+    /// Copies the rest of the state. etcd lists the leases of one member, which the read before brings
+    /// up to date.
+    async fn prepare_switch(&mut self, revision: i64) -> Result<(), Failure> {
+        self.source.revision().await?;
         self.leases.copy_remaining_times().await?;
-        let latest = self.source.revision().await?;
-        if latest != revision {
-            return Err(still_writing(revision, latest));
+        self.copy_users().await?;
+        match self.source.revision().await? {
+            latest if latest == revision => Ok(()),
+            latest => Err(still_writing(revision, latest)),
         }
-        let status = self.target.run(StandbyCommand::Promote { revision }).await?;
-        if status.source.is_some() {
-            return Err(still_writing(revision, status.position.revision));
-        }
-        let text = format!(
-            "switched at revision {revision}: {keys} keys are equal, and the new cluster accepts writes\n\
-             Start the clients with its addresses, and stop the source.\n"
-        );
-        self.report("switched", &text, &json!({ "revision": revision, "keys": keys }))?;
-        let latest = self.source.revision().await.unwrap_or(revision);
-        if latest != revision {
-            return Err(Failure::new(format!(
-                "follow: the source has accepted writes after the switch (revisions {} to {latest}), \
-                 which the new cluster does not have: stop the clients of the source",
-                revision + 1
-            )));
-        }
-        Ok(())
     }
 
     pub(super) fn report_loading(&self, revision: i64, keys: u64) -> Result<(), Failure> {
@@ -240,7 +246,7 @@ impl<'a> Monitor<'a> {
     }
 }
 
-fn still_writing(from: i64, to: i64) -> Failure {
+pub(super) fn still_writing(from: i64, to: i64) -> Failure {
     Failure::new(format!(
         "follow: not switched, because the source still changes: it was at revision {from}, and is now at \
          {to}\n\

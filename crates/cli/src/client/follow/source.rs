@@ -5,12 +5,13 @@ use crate::client::keys::current_header;
 use crate::client::revisions::{Revisions, RevisionsError};
 use crate::client::snapshot;
 use crate::failure::{Context as _, Failure};
-use driftless_server::backup::{Backup, LoadOptions};
+use driftless_server::backup::BackupError;
 use driftless_server::pb;
 use driftless_server::pb::client::{
     AuthClient, ClientChannel, ClusterClient, MaintenanceClient, StandbyClient,
 };
 use std::collections::BTreeSet;
+use std::path::Path;
 use std::time::Duration;
 use tokio::time::timeout;
 use tonic::{Code, Status};
@@ -40,6 +41,23 @@ impl<'a> Source<'a> {
         Ok(Self { cluster, cluster_id })
     }
 
+    /// The source as the member of a session answers for it.
+    pub(super) fn at<'b>(
+        &self,
+        member: &'b Cluster,
+        header: &pb::ResponseHeader,
+    ) -> Result<Source<'b>, Failure> {
+        let (cluster_id, found) = (self.cluster_id, header.cluster_id);
+        let source = Source { cluster: member, cluster_id };
+        if found != cluster_id {
+            let name = source.name();
+            let text =
+                format!("follow: {name} belongs to cluster {found:x}, and not to {cluster_id:x}");
+            return Err(Failure::new(text));
+        }
+        Ok(source)
+    }
+
     pub(super) fn cluster(&self) -> &'a Cluster {
         self.cluster
     }
@@ -56,8 +74,7 @@ impl<'a> Source<'a> {
 
     /// The revision of its last write.
     pub(super) async fn revision(&self) -> Result<i64, Failure> {
-        let header =
-            with_new_login(self.cluster, async || current_header(self.cluster, WHAT).await);
+        let header = self.cluster.with_new_login(async || current_header(self.cluster, WHAT).await);
         Ok(header.await?.revision)
     }
 
@@ -76,13 +93,17 @@ impl<'a> Source<'a> {
             && !member_ids(self.cluster).await?.is_disjoint(&member_ids(target).await?))
     }
 
-    /// Receives a snapshot.
-    pub(super) async fn snapshot(&self) -> Result<Backup, Failure> {
+    /// Receives a snapshot with all writes up to now, and reads it.
+    pub(super) async fn snapshot<T: Send + 'static>(
+        &self,
+        read: fn(&Path) -> Result<T, BackupError>,
+    ) -> Result<T, Failure> {
+        self.revision().await?;
         let directory = tempfile::tempdir().context("cannot create a temporary directory")?;
         let file = directory.path().join("source.db");
         let receive = async || snapshot::receive(self.cluster, WHAT, &file).await;
-        with_new_login(self.cluster, receive).await?;
-        let read = move || Backup::of_snapshot(&file, &LoadOptions::default());
+        self.cluster.with_new_login(receive).await?;
+        let read = move || read(&file);
         let read = tokio::task::spawn_blocking(read).await.context("cannot read the snapshot")?;
         read.context("cannot read the snapshot of the source")
     }
@@ -93,12 +114,15 @@ impl<'a> Source<'a> {
     pub(super) async fn compact_revision(&self) -> Result<Option<i64>, Failure> {
         let watch =
             pb::WatchCreateRequest { key: "\0".into(), start_revision: 1, ..Default::default() };
-        let mut revisions = Revisions::new(self.cluster, WHAT, watch);
-        match timeout(COMPACTION_TIMEOUT, revisions.next()).await {
-            Ok(Err(RevisionsError::Compacted { oldest })) => Ok(Some(oldest)),
-            Ok(Err(RevisionsError::Failed(failure))) => Err(failure),
-            Ok(Ok(_)) | Err(_) => Ok(None),
-        }
+        let ask = async || {
+            let mut revisions = Revisions::new(self.cluster, WHAT, watch.clone());
+            match timeout(COMPACTION_TIMEOUT, revisions.next()).await {
+                Ok(Err(RevisionsError::Compacted { oldest })) => Ok(Some(oldest)),
+                Ok(Err(RevisionsError::Failed(failure))) => Err(failure),
+                Ok(Ok(_)) | Err(_) => Ok(None),
+            }
+        };
+        self.cluster.with_new_login(ask).await
     }
 }
 
@@ -107,21 +131,7 @@ pub(super) async fn read<T>(
     cluster: &Cluster,
     call: impl AsyncFn(ClientChannel) -> Result<T, Status>,
 ) -> Result<T, Failure> {
-    with_new_login(cluster, async || cluster.read(WHAT, &call).await).await
-}
-
-/// Repeats a refused request once with a new token, because the users may have changed.
-async fn with_new_login<T>(
-    cluster: &Cluster,
-    request: impl AsyncFn() -> Result<T, Failure>,
-) -> Result<T, Failure> {
-    match request().await {
-        Err(Failure::Failed(_)) => {
-            cluster.connector().forget_login().await;
-            request().await
-        }
-        answer => answer,
-    }
+    cluster.with_new_login(async || cluster.read(WHAT, &call).await).await
 }
 
 pub(super) async fn cluster_id(cluster: &Cluster) -> Result<u64, Failure> {
