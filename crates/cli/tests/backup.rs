@@ -1,8 +1,9 @@
-//! `driftless snapshot` and `driftless import`.
+//! `driftless snapshot` and `driftless import`, and in `restores` the property test of all routes.
 
 #![expect(clippy::unwrap_used, reason = "what fails here fails the test")]
 
 mod common;
+mod restores;
 
 use common::cluster::Cluster;
 use common::{driftless, failed, succeeded};
@@ -141,4 +142,78 @@ fn damaged_snapshots_are_refused() {
     fs::write(&file, b"text").unwrap();
     assert!(failed(&driftless(["snapshot", "status", path]), 1).contains("not a database"));
     assert!(!dir.exists());
+}
+
+#[test]
+fn an_import_keeps_learners_and_witnesses() {
+    let mut cluster = Cluster::of(4);
+    let (founders, names) = (cluster.initial_cluster(2), ["n1", "n2", "n3", "n4"]);
+    for name in &names[..2] {
+        cluster.start(name, "new", &founders, &["--strict-reconfig-check=false"]);
+    }
+    cluster.expect_ready("n1");
+    for (members, name, kind) in [(3, "n3", "--witness"), (4, "n4", "--learner")] {
+        cluster.changes(&["member", "add", name, kind, "--peer-urls", &cluster.peer_url(name)]);
+        cluster.start(name, "existing", &cluster.initial_cluster(members), &[]);
+        cluster.process(name).expect("ready ");
+    }
+    let kinds = || {
+        let kinds = names.iter().zip(["voter", "voter", "witness", "learner"]);
+        kinds.map(|(name, kind)| ((*name).to_owned(), kind.to_owned())).collect::<Vec<_>>()
+    };
+    cluster.exec(&["put", "k", "only for members with data"]);
+    let file = cluster.home.path().join("backup.db");
+    save(&cluster, &file);
+    for name in names {
+        cluster.kill(name);
+        fs::remove_dir_all(cluster.data_dir(name)).unwrap();
+    }
+    for name in names {
+        let (file, dir) = (file.to_str().unwrap(), cluster.data_dir(name));
+        succeeded(&driftless([
+            "import",
+            file,
+            "--name",
+            name,
+            "--data-dir",
+            dir.to_str().unwrap(),
+        ]));
+        cluster.restart(name, &[]);
+    }
+    for name in names {
+        cluster.process(name).expect("ready ");
+    }
+    let snapshots =
+        fs::read_dir(cluster.data_dir("n3").join("member/driftless/snapshots")).unwrap();
+    for snapshot in snapshots {
+        let content = fs::read(snapshot.unwrap().path()).unwrap();
+        assert!(!String::from_utf8_lossy(&content).contains("only for members"));
+    }
+    // The witness votes, and the learner is not promoted when it has caught up.
+    cluster.kill("n2");
+    common::eventually("a write succeeds", || {
+        cluster.run(&["put", "k", "2"]).status.success().then_some(())
+    });
+    let learner = common::Client { endpoints: cluster.endpoint("n4") };
+    let read = || learner.run(&["get", "k", "--serializable", "--value-only"]).stdout;
+    common::eventually("the learner has caught up", || (read() == b"2\n").then_some(()));
+    let mut found = cluster.kinds();
+    found.sort();
+    assert_eq!(found, kinds());
+    assert!(failed(&learner.run(&["put", "k", "3"]), 1).contains("learner"));
+}
+
+#[test]
+fn a_restored_member_takes_the_name_of_its_first_start() {
+    let mut cluster = filled();
+    let (file, dir) = (cluster.home.path().join("backup.db"), cluster.data_dir("n2"));
+    save(&cluster, &file);
+    let (file, dir) = (file.to_str().unwrap(), dir.to_str().unwrap());
+    succeeded(&driftless(["snapshot", "restore", file, "--data-dir", dir]));
+    for name in ["first", "second"] {
+        cluster.restart("n2", &["--name", name]);
+        cluster.expect_ready("n2");
+        assert_eq!(cluster.listed("n2")[0]["name"], "first");
+        cluster.stop("n2");
+    }
 }

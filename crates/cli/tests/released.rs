@@ -7,7 +7,10 @@ mod common;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
+use common::cluster::Cluster;
 use common::{Client, DRIFTLESS, LoggedProcess, command, driftless, eventually, signal, succeeded};
+use driftless_server::backup::NewCluster;
+use driftless_server::backup::continuous::BackupDirectory;
 use rustix::process::Signal;
 use serde_json::Value;
 use std::fs::File;
@@ -144,4 +147,49 @@ fn check_release(release: &str, user: &[&str]) {
         assert!(!process.output.join("\n").contains("differ"), "{:?}", process.output);
     }
     assert_eq!(all[2].exec(&as_user(&["get", "after", "--value-only"])), "the upgrade\n");
+}
+
+#[test]
+fn a_backup_of_b9ccd0d_is_restored_and_continued() {
+    let home = unpacked("b9ccd0d-backup");
+    let path = home.path().join("backup");
+    let shown = path.to_str().expect("UTF-8");
+    let verify = || succeeded(&driftless(["backup", "verify", shown]));
+    assert!(verify().contains("revision 667"));
+
+    // The cluster of the backup, at its last moment.
+    let mut cluster = Cluster::of(2);
+    let backup = BackupDirectory::open(&path).expect("readable backup");
+    let members = NewCluster::from_options("n1", &cluster.initial_cluster(1), "", None);
+    let members = members.expect("valid options").with_id(backup.cluster_id().expect("a log"));
+    let last = backup.load(backup.last().expect("a moment"), 0).expect("intact backup");
+    assert_eq!(last.lease_count(), 2);
+    last.create_member("n1", &members, &cluster.data_dir("n1")).expect("a new directory");
+    cluster.restart("n1", &[]);
+    let mut expected = recorded(home.path(), "latest.json");
+    assert_keys(&cluster.client(), &[], &expected);
+
+    let mut run = command(DRIFTLESS);
+    run.args(["backup", "run", shown, "--endpoints", &cluster.endpoint("n1")]);
+    let mut run = LoggedProcess::spawn(run);
+    run.expect("continues after revision 667");
+    cluster.exec(&["put", "\u{10ffff}", "the last key"]);
+    expected.push(cluster.json(&["get", "\u{10ffff}"])["kvs"][0].clone());
+    signal(run.pid(), Signal::TERM);
+    assert!(run.ended().success(), "{:?}", run.output);
+    assert!(verify().contains("revision 668"));
+    let spans = BackupDirectory::open(&path).and_then(|backup| backup.spans()).expect("readable");
+    assert_eq!(spans.iter().map(|span| span.first.revision).collect::<Vec<_>>(), [515]);
+
+    cluster.stop("n1");
+    let directory = cluster.data_dir("n2");
+    succeeded(&driftless([
+        "backup",
+        "restore",
+        shown,
+        "--data-dir",
+        directory.to_str().expect("UTF-8"),
+    ]));
+    cluster.restart("n2", &[]);
+    assert_keys(&cluster.client(), &[], &expected);
 }

@@ -20,6 +20,8 @@ pub(crate) struct Network {
 #[derive(Default)]
 struct State {
     cut: Option<u64>,
+    /// The port on which each member listens.
+    ports: Vec<(u64, u16)>,
     /// Both ends of each connection, with the IDs of the members.
     open: Vec<(u64, u64, [TcpStream; 2])>,
 }
@@ -28,6 +30,7 @@ impl Network {
     /// Accepts connections for member `id` on `port`, and forwards them to the port `to`.
     pub(crate) fn lead_to(&self, id: u64, port: u16, to: u16) {
         let listener = TcpListener::bind(("127.0.0.1", port)).expect("free port");
+        self.state.lock().expect("unpoisoned lock").ports.push((id, to));
         let network = self.clone();
         thread::spawn(move || {
             for caller in listener.incoming().map_while(Result::ok) {
@@ -36,6 +39,13 @@ impl Network {
                 thread::spawn(move || network.connect(caller, id, to));
             }
         });
+    }
+
+    /// The option with which a member listens behind this network.
+    pub(crate) fn listen_option(&self, id: u64) -> String {
+        let state = self.state.lock().expect("unpoisoned lock");
+        let (_, port) = state.ports.iter().find(|(known, _)| *known == id).expect("known member");
+        format!("--listen-peer-urls=http://127.0.0.1:{port}")
     }
 
     fn connect(&self, mut caller: TcpStream, id: u64, to: u16) -> Option<()> {
