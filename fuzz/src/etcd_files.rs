@@ -5,6 +5,8 @@ use driftless_etcd_files::schema::{
     self, KEY, KeyValue, META, Member, Meta, RawAuth, RevisionKey,
 };
 use driftless_etcd_files::snapshot::status;
+use driftless_etcd_files::wal;
+use prost::encoding::{bytes, uint64};
 
 /// Bytes of the checked part of a meta page, and its position.
 const META_BYTES: usize = 56;
@@ -37,6 +39,31 @@ pub fn database(input: &[u8]) {
 /// A small database, and one with several levels.
 pub fn database_seeds() -> Vec<Vec<u8>> {
     [3, 300].map(written).into()
+}
+
+/// Reads the input as a file, and as the records of a file with correct checksums: each has a byte for
+/// its type and one for its length.
+pub fn wal(input: &[u8]) {
+    let (mut file, mut checksum, mut rest) = (Vec::new(), 0, input);
+    while let Some((&[kind, len], after)) = rest.split_first_chunk() {
+        let data;
+        (data, rest) = after.split_at(after.len().min(len.into()));
+        checksum = crc32c::crc32c_append(checksum, data);
+        let mut record = Vec::new();
+        uint64::encode(1, &kind.into(), &mut record);
+        uint64::encode(2, &checksum.into(), &mut record);
+        bytes::encode(3, &data.to_vec(), &mut record);
+        file.extend((record.len() as u64).to_le_bytes().into_iter().chain(record));
+    }
+    let after_records = [&file, input].concat();
+    for log in [input, &file, &after_records].into_iter().filter_map(wal::parse) {
+        log.entries.iter().for_each(|entry| drop(entry.requests()));
+    }
+}
+
+/// The first two records, an entry and a state.
+pub fn wal_seeds() -> Vec<Vec<u8>> {
+    vec![b"\x04\0\x01\x02\x08\x01\x02\x08\x10\x01\x18\x01\x22\x02\x22\0\x03\x02\x18\x01".to_vec()]
 }
 
 fn written(versions: i64) -> Vec<u8> {

@@ -1,5 +1,6 @@
 //! What the fuzz targets have in common: each checks one parser with any input.
 
+pub mod backup_log;
 pub mod codec;
 pub mod etcd_files;
 #[path = "../../crates/http2/tests/fuzz/targets.rs"]

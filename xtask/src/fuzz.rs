@@ -10,7 +10,16 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// The programs in `fuzz/src/bin`.
-const TARGETS: [&str; 6] = ["http2", "hpack", "grpc", "peer_frame", "log_record", "etcd_database"];
+const TARGETS: [&str; 8] = [
+    "http2",
+    "hpack",
+    "grpc",
+    "peer_frame",
+    "log_record",
+    "etcd_database",
+    "etcd_wal",
+    "backup_log",
+];
 
 /// The compiler flags with which libFuzzer detects the code that an input reaches.
 const COVERAGE_FLAGS: &str = "-Cpasses=sancov-module -Cllvm-args=-sanitizer-coverage-level=4 \
