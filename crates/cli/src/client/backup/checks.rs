@@ -43,8 +43,9 @@ impl<'a> Checker<'a> {
         let revision = read.await?.into_inner().header.unwrap_or_default().revision;
         let users = self.users().await?;
         let mut leases = None;
-        if is_last || Instant::now() >= self.next_listing.get() {
-            let ids = self.lease_ids().await?;
+        if (is_last || Instant::now() >= self.next_listing.get())
+            && let Some(ids) = self.lease_ids().await?
+        {
             let new: Vec<i64> = ids.iter().copied().filter(|id| known_ttl(*id).is_none()).collect();
             let all = leases.insert(self.ttls(&new).await?);
             all.extend(ids.into_iter().filter_map(|id| Some((id, known_ttl(id)?))));
@@ -86,7 +87,8 @@ impl<'a> Checker<'a> {
         }))
     }
 
-    async fn lease_ids(&self) -> Result<Vec<i64>, Failure> {
+    /// `None` while not all members support leases.
+    async fn lease_ids(&self) -> Result<Option<Vec<i64>>, Failure> {
         let began = Instant::now();
         let answer = self.call(async |channel| {
             let mut client = LeaseClient::new(channel).max_decoding_message_size(usize::MAX);
@@ -94,17 +96,17 @@ impl<'a> Checker<'a> {
                 Err(status)
                     if status.message() == driftless_server::Status::LEASES_NOT_AGREED.message =>
                 {
-                    Ok(Vec::new())
+                    Ok(None)
                 }
-                answer => Ok(answer?.into_inner().leases),
+                answer => Ok(Some(answer?.into_inner().leases)),
             }
         });
-        let ids: Vec<i64> = answer.await?.into_iter().map(|lease| lease.id).collect();
+        let leases = answer.await?;
         // A short list takes no longer than the other requests.
-        if ids.len() > TTL_REQUESTS {
+        if leases.as_ref().is_none_or(|leases| leases.len() > TTL_REQUESTS) {
             self.next_listing.set(began + began.elapsed() * LISTING_SHARE);
         }
-        Ok(ids)
+        Ok(leases.map(|leases| leases.iter().map(|lease| lease.id).collect()))
     }
 
     async fn call<T>(
