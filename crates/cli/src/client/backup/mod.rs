@@ -101,7 +101,7 @@ pub(super) async fn run(arguments: &RunArguments) -> Result<(), Failure> {
             _ = terminate.recv() => {}
         }
         backup.stopping.send_replace(true);
-        if backup.last_revision.get().is_some() && backup.interruption.borrow().is_none() {
+        if backup.last_revision.get().is_some() {
             sleep(STOP_TIMEOUT).await;
         }
     };

@@ -208,7 +208,7 @@ impl<'a> Recording<'a> {
 
     /// Repeats a request within the session, because the next session costs a snapshot.
     async fn retry<T>(&self, mut request: impl AsyncFnMut() -> Result<T, End>) -> Result<T, End> {
-        let mut unanswered = 0;
+        let (mut unanswered, mut has_new_login) = (0, false);
         loop {
             let failure = match request().await {
                 Err(End::Request(failure)) => failure,
@@ -218,9 +218,12 @@ impl<'a> Recording<'a> {
             if unanswered == ATTEMPTS {
                 return Err(End::Session(failure));
             }
-            self.backup.report_interruption(&failure);
+            // The users may have changed.
             self.member.connector().forget_login().await;
-            sleep(RETRY_PAUSE).await;
+            if std::mem::replace(&mut has_new_login, true) {
+                self.backup.report_interruption(&failure);
+                sleep(RETRY_PAUSE).await;
+            }
         }
     }
 
