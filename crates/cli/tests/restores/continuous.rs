@@ -170,7 +170,8 @@ fn check_moments(model: &Model, path: &Path) -> usize {
         directory.spans().unwrap().into_iter().flat_map(|it| it.first.revision..=it.last.revision);
     let mut restored = 0;
     for revision in revisions {
-        let moment = directory.at_revision(revision).unwrap();
+        // A damaged or incomplete log may end before the last snapshot.
+        let Ok(moment) = directory.at_revision(revision) else { continue };
         let by_time = directory.at_time(moment.time_ms).ok();
         for moment in by_time.into_iter().chain([moment]) {
             match directory.load(moment, 0) {
