@@ -106,10 +106,10 @@ impl AppliedMembers {
 
     pub(crate) fn apply_membership(&mut self, membership: Membership) {
         let before = std::mem::replace(&mut self.membership, membership);
+        self.tally.change_members(&before, &self.membership);
         for id in before.iter().filter(|id| !self.membership.contains(*id)) {
             self.removed.insert(id);
             self.addresses.remove(&id);
-            self.tally.remove(id);
         }
     }
 

@@ -1,16 +1,50 @@
 //! Whether this member can lead. It cannot while its disk stalls, while its state machine loads a
 //! snapshot for too long, or while its log is being repaired. It also cannot for some time after it
-//! has given up leadership because disks are full.
+//! has given up leadership because disks are full, or because its state differs.
 
 use crate::node::Node;
 use crate::port::{Action, Report};
-use driftless_raft::{Input, Moment};
+use driftless_raft::{Input, Moment, Role, Time};
+
+/// A member whose state differs must leave leadership to others. But they may need its entries
+/// before they can be elected, or send it a snapshot. So it may lead in every second period.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct WhileCorrupt {
+    may_lead: bool,
+    until: Time,
+}
 
 impl Node {
+    /// Begins the next period of [`WhileCorrupt`], or ends them.
+    pub(crate) fn yield_while_corrupt(&mut self, moment: Moment, actions: &mut Vec<Action>) {
+        let may_lead = match self.while_corrupt {
+            _ if !self.is_corrupt() => {
+                if self.while_corrupt.take().is_some() {
+                    self.allow_leading(moment, actions);
+                }
+                return;
+            }
+            Some(period) if moment.now < period.until => return,
+            Some(period) => !period.may_lead || self.raft.role() != Role::Leader,
+            None => false,
+        };
+        let until = moment.now.after(3 * self.options.raft.election_timeout_us);
+        let before = self.while_corrupt.replace(WhileCorrupt { may_lead, until });
+        match before.map(|period| period.may_lead) {
+            Some(false) => self.allow_leading(moment, actions),
+            _ if !may_lead => self.step(moment, Input::DiskStalled, actions),
+            _ => {}
+        }
+    }
+
     /// Whether this member can lead, provided that its disk responds.
     fn could_lead(&self) -> bool {
+        let has_state = match self.while_corrupt {
+            None => !self.repair.lacks_snapshot(),
+            Some(WhileCorrupt { may_lead, .. }) => may_lead,
+        };
         !self.is_repairing()
-            && (!self.repair.lacks_snapshot() || self.comparer.must_lead)
+            && has_state
             && !self.snapshots.yields
             && self.space.yielded_at.is_none()
     }
@@ -18,14 +52,8 @@ impl Node {
     /// Gives up leadership if writes have to wait because this leader's state machine is loading a
     /// snapshot. To the Raft algorithm, the disk is stalled, so that another member can lead.
     pub(crate) fn yield_while_loading(&mut self, moment: Moment, actions: &mut Vec<Action>) {
-        if self.snapshots.must_load() {
-            self.yield_leadership(moment, actions);
-        }
-    }
-
-    /// Gives up leadership until [`Node::stop_yielding`].
-    pub(crate) fn yield_leadership(&mut self, moment: Moment, actions: &mut Vec<Action>) {
-        if !std::mem::replace(&mut self.snapshots.yields, true) {
+        if self.snapshots.must_load() && !self.snapshots.yields {
+            self.snapshots.yields = true;
             self.step(moment, Input::DiskStalled, actions);
         }
     }

@@ -77,6 +77,12 @@ impl LogRepair {
         self.lost_snapshot.is_some()
     }
 
+    /// Treats the state at `applied` as lost, because it differs from that of the majority. No
+    /// snapshot is requested before [`LogRepair::defer_request`] sets a time.
+    pub(crate) fn discard_state(&mut self, applied: Index) {
+        (self.lost_snapshot, self.request_at) = (Some(applied), Time(u64::MAX));
+    }
+
     /// Whether a snapshot up to `last` would repair some of the damage.
     pub(crate) fn needs(&self, last: Index) -> bool {
         let first = self.damaged.first().map(|first| first.index);
@@ -144,8 +150,7 @@ impl Node {
 
     /// Requests damaged entries or a snapshot from other members when a request is due. Stops this
     /// member if it was running and the repair has taken too long.
-    pub(crate) fn request_repair(&mut self, moment: Moment, actions: &mut Vec<Action>) {
-        let now = moment.now;
+    pub(crate) fn request_repair(&mut self, now: Time, actions: &mut Vec<Action>) {
         if let Some(first) = self.repair.damaged.first()
             && self.repair.takes_part_until.is_some_and(|until| until <= now)
         {
@@ -172,7 +177,6 @@ impl Node {
                 let senders =
                     reached.filter(|id| !members.is_witness(*id) && !self.differs(*id)).collect();
                 self.request_snapshot(now, least, &senders, actions);
-                self.lead_if_needed(moment, actions);
             }
             (None, None) => {}
         }
@@ -385,14 +389,6 @@ impl Node {
         true
     }
 
-    /// Treats the state as lost, because it differs from that of the majority. No snapshot is
-    /// requested before [`LogRepair::defer_request`] sets a time.
-    pub(crate) fn discard_state(&mut self, moment: Moment, actions: &mut Vec<Action>) {
-        self.repair.lost_snapshot = Some(self.applier.applied.index);
-        self.repair.request_at = Time(u64::MAX);
-        self.step(moment, Input::DiskStalled, actions);
-    }
-
     fn can_be_repaired(&self) -> bool {
         can_be_repaired(self.raft.id(), self.is_witness(), self.raft.membership())
     }
@@ -400,10 +396,8 @@ impl Node {
     /// The state machine has loaded a snapshot, so a lost one is replaced.
     pub(crate) fn on_snapshot_replaced(&mut self, moment: Moment, actions: &mut Vec<Action>) {
         let has_differed = self.state_replaced();
-        match self.repair.lost_snapshot.take() {
-            Some(_) if has_differed => self.allow_leading(moment, actions),
-            Some(_) => self.end_repair(moment, actions),
-            None => {}
+        if self.repair.lost_snapshot.take().is_some() && !has_differed {
+            self.end_repair(moment, actions);
         }
     }
 

@@ -9,6 +9,7 @@ use crate::dialling::MembershipView;
 use crate::forwarded::Forwarded;
 use crate::leader_replies::LeaderReplies;
 use crate::leader_requests::LeaderRequests;
+use crate::leading::WhileCorrupt;
 use crate::lifecycle::Lifecycle;
 use crate::links::Links;
 use crate::log_repair::{LogRepair, can_be_repaired};
@@ -122,6 +123,7 @@ pub struct Node {
     pub(crate) changes: Changes,
     pub(crate) versions: VersionAgreement,
     pub(crate) comparer: Comparer,
+    pub(crate) while_corrupt: Option<WhileCorrupt>,
     pub(crate) applier: Applier,
     pub(crate) snapshots: Snapshots,
     pub(crate) space: LogSpace,
@@ -232,6 +234,7 @@ impl Node {
             changes: Changes::new(moment.random.rotate_left(48)),
             versions: VersionAgreement::new(committed_at_start),
             comparer: Comparer::default(),
+            while_corrupt: None,
             applier: Applier::new(applied, reported_members),
             snapshots,
             space: LogSpace::default(),
@@ -306,10 +309,11 @@ impl Node {
             }
             self.pump(actions);
         }
-        self.request_repair(moment, actions);
+        self.request_repair(moment.now, actions);
         self.advance_changes(moment, actions);
         self.update_links(moment, actions);
         self.agree_on_versions(moment, actions);
+        self.yield_while_corrupt(moment, actions);
         self.advance_comparison(moment, actions);
         self.manage_full_disks(moment, actions);
         let has_requests = !self.proposals.is_idle() || !self.reads.is_idle();
@@ -351,6 +355,7 @@ impl Node {
             && self.links.is_idle()
             && self.lifecycle.stops_at.is_none()
             && self.repair.is_done()
+            && self.while_corrupt.is_none()
             && !self.snapshots.yields
             && self.space.yielded_at.is_none()
             && self.snapshots.sending.is_empty()

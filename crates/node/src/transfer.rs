@@ -272,8 +272,6 @@ impl Node {
             Ok(_) if self.has_differing_state() => {
                 let why = "the state of this member differs from that of the majority".into();
                 self.sending_failed(moment, to, term, why, actions);
-                // No entry may be committed until another leader has sent the snapshot.
-                self.yield_leadership(moment, actions);
             }
             Ok(chunk) if chunk.meta.last.index < least => {
                 let why = "there is no snapshot that is recent enough".into();

@@ -60,8 +60,6 @@ pub(crate) struct Comparer {
     propose_at: Time,
     /// How often the state was replaced since this member last agreed with the majority.
     recoveries: u32,
-    /// Whether this member may lead although it waits for a snapshot.
-    pub(crate) must_lead: bool,
     verdict: Comparison,
     /// Whether the tally may have changed since `verdict` was derived from it.
     pub(crate) is_outdated: bool,
@@ -113,7 +111,7 @@ impl Node {
         let applied = self.applier.applied.index;
         if self.has_new_verdict() {
             self.comparer.stage = Stage::MustSetAside(None);
-            self.discard_state(moment, actions);
+            self.repair.discard_state(applied);
         }
         match self.comparer.stage {
             Stage::MustSetAside(None) => {
@@ -196,18 +194,6 @@ impl Node {
     pub(crate) fn has_differing_state(&self) -> bool {
         let is_replaced = self.comparer.recoveries > 0 && !self.repair.lacks_snapshot();
         self.differs(self.raft.id()) && !is_replaced
-    }
-
-    /// A recovering member leads if it has got no snapshot, and there is no leader. The others may need
-    /// its entries before they can send it a snapshot.
-    pub(crate) fn lead_if_needed(&mut self, moment: Moment, actions: &mut Vec<Action>) {
-        if self.comparer.stage == Stage::Recovering
-            && self.raft.leader().is_none()
-            && moment.now.since(self.comparer.frozen_at) > self.options.raft.snapshot_stall_us
-            && !std::mem::replace(&mut self.comparer.must_lead, true)
-        {
-            self.allow_leading(moment, actions);
-        }
     }
 
     /// Whether the state machine must stay as it is, until it is frozen or set aside.
@@ -322,7 +308,7 @@ impl Node {
         if differs || stage != Stage::Idle {
             (comparer.due_at, comparer.paused_until) = (Time(0), Time(0));
         }
-        (comparer.joined, comparer.must_lead) = (None, false);
+        comparer.joined = None;
         comparer.is_outdated = true;
         comparer.recoveries += u32::from(stage == Stage::Recovering);
         stage == Stage::Recovering

@@ -115,10 +115,13 @@ impl Tally {
         self.digests.get(&member).is_some_and(|digest| self.majority(members) == Some(*digest))
     }
 
-    /// Forgets a member that was removed.
-    pub(crate) fn remove(&mut self, member: NodeId) {
-        self.digests.remove(&member);
-        self.differing.remove(&member);
+    /// Forgets the members that were removed or have a new disk. The others may be a majority now.
+    pub(crate) fn change_members(&mut self, before: &Membership, now: &Membership) {
+        let stays =
+            |id: &NodeId| now.contains(*id) && before.readmitted.get(id) == now.readmitted.get(id);
+        self.digests.retain(|id, _| stays(id));
+        self.differing.retain(|id, _| stays(id));
+        self.judge(now);
     }
 
     /// Appends nothing before the first comparison, so that the releases can read the sidecar until

@@ -75,3 +75,11 @@ fn a_verdict_lasts_until_a_majority_revises_it() {
     assert_eq!(verdict(&tally), (vec![], false));
     assert!(tally.confirms(NodeId(1), &members) && !tally.confirms(NodeId(3), &members));
 }
+
+#[test]
+fn the_removal_of_a_member_can_decide() {
+    let mut tally = tally(&voters(2), &[7, 8]);
+    assert_eq!(verdict(&tally), (vec![], true));
+    tally.change_members(&voters(2), &voters(1));
+    assert_eq!(verdict(&tally), (vec![], false));
+}
