@@ -267,7 +267,10 @@ impl LeaseTable {
     /// Advances the lease clock after a time in which it stood still, so that all members estimate it
     /// from now on.
     pub(crate) fn start_clock(&mut self) {
-        self.records.clock_ms = self.records.clock_ms.saturating_add(1);
+        // A snapshot of unused records may omit the clock, so that members would differ.
+        if !self.records.are_unused() {
+            self.records.clock_ms = self.records.clock_ms.saturating_add(1);
+        }
         self.commands += 1;
     }
 
@@ -339,7 +342,9 @@ impl LeaseRecords {
 
     pub(crate) fn decode_head(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
         let (term, clock_ms, granted) = (input.u64()?, input.u64()?, input.u64()?);
-        Ok(Self { term, clock_ms, granted, leases: SharedMap::default() })
+        let records = Self { term, clock_ms, granted, leases: SharedMap::default() };
+        // A release has started the clock of unused records too, and not kept it on every member.
+        Ok(if records.are_unused() { Self::default() } else { records })
     }
 
     /// Adds a lease of a snapshot. Returns false if it is invalid.

@@ -3,7 +3,7 @@
 use crate::random::Random;
 use crate::support::{apply, do_compact, do_put, put, range, snapshot};
 use bytes::Bytes;
-use driftless_kv::auth::{AuthError, AuthTable, Caller, TokenKey, UserData};
+use driftless_kv::auth::{AuthCommand, AuthError, AuthTable, Caller, TokenKey, UserData};
 use driftless_kv::lease::LeaseCommand;
 use driftless_kv::standby::{
     SourceLease, StandbyChanges, StandbyCommand, StandbyPosition, StandbyStatus,
@@ -240,6 +240,18 @@ fn leases_of_the_source_have_their_remaining_time_after_the_promotion() {
     assert_eq!(apply(&mut store, revoke), Ok(Response::Lease { revision: 3 }));
     let unknown = PutRequest { lease: 5, ..put("a", "") };
     assert_eq!(apply(&mut store, Command::Put(unknown)), Err(ApplyError::LeaseNotFound));
+}
+
+#[test]
+fn a_promoted_standby_has_the_same_state_after_a_snapshot() {
+    let (mut store, mut restored) = (loaded(), Store::new());
+    run(&mut store, StandbyCommand::Promote { revision: 1 }).unwrap();
+    restored.restore(&mut &snapshot(&mut store, 1 << 16)[..]).unwrap();
+    for store in [&mut store, &mut restored] {
+        // With a role, the snapshot contains the lease clock.
+        apply(store, Command::Auth(AuthCommand::AddRole { name: "role".to_owned() })).unwrap();
+    }
+    assert_eq!(snapshot(&mut store, 1 << 16), snapshot(&mut restored, 1 << 16));
 }
 
 #[test]
