@@ -91,6 +91,18 @@ async fn no_password_matches_after_a_change_to_none() {
 }
 
 #[tokio::test]
+async fn a_name_that_no_snapshot_could_hold_is_refused() {
+    let server = start_with(limits(), ConnectionLimits::default()).await;
+    let mut auth = AuthClient::new(server.channel.clone());
+    let name = "n".repeat((32 << 10) + 1);
+    let added = auth.user_add(pb::AuthUserAddRequest { name: name.clone(), ..user("a") }).await;
+    assert!(refusal(added).contains("at most 32768 bytes"));
+    let added = auth.role_add(pb::AuthRoleAddRequest { name: name.clone() }).await;
+    assert!(refusal(added).contains("at most 32768 bytes"));
+    auth.role_add(pb::AuthRoleAddRequest { name: name[1..].to_owned() }).await.unwrap();
+}
+
+#[tokio::test]
 async fn users_have_the_permissions_of_their_roles() {
     let server = start_with(limits(), ConnectionLimits::default()).await;
     let mut root = enable(&server).await;

@@ -290,6 +290,7 @@ impl<B: Backend> Services<B> {
             Method::UserAdd => {
                 let pb::AuthUserAddRequest { name, password, options, hashed_password } =
                     decode(message)?;
+                check_name(&name)?;
                 let has_password = !options.is_some_and(|options| options.no_password);
                 let password = if has_password {
                     Some(passwords.hash(password, &hashed_password, call).await?)
@@ -303,6 +304,11 @@ impl<B: Backend> Services<B> {
                     decode(message)?;
                 let password = passwords.changed_hash(password, &hashed_password, call).await?;
                 AuthCommand::ChangePassword { name, password }
+            }
+            Method::RoleAdd => {
+                let pb::AuthRoleAddRequest { name } = decode(message)?;
+                check_name(&name)?;
+                AuthCommand::AddRole { name }
             }
             other => return command_without_password(other, message),
         })
@@ -363,6 +369,13 @@ impl<B: Backend> Services<B> {
             checked => Ok(checked?),
         }
     }
+}
+
+/// In a snapshot, the name of a user or a role is a key of etcd's database, which has at most 32 KiB.
+fn check_name(name: &str) -> Result<(), Status> {
+    const TOO_LONG: Status =
+        Status::new(Code::InvalidArgument, "driftless: a name may have at most 32768 bytes");
+    if name.len() > 32 << 10 { Err(TOO_LONG) } else { Ok(()) }
 }
 
 /// The command for a call that changes users or roles, if the call contains no password.
