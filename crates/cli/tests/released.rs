@@ -151,7 +151,7 @@ fn check_release(release: &str, user: &[&str]) {
 
 #[test]
 fn a_backup_of_b9ccd0d_is_restored_and_continued() {
-    let home = unpacked("b9ccd0d-backup");
+    let home = unpacked("backups/b9ccd0d");
     let path = home.path().join("backup");
     let shown = path.to_str().expect("UTF-8");
     let verify = || succeeded(&driftless(["backup", "verify", shown]));
