@@ -201,7 +201,7 @@ fn a_member_that_should_have_joined_is_refused_with_the_remedy() {
     second.expect("serving clients on");
     let mut first = LoggedProcess::spawn(first.command());
     for process in [&mut first, &mut second] {
-        assert_contains(&process.expect("--initial-cluster-state existing"), &["--data-dir"]);
+        assert_contains(&process.expect("--initial-cluster-state existing"), &["keep the data"]);
     }
 }
 

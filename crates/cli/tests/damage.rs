@@ -190,7 +190,13 @@ fn a_member_that_differs_never_serves_its_state_and_recovers() {
     cluster.process("n1").expect("differs from that of the majority");
     assert!(states_set_aside(&cluster, "n1").is_empty());
     let [aside] = &states_set_aside(&cluster, "n3")[..] else { panic!("not one file") };
-    assert!(fs::read(aside).expect("a file").windows(5).any(|bytes| bytes == b"wrong"));
+    let mut inspected = Cluster::of(1);
+    let mut restore = common::command(common::DRIFTLESS);
+    restore.args(["snapshot", "restore", "--data-dir"]).arg(inspected.data_dir("n1")).arg(aside);
+    common::succeeded(&restore.output().expect("it is built"));
+    inspected.restart("n1", &[]);
+    inspected.expect_ready("n1");
+    assert_eq!(own_value(&inspected, "n1"), "wrong\n");
 
     cluster.kill("n3");
     cluster.restart("n3", &[]);

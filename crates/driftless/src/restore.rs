@@ -81,6 +81,8 @@ pub fn restore_member<M: StateMachine>(
 pub struct Restoring {
     disk: RealDisk,
     existed: bool,
+    /// Whether the directory had the mark before. It then keeps it.
+    was_interrupted: bool,
     is_complete: bool,
 }
 
@@ -95,7 +97,7 @@ impl Restoring {
         }
         let disk = RealDisk::open_to_restore(directory)
             .map_err(|error| RestoreMemberError::Open { directory: directory.to_owned(), error })?;
-        let restoring = Self { disk, existed: existed && !is_interrupted, is_complete: false };
+        let restoring = Self { disk, existed, was_interrupted: is_interrupted, is_complete: false };
         restoring.remove_files().map_err(failed)?;
         Ok(restoring)
     }
@@ -136,6 +138,9 @@ impl Drop for Restoring {
     fn drop(&mut self) {
         // The data is useless, and the disk may be full.
         if !self.is_complete && self.remove_files().is_ok() {
+            if self.was_interrupted {
+                return;
+            }
             let _ = fs::remove_dir(self.path().join(SNAPSHOTS));
             let _ = self.disk.remove(RESTORING).and_then(|()| self.disk.remove(LOCK));
             if !self.existed {

@@ -64,6 +64,10 @@ pub struct Store {
 }
 
 impl Store {
+    /// The first bytes of its snapshots.
+    #[doc(hidden)]
+    pub const SNAPSHOT_MAGIC: &[u8] = &crate::snapshot::MAGIC;
+
     /// An empty store, at revision 1.
     pub fn new() -> Self {
         Self::with_segment_bytes(SEGMENT_BYTES)

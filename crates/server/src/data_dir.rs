@@ -10,7 +10,8 @@
 //!
 //! Earlier releases have their files in the data directory itself. They stay there as long as the
 //! member can go back to such a release. Meanwhile, `member/driftless` is a file that says so, and
-//! the file `upgraded` says that there must be a folder `member`.
+//! the file `upgraded` says that there must be a folder `member`. Both count the starts and stops, so
+//! that an older copy of that folder, which contains no data, is not taken for a restore.
 
 use crate::error::{OriginError, ServeError};
 use driftless::{OpenError, RealDisk, RestoreMemberError, Restoring, StartError};
@@ -57,7 +58,9 @@ impl DataDir {
         this.has_released_layout = this.has_released_files();
         let has_etcd = this.at(GUARD).is_dir() || this.at(ETCD_LOG).exists();
         let is_ambiguous = if this.has_released_layout {
-            has_etcd || files.is_dir() || is_upgraded && !files.exists()
+            has_etcd
+                || files.is_dir()
+                || is_upgraded && (!files.exists() || this.count(FILES) < this.count(UPGRADED))
         } else {
             has_etcd && files.exists() || files.is_file()
         };
@@ -87,19 +90,40 @@ impl DataDir {
         if !self.has_released_layout {
             return self.write(GUARD, GUARD_TEXT).map_err(|error| self.failed(error.into()));
         }
-        let marks = [(GUARD, GUARD_TEXT), (FILES, POINTER_TEXT), (UPGRADED, UPGRADED_TEXT)];
         // A member with data also starts on a full disk.
-        if let Err(error) = marks.iter().try_for_each(|(name, text)| self.write(name, text)) {
+        if let Err(error) = self.write(GUARD, GUARD_TEXT).and_then(|()| self.advance_count()) {
             let member = self.at(MEMBER);
             log::warn!("cannot create {}, which keeps etcd out: {error}", member.display());
         }
         Ok(())
     }
 
-    /// Moves the files of an earlier release into the folder `member`. To be called when the node
-    /// has stopped, and cannot go back to that release.
-    pub(crate) fn leave_released_layout(&self) {
+    /// The number in the last line of a file; 0 if there is none.
+    fn count(&self, name: &str) -> u64 {
+        let text = fs::read_to_string(self.at(name)).unwrap_or_default();
+        text.lines().last().and_then(|line| line.parse().ok()).unwrap_or(0)
+    }
+
+    /// After a crash in between, the count in `member` is the higher one.
+    fn advance_count(&self) -> io::Result<()> {
+        let count = self.count(FILES) + 1;
+        for (name, text) in [(FILES, POINTER_TEXT), (UPGRADED, UPGRADED_TEXT)] {
+            self.write(name, "")?;
+            let mut file = file_options().open(self.at(name))?;
+            file.write_all(format!("{text}{count}\n").as_bytes())?;
+            file.sync_all()?;
+        }
+        Ok(())
+    }
+
+    /// To be called when the node has stopped. Moves the files of an earlier release into the folder
+    /// `member`, unless the member can still go back to that release.
+    pub(crate) fn stopped(&self, can_go_back: bool) {
         if !self.has_released_layout || !self.at(UPGRADED).exists() {
+            return;
+        }
+        if can_go_back {
+            let _ = self.advance_count();
             return;
         }
         let files = self.at(FILES);
@@ -144,7 +168,11 @@ impl DataDir {
     fn has_released_files(&self) -> bool {
         let identity = self.at(IDENTITY);
         let is_newer = fs::read(&identity).is_ok_and(|it| it == identity_of_newer_format());
-        identity.exists() && !is_newer
+        // Without its identity, the log is refused as damaged, and must not be overlooked.
+        let names =
+            fs::read_dir(&self.root).into_iter().flatten().flatten().map(|it| it.file_name());
+        let mut segments = names.filter(|name| name.to_string_lossy().starts_with("segment-"));
+        !is_newer && (identity.exists() || segments.next().is_some())
     }
 
     /// Creates a small file durably, unless it exists.
@@ -234,8 +262,7 @@ impl Drop for Created {
 fn is_file_of_log(name: &str) -> bool {
     [IDENTITY, "boots", "peers", "addresses", "reached", "filling", "snapshots"]
         .contains(&name.strip_suffix(".new").unwrap_or(name))
-        || name.starts_with("segment-")
-        || name.starts_with("free-")
+        || ["segment-", "free-", "corrupt-"].iter().any(|prefix| name.starts_with(prefix))
 }
 
 /// A small file of the log without content, in format 2. Both releases refuse it, and say that a

@@ -85,6 +85,18 @@ fn changes_of_the_folder_beside_the_files_of_a_release_are_refused() {
     fs::remove_dir_all(root.join(MEMBER)).unwrap();
     fs::remove_file(root.join(UPGRADED)).unwrap();
     assert_eq!(owner(&root), Ok(OWNER));
+    let directory = DataDir::open(&root).unwrap();
+    directory.claim().unwrap();
+    let copy = fs::read(root.join(FILES)).unwrap();
+    directory.stopped(true);
+    assert_eq!(owner(&root), Ok(OWNER));
+    fs::write(root.join(FILES), copy).unwrap();
+    assert_refused(&root, "replaced");
+
+    fs::remove_dir_all(root.join(MEMBER)).unwrap();
+    fs::remove_file(root.join(UPGRADED)).unwrap();
+    fs::remove_file(root.join(IDENTITY)).unwrap();
+    assert_refused(&root, "identity at byte 0: the file is missing");
     write_as_etcd(&root);
     assert_refused(&root, "written by etcd");
 }
@@ -111,7 +123,7 @@ fn a_move_of_the_files_is_completed_after_a_crash_at_any_step() {
             .unwrap();
         }
         if steps == 0 {
-            directory.leave_released_layout();
+            directory.stopped(false);
         }
         assert_eq!(owner(root), Ok(OWNER), "after {steps} steps");
         assert!(names.iter().all(|name| root.join(FILES).join(name).exists()));
@@ -146,6 +158,7 @@ fn a_restore_is_complete_or_keeps_the_member_from_starting() {
     assert!(matches!(restore(&root), Err(RestoreMemberError::NotEmpty(_))));
     assert_eq!(owner(&root), Ok(OWNER));
     fs::write(root.join(FILES).join("restoring"), "").unwrap();
+    drop(RestoreTarget::reserve(&root).unwrap());
     assert_refused(&root, "was interrupted: run it again");
     restore(&root).unwrap();
     assert_eq!(owner(&root), Ok(OWNER));

@@ -24,8 +24,10 @@ const JOIN_THEIR_CLUSTER: &str = "to continue with the data of that majority, mo
 
 /// For members of two clusters, as long as it is unknown which one is wrong.
 const FIND_WRONG_SIDE: &str = "members of two clusters are configured as peers: check their \
-                               options, and how they were restored. `driftless status` shows the \
-                               side that serves; keep the data there (docs/recovery.md)";
+                               options, and how they were restored. A member that was added needs \
+                               --initial-cluster-state existing at its first start. `driftless \
+                               status` shows the side that serves; keep the data there \
+                               (docs/recovery.md)";
 
 /// The hint for a report, if there is one. `readmits`: whether this member runs with
 /// `--readmit-lost-disks`.

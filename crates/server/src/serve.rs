@@ -226,9 +226,7 @@ pub async fn serve(
     while listeners.join_next().await.is_some() {}
     let agreed = node.handle().versions().agreed;
     node.stop().await;
-    if agreed.protocol >= Version::COMPARISON {
-        data_dir.leave_released_layout();
-    }
+    data_dir.stopped(agreed.protocol < Version::COMPARISON);
     // Writes the last calls.
     drop(access_log);
     if result.is_ok() {

@@ -2,10 +2,10 @@
 
 use super::BackupError;
 use super::database::DatabaseFile;
-use super::loader::Loader;
+use super::loader::{Loader, RESIDENT_BYTES_MAX};
 use super::replay::replay;
 use super::replay_members::replay_members;
-use crate::pb;
+use crate::{pb, value_file};
 use bytes::Bytes;
 use driftless::machine::StateMachine as _;
 use driftless_etcd_files::schema::Member;
@@ -16,6 +16,7 @@ use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
 use std::env::temp_dir;
 use std::fs::File;
+use std::io::{self, BufRead as _, BufReader};
 use std::path::{Path, PathBuf};
 
 /// How to read a backup.
@@ -69,9 +70,38 @@ impl Backup {
         options: &LoadOptions,
         values_directory: &Path,
     ) -> Result<Self, BackupError> {
+        if options.bump_revision == 0
+            && let Some(backup) = Self::of_differing_state(path, values_directory)?
+        {
+            return Ok(backup);
+        }
         let open =
             if options.skip_hash_check { DatabaseFile::unverified } else { DatabaseFile::verified };
         Loader::new(&open(path)?, values_directory)?.finish(options.bump_revision)
+    }
+
+    /// Reads the file in which a member has kept a state that differed. `None` for other files.
+    fn of_differing_state(path: &Path, values: &Path) -> Result<Option<Self>, BackupError> {
+        let failed = |error| BackupError::Io { path: path.to_owned(), error };
+        let mut file = BufReader::new(File::open(path).map_err(failed)?);
+        if !file.fill_buf().map_err(failed)?.starts_with(Store::SNAPSHOT_MAGIC) {
+            return Ok(None);
+        }
+        let mut store = Store::new();
+        store.evict_values_to(value_file::without_thread(values), RESIDENT_BYTES_MAX);
+        store.restore(&mut file).map_err(|error| failed(io::Error::other(error)))?;
+        Ok(Some(Self {
+            store,
+            cluster_id: None,
+            members: Vec::new(),
+            last_entry: 0,
+            last_term: 0,
+            uncommitted_entries: 0,
+            witnesses: Vec::new(),
+            non_voters: Vec::new(),
+            token_seed: Bytes::new(),
+            alarms: Vec::new(),
+        }))
     }
 
     /// Reads only the users and roles of a snapshot file, whose checksum was verified.

@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 /// The size of the values that stay in memory. The others are in a temporary file.
-const RESIDENT_BYTES_MAX: usize = 8 << 20;
+pub(super) const RESIDENT_BYTES_MAX: usize = 8 << 20;
 
 /// The history is compacted when the revisions after the database have this size. So the size of the
 /// store does not depend on their number.

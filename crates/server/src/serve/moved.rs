@@ -11,6 +11,8 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 const RETRY_DELAY: Duration = Duration::from_secs(1);
+/// How often the old URLs are tried.
+const PROBES: u32 = 5;
 
 /// Replaces the URLs of this member in the member list by those in its options, if it answers only
 /// at these. Otherwise the options are outdated, and have no effect. Returns whether it has moved.
@@ -30,11 +32,22 @@ pub(super) async fn publish_new_address<B: Backend>(
         let urls = urls_of(member.address.as_deref().unwrap_or_default());
         urls_of(&new).iter().any(|url| urls.contains(url))
     };
-    if backend.members().members.values().any(is_taken)
+    let members = backend.members().members;
+    // Options that lack members are from an earlier time.
+    let initial = config.initial.bootstrap(&config.name);
+    if !initial.is_ok_and(|it| it.cluster.members.len() == members.len())
+        || members.values().any(is_taken)
+        || is_local(&new) && !is_local(&old)
         || !answers(&new).await
-        || answers(&old).await
     {
         return false;
+    }
+    // The name of a member that has just started may not resolve yet.
+    for _ in 0..PROBES {
+        if answers(&old).await {
+            return false;
+        }
+        sleep(RETRY_DELAY).await;
     }
     log::info!("this member has moved from {old} to {new}: updating the member list");
     // An operator may update it meanwhile.
@@ -47,4 +60,9 @@ pub(super) async fn publish_new_address<B: Backend>(
         }
     }
     true
+}
+
+/// Whether one of these URLs can be reached only from this machine.
+fn is_local(urls: &str) -> bool {
+    ["//localhost:", "//127.", "//[::1]"].iter().any(|host| urls.contains(host))
 }

@@ -12,6 +12,10 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(10);
 /// How long a member waits for the digests of members that are connected, but send none.
 const COMPARISON_TIMEOUT: Duration = Duration::from_secs(60);
 
+/// How long a member waits for a comparison to become possible: members that start together must
+/// connect, and those of a restored cluster must agree on versions.
+const PREPARATION_TIMEOUT: Duration = Duration::from_secs(3);
+
 /// Waits until this member has applied all entries that were committed before its start. With
 /// `compares`, also until a majority has confirmed its state.
 pub(super) async fn wait_for_state<B: Backend>(backend: &B, compares: bool) {
@@ -24,11 +28,13 @@ pub(super) async fn wait_for_state<B: Backend>(backend: &B, compares: bool) {
             Err(_) => sleep(CHECK_INTERVAL).await,
         }
     }
-    let (comparison, until) = (backend.watch_comparison(), Instant::now() + COMPARISON_TIMEOUT);
+    let (comparison, began) = (backend.watch_comparison(), Instant::now());
     let is_settled = || {
-        let comparison = comparison.borrow();
-        let gives_up = || Instant::now() >= until || !can_be_compared(backend);
-        comparison.is_confirmed || !comparison.is_undecided && gives_up()
+        let timeout =
+            if can_be_compared(backend) { COMPARISON_TIMEOUT } else { PREPARATION_TIMEOUT };
+        let (own, comparison) = (backend.status().node_id, comparison.borrow());
+        let is_in_doubt = comparison.is_undecided || comparison.differing.contains(&own);
+        comparison.is_confirmed || !is_in_doubt && began.elapsed() >= timeout
     };
     while compares && !is_settled() {
         sleep(CHECK_INTERVAL).await;

@@ -8,15 +8,15 @@ use super::{Call, Services};
 use crate::backend::Backend;
 use crate::grpc::Method;
 use crate::status::{Code, Status};
-use driftless::{Comparison, NodeId, RequestError};
+use driftless::{Comparison, MemberKind, NodeId, RequestError};
 use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
-const STARTING: Status = Status::new(
+const CATCHING_UP: Status = Status::new(
     Code::Unavailable,
-    "driftless: this member has started, and is still loading or checking its data: use another \
-     member, or try again",
+    "driftless: this member is still loading, receiving or checking its data: use another member, \
+     or try again",
 );
 const NO_MAJORITY: Status = Status::new(
     Code::Unavailable,
@@ -78,15 +78,25 @@ impl<B: Backend> Services<B> {
         match () {
             () if is_corrupt && !shows_alarm => Err(RequestError::Corrupt.into()),
             () if !is_starting => Ok(()),
-            () if self.backend().status().leader.is_some() => Err(STARTING),
-            () => Err(NO_MAJORITY),
+            () => Err(self.not_current()),
         }
+    }
+
+    /// Why this member has not confirmed in time that its store is current.
+    fn not_current(&self) -> Status {
+        let (own, members) = (self.backend().status().node_id, self.backend().members().members);
+        let voters = || members.iter().filter(|(_, it)| it.kind != MemberKind::Learner);
+        let is_up = |id: NodeId| id == own || self.backend().reached_for(id).is_some();
+        // A member that joins knows no members yet.
+        let is_alone = 2 * voters().filter(|(id, _)| is_up(**id)).count() <= voters().count();
+        let has_leader = self.backend().status().leader.is_some();
+        if is_alone && !members.is_empty() || !has_leader { NO_MAJORITY } else { CATCHING_UP }
     }
 
     /// Waits until the store contains all acknowledged writes, for a copy of it.
     pub(super) async fn wait_until_complete(&self, call: Call) -> Result<(), Status> {
         match self.backend().read_barrier(before_deadline(call)).await {
-            Err(RequestError::NoLeader | RequestError::TimedOut) => Err(NO_MAJORITY),
+            Err(RequestError::NoLeader | RequestError::TimedOut) => Err(self.not_current()),
             result => Ok(result?),
         }
     }
