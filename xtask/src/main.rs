@@ -48,7 +48,7 @@ Development commands of this workspace.
   cargo xtask tidy                  checks file headers, links in documents (to files, code and moments
                                     of the page), and file lengths
   cargo xtask upgrade [ROUNDS] [COMMIT]
-                                    builds an earlier release (by default the newest one), and
+                                    builds an earlier release (by default each one), and
                                     upgrades its members to this version under load, in 20 ROUNDS
 ";
 

@@ -12,20 +12,31 @@ use std::process::{Command, Stdio};
 /// Where the archives of the released data are; their names are the commits.
 const RELEASES: &str = "released";
 
-/// Upgrades from `release`, by default the newest one, in this number of rounds.
+/// Upgrades from `release`, by default from each one, in this number of rounds.
 pub(crate) fn run(
     workspace: &Workspace,
     release: Option<&str>,
     rounds: &str,
 ) -> Result<Findings, Failure> {
-    let release = match release {
-        Some(release) => release.to_owned(),
-        None => newest(workspace)?,
+    let releases = match release {
+        Some(release) => vec![release.to_owned()],
+        None => releases(workspace)?,
     };
-    let folder = workspace.path("target/upgrade").join(&release);
+    let mut findings = vec![];
+    for release in releases {
+        if !upgrade(workspace, &release, rounds)? {
+            findings.push(format!("the upgrade from {release} failed"));
+        }
+    }
+    Ok(findings)
+}
+
+/// Returns whether the upgrade has passed.
+fn upgrade(workspace: &Workspace, release: &str, rounds: &str) -> Result<bool, Failure> {
+    let folder = workspace.path("target/upgrade").join(release);
     let sources = folder.join("source");
     if !sources.exists() {
-        unpack(workspace, &release, &sources)?;
+        unpack(workspace, release, &sources)?;
     }
     println!("building {release}");
     let earlier = build(&sources, &folder.join("target"))?;
@@ -33,23 +44,13 @@ pub(crate) fn run(
     let current = build(&workspace.path(""), &target(workspace))?;
     let mut torture = Command::new(current);
     torture.args(["torture", "--rounds", rounds, "--upgrade-from"]).arg(earlier);
-    let passed = torture.status()?.success();
-    Ok(if passed { vec![] } else { vec![format!("the upgrade from {release} failed")] })
+    Ok(torture.status()?.success())
 }
 
-/// The newest release, according to the history.
-fn newest(workspace: &Workspace) -> Result<String, Failure> {
+fn releases(workspace: &Workspace) -> Result<Vec<String>, Failure> {
     let archives = std::fs::read_dir(workspace.path(RELEASES))?;
     let names = archives.filter_map(|entry| entry.ok()?.file_name().into_string().ok());
-    let releases: Vec<String> =
-        names.filter_map(|name| Some(name.strip_suffix(".tar.gz")?.to_owned())).collect();
-    let mut log = git(workspace);
-    let log = log.args(["log", "--no-walk=sorted", "--format=%h", "--abbrev=7"]).args(&releases);
-    let output = log.stderr(Stdio::inherit()).output()?;
-    let newest = String::from_utf8(output.stdout)?.lines().next().map(str::to_owned);
-    newest.ok_or_else(|| {
-        format!("none of the releases in {RELEASES} is in the history: fetch all of it").into()
-    })
+    Ok(names.filter_map(|name| Some(name.strip_suffix(".tar.gz")?.to_owned())).collect())
 }
 
 fn unpack(workspace: &Workspace, release: &str, into: &Path) -> Result<(), Failure> {
