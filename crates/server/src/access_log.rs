@@ -265,7 +265,8 @@ mod tests {
     #[test]
     fn a_blocked_file_delays_no_call() {
         let (reader, writer) = std::io::pipe().unwrap();
-        let path = format!("/dev/fd/{}", std::os::fd::AsRawFd::as_raw_fd(&writer));
+        // It stays open: the thread outlives this test, and would write to the next file with that number.
+        let path = format!("/dev/fd/{}", std::os::fd::IntoRawFd::into_raw_fd(writer));
         let log = AccessLog::open(Path::new(&path)).unwrap();
         let added = 4 * RECORDS_MAX;
         for _ in 0..added {
