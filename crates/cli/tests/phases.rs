@@ -214,6 +214,8 @@ fn no_phase_of_a_member_admits_a_caller_without_a_user() {
         let names_remedy = outcome.as_ref().is_err_and(|text| text.contains("driftless recover"));
         assert!(names_remedy, "{method:?}: {outcome:?}");
     }
+    let text = failed(&survivor.run(&as_root(&["get", "last", "--timeout", "1"])), 3);
+    assert!(text.contains("driftless recover") && !text.contains("driftless up"), "{text}");
     for path in ["/livez", "/health?serializable=true", "/metrics"] {
         let page = get(&survivor.endpoints, path).expect("the member listens");
         assert!(page.starts_with("HTTP/1.1 200"), "{path}: {page}");
@@ -224,10 +226,12 @@ fn no_phase_of_a_member_admits_a_caller_without_a_user() {
 fn a_survivor_saves_no_snapshot_and_names_the_remedy() {
     let mut cluster = Cluster::of_three();
     cluster.exec(&["put", "k", "acknowledged"]);
+    cluster.exec(&["user", "add", "root:password"]);
+    cluster.exec(&["auth", "enable"]);
     cluster.kill("n2");
     cluster.kill("n3");
     let file = cluster.home.path().join("backup.db");
-    let save = ["snapshot", "save", file.to_str().expect("UTF-8")];
+    let save = as_root(&["snapshot", "save", file.to_str().expect("UTF-8")]);
     let text = failed(&cluster.run(&save), 3);
     assert!(text.contains("driftless recover") && !file.exists(), "{text}");
 

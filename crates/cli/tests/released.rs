@@ -99,6 +99,10 @@ fn check_release(release: &str, user: &[&str]) {
     }
     let (latest, older) = (recorded(home, "latest.json"), recorded(home, "at-415.json"));
     // As in etcd, a learner checks no passwords. The comparison at its start covers it.
+    let endpoints = MEMBERS.iter().rev().map(|(_, port, _)| format!("127.0.0.1:{port}"));
+    let learner_first = Client { endpoints: endpoints.collect::<Vec<_>>().join(",") };
+    let file = home.join("snapshot.db");
+    learner_first.exec(&[&["snapshot", "save", file.to_str().expect("UTF-8")], user].concat());
     for (_, port, _) in MEMBERS.into_iter().filter(|it| it.0 != LEARNER || user.is_empty()) {
         assert_keys(&client(port), user, &latest);
         assert_keys(&client(port), &as_user(&["--rev", "415"]), &older);
@@ -163,7 +167,7 @@ fn a_backup_of_b9ccd0d_is_restored_and_continued() {
     let members = NewCluster::from_options("n1", &cluster.initial_cluster(1), "", None);
     let members = members.expect("valid options").with_id(backup.cluster_id().expect("a log"));
     let last = backup.load(backup.last().expect("a moment"), 0).expect("intact backup");
-    assert_eq!(last.lease_count(), 2);
+    assert_eq!((last.lease_count(), last.has_unchecked_users), (2, true));
     last.create_member("n1", &members, &cluster.data_dir("n1")).expect("a new directory");
     cluster.restart("n1", &[]);
     let mut expected = recorded(home.path(), "latest.json");

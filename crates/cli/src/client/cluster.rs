@@ -177,6 +177,9 @@ pub(crate) fn describe(status: &Status) -> String {
         );
     }
     match status.code() {
+        _ if text == "etcdserver: user name is empty" => {
+            format!("{text}: authentication is enabled, so give --user")
+        }
         Code::Unimplemented => format!("{text} (the server does not support this call)"),
         Code::Unknown | Code::Unavailable => text.into_owned(),
         code => format!("{text} ({code:?})"),
@@ -417,9 +420,12 @@ pub(super) fn unreachable(what: &str, tried: &[(&Endpoint, String)]) -> Failure 
     for (endpoint, reason) in tried {
         writeln!(message, "  {endpoint}: {reason}").expect("writing to a String");
     }
-    message.push_str(
-        "Is the cluster running? `driftless up` starts one; --endpoints selects another.",
-    );
+    // Otherwise a member runs, and has said why it does not serve.
+    if !tried.iter().any(|(_, reason)| reason.contains("driftless: ")) {
+        message.push_str(
+            "Is the cluster running? `driftless up` starts one; --endpoints selects another.",
+        );
+    }
     Failure::Unreachable(message)
 }
 

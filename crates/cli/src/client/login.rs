@@ -1,5 +1,6 @@
 //! The user of the client commands. The options are those of `etcdctl`.
 
+use super::cluster::is_unanswered;
 use super::connector::variable;
 use crate::failure::{Context as _, Failure};
 use clap::Args;
@@ -12,7 +13,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
-use tonic::Code;
 use tonic::metadata::errors::InvalidMetadataValue;
 use tonic::transport::Channel;
 
@@ -87,8 +87,10 @@ impl Credentials {
         {
             return Ok(login.clone());
         }
-        let request =
-            AuthenticateRequest { name: self.name.clone(), password: self.password.clone() };
+        let (name, password) = (self.name.clone(), self.password.clone());
+        let mut request = tonic::Request::new(AuthenticateRequest { name, password });
+        // A member that cannot answer says why, shortly before the deadline.
+        request.set_timeout(within.mul_f64(0.9));
         let mut client = AuthClient::new(channel.clone());
         let answer = timeout(within, client.authenticate(request)).await;
         let login = match answer.map_err(|_| "the user was not authenticated in time".to_owned())? {
@@ -102,7 +104,11 @@ impl Credentials {
             {
                 Login::Anonymous
             }
-            Err(status) if status.code() == Code::Unavailable => {
+            // Another member may answer. A learner checks no passwords.
+            Err(status)
+                if is_unanswered(&status)
+                    || status.message() == driftless_server::Status::LEARNER.message =>
+            {
                 return Err(status.message().to_owned());
             }
             Err(status) => Login::Refused(status),

@@ -62,7 +62,15 @@ async fn save_latest(cluster: &Cluster, path: &Path) -> Result<u64, Failure> {
             }
         }
     }
-    let bytes = save_to(cluster, path).await?;
+    let bytes = match save_to(cluster, path).await {
+        // With a user, the login fails before a member can name the remedy.
+        Err(Failure::Unreachable(why)) if !why.contains("driftless recover") => {
+            return Err(Failure::Unreachable(format!(
+                "{why}\nIf a majority is lost for good, stop a survivor and run `driftless recover`."
+            )));
+        }
+        saved => saved?,
+    };
     eprintln!(
         "driftless: no majority has confirmed the state of the member that sent the snapshot, so it \
          may lack the latest writes"

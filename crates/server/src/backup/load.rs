@@ -47,6 +47,9 @@ pub struct Backup {
     /// The number of entries at the end of the write-ahead log that this member did not know to be
     /// committed. They are included, because they may have been acknowledged by others.
     pub uncommitted_entries: u64,
+    /// Whether the users are those of an earlier snapshot, and the log does not say if they changed.
+    #[doc(hidden)]
+    pub has_unchecked_users: bool,
     /// The members that vote and store no data.
     pub(super) witnesses: Vec<u64>,
     /// The members of Driftless that do not vote, among them future voters.
@@ -97,6 +100,7 @@ impl Backup {
             last_entry: 0,
             last_term: 0,
             uncommitted_entries: 0,
+            has_unchecked_users: false,
             witnesses: Vec::new(),
             non_voters: Vec::new(),
             token_seed: Bytes::new(),

@@ -152,6 +152,7 @@ impl Loader {
             last_entry: self.meta.consistent_index,
             last_term: self.meta.term,
             uncommitted_entries: 0,
+            has_unchecked_users: false,
             witnesses: self.supplement.witnesses,
             non_voters: self.supplement.non_voters,
             token_seed: self.token_seed,

@@ -139,7 +139,8 @@ impl fmt::Display for BackupError {
             Self::Io { path, error } => write!(f, "cannot read {}: {error}", path.display()),
             Self::Damaged(path) => write!(
                 f,
-                "{} is damaged: it does not match its checksum. Use another snapshot",
+                "{} is damaged: it does not match its checksum. Use another snapshot. In a continuous \
+                 backup, delete this one to use the one before",
                 path.display()
             ),
             Self::NoChecksum(path) => write!(

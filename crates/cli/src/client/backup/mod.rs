@@ -178,7 +178,7 @@ impl Backup<'_> {
                 &json!({ "event": "missing", "first_revision": first, "last_revision": revision }),
                 &format!(
                     "the revisions from {first} to {revision} are missing, because the cluster has \
-                     compacted them: {AGAIN}"
+                     compacted them, or was restored with --bump-revision: {AGAIN}"
                 ),
             ),
             Start::Unreadable(reason) => self.report(

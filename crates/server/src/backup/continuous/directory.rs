@@ -322,7 +322,10 @@ impl BackupDirectory {
                 Err(MomentError::NotReceived { last })
             }
             (Some(logged), None) => self.restorable(logged.last),
-            (None, None) => Err(self.too_early()),
+            (None, None) => Err(match self.base(Moment { revision, time_ms: i64::MAX }) {
+                Some(earlier) => MomentError::NotReceived { last: earlier.moment },
+                None => self.too_early(),
+            }),
         }
     }
 

@@ -38,6 +38,7 @@ impl BackupDirectory {
         let mut loader = Loader::new(&file, values_directory)?;
         let base_users = UsersVersion::of_snapshot(&file)?;
         let (mut users, mut unchanged) = (base_users, base.moment.revision);
+        let mut has_unchecked_users = false;
         // Each lease that a key may have.
         let mut ttls: BTreeMap<i64, i64> =
             loader.leases.values().map(|it| (it.id, it.ttl)).collect();
@@ -50,6 +51,7 @@ impl BackupDirectory {
                 loader.add_revision(&entry.record.changes()?)?;
                 update_leases(&mut loader.leases, entry);
                 users = entry.notes.users_version().unwrap_or(users);
+                has_unchecked_users = entry.notes.users_version().is_none();
                 if users == base_users {
                     unchanged = unchanged.max(entry.record.revision);
                 }
@@ -76,7 +78,7 @@ impl BackupDirectory {
                 }
             }
         }
-        loader.finish(bump_revision)
+        Ok(Backup { has_unchecked_users, ..loader.finish(bump_revision)? })
     }
 
     /// A snapshot after `base` in the same history that has these users.

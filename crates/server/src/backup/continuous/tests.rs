@@ -196,6 +196,11 @@ fn verify_finds_missing_files_and_mixed_histories() {
     assert!(problems(&remove("revisions-00000001.log")).contains("lacks the revisions from 4"));
     assert!(problems(&remove("revisions-00000002.log")).contains("00003.log is missing"));
     assert!(problems(&remove("snapshot-0000000000000022-22000.db")).contains("no snapshot"));
+    let remove_logs = |first: u64| {
+        move |home: &Path| (first..=3).for_each(|n| fs::remove_file(log_path(home, n)).unwrap())
+    };
+    assert!(problems(&remove_logs(1)).contains("last log files"));
+    assert!(problems(&remove_logs(2)).contains("last log files"));
     let other_history = |home: &Path| {
         let header = LogReader::open(&log_path(home, 2)).unwrap().header();
         fs::remove_file(log_path(home, 2)).unwrap();

@@ -1,7 +1,7 @@
 //! Checks a whole continuous backup without restoring it, also while it is written.
 
 use super::digest::KeyDigests;
-use super::directory::{BackupDirectory, Moment, SnapshotFile};
+use super::directory::{BackupDirectory, Moment, Scan, SnapshotFile};
 use crate::backup::BackupError;
 use driftless_etcd_files::schema;
 use std::path::Path;
@@ -21,9 +21,13 @@ impl BackupDirectory {
         for log in &self.unreadable {
             report(&log.path, log.error.to_string());
         }
+        let mut logged_until_ms = None;
         for log in &self.logs {
             match log.scan(|_| true) {
-                Ok(scan) => scan.damage.iter().for_each(|it| report(&log.path, it.to_string())),
+                Ok(Scan { last, damage }) => {
+                    logged_until_ms = Some(last.time_ms);
+                    damage.iter().for_each(|it| report(&log.path, it.to_string()));
+                }
                 Err(error) => report(&log.path, error.to_string()),
             }
         }
@@ -40,6 +44,12 @@ impl BackupDirectory {
                 Err(BackupError::MissingRevisions { damage: Some(_), .. }) => {}
                 Err(error) => report(&snapshot.path, error.to_string()),
             }
+        }
+        // A log file is begun after each snapshot. The backup may have stopped before the last one.
+        let continued_ms = self.snapshots.iter().rev().nth(1).map_or(0, |it| it.moment.time_ms);
+        if problems.is_empty() && !self.snapshots.is_empty() && logged_until_ms < Some(continued_ms)
+        {
+            problems.push(format!("the last log files of {} are missing", self.path().display()));
         }
         let last_period = self.logs.iter().rposition(|log| !log.header.is_continuation);
         if self.snapshots.last().is_none_or(|last| self.period_of(last) != last_period) {
