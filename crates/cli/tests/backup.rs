@@ -121,6 +121,22 @@ fn an_imported_cluster_keeps_its_ids_and_a_bumped_one_has_higher_revisions() {
     assert!(failed(&refused, 1).contains("compacted"));
 }
 
+/// The second cluster stands for a member of etcd that is cut off, and still sends its older state.
+#[test]
+fn behind_a_load_balancer_the_confirmed_member_sends_the_snapshot() {
+    let clusters = [(); 2].map(|()| Cluster::of(1)).map(|mut cluster| {
+        cluster.start("n1", "new", &cluster.initial_cluster(1), &[]);
+        cluster.expect_ready("n1");
+        cluster
+    });
+    clusters[0].exec(&["put", "k", "acknowledged"]);
+    let endpoints = common::network::balance(clusters.iter().map(|it| it.endpoint("n1")).collect());
+    let file = clusters[0].home.path().join("backup.db");
+    common::Client { endpoints }.exec(&["snapshot", "save", file.to_str().expect("UTF-8")]);
+    let saved = fs::read(&file).expect("the snapshot");
+    assert!(saved.windows(12).any(|bytes| bytes == b"acknowledged"));
+}
+
 #[test]
 fn damaged_snapshots_are_refused() {
     let cluster = filled();

@@ -201,9 +201,9 @@ impl Cluster {
         Self { endpoints, connector, timeout, needs_leader: Cell::new(false) }
     }
 
-    /// The same cluster with only this member.
+    /// The same cluster with only one member: the one that the first connection to this endpoint reaches.
     pub(super) fn only(&self, endpoint: &Endpoint) -> Self {
-        Self::new(vec![endpoint.clone()], self.connector.clone(), self.timeout)
+        Self::new(vec![endpoint.clone()], self.connector.with_one_connection(), self.timeout)
     }
 
     pub(super) fn connector(&self) -> &Connector {

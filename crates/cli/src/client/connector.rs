@@ -9,8 +9,10 @@ use driftless_server::tls::{IdentityFiles, Stream, Tls, TlsOptions};
 use hyper_util::rt::TokioIo;
 use std::io;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpStream;
+use tokio::sync::OnceCell;
 use tonic::transport::Channel;
 use tower::service_fn;
 
@@ -49,6 +51,8 @@ pub(crate) struct Connector {
     by_default: bool,
     /// The user of the calls.
     credentials: Option<Credentials>,
+    /// If set, all calls use this connection.
+    shared: Option<Arc<OnceCell<Channel>>>,
 }
 
 /// The value of the environment variable of an option.
@@ -111,7 +115,7 @@ impl TlsArguments {
             || options.identity.is_some();
         let tls = Tls::load(options).map_err(|error| Failure::new(error.to_string()))?;
         tls.reload_changed_files().context("cannot watch the certificates")?;
-        Ok(Connector { tls, by_default, credentials: None })
+        Ok(Connector { tls, by_default, credentials: None, shared: None })
     }
 }
 
@@ -119,6 +123,12 @@ impl Connector {
     /// Connections on which all calls have this user.
     pub(super) fn with_credentials(self, credentials: Option<Credentials>) -> Self {
         Self { credentials, ..self }
+    }
+
+    /// Opens only one connection, for one endpoint. Behind a load balancer, another one could lead to
+    /// another member.
+    pub(super) fn with_one_connection(&self) -> Self {
+        Self { shared: Some(Arc::default()), ..self.clone() }
     }
 
     /// New connections authenticate the user again, for example because users have changed.
@@ -149,7 +159,11 @@ impl Connector {
         endpoint: &Endpoint,
         within: Duration,
     ) -> Result<ClientChannel, String> {
-        let channel = self.connect_channel(endpoint, within).await?;
+        let open = || self.connect_channel(endpoint, within);
+        let channel = match &self.shared {
+            Some(shared) => shared.get_or_try_init(open).await?.clone(),
+            None => open().await?,
+        };
         let login = match &self.credentials {
             Some(credentials) => credentials.log_in(&channel, within).await?,
             None => Login::Anonymous,
@@ -168,7 +182,8 @@ impl Connector {
         let origin = format!("https://{endpoint}").parse();
         let origin = origin.map_err(|error: http::uri::InvalidUri| error.to_string())?;
         let builder = channel_builder(endpoint, within)?.origin(origin);
-        let (connector, endpoint) = (self.clone(), endpoint.clone());
+        // With `shared`, the connection would keep itself alive.
+        let (connector, endpoint) = (Self { shared: None, ..self.clone() }, endpoint.clone());
         let open = service_fn(move |_| {
             let (connector, endpoint) = (connector.clone(), endpoint.clone());
             async move { connector.open(&endpoint).await.map(TokioIo::new) }

@@ -86,6 +86,23 @@ impl Network {
     }
 }
 
+/// A load balancer that leads the connections to these endpoints in turn. Returns its endpoint.
+pub(crate) fn balance(endpoints: Vec<String>) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").expect("free port");
+    let own = listener.local_addr().expect("an address").to_string();
+    thread::spawn(move || {
+        let callers = listener.incoming().map_while(Result::ok);
+        for (caller, endpoint) in callers.zip(endpoints.iter().cycle()) {
+            let callee = TcpStream::connect(endpoint).expect("the member listens");
+            for ends in [[&caller, &callee], [&callee, &caller]] {
+                let [from, to] = ends.map(|end| end.try_clone().expect("a descriptor"));
+                thread::spawn(move || pass_on(from, to));
+            }
+        }
+    });
+    own
+}
+
 /// Forwards bytes until either end is closed.
 fn pass_on(mut from: TcpStream, mut to: TcpStream) {
     let _ = std::io::copy(&mut from, &mut to);

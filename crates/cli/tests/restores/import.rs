@@ -155,7 +155,8 @@ fn change_members(members: &mut Vec<Member>, new_id: u64, random: &mut Rng) -> V
     } else if n > 0 && random.bool() {
         (1, members.remove(n).id, Vec::new())
     } else {
-        let new = member(new_id, random.bool());
+        // By default, etcd accepts one learner.
+        let new = member(new_id, random.bool() && !members.iter().any(|it| it.is_learner));
         members.push(new.clone());
         (if new.is_learner { 3 } else { 0 }, new_id, new.entry().value.to_vec())
     };

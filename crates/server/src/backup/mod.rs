@@ -72,6 +72,8 @@ pub enum BackupError {
         /// Its index.
         index: u64,
     },
+    /// The write-ahead log adds a further learner, which etcd may have refused.
+    UndecidedLearner,
     /// Clients must authenticate, but no user has a password. So the members have no common secret
     /// from which they can derive the key for tokens.
     NoSecret,
@@ -160,6 +162,10 @@ impl fmt::Display for BackupError {
             Self::Entry { index } => {
                 write!(f, "entry {index} of the write-ahead log is invalid or not supported")
             }
+            Self::UndecidedLearner => f.write_str(
+                "the write-ahead log adds a further learner, and does not say whether etcd has \
+                 accepted it: start etcd on this directory, stop it with SIGTERM, and import again",
+            ),
             Self::NoSecret => f.write_str(
                 "authentication is enabled in this backup, but no user has a password, and the \
                  members derive their key for tokens from the hashes of passwords: add any user with \

@@ -32,7 +32,13 @@ pub(super) fn replay_members(
     entries: &[LogEntry],
 ) -> Result<(), BackupError> {
     for entry in entries.iter().filter(|entry| entry.kind != 0) {
+        let learners = |members: &[Member]| members.iter().filter(|it| it.is_learner).count();
+        let before = learners(members);
         apply(members, &entry.data).ok_or(BackupError::Entry { index: entry.index })?;
+        // Whether etcd accepts it depends on `--max-learners`, which no file contains.
+        if learners(members) > before.max(1) {
+            return Err(BackupError::UndecidedLearner);
+        }
     }
     Ok(())
 }
@@ -59,4 +65,24 @@ fn apply(members: &mut Vec<Member>, change: &[u8]) -> Option<()> {
         _ => return None,
     }
     Some(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_second_learner_is_refused_because_etcd_may_have_refused_it() {
+        let add_learner = |id: u64| {
+            let peer_urls = vec![format!("http://m{id}:2380")];
+            let context = Member { id, is_learner: true, peer_urls, ..Member::default() }.entry();
+            let change = MemberChange { kind: ADD_LEARNER, id, context: context.value };
+            LogEntry { term: 1, index: id, kind: 1, data: change.encode_to_vec().into() }
+        };
+        let mut members = Vec::new();
+        replay_members(&mut members, &[add_learner(1)]).unwrap();
+        assert_eq!(members.len(), 1);
+        let refused = replay_members(&mut members, &[add_learner(2)]);
+        assert!(matches!(refused, Err(BackupError::UndecidedLearner)));
+    }
 }

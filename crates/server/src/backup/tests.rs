@@ -38,7 +38,7 @@ fn put(key: &'static str) -> Command {
 }
 
 /// Enabled authentication: `root`, a user `app` with permissions, and one without a password.
-fn store_with_users(root_password: Option<&str>) -> Store {
+pub(super) fn store_with_users(root_password: Option<&str>) -> Store {
     let mut store = Store::new();
     let user = |name: &str, password: Option<&str>| AuthCommand::AddUser {
         name: name.into(),

@@ -6,10 +6,10 @@ use crate::failure::Failure;
 use driftless_server::backup::continuous::{Check, Moment, UsersVersion, now_ms};
 use driftless_server::pb;
 use driftless_server::pb::client::{AuthClient, ClientChannel, KvClient, LeaseClient};
-use std::cell::{Cell, RefCell};
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 use tonic::{Code, Status};
 
 /// Listing the leases takes at most this fraction of the time.
@@ -19,14 +19,12 @@ const TTL_REQUESTS: usize = 256;
 
 pub(super) struct Checker<'a> {
     member: &'a Cluster,
-    /// The connection of the last successful call.
-    channel: RefCell<Option<ClientChannel>>,
     next_listing: Cell<Instant>,
 }
 
 impl<'a> Checker<'a> {
     pub(super) fn new(member: &'a Cluster) -> Self {
-        Self { member, channel: RefCell::new(None), next_listing: Cell::new(Instant::now()) }
+        Self { member, next_listing: Cell::new(Instant::now()) }
     }
 
     /// `known_ttl` saves the request for the TTL of a lease. The last check lists the leases in any case.
@@ -113,18 +111,6 @@ impl<'a> Checker<'a> {
         &self,
         call: impl AsyncFn(ClientChannel) -> Result<T, Status>,
     ) -> Result<T, Failure> {
-        if let Some(channel) = self.channel.take() {
-            if let Ok(Ok(answer)) = timeout(self.member.timeout(), call(channel.clone())).await {
-                self.channel.replace(Some(channel));
-                return Ok(answer);
-            }
-            // The users may have changed.
-            self.member.connector().forget_login().await;
-        }
-        let with_channel =
-            async |channel: ClientChannel| Ok((call(channel.clone()).await?, channel));
-        let (answer, channel) = self.member.read(WHAT, with_channel).await?;
-        self.channel.replace(Some(channel));
-        Ok(answer)
+        self.member.read(WHAT, call).await
     }
 }

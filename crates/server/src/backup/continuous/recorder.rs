@@ -17,7 +17,7 @@ use crate::backup::BackupError;
 use crate::backup::database::DatabaseFile;
 use crate::pb;
 use driftless_etcd_files::schema::{self, Meta};
-use driftless_kv::auth::AuthTable;
+use driftless_kv::auth::{AuthTable, User};
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -84,8 +84,13 @@ impl Recorder {
             BackupDirectory::add_snapshot(path, snapshot, moment).map_err(failed)?;
         }
         let directory = BackupDirectory::open(path)?;
-        let saved_users =
-            users_before(&directory, i64::MAX).map_or(UsersVersion::UNKNOWN, |it| it.0);
+        // `compare` ignores passwords. If they differ, a snapshot is due.
+        let saved =
+            directory.snapshots.last().map(|it| DatabaseFile::unverified(&it.path)?.users());
+        let saved_users = match saved {
+            Some(Ok(saved)) if saved == file.users()? => UsersVersion::of_snapshot(&file)?,
+            _ => UsersVersion::UNKNOWN,
+        };
         let users = users_before(&directory, last_revision);
         let leases = file.read(schema::leases)?.iter().map(|lease| (lease.id, lease.ttl)).collect();
         let (first_revision, time_ms) = (last_revision + 1, now_ms().max(time_ms));
@@ -224,12 +229,21 @@ fn compare(
     let found = new.users()?;
     let is_same_version =
         (found.revision(), found.is_enabled()) == (users.revision(), users.is_enabled());
-    let has_other_users =
-        UsersVersion::of_snapshot(new)? < version || is_same_version && found != users;
+    let has_other_users = UsersVersion::of_snapshot(new)? < version
+        || is_same_version && !have_same_rights(&found, &users);
     if has_other_users || KeyDigests::of(new, last.revision)?.digest() != digest {
         return Err(other_history());
     }
     Ok((Start::Continued, last))
+}
+
+/// Ignores passwords, because each member of etcd 3.4 has hashed them with a salt of its own.
+fn have_same_rights(one: &AuthTable, other: &AuthTable) -> bool {
+    let has_same_roles =
+        |((_, one), (_, other)): ((_, &User), (_, &User))| one.roles().eq(other.roles());
+    one.roles().eq(other.roles())
+        && one.user_names().eq(other.user_names())
+        && one.users().zip(other.users()).all(has_same_roles)
 }
 
 /// The digest of the keys at the last moment, the last version of the users, and the users in the last

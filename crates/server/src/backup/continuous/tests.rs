@@ -3,9 +3,10 @@
 
 use super::directory::log_path;
 use super::*;
-use crate::backup::tests::snapshot;
+use crate::backup::tests::{snapshot, store_with_users};
 use crate::backup::{BackupError, ClusterData};
 use crate::pb;
+use driftless::machine::StateMachine as _;
 use driftless_kv::auth::TokenKey;
 use driftless_kv::{RangeRequest, StoreBuilder, Version};
 use std::collections::BTreeMap;
@@ -238,6 +239,24 @@ fn users_that_no_snapshot_has_are_refused_or_older() {
         let refused = restored(&backup, moment);
         assert!(matches!(refused, Err(BackupError::MissingUsers { unchanged: 4, .. })));
         assert_eq!(backup.load_in(moment, 0, home.path(), true).unwrap().revision(), revision);
+    }
+}
+
+#[test]
+fn other_hashes_of_passwords_continue_the_log_and_are_saved() {
+    let home = tempfile::tempdir().unwrap();
+    let (incoming, token_seed) = (home.path().join("incoming.db"), TokenKey([1; 32]));
+    let cluster =
+        ClusterData { cluster_id: 5, members: Vec::new(), applied_index: 1, term: 1, token_seed };
+    for (hash, is_new) in [("one salt", false), ("one salt", false), ("another salt", true)] {
+        let store = store_with_users(Some(hash));
+        fs::write(&incoming, snapshot(&store, &cluster)).unwrap();
+        let (mut recorder, start) = Recorder::start(home.path(), 5, &incoming, 1000).unwrap();
+        assert!(matches!(start, Start::Empty | Start::Continued), "{start:?}");
+        let users = Some((UsersVersion::new(store.reader().auth().revision(), true), 3));
+        let moment = Moment { revision: 3, time_ms: 0 };
+        recorder.begin_check(&Check { moment, users, leases: None });
+        assert_eq!(recorder.lacks_users(), is_new);
     }
 }
 
