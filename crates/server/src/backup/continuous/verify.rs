@@ -26,7 +26,9 @@ impl BackupDirectory {
             match log.scan(|_| true) {
                 Ok(Scan { last, damage }) => {
                     logged_until_ms = Some(last.time_ms);
-                    damage.iter().for_each(|it| report(&log.path, it.to_string()));
+                    if let Some(damage) = damage {
+                        report(&log.path, damage.to_string());
+                    }
                 }
                 Err(error) => report(&log.path, error.to_string()),
             }
