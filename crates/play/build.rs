@@ -1,12 +1,13 @@
-//! Collects the rules of the paper from `docs/paper.tsv`, and the lines that carry them out from the
-//! comments `// Rule AE.3: …` in the sources. So the page always names the current line.
+//! Collects the rules of the paper from `docs/learners/paper.tsv`, and the lines that carry them
+//! out from the comments `// Rule AE.3: …` in the sources. So the page always names the current
+//! line.
 
 use std::error::Error;
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 use std::{env, fs};
 
-const RULES: &str = "docs/paper.tsv";
+const RULES: &str = "docs/learners/paper.tsv";
 const SOURCES: [&str; 2] = ["crates/raft/src", "crates/node/src"];
 
 fn main() -> Result<(), Box<dyn Error>> {

@@ -1,5 +1,5 @@
-//! The page about the differences from etcd (`docs/etcd.md`), generated from the list that the tests with
-//! etcd use (`interop/differences.toml`).
+//! The page about the differences from etcd (`docs/operators/etcd.md`), generated from the list
+//! that the tests with etcd use (`interop/differences.toml`).
 
 use crate::workspace::Workspace;
 use crate::{Failure, Findings};
@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
 const LIST: &str = "interop/differences.toml";
-const DOCUMENT: &str = "docs/etcd.md";
+const DOCUMENT: &str = "docs/operators/etcd.md";
 const TESTS: &str = "interop/tests";
 
 const INTRODUCTION: &str = "\

@@ -231,7 +231,7 @@ fn check_imports(packages: &[Package]) -> Findings {
             None => {
                 findings.push(format!(
                     "{manifest}: {} is not in the list of packages: add it to xtask/src/imports.rs \
-                     (and explain it in docs/adr/)",
+                     (and explain it in docs/contributors/adr/)",
                     package.name
                 ));
                 continue;

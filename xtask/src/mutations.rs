@@ -15,7 +15,7 @@ use std::collections::BTreeSet;
 use std::process::{Command, Stdio};
 
 const TABLE: &str = "xtask/node_mutations.toml";
-const DOCUMENT: &str = "docs/mutations.md";
+const DOCUMENT: &str = "docs/contributors/mutations.md";
 
 /// The numbers of the mutations of the algorithm and the node. (30 and 32 to 34 concern the log,
 /// whose own tests detect them.)
@@ -168,7 +168,7 @@ pub(crate) fn check(workspace: &Workspace) -> Result<Findings, Failure> {
 }
 
 /// Tests all mutations, prints the table, and returns the undetected ones. With `write`, also
-/// writes docs/mutations.md.
+/// writes docs/contributors/mutations.md.
 pub(crate) fn run(workspace: &Workspace, write: bool) -> Result<Findings, Failure> {
     let mut findings = check(workspace)?;
     let mut rows = Vec::new();
@@ -281,9 +281,9 @@ fn document(rows: &[Row]) -> String {
     let mut text = String::from(
         "# Mutations, and the checks that detect them\n\n\
          Each row is a mutation, a deliberate fault of the algorithm, the node or their host: its\n\
-         number in [safety.md](safety.md), the check that detects it, the bounds of the search,\n\
+         number in [faults.md](faults.md), the check that detects it, the bounds of the search,\n\
          how much it took, and the result without the mutation.\n\n\
-         `cargo xtask mutations --write` writes this file. [mutations.rs](../xtask/src/mutations.rs)\n\
+         `cargo xtask mutations --write` writes this file. [mutations.rs](../../xtask/src/mutations.rs)\n\
          explains how the mutations are made, and why no build of the product can contain one.\n\n\
          | no. | mutation | detected by | bounds | after | without the mutation |\n\
          |---|---|---|---|---|---|\n",

@@ -2,7 +2,7 @@
 //! used chapters of the thesis, is cited once in the code, and has a test and a mutation that this
 //! test detects.
 //!
-//! `docs/paper.tsv` lists the rules. `// Rule AE.3: …` cites one in the code.
+//! `docs/learners/paper.tsv` lists the rules. `// Rule AE.3: …` cites one in the code.
 //! `xtask/rule_mutations.toml` contains the mutations (see `rule_mutations`).
 
 use crate::rule_mutations::{self, Mutation};
@@ -12,8 +12,8 @@ use crate::{Failure, Findings};
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-const RULES: &str = "docs/paper.tsv";
-const DOCUMENT: &str = "docs/paper.md";
+const RULES: &str = "docs/learners/paper.tsv";
+const DOCUMENT: &str = "docs/learners/paper.md";
 
 /// The packages that cite and test rules.
 const PACKAGES: [(&str, &str); 2] =
@@ -50,7 +50,7 @@ pub(crate) struct Paper {
     pub(crate) mutations: Vec<Mutation>,
 }
 
-/// Checks that nothing is missing and that docs/paper.md is up to date.
+/// Checks that nothing is missing and that docs/learners/paper.md is up to date.
 pub(crate) fn check(workspace: &Workspace) -> Result<Findings, Failure> {
     let paper = Paper::read(workspace)?;
     let mut findings = paper.incomplete(workspace)?;
@@ -60,7 +60,7 @@ pub(crate) fn check(workspace: &Workspace) -> Result<Findings, Failure> {
     Ok(findings)
 }
 
-/// Checks that nothing is missing and writes docs/paper.md.
+/// Checks that nothing is missing and writes docs/learners/paper.md.
 pub(crate) fn write(workspace: &Workspace) -> Result<Findings, Failure> {
     let paper = Paper::read(workspace)?;
     let findings = paper.incomplete(workspace)?;
@@ -165,7 +165,7 @@ impl Paper {
              Practice*: the function that implements it, its test, and the mutations with which this\n\
              test fails (`cargo xtask paper --mutate`).\n\n\
              `cargo xtask paper --write` writes this file from [paper.tsv](paper.tsv), the citations\n\
-             `// Rule …:` in the code and [rule_mutations.toml](../xtask/rule_mutations.toml). Edit those.\n",
+             `// Rule …:` in the code and [rule_mutations.toml](../../xtask/rule_mutations.toml). Edit those.\n",
         );
         let mut figure = "";
         for rule in &self.rules {
@@ -201,7 +201,7 @@ impl Place {
     /// A link to the file, with the name of the function. A line number would change too often.
     fn link(&self) -> String {
         let short = self.file.trim_start_matches("crates/").replacen("/src/", "/", 1);
-        format!("[`{}`](../{}) in {short}", self.item, self.file)
+        format!("[`{}`](../../{}) in {short}", self.item, self.file)
     }
 }
 

@@ -4,7 +4,8 @@
 //! It runs the algorithm's own code, [`driftless_raft`], not a model of it. Messages arrive in any
 //! order or never, writes become durable late, and members crash at any moment. The search is
 //! breadth first, so it reports a shortest run.
-//! `docs/adr/0005-the-model-checker-runs-the-real-code.md` lists its reductions and limits.
+//! `docs/contributors/adr/0005-the-model-checker-runs-the-real-code.md` lists its reductions and
+//! limits.
 //!
 //! # A mutation, and the run that shows it
 //!

@@ -23,7 +23,7 @@ macro_rules! mutations {
             /// All mutations.
             pub const ALL: &[Self] = &[$(Self::$mutation,)*];
 
-            /// The number in `docs/safety.md`. 0 if it is not listed there.
+            /// The number in `docs/contributors/faults.md`. 0 if it is not listed there.
             pub fn number(self) -> u8 {
                 match self {
                     $(Self::$mutation => $number,)*

@@ -18,7 +18,7 @@ that directory only. Never start the other members again: delete their data, and
 `driftless member add`.
 
 Acknowledged writes that had not reached this member are lost. Writes that it had stored but that
-were never acknowledged may appear. docs/recovery.md explains all steps.
+were never acknowledged may appear. docs/operators/recovery.md explains all steps.
 
 Example:
   driftless recover ./driftless-data/n3")]

@@ -1,5 +1,5 @@
 //! The encoding of log records. A record is the atomic unit of the log: after a crash it
-//! exists as a whole or not at all. `docs/log-format.md` describes the format.
+//! exists as a whole or not at all. `docs/contributors/log-format.md` describes the format.
 //!
 //! A record has a *head* and a *body* of payloads. The head starts with a fixed part, whose
 //! checksum is the checksum of the record: it covers the checksum of the tables that follow,

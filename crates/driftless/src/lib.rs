@@ -123,6 +123,6 @@ pub const LEADERSHIP_LOG_TARGET: &str = "driftless::leadership";
 mod manual {
     #[doc = include_str!("../../../README.md")]
     struct Readme;
-    #[doc = include_str!("../../../docs/library.md")]
+    #[doc = include_str!("../../../docs/library/guide.md")]
     struct Library;
 }

@@ -93,7 +93,7 @@ impl fmt::Display for OpenError {
                 f,
                 "the log is damaged: {damage}; data that this member acknowledged is lost, so it \
                  must not vote with this directory: let it return with an empty one \
-                 (docs/recovery.md)"
+                 (docs/operators/recovery.md)"
             ),
             Self::Io(error) => write!(f, "disk error: {error}"),
         }

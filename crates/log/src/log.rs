@@ -20,7 +20,7 @@ use std::borrow::Borrow;
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
 
-/// The durable log of a node. `docs/log-format.md` describes the files.
+/// The durable log of a node. `docs/contributors/log-format.md` describes the files.
 pub struct Log<D: Disk> {
     pub(crate) disk: D,
     pub(crate) options: Options,

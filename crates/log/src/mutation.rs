@@ -1,5 +1,5 @@
 //! Deliberate faults for tests that show which check detects which mistake (the numbers are
-//! those of `docs/safety.md`). In other builds, all of them are off.
+//! those of `docs/contributors/faults.md`). In other builds, all of them are off.
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Mutation {

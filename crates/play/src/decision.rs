@@ -95,7 +95,8 @@ pub(crate) struct Decision {
 }
 
 impl Decision {
-    /// The rule behind it, by its ID in `docs/paper.tsv`. `role` is the role before the decision.
+    /// The rule behind it, by its ID in `docs/learners/paper.tsv`. `role` is the role before the
+    /// decision.
     pub(crate) fn rule(&self, role: Role) -> Option<&'static str> {
         Some(match self.note {
             Note::TermAdopted { .. } => "SA.2",

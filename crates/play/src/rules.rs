@@ -1,6 +1,6 @@
 //! The rules of the paper and the thesis, and the line of code that carries out each one.
 
-/// A rule of `docs/paper.tsv`.
+/// A rule of `docs/learners/paper.tsv`.
 pub(crate) struct Rule {
     /// For example `RV.2`.
     pub(crate) id: &'static str,

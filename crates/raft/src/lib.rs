@@ -11,7 +11,7 @@
 //! Open *In Search of an Understandable Consensus Algorithm (Extended Version)* at Figure 2.
 //! Each numbered rule has an ID, is cited in the code as
 //! `// Rule AE.3:`, and has a test named for it that fails when that line is
-//! changed. `docs/paper.md` lists all rules.
+//! changed. `docs/learners/paper.md` lists all rules.
 //!
 //! | paper | code |
 //! |---|---|
@@ -53,8 +53,8 @@
 //!
 //! The model checker, `crates/checker`, runs this code: it visits every state that a few members
 //! can reach within bounds, and finds every rule that is broken on purpose
-//! (`docs/verification.md`, `docs/mutations.md`). It accesses private state through
-//! `model_checking.rs`, which exists only with the feature `model-checking`.
+//! (`docs/contributors/verification.md`, `docs/contributors/faults.md`). It accesses private state
+//! through `model_checking.rs`, which exists only with the feature `model-checking`.
 //!
 //! # Example: an election
 //!

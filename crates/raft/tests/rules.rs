@@ -1,6 +1,6 @@
 //! One test for each numbered rule of Figures 2 and 13, named after it. Each test fails if the line
-//! that implements its rule is altered. `docs/paper.tsv` lists the rules with their tests, and
-//! `cargo xtask paper --mutate` alters them.
+//! that implements its rule is altered. `docs/learners/paper.tsv` lists the rules with their tests,
+//! and `cargo xtask paper --mutate` alters them.
 //!
 //! Each test passes inputs to a single member and checks its effects (`one_member`).
 #![allow(clippy::unwrap_used, reason = "a test may")]

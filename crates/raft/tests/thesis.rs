@@ -1,6 +1,6 @@
 //! One test for each numbered rule taken from the thesis (*Consensus: Bridging Theory and
 //! Practice*), named after it. Each test fails if the line that implements its rule is altered.
-//! `docs/paper.tsv` lists the rules with their tests.
+//! `docs/learners/paper.tsv` lists the rules with their tests.
 //!
 //! Each test passes inputs to a single member and checks its effects (`one_member`).
 #![allow(clippy::unwrap_used, reason = "a test may")]

@@ -1,4 +1,4 @@
-//! The layout of a server's data directory (docs/operations.md).
+//! The layout of a server's data directory (docs/operators/operations.md).
 //!
 //! etcd's procedures treat the folder `member` as the whole state of a member, so all files are in
 //! it:
@@ -258,7 +258,8 @@ impl Drop for Created {
     }
 }
 
-/// Whether the log has this file or folder (docs/log-format.md), and needs it after a restart.
+/// Whether the log has this file or folder (docs/contributors/log-format.md), and needs it after a
+/// restart.
 fn is_file_of_log(name: &str) -> bool {
     [IDENTITY, "boots", "peers", "addresses", "reached", "filling", "snapshots"]
         .contains(&name.strip_suffix(".new").unwrap_or(name))

@@ -84,7 +84,7 @@ impl fmt::Display for ServeError {
                     ) => f.write_str(
                         " (to recover this member, start it with an empty --data-dir and \
                          --replace-lost-disk; the leader needs --readmit-lost-disks; see \
-                         docs/recovery.md)",
+                         docs/operators/recovery.md)",
                     ),
                     _ => Ok(()),
                 }

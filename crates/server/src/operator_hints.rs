@@ -20,14 +20,14 @@ const ENABLE_READMISSION: &str = "a member with a different data directory than 
 const JOIN_THEIR_CLUSTER: &str = "to continue with the data of that majority, move this member's \
                                   --data-dir away, and start it with an empty one and \
                                   --initial-cluster-state existing. If their cluster already had \
-                                  this member, see \"A member that lost its disk\" in docs/recovery.md";
+                                  this member, see \"A member that lost its disk\" in docs/operators/recovery.md";
 
 /// For members of two clusters, as long as it is unknown which one is wrong.
 const FIND_WRONG_SIDE: &str = "members of two clusters are configured as peers: check their \
                                options, and how they were restored. A member that was added needs \
                                --initial-cluster-state existing at its first start. `driftless \
                                status` shows the side that serves; keep the data there \
-                               (docs/recovery.md)";
+                               (docs/operators/recovery.md)";
 
 /// The hint for a report, if there is one. `readmits`: whether this member runs with
 /// `--readmit-lost-disks`.

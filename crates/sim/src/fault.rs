@@ -309,7 +309,7 @@ impl fmt::Display for RequestedChange {
 
 /// Mutations of the simulated host (not of the node), each of which a check must detect.
 ///
-/// The numbers are those of the mutations in `docs/safety.md`.
+/// The numbers are those of the mutations in `docs/contributors/faults.md`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Sabotage {
     /// Syncs do nothing: a power cut loses acknowledged writes.

@@ -1,6 +1,6 @@
 //! Mutations of the simulated host. Each must be detected within a maximum number of
-//! simulations. For those that are listed in `docs/mutations.md` the test prints a row for
-//! `cargo xtask mutations`.
+//! simulations. For those that are listed in `docs/contributors/faults.md` the test prints a row
+//! for `cargo xtask mutations`.
 
 mod support;
 
@@ -94,7 +94,7 @@ fn detect(
 /// A mutation, and the expected results.
 struct Mutation {
     sabotage: Sabotage,
-    /// Its numbers in `docs/mutations.md`, with the description of each.
+    /// Its numbers in `docs/contributors/faults.md`, with the description of each.
     rows: &'static [(u8, &'static str)],
     /// The properties that may be violated first.
     violates: &'static [Property],

@@ -8,8 +8,9 @@ use std::collections::BTreeMap;
 use std::env;
 use std::sync::{Mutex, PoisonError};
 
-/// Prints the fields of a line of `docs/mutations.md`, separated by tabs: number and mutation, the
-/// check that detected it, the bounds, the effort, and the result without the mutation.
+/// Prints the fields of a line of `docs/contributors/faults.md`, separated by tabs: number and
+/// mutation, the check that detected it, the bounds, the effort, and the result without the
+/// mutation.
 pub(crate) fn print_row(mutation: &str, noticed: &str, bounds: &str, after: &str, right: &str) {
     println!("mutation\t{mutation}\t{noticed}\t{bounds}\t{after}\t{right}");
 }

@@ -15,7 +15,7 @@ use clap::Subcommand;
 #[derive(Subcommand)]
 #[command(after_help = "\
 `driftless backup run` keeps a directory up to date while the cluster works. From this directory, the
-state at any revision or time can be restored. docs/backup.md is a short manual.
+state at any revision or time can be restored. docs/operators/backup.md is a short manual.
 
 Examples:
   driftless backup run ./backup

@@ -34,7 +34,7 @@ The command prints how to start the new member. It receives all data first, and 
 it has caught up, so a new member that is slow or never starts does not affect the others.
 With --learner it does not vote before `driftless member promote`. With --witness it
 counts as a voter immediately, even if it does not run, and never stores data
-(docs/beyond-etcd.md).
+(docs/operators/beyond-etcd.md).
 
 Examples:
   driftless member add n4 --peer-urls http://10.0.0.4:2380

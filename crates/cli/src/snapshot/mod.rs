@@ -13,7 +13,7 @@ use clap::Subcommand;
 #[derive(Subcommand)]
 #[command(after_help = "\
 The files are those of `etcdctl snapshot save` and `etcdutl snapshot restore`: each program reads
-those of the other. docs/backup.md is a short manual.
+those of the other. docs/operators/backup.md is a short manual.
 
 Examples:
   driftless snapshot save backup.db

@@ -452,7 +452,7 @@ impl fmt::Display for Report {
             }
             Self::StatesUndecided => f.write_str(
                 "the states of the members differ, and no majority agrees so far: none is replaced \
-                 (docs/recovery.md)",
+                 (docs/operators/recovery.md)",
             ),
             Self::StateSetAside { file } => write!(
                 f,

@@ -18,7 +18,7 @@ Example, the first of three members:
     --listen-peer-urls http://127.0.0.1:2380 --initial-advertise-peer-urls http://127.0.0.1:2380 \\
     --initial-cluster m1=http://127.0.0.1:2380,m2=http://127.0.0.1:22380,m3=http://127.0.0.1:32380
 
-docs/beyond-etcd.md explains the options that etcd does not have.
+docs/operators/beyond-etcd.md explains the options that etcd does not have.
 etcd's other options are accepted. The log lists those that have no effect. Options that would be
 unsafe to ignore are refused.
 

@@ -1,4 +1,4 @@
-//! Generates `docs/configuration.md` from the table of options.
+//! Generates `docs/operators/configuration.md` from the table of options.
 //!
 //! To update the page, run `DRIFTLESS_WRITE_MANUAL=1 cargo test -p driftless-server manual`.
 
@@ -57,10 +57,10 @@ fn page() -> String {
 
 #[test]
 fn the_manual_has_every_option() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/configuration.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/operators/configuration.md");
     if std::env::var_os("DRIFTLESS_WRITE_MANUAL").is_some() {
         std::fs::write(&path, page()).expect("the page is writable");
     }
     let written = std::fs::read_to_string(&path).expect("the page exists");
-    assert!(written == page(), "docs/configuration.md is outdated; see manual.rs");
+    assert!(written == page(), "docs/operators/configuration.md is outdated; see manual.rs");
 }

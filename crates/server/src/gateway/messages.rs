@@ -1,7 +1,7 @@
 //! The fields of etcd's messages, with their public numbers.
 //!
-//! Only fields of etcd are here. The additional ones (`docs/beyond-etcd.md`) are not in JSON, so that
-//! responses are the same as etcd's.
+//! Only fields of etcd are here. The additional ones (`docs/operators/beyond-etcd.md`) are not in
+//! JSON, so that responses are the same as etcd's.
 
 #![expect(non_upper_case_globals, reason = "the messages have their names in the API")]
 

@@ -2,8 +2,8 @@
 //!
 //! Package, service, message and field numbers are etcd's public ones (`etcdserverpb`, `mvccpb`,
 //! `v3lockpb`, `v3electionpb`) and those of `grpc.health.v1`. The types are written by hand, for the reasons in
-//! `docs/adr/server-0001-messages-by-hand.md`. Byte fields are [`bytes::Bytes`], so decoded
-//! requests share the buffer in which they arrived.
+//! `docs/contributors/adr/server-0001-messages-by-hand.md`. Byte fields are [`bytes::Bytes`], so
+//! decoded requests share the buffer in which they arrived.
 
 mod auth;
 mod cluster;

@@ -352,12 +352,12 @@ async fn the_manual_lists_every_metric() {
         let kind = lines.next().and_then(|line| line.rsplit(' ').next()).unwrap();
         writeln!(page, "| `{name}` | {kind} | {help} |").unwrap();
     }
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/metrics.md");
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/operators/metrics.md");
     if std::env::var_os("DRIFTLESS_WRITE_MANUAL").is_some() {
         std::fs::write(path, &page).unwrap();
     }
     let written = std::fs::read_to_string(path).unwrap();
-    assert!(written == page, "docs/metrics.md is outdated; see the comment on this test");
+    assert!(written == page, "docs/operators/metrics.md is outdated; see the comment on this test");
 }
 
 #[tokio::test]
