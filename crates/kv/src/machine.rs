@@ -16,7 +16,6 @@ use crate::restore::{restore, restore_file};
 use crate::snapshot::FrozenState;
 use crate::store::State;
 use crate::store::arena::SEGMENT_BYTES;
-use crate::store::index::Prefetch;
 use bytes::Bytes;
 use driftless_machine::{Batch, Durable, RestoreError, Snapshot, SnapshotFile, StateMachine};
 use parking_lot::{Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};
@@ -131,7 +130,7 @@ impl Store {
             _ => None,
         });
         if commands.len() > 1 {
-            state.index.prefetch(&state.versioned, put_keys, Prefetch::Heads);
+            state.index.prefetch(&state.versioned, put_keys);
         }
         let mut budget = Budget::new(&state);
         commands.iter().flatten().try_for_each(|(command, _)| budget.command(command))?;

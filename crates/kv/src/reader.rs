@@ -10,7 +10,7 @@ use crate::range::Scan;
 use crate::range_parts::RangeParts;
 use crate::reply::{RangeResponse, ReadError, TxnResponse};
 use crate::standby::StandbyStatus;
-use crate::store::index::{Prefetch, RangeEnd};
+use crate::store::index::RangeEnd;
 use crate::store::record::Record;
 use crate::store::value::Value;
 use crate::store::{At, Copier, State};
@@ -150,13 +150,9 @@ impl Reader {
         self.readable(&state, request).map(read).transpose()
     }
 
-    /// Makes the following reads of these keys cheaper, by loading them into the cache of the processor
-    /// together. It never waits for the writer or the disk.
-    pub fn prefetch<'k>(&self, keys: impl Iterator<Item = &'k [u8]>) {
-        if let Some(state) = self.shared.state.try_read() {
-            state.index.prefetch(&state.versioned, keys, Prefetch::Values);
-        }
-    }
+    /// Does nothing. In release 0.1.1, this was a hint that the keys are read next.
+    #[doc(hidden)]
+    pub fn prefetch<'k>(&self, _keys: impl Iterator<Item = &'k [u8]>) {}
 
     /// Checks that the user may read this range, and that its revision is readable.
     #[inline]

@@ -34,11 +34,11 @@ struct Member {
 }
 
 impl Member {
-    async fn start(home: &Path) -> Self {
+    async fn start(home: &Path, client_threads: usize) -> Self {
         let ports = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
         let [clients, peers] = ports.map(|port| format!("http://{}", port.local_addr().unwrap()));
         let arguments = [
-            "--client-threads=0".to_owned(),
+            format!("--client-threads={client_threads}"),
             "--value-cache-bytes=0".to_owned(),
             "--snapshot-count=5".to_owned(),
             format!("--data-dir={}", home.join("data").display()),
@@ -114,12 +114,12 @@ impl Member {
 #[tokio::test]
 async fn calls_continue_when_their_connection_moves() {
     let home = tempfile::tempdir().unwrap();
-    let member = Member::start(home.path()).await;
+    let member = Member::start(home.path(), 0).await;
     let channel = member.channel.clone();
     member.fill().await;
     member.read_until(ON_FAST_PATH, 1).await;
 
-    // All calls of this channel share a connection, also the one that is open meanwhile.
+    // All calls of this channel share a connection. An open stream keeps it on its client thread.
     let (requests, receiver) = mpsc::channel(1);
     let create = pb::WatchCreateRequest { key: "watched".into(), ..Default::default() };
     let create = pb::watch_request::RequestUnion::CreateRequest(create);
@@ -128,7 +128,16 @@ async fn calls_continue_when_their_connection_moves() {
     let mut events = watch.watch(ReceiverStream::new(receiver)).await.unwrap().into_inner();
     assert!(events.message().await.unwrap().unwrap().created);
 
+    for _ in 0..40 {
+        put(&channel, b"watched".to_vec(), b"new".to_vec()).await;
+    }
+    assert_eq!(member.metric(ON_FAST_PATH).await, 0);
+    let event = timeout(Duration::from_secs(60), events.message()).await.unwrap().unwrap().unwrap();
+    assert_eq!(event.events[0].kv.as_ref().unwrap().value, "new");
+    drop((requests, events));
+
     // A call that may take long is answered by the client thread.
+    member.read_until(ON_FAST_PATH, 1).await;
     let mut leases = client::LeaseClient::new(channel.clone());
     leases.lease_leases(pb::LeaseLeasesRequest::default()).await.unwrap();
     assert_eq!(member.metric(ON_FAST_PATH).await, 0);
@@ -142,11 +151,28 @@ async fn calls_continue_when_their_connection_moves() {
     assert_eq!(member.metric(ON_FAST_PATH).await, 0);
 
     member.read_until(ON_FAST_PATH, 1).await;
-    put(&channel, b"watched".to_vec(), b"new".to_vec()).await;
-    let event = timeout(Duration::from_secs(60), events.message()).await.unwrap().unwrap().unwrap();
-    assert_eq!(event.events[0].kv.as_ref().unwrap().value, "new");
-
     member.stop();
+}
+
+#[tokio::test]
+async fn the_consensus_thread_serves_a_limited_number_of_connections() {
+    for (client_threads, places) in [(0, 64), (2, 1)] {
+        let home = tempfile::tempdir().unwrap();
+        let member = Member::start(home.path(), client_threads).await;
+        let mut channels = Vec::new();
+        for _ in 0..places + 2 {
+            let channel =
+                Channel::from_shared(member.url.clone()).unwrap().connect().await.unwrap();
+            let mut maintenance = client::MaintenanceClient::new(channel.clone());
+            for _ in 0..17 {
+                maintenance.status(pb::StatusRequest::default()).await.unwrap();
+            }
+            channels.push(channel);
+        }
+        assert_eq!(member.metric(ON_FAST_PATH).await, places);
+        drop(channels);
+        member.stop();
+    }
 }
 
 #[tokio::test]
@@ -157,7 +183,7 @@ async fn evicted_values_are_read_and_survive_a_restart() {
         return eprintln!("SKIPPED: values are evicted only to a disk with enough free space");
     }
     for is_new in [true, false] {
-        let member = Member::start(home.path()).await;
+        let member = Member::start(home.path(), 0).await;
         if is_new {
             member.fill().await;
         }

@@ -14,7 +14,6 @@ mod separator;
 mod versions;
 
 pub(crate) use bulk::Unindexed;
-pub(crate) use prefetch::Prefetch;
 pub(crate) use versions::{Entry, Packing, Versioned, Versions};
 
 use separator::{Separator, common_bytes};

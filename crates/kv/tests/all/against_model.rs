@@ -12,7 +12,6 @@ use std::sync::atomic::Ordering::Relaxed;
 
 fn check_reads(random: &mut Random, reader: &Reader, model: &Model, context: &str) {
     let ranges: Vec<_> = (0..4).map(|_| random.range(model.revision)).collect();
-    reader.prefetch(ranges.iter().map(|range| &range.key[..]));
     for range in ranges {
         let expected = model.range(&range);
         let found = reader.range(&range).map_err(ApplyError::from);

@@ -111,20 +111,6 @@ fn only_the_newest_values_stay_in_memory() {
 }
 
 #[test]
-fn a_prefetch_reads_no_evicted_value() {
-    let (mut store, disk) = evicting(4096, 10_000);
-    fill(&mut store, 0..1000);
-    transfer_all(&store);
-    let reads = disk.reads.load(Relaxed);
-    // The last keys do not exist.
-    let keys: Vec<String> = (0..1100).map(|n| format!("k{n:04}")).collect();
-    store.reader().prefetch(keys.iter().map(String::as_bytes));
-    assert_eq!(disk.reads.load(Relaxed), reads);
-    store.reader().range(&range(&keys[0], "")).unwrap();
-    assert!(disk.reads.load(Relaxed) > reads, "the value was evicted");
-}
-
-#[test]
 fn values_stay_in_memory_while_the_storage_is_full() {
     let (mut store, disk) = evicting(4096, 10_000);
     disk.is_full.store(true, Relaxed);

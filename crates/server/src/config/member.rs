@@ -90,8 +90,8 @@ pub struct MemberConfig {
     pub keepalive_interval: Duration,
     /// A client that does not answer a ping within this time is disconnected. Zero: no pings.
     pub keepalive_timeout: Duration,
-    /// The number of threads that serve clients. If it is 0, the consensus thread serves their short
-    /// calls while it has time.
+    /// The number of threads that serve clients. If it is 0, the consensus thread serves the short
+    /// calls of up to 64 connections.
     pub client_threads: usize,
     /// The size of the values that stay in memory, in bytes. `None`: all of them.
     pub value_cache_bytes: Option<usize>,

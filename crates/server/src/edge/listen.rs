@@ -1,12 +1,11 @@
 //! Accepts connections, and serves them with their version of HTTP.
 
 use super::access::HttpAccess;
-use super::fast_path::FastPath;
 use super::http1::respond;
 use super::http2;
 use super::memory::{CONNECTION_BYTES, HTTP1_BYTES};
 use super::opening::{Opened, open};
-use super::runtimes::Runtimes;
+use super::runtimes::{FastPath, Runtimes};
 use super::socket::{ClientPort, Encryption, Socket};
 use crate::backend::Backend;
 use crate::client::Client;
@@ -196,7 +195,7 @@ async fn serve_connection<B: Backend>(
         let _ = stop.wait_for(|stop| *stop).await;
     };
     if is_http2 {
-        http2::serve(stream, services, account, limits, stop, fast_path).await;
+        http2::serve(stream, services, account, limits, stop, fast_path.as_deref()).await;
     } else {
         serve_http1(stream, services, &account, &limits, stop).await;
     }

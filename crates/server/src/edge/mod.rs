@@ -6,7 +6,6 @@
 mod access;
 mod body;
 mod calls;
-mod fast_path;
 mod gateway;
 mod http1;
 mod http2;
@@ -20,10 +19,9 @@ mod socket;
 mod wire;
 
 pub use access::HttpAccess;
-pub(crate) use fast_path::{FastPath, Sharing};
 pub(crate) use listen::serve_connections_on;
 pub use listen::{ConnectionLimits, serve_connections};
-pub(crate) use runtimes::Runtimes;
+pub(crate) use runtimes::{FastPath, Runtimes};
 pub use socket::{ClientPort, Encryption, Listener, UnixSocket};
 pub use wire::Wire;
 

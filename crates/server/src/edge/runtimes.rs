@@ -1,8 +1,21 @@
 //! Which thread serves a connection.
 
-use super::fast_path::FastPath;
 use std::sync::Arc;
 use tokio::runtime::Handle;
+use tokio::sync::Semaphore;
+
+/// The consensus thread, which serves a limited number of connections itself.
+pub(crate) struct FastPath {
+    pub(super) runtime: Handle,
+    pub(super) places: Semaphore,
+}
+
+impl FastPath {
+    /// Offers `places` on the current runtime, which runs consensus.
+    pub(crate) fn new(places: usize) -> Self {
+        Self { runtime: Handle::current(), places: Semaphore::new(places) }
+    }
+}
 
 /// The runtimes of the threads that serve clients.
 #[derive(Clone)]

@@ -1,33 +1,7 @@
-//! Reads single fields of an encoded request, for statistics and for prefetching. The results are hints:
-//! the message is not validated.
+//! Reads single fields of an encoded request, for statistics. The results are hints: the message is not
+//! validated.
 
 use super::Method;
-
-/// A range request for a single key.
-#[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Get<'a> {
-    pub(crate) key: &'a [u8],
-    pub(crate) is_serializable: bool,
-}
-
-impl<'a> Get<'a> {
-    /// `None` if the request is another one.
-    pub(crate) fn of(method: Method, message: &'a [u8]) -> Option<Self> {
-        if method != Method::Range {
-            return None;
-        }
-        let mut get = Self { key: &[], is_serializable: false };
-        for field in fields(message) {
-            match field {
-                (1, Value::Bytes(key)) => get.key = key,
-                (2, Value::Bytes([_, ..])) => return None,
-                (7, Value::Number(flag)) => get.is_serializable = flag != 0,
-                _ => {}
-            }
-        }
-        Some(get)
-    }
-}
 
 /// The key, or the first one, of a request for keys. The name of a lock or an election counts as one.
 /// Other requests have none.
@@ -55,37 +29,21 @@ pub(crate) fn key_of(method: Method, message: &[u8]) -> Option<&[u8]> {
 }
 
 /// The first field with this number in an encoded message, if it is a byte string or a message.
-fn field(message: &[u8], number: u64) -> Option<&[u8]> {
-    fields(message).find_map(|field| match field {
-        (found, Value::Bytes(bytes)) if found == number => Some(bytes),
-        _ => None,
-    })
-}
-
-enum Value<'a> {
-    Number(u64),
-    /// A byte string or a message.
-    Bytes(&'a [u8]),
-    /// A number of fixed size.
-    Fixed,
-}
-
-/// The numbers and values of the fields, up to the first invalid one.
-fn fields(mut message: &[u8]) -> impl Iterator<Item = (u64, Value<'_>)> {
-    std::iter::from_fn(move || {
+fn field(mut message: &[u8], number: u64) -> Option<&[u8]> {
+    loop {
         let tag = varint(&mut message)?;
-        let value = match tag & 7 {
-            0 => Value::Number(varint(&mut message)?),
-            1 => message.split_off(..8).map(|_| Value::Fixed)?,
-            2 => {
-                let length = usize::try_from(varint(&mut message)?).ok()?;
-                Value::Bytes(message.split_off(..length)?)
-            }
-            5 => message.split_off(..4).map(|_| Value::Fixed)?,
+        let length = match tag & 7 {
+            0 => varint(&mut message).map(|_| 0)?,
+            1 => 8,
+            2 => usize::try_from(varint(&mut message)?).ok()?,
+            5 => 4,
             _ => return None,
         };
-        Some((tag >> 3, value))
-    })
+        let value = message.split_off(..length)?;
+        if tag == number << 3 | 2 {
+            return Some(value);
+        }
+    }
 }
 
 fn varint(message: &mut &[u8]) -> Option<u64> {
@@ -124,47 +82,6 @@ mod tests {
             assert_eq!(key_of(Method::Txn, &txn.encode_to_vec()), Some(&b"k"[..]));
         }
         assert_eq!(key_of(Method::UserAdd, &put.encode_to_vec()), None);
-    }
-
-    #[test]
-    fn gets_are_ranges_without_an_end() {
-        for is_serializable in [false, true] {
-            let get = pb::RangeRequest {
-                key: "k".into(),
-                revision: 300,
-                serializable: is_serializable,
-                keys_only: true,
-                ..Default::default()
-            };
-            let message = get.encode_to_vec();
-            assert_eq!(Get::of(Method::Range, &message), Some(Get { key: b"k", is_serializable }));
-            assert_eq!(Get::of(Method::DeleteRange, &message), None);
-            let list = pb::RangeRequest { range_end: "l".into(), ..get };
-            assert_eq!(Get::of(Method::Range, &list.encode_to_vec()), None);
-        }
-    }
-
-    #[test]
-    fn gets_equal_those_of_the_decoder_in_damaged_messages() {
-        let get = pb::RangeRequest { key: "key".into(), serializable: true, ..Default::default() };
-        let mut compared = 0;
-        for seed in 0..20_000 {
-            let mut random = fastrand::Rng::with_seed(seed);
-            let mut message = get.encode_to_vec().repeat(random.usize(1..3));
-            for _ in 0..random.usize(1..4) {
-                let at = random.usize(..message.len());
-                message[at] = random.u8(..) >> random.u32(..8);
-            }
-            // Groups (wire type 3) are obsolete, and end the search.
-            let may_have_group = message.iter().any(|byte| byte & 7 == 3 && *byte > 3);
-            let found = Get::of(Method::Range, &message);
-            if !may_have_group && let Ok(range) = pb::RangeRequest::decode(&message[..]) {
-                let expected = Get { key: &range.key, is_serializable: range.serializable };
-                assert_eq!(found, range.range_end.is_empty().then_some(expected), "{message:?}");
-                compared += 1;
-            }
-        }
-        assert!(compared > 1_000, "{compared}");
     }
 
     #[test]

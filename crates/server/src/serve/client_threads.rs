@@ -1,17 +1,22 @@
 //! The threads that serve clients. Consensus has its own thread, so that requests of clients do not
 //! delay it.
 
-use crate::edge::{FastPath, Runtimes, Sharing};
+use crate::edge::{FastPath, Runtimes};
 use std::io;
 use std::num::NonZero;
 use std::thread::available_parallelism;
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::oneshot;
 
+/// How many connections the consensus thread serves with `--client-threads=0`. The message of a peer
+/// waits for one turn of each, which takes at most about a millisecond.
+const SHARED_PLACES: usize = 64;
+
 /// The threads that serve clients. They stop when this is dropped.
 pub(super) struct ClientThreads {
     threads: Vec<ClientThread>,
-    sharing: Sharing,
+    /// How many connections the consensus thread serves.
+    places: usize,
 }
 
 struct ClientThread {
@@ -24,13 +29,10 @@ impl ClientThreads {
     /// Starts `count` threads. With 0, one for each of at most two cores is started, for the work that
     /// does not suit the fast path.
     pub(super) fn start(count: usize) -> io::Result<Self> {
-        let (count, sharing) = match (count, available_parallelism().map_or(1, NonZero::get)) {
-            (0, 1) => (1, Sharing::Always),
-            (0, _) => (2, Sharing::UntilBusy),
-            _ => (count, Sharing::SingleClient),
-        };
+        let cores = available_parallelism().map_or(1, NonZero::get);
+        let (count, places) = if count == 0 { (cores.min(2), SHARED_PLACES) } else { (count, 1) };
         let threads = (0..count).map(ClientThread::start).collect::<io::Result<_>>()?;
-        Ok(Self { threads, sharing })
+        Ok(Self { threads, places })
     }
 
     /// The runtime for listeners and background tasks.
@@ -41,7 +43,7 @@ impl ClientThreads {
     /// The runtimes that serve clients. The current one must run the node.
     pub(super) fn runtimes(&self) -> Runtimes {
         let threads = self.threads.iter().map(|thread| thread.runtime.clone()).collect();
-        Runtimes::new(threads, Some(FastPath::new(self.sharing)))
+        Runtimes::new(threads, Some(FastPath::new(self.places)))
     }
 }
 

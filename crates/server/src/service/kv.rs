@@ -46,15 +46,6 @@ impl<B: Backend> Services<B> {
         Box::pin(self.range_off_thread(range, call)).await
     }
 
-    /// Makes the following gets of these keys cheaper.
-    pub(crate) fn prefetch<'k>(&self, keys: impl Iterator<Item = &'k [u8]>) {
-        let reader = self.backend().reader();
-        // The permissions of the calls are unknown here, and the duration would reveal which keys exist.
-        if reader.auth_epoch() == 0 {
-            reader.prefetch(keys);
-        }
-    }
-
     async fn range_off_thread(&self, range: RangeRequest, call: Call) -> Result<Bytes, Status> {
         // A single value that is on the disk does not wait for the lists of other clients.
         let is_long = !range.range_end.is_empty();

@@ -1,32 +1,21 @@
-//! Loads what lookups of several keys will read into the cache of the processor.
+//! Loads what a batch of puts will read into the cache of the processor.
 //!
-//! A lookup waits for three cache misses in a row: the leaf, the head of the record, and the value.
+//! A lookup waits for two cache misses in a row: the leaf, and the head of the record.
 //! Here, each of these steps is done for all keys before the next, so that their misses overlap.
 
 use super::{Entry, Index, Versioned, hash};
-use crate::store::value::Value;
 use std::hint::black_box;
 
 /// The number of keys whose misses overlap. Processors track about as many.
 const GROUP_KEYS: usize = 16;
 const CACHE_LINE_BYTES: usize = 64;
-/// The processor itself prefetches the rest of a longer value while it is copied.
-const VALUE_BYTES_MAX: usize = 512;
-
-/// What a later lookup reads.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Prefetch {
-    Heads,
-    Values,
-}
 
 impl Index {
-    /// Prefetches the newest versions of these keys. It never reads an evicted value.
+    /// Prefetches the newest versions of these keys. It reads no values.
     pub(crate) fn prefetch<'k>(
         &self,
         versioned: &Versioned,
         mut keys: impl Iterator<Item = &'k [u8]>,
-        what: Prefetch,
     ) {
         loop {
             let mut leaves: [(&[Entry], u64); GROUP_KEYS] = [(&[], 0); GROUP_KEYS];
@@ -36,7 +25,7 @@ impl Index {
                 count += 1;
             }
             if count > 1 {
-                prefetch_group(versioned, &leaves[..count], what);
+                prefetch_group(versioned, &leaves[..count]);
             }
             if count < GROUP_KEYS {
                 return;
@@ -46,7 +35,7 @@ impl Index {
 }
 
 /// `leaves` has the leaf and the hash of each key. An entry with the same hash is rarely another key's.
-fn prefetch_group(versioned: &Versioned, leaves: &[(&[Entry], u64)], what: Prefetch) {
+fn prefetch_group(versioned: &Versioned, leaves: &[(&[Entry], u64)]) {
     touch(leaves.iter().map(|(leaf, _)| *leaf), Entry::hash);
 
     let mut entries = [None; GROUP_KEYS];
@@ -54,17 +43,6 @@ fn prefetch_group(versioned: &Versioned, leaves: &[(&[Entry], u64)], what: Prefe
         *found = leaf.iter().find(|entry| entry.hash() == *hash);
     }
     versioned.prefetch(entries.into_iter().flatten());
-
-    if what == Prefetch::Values {
-        let mut values: [&[u8]; GROUP_KEYS] = [&[]; GROUP_KEYS];
-        for (found, entry) in values.iter_mut().zip(entries.into_iter().flatten()) {
-            let record = versioned.arena.record(versioned.newest(*entry));
-            if let Some(Value::Resident(bytes)) = record.value {
-                *found = &bytes[..bytes.len().min(VALUE_BYTES_MAX)];
-            }
-        }
-        touch(values.into_iter(), u64::from);
-    }
 }
 
 /// Reads an item in each cache line of the slices. No branch depends on the items.

@@ -2,13 +2,11 @@
 //!
 //! `driftless-http2` has the protocol; [`session`] connects it with a socket and the services.
 
-mod activity;
 mod head;
-mod placement;
 mod session;
 mod slot;
 
-use super::fast_path::FastPath;
+use super::runtimes::FastPath;
 use super::socket::Socket;
 use super::{ConnectionLimits, answer};
 use crate::backend::Backend;
@@ -34,7 +32,7 @@ pub(super) async fn serve<B: Backend>(
     account: Arc<Account>,
     limits: ConnectionLimits,
     stop: impl Future<Output = ()> + Send + 'static,
-    fast_path: Option<Arc<FastPath>>,
+    fast_path: Option<&FastPath>,
 ) {
     let memory = Memory::new(account, matches!(stream, Stream::Tls(_)));
     let session = Box::new(Session::new(stream, services, memory, answer::<B>, limits, stop));

@@ -23,8 +23,8 @@ pub(super) struct Slot<F> {
     pub(super) state: State,
     /// The future of the call, if the state is [`State::Running`].
     pub(super) future: Option<Pin<Box<Option<F>>>>,
-    /// The key of a get that will read the store when it is polled next. Empty once it is prefetched.
-    pub(super) key_to_prefetch: Vec<u8>,
+    /// Whether the consensus thread may run the call.
+    pub(super) is_short: bool,
     /// How much the window of a large request was enlarged; 0 once the request was processed.
     pub(super) granted: usize,
     /// The memory of the call, while the connection has shown no user.
@@ -83,7 +83,7 @@ impl<F> Slot<F> {
         Self {
             state: State::Idle,
             future: None,
-            key_to_prefetch: Vec::new(),
+            is_short: false,
             granted: 0,
             held_bytes: 0,
             call_waker,

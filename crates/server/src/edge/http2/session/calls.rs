@@ -1,9 +1,9 @@
 //! The calls of a session, from their requests to their responses.
 
 use super::Session;
+use super::fast_path::is_short;
 use crate::backend::Backend;
 use crate::edge::calls::{LONG_BYTES, Outcome, StreamCall};
-use crate::edge::http2::activity::is_short;
 use crate::edge::http2::head::{CallHead, Path};
 use crate::edge::http2::slot::State;
 use crate::edge::{Answer, UnaryCall, Work};
@@ -40,7 +40,7 @@ where
             self.services = self.services.without_certificate_user();
         }
         if !head.is_grpc || self.limits.operator_only {
-            self.activity.mark_expensive();
+            self.mark_expensive(key);
             return self.start_plain_request(key, head, is_ended);
         }
         let method = match head.fields.path {
@@ -59,8 +59,9 @@ where
         let now = tokio::time::Instant::now();
         let call = Call::started_at(now, &metadata, self.services.limits());
         let format = MessageFormat::new(head.encoding, self.services.message_bytes_max(method));
-        if head.encoding != Encoding::Identity {
-            self.activity.mark_expensive();
+        self.slots[key].is_short = true;
+        if !is_short(method) || head.encoding != Encoding::Identity {
+            self.mark_expensive(key);
         }
         match method.kind() {
             Kind::Unary => {
@@ -84,6 +85,11 @@ where
                 self.poll_call(key);
             }
         }
+    }
+
+    /// Keeps the connection off the fast path while this call is open or recent.
+    fn mark_expensive(&mut self, key: StreamKey) {
+        (self.slots[key].is_short, self.short_calls) = (false, 0);
     }
 
     /// Part of the body of a request has arrived.
@@ -145,18 +151,12 @@ where
         else {
             return;
         };
-        if is_short(receiving.method) && message.len() <= LONG_BYTES {
-            self.activity.add_short_call(receiving.method);
+        if self.slots[key].is_short && message.len() <= LONG_BYTES {
+            self.short_calls = self.short_calls.saturating_add(1);
         } else {
-            self.activity.mark_expensive();
+            self.mark_expensive(key);
         }
-        let is_deferred = self.note_get(key, receiving.method, &message);
-        self.prepare(key, false, Work::Unary(receiving, message));
-        if is_deferred {
-            self.ready.push_back(key);
-        } else {
-            self.poll_new_call(key);
-        }
+        self.run(key, false, Work::Unary(receiving, message));
     }
 
     fn run_waiting(&mut self, key: StreamKey) {
@@ -167,13 +167,8 @@ where
         }
     }
 
+    /// Creates the future of a call, and polls it.
     pub(super) fn run(&mut self, key: StreamKey, is_head: bool, work: Work) {
-        self.prepare(key, is_head, work);
-        self.poll_new_call(key);
-    }
-
-    /// Creates the future of a call.
-    fn prepare(&mut self, key: StreamKey, is_head: bool, work: Work) {
         let future = (self.answer)(self.services.clone(), work);
         let slot = &mut self.slots[key];
         match &mut slot.future {
@@ -181,9 +176,6 @@ where
             none => *none = Some(Box::pin(Some(future))),
         }
         slot.state = State::Running { is_head };
-    }
-
-    fn poll_new_call(&mut self, key: StreamKey) {
         if self.must_move() {
             self.slots[key].waker.wake_by_ref();
         } else {
@@ -208,12 +200,13 @@ where
                 self.release_window(key);
                 match answer {
                     Answer::Message(message) => {
-                        self.activity.add_sent(message.len());
+                        if message.len() > LONG_BYTES {
+                            self.mark_expensive(key);
+                        }
                         self.connection.respond(key, message);
                     }
                     Answer::Compressed(message) => {
                         self.start_grpc_response(key, Encoding::Gzip);
-                        self.activity.add_sent(message.len());
                         self.connection.send_data(key, message);
                         let end = ResponseEnd::Status(Status::new(Code::Ok, "").into());
                         self.connection.end_response(key, end);
@@ -231,7 +224,6 @@ where
                     match call.poll_next(&mut context) {
                         Poll::Pending => return,
                         Poll::Ready(Outcome::Frames(frames)) => {
-                            self.activity.add_sent(frames.len());
                             self.connection.send_data(key, frames);
                         }
                         Poll::Ready(Outcome::End(status)) => {

@@ -5,14 +5,13 @@
 //! their own. The memory of a call is reused for the next.
 
 mod calls;
-mod gets;
+mod fast_path;
 mod memory;
 mod plain;
 mod timeouts;
 
 pub(super) use memory::Memory;
 
-use super::activity::Activity;
 use super::head::CallHead;
 use super::slot::{Slot, Wakeable};
 use crate::backend::Backend;
@@ -65,7 +64,7 @@ pub(super) enum SessionEnd {
 
 pub(super) struct Session<B, Io, A, F> {
     io: Io,
-    pub(super) services: Services<B>,
+    services: Services<B>,
     /// Starts the work for a request.
     answer: A,
     limits: ConnectionLimits,
@@ -74,8 +73,9 @@ pub(super) struct Session<B, Io, A, F> {
     slots: Vec<Slot<F>>,
     window_budget: WindowBudget,
     memory: Memory,
-    pub(super) activity: Activity,
-    pub(super) is_on_fast_path: bool,
+    /// The number of short calls since the last expensive one.
+    short_calls: usize,
+    is_on_fast_path: bool,
     /// The beginning of a frame that is not complete. With `has_backlog`, complete frames precede it.
     partial: Vec<u8>,
     has_backlog: bool,
@@ -84,7 +84,7 @@ pub(super) struct Session<B, Io, A, F> {
     error: Option<ConnectionError>,
 
     woken_calls: Arc<WokenCalls>,
-    /// The calls that wait to be polled: woken ones, and new serializable gets.
+    /// The calls that were woken, and wait to be polled.
     ready: VecDeque<usize>,
     stop: Wakeable<Pin<Box<dyn Future<Output = ()> + Send>>>,
     timeouts: Timeouts,
@@ -124,7 +124,7 @@ where
             slots: Vec::new(),
             window_budget: WindowBudget::default(),
             memory,
-            activity: Activity::new(Instant::now().into_std()),
+            short_calls: 0,
             is_on_fast_path: false,
             has_backlog: false,
             steps: 0,
@@ -136,17 +136,9 @@ where
         }
     }
 
-    pub(super) fn into_io(self) -> Io {
-        self.io
-    }
-
-    pub(super) fn io_mut(&mut self) -> &mut Io {
-        &mut self.io
-    }
-
     /// Whether further calls must wait until the session has left the fast path.
     fn must_move(&self) -> bool {
-        self.is_on_fast_path && self.activity.is_expensive()
+        self.is_on_fast_path && self.short_calls < fast_path::RECENT_CALLS
     }
 
     /// Whether this turn has taken `time`. To be called after each step.
@@ -156,22 +148,17 @@ where
     }
 
     /// Does everything that can be done now.
-    pub(super) fn poll(&mut self, now: Instant, context: &mut Context<'_>) -> Poll<SessionEnd> {
+    fn poll(&mut self, now: Instant, context: &mut Context<'_>) -> Poll<SessionEnd> {
         self.timeouts.now = now;
         self.steps = 0;
-        self.activity.begin_turn(now.into_std());
         self.woken_calls.set_task(context.waker());
         self.woken_calls.move_to(&mut self.ready);
-        if self.poll_ready_calls(TURN_TIME).is_err() {
+        if self.poll_ready_calls().is_err() {
             return Poll::Ready(SessionEnd::Lost);
         }
         let Ok(is_more_to_read) = self.read(context) else {
             return Poll::Ready(SessionEnd::Lost);
         };
-        // The input may have added gets.
-        if !self.must_move() && self.poll_ready_calls(2 * TURN_TIME).is_err() {
-            return Poll::Ready(SessionEnd::Lost);
-        }
         let was_blocked = !self.connection.wants_input();
         let Ok(is_more_to_write) = self.write(context) else {
             return Poll::Ready(SessionEnd::Lost);
@@ -195,11 +182,10 @@ where
         Poll::Pending
     }
 
-    /// Polls at least one of the calls that are ready, and others until the turn has taken `time`. Fails if a
-    /// timeout has ended the connection.
-    fn poll_ready_calls(&mut self, time: Duration) -> Result<(), SessionEnd> {
+    /// Polls at least one of the calls that are ready, and others for [`TURN_TIME`]. Fails if a timeout
+    /// has ended the connection.
+    fn poll_ready_calls(&mut self) -> Result<(), SessionEnd> {
         loop {
-            self.prefetch_ready_gets();
             let Some(number) = self.ready.pop_front() else { return Ok(()) };
             match number {
                 // It may have been woken again during its last poll.
@@ -213,7 +199,7 @@ where
                 TIMER => self.timeouts.check(&mut self.connection, &self.limits)?,
                 key => self.poll_call(key),
             }
-            if self.ready.is_empty() || self.must_move() || self.has_used(time) {
+            if self.ready.is_empty() || self.must_move() || self.has_used(TURN_TIME) {
                 return Ok(());
             }
         }

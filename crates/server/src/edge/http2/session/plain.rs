@@ -84,7 +84,6 @@ where
                             Page { status: 200, content_type: JSON, origin, ..Page::default() };
                         put_head(&mut self.connection, key, &page, None);
                     }
-                    self.activity.add_sent(line.len());
                     self.connection.send_data(key, line);
                     continue;
                 }
@@ -106,7 +105,6 @@ where
     pub(super) fn send_page(&mut self, key: StreamKey, is_head: bool, page: Page) {
         put_head(&mut self.connection, key, &page, Some(page.text.len()));
         if !is_head {
-            self.activity.add_sent(page.text.len());
             self.connection.send_data(key, page.text);
         }
         self.connection.end_response(key, ResponseEnd::Body);
