@@ -26,11 +26,11 @@ const USAGE: &str = "\
 Development commands of this workspace.
 
   cargo xtask check                 runs differences, imports, paper, readme and tidy, and checks that
-                                    no build can contain a deliberate fault
+                                    a real member cannot run a deliberate fault
   cargo xtask check --deep [HOURS]  runs the model checker with wide bounds, then with wider ones
                                     for the rest of 6 HOURS; the tests run it with small bounds
   cargo xtask differences [--write] checks the list of differences from etcd
-                                    (interop/differences.toml); --write updates docs/operators/etcd.md
+                                    (interop/differences.toml); --write updates their page
   cargo xtask fuzz [SECONDS]        fuzzes each parser for 60 SECONDS; --replay FILE runs an input
                                     that failed
   cargo xtask h2spec                runs the HTTP/2 conformance suite against a member; needs Go
@@ -42,7 +42,7 @@ Development commands of this workspace.
                                     and its test; --write updates docs/learners/paper.md
   cargo xtask paper --mutate [ID..] breaks every rule (or these), and checks that its test fails
   cargo xtask mutations [--write]   builds every mutation of the algorithm and the node, and checks
-                                    that a test detects it; --write updates docs/contributors/mutations.md,
+                                    that a test detects it; --write updates the catalogue of faults,
                                     --node builds only those of xtask/node_mutations.toml
   cargo xtask readme                checks the first two commands of the README
   cargo xtask tidy                  checks file headers, links in documents (to files, code and moments

@@ -1,7 +1,7 @@
 //! `cargo xtask mutations`: every mutation (deliberate fault) of the algorithm, the node and their
 //! host is built, and a check must detect it.
 //!
-//! There are three kinds, and no build of the product can contain one. The model checker
+//! There are three kinds, and `driftless serve` can run none of them. The model checker
 //! (`crates/checker`) breaks a rule around the real step of the algorithm, finds what that
 //! violates, and searches the same bounds without the mutation. Mutations of the node are made in a
 //! copy of the sources (`node_mutations.toml`), where a named test must fail. Mutations of the host
@@ -15,7 +15,7 @@ use std::collections::BTreeSet;
 use std::process::{Command, Stdio};
 
 const TABLE: &str = "xtask/node_mutations.toml";
-const DOCUMENT: &str = "docs/contributors/mutations.md";
+const DOCUMENT: &str = "docs/contributors/faults.md";
 
 /// The numbers of the mutations of the algorithm and the node. (30 and 32 to 34 concern the log,
 /// whose own tests detect them.)
@@ -123,8 +123,8 @@ fn read(workspace: &Workspace) -> Result<Vec<SourceMutation>, Failure> {
 /// The feature with which the model checker accesses the private state of the algorithm.
 const FEATURE: &str = "model-checking";
 
-/// Checks that no build of the product can contain a mutation, and that those of the node match the
-/// sources. Runs no tests.
+/// Checks that a real member cannot run a mutation, that those of the node match the sources, and
+/// that the document lists all numbers. Runs no tests.
 pub(crate) fn check(workspace: &Workspace) -> Result<Findings, Failure> {
     let mut findings = Findings::new();
     if enables_feature(&workspace.manifest("Cargo.toml")?["workspace"]) {
@@ -157,6 +157,10 @@ pub(crate) fn check(workspace: &Workspace) -> Result<Findings, Failure> {
             }
         }
     }
+    let document = workspace.read(DOCUMENT)?;
+    for number in numbers().filter(|number| !document.contains(&format!("\n| {number} |"))) {
+        findings.push(format!("{DOCUMENT}: has no row for mutation {number}"));
+    }
     for mutation in read(workspace)? {
         let found = workspace.read(&mutation.file)?.matches(&mutation.find).count();
         if found != 1 {
@@ -168,7 +172,7 @@ pub(crate) fn check(workspace: &Workspace) -> Result<Findings, Failure> {
 }
 
 /// Tests all mutations, prints the table, and returns the undetected ones. With `write`, also
-/// writes docs/contributors/mutations.md.
+/// updates the checks in docs/contributors/faults.md.
 pub(crate) fn run(workspace: &Workspace, write: bool) -> Result<Findings, Failure> {
     let mut findings = check(workspace)?;
     let mut rows = Vec::new();
@@ -183,8 +187,10 @@ pub(crate) fn run(workspace: &Workspace, write: bool) -> Result<Findings, Failur
     }
     test_node_mutations(workspace, &mut rows, &mut findings)?;
     rows.sort_by_key(Row::order);
-    let text = document(&rows);
-    println!("{text}");
+    println!("| no. | mutation | detected by | bounds | after | without the mutation |");
+    for row in &rows {
+        println!("{}", row.text());
+    }
     let made: BTreeSet<&str> = rows.iter().map(|row| row.number.as_str()).collect();
     for number in numbers().filter(|number| !made.contains(number.to_string().as_str())) {
         findings.push(format!("mutation {number}: no test has run for it"));
@@ -193,7 +199,7 @@ pub(crate) fn run(workspace: &Workspace, write: bool) -> Result<Findings, Failur
         findings.push(format!("mutation 36: there must be {LIVENESS} of them"));
     }
     if write && findings.is_empty() {
-        workspace.write(DOCUMENT, &text)?;
+        workspace.write(DOCUMENT, &with_checks(&workspace.read(DOCUMENT)?, &rows))?;
     }
     Ok(findings)
 }
@@ -277,19 +283,19 @@ fn enables_feature(manifest: &toml::Value) -> bool {
     }
 }
 
-fn document(rows: &[Row]) -> String {
-    let mut text = String::from(
-        "# Mutations, and the checks that detect them\n\n\
-         Each row is a mutation, a deliberate fault of the algorithm, the node or their host: its\n\
-         number in [faults.md](faults.md), the check that detects it, the bounds of the search,\n\
-         how much it took, and the result without the mutation.\n\n\
-         `cargo xtask mutations --write` writes this file. [mutations.rs](../../xtask/src/mutations.rs)\n\
-         explains how the mutations are made, and why no build of the product can contain one.\n\n\
-         | no. | mutation | detected by | bounds | after | without the mutation |\n\
-         |---|---|---|---|---|---|\n",
-    );
-    for row in rows {
-        text.push_str(&row.text());
+/// Replaces the last cell of each numbered row of `document` by the checks that have detected the
+/// mutations of this number.
+fn with_checks(document: &str, rows: &[Row]) -> String {
+    let mut text = String::new();
+    for line in document.lines() {
+        let detected = rows.iter().filter(|row| line.starts_with(&format!("| {} |", row.number)));
+        let checks: BTreeSet<&str> = detected.map(|row| row.detected_by.as_str()).collect();
+        match line.strip_suffix('|').and_then(|cells| cells.rsplit_once('|')) {
+            Some((cells, _)) if !checks.is_empty() => {
+                text.extend([cells, "| ", &Vec::from_iter(checks).join("; "), " |"]);
+            }
+            _ => text.push_str(line),
+        }
         text.push('\n');
     }
     text
@@ -297,7 +303,15 @@ fn document(rows: &[Row]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::{Row, enables_feature};
+    use super::{Row, enables_feature, with_checks};
+
+    #[test]
+    fn only_the_checks_of_tested_mutations_are_replaced() {
+        let row = |check| Row::parse(&format!("mutation\t3\twhat\t{check}\t-\t-\t-")).unwrap();
+        let document = "text\n| 3 | a |  | old |\n| 30 | b | c | kept |\n";
+        let expected = "text\n| 3 | a |  | x; y |\n| 30 | b | c | kept |\n";
+        assert_eq!(with_checks(document, &[row("y"), row("x"), row("y")]), expected);
+    }
 
     #[test]
     fn a_row_is_found_after_the_output_of_the_harness() {

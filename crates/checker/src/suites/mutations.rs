@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::env;
 use std::sync::{Mutex, PoisonError};
 
-/// Prints the fields of a line of `docs/contributors/faults.md`, separated by tabs: number and
+/// Prints the fields of a line of `cargo xtask mutations`, separated by tabs: number and
 /// mutation, the check that detected it, the bounds, the effort, and the result without the
 /// mutation.
 pub(crate) fn print_row(mutation: &str, noticed: &str, bounds: &str, after: &str, right: &str) {
