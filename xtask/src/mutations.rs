@@ -78,11 +78,11 @@ impl SourceMutation {
     fn named_test(&self) -> NamedTest<'_> {
         let name = &self.test;
         match &self.simulation {
-            Some(file) => NamedTest {
+            Some(_) => NamedTest {
                 name,
                 package: "driftless-sim",
                 folder: "crates/sim",
-                target: vec!["--test".to_owned(), file.clone()],
+                target: vec!["--test".to_owned(), "all".to_owned()],
             },
             None => NamedTest {
                 name,
@@ -178,7 +178,7 @@ pub(crate) fn run(workspace: &Workspace, write: bool) -> Result<Findings, Failur
     let mut rows = Vec::new();
     let search = ["--package", "driftless-checker", "--lib", "--", "mutation_", "--nocapture"];
     let simulations =
-        ["--package", "driftless-sim", "--test", "mutations", "--", "every", "--nocapture"];
+        ["--package", "driftless-sim", "--test", "all", "--", "mutations::every", "--nocapture"];
     for arguments in [&search[..], &simulations[..]] {
         if !tests(workspace, arguments, &mut rows)? {
             findings

@@ -17,7 +17,7 @@
 //! against ([`register::Registers`] fits many machines). Then
 //!
 //! ```no_run
-//! # #[path = "../tests/support/mod.rs"] mod mine;
+//! # #[path = "../tests/all/support/mod.rs"] mod mine;
 //! # use mine::{Clients, Machine};
 //! use driftless_sim::{Campaign, Plan, World};
 //!

@@ -1,0 +1,111 @@
+//! Members whose own data fill their disk, a small tmpfs. The tests need the permission to
+//! mount and are skipped with a message without it.
+
+use crate::common::cluster::Cluster;
+use crate::common::{DRIFTLESS, command, eventually, get};
+use std::fs;
+use std::io::Write as _;
+use std::path::PathBuf;
+use std::process::{Command, Output, Stdio};
+
+/// A tmpfs mounted on a member's data directory; unmounted on drop.
+struct SmallDisk(PathBuf);
+
+impl SmallDisk {
+    fn mount(cluster: &Cluster, name: &str, mib: u32) -> Option<Self> {
+        let directory = cluster.data_dir(name);
+        fs::create_dir(&directory).expect("temporary directory");
+        let size = format!("size={mib}m");
+        let mut mount = Command::new("mount");
+        mount.args(["-t", "tmpfs", "-o", &size, "none"]).arg(&directory);
+        let is_mounted = mount.output().is_ok_and(|output| output.status.success());
+        if !is_mounted {
+            eprintln!("SKIPPED: nothing can be mounted here");
+            return None;
+        }
+        Some(Self(directory))
+    }
+}
+
+impl Drop for SmallDisk {
+    fn drop(&mut self) {
+        // Detached at once, and released when the member has ended.
+        let _ = Command::new("umount").arg("--lazy").arg(&self.0).status();
+    }
+}
+
+/// Stores a value of 1 MB through this member.
+fn put_large(cluster: &Cluster, name: &str, key: &str) -> Output {
+    let mut put = command(DRIFTLESS)
+        .args(["put", key, "-", "--endpoints", &cluster.endpoint(name)])
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()
+        .expect("program is built");
+    let value = vec![b'v'; 1_000_000];
+    put.stdin.take().expect("stream is piped").write_all(&value).expect("program reads stdin");
+    put.wait_with_output().expect("program exits")
+}
+
+#[test]
+fn space_can_be_freed_after_the_store_filled_the_disk() {
+    let mut cluster = Cluster::of(1);
+    let Some(_disk) = SmallDisk::mount(&cluster, "n1", 200) else { return };
+    cluster.start("n1", "new", &cluster.initial_cluster(1), &[]);
+    cluster.expect_ready("n1");
+    let mut stored = 0;
+    let refused = loop {
+        let put = put_large(&cluster, "n1", &format!("big/{stored}"));
+        if !put.status.success() {
+            break String::from_utf8_lossy(&put.stderr).into_owned();
+        }
+        stored += 1;
+        assert!(stored < 200, "the disk never filled up");
+    };
+    assert!(stored > 20, "{stored}");
+    assert!(refused.contains("database space exceeded"), "{refused}");
+    let endpoint = cluster.endpoint("n1");
+    let health = get(&endpoint, "/health").expect("member answers");
+    assert!(health.contains(" 503 ") && health.contains("ALARM NOSPACE"), "{health}");
+
+    cluster.exec(&["del", "--prefix", "big/"]);
+    cluster.exec(&["compact"]);
+    eventually("there is space again", || {
+        put_large(&cluster, "n1", "after").status.success().then_some(())
+    });
+    eventually("the alarm is over", || {
+        get(&endpoint, "/health").ok()?.contains(" 200 ").then_some(())
+    });
+    // All data is there after a restart.
+    cluster.stop("n1");
+    cluster.start("n1", "new", &cluster.initial_cluster(1), &[]);
+    cluster.expect_ready("n1");
+    assert_eq!(cluster.exec(&["get", "--prefix", "", "--count"]), "1\n");
+}
+
+#[test]
+fn a_leader_with_a_full_disk_transfers_its_leadership() {
+    let mut cluster = Cluster::of(3);
+    let Some(_disk) = SmallDisk::mount(&cluster, "n1", 150) else { return };
+    let all = cluster.initial_cluster(3);
+    for (name, rank) in [("n1", "0"), ("n2", "1"), ("n3", "2")] {
+        cluster.start(name, "new", &all, &["--election-rank", rank]);
+    }
+    for name in ["n1", "n2", "n3"] {
+        cluster.expect_ready(name);
+    }
+    if cluster.leader() != "n1" {
+        cluster.exec(&["move-leader", "n1"]);
+    }
+    for number in 0..120 {
+        let key = format!("big/{number}");
+        // A member without free space refuses writes; the others do not.
+        eventually("a value is stored", || {
+            let mut names = ["n1", "n2", "n3"].into_iter();
+            names.find(|name| put_large(&cluster, name, &key).status.success())
+        });
+    }
+    assert_ne!(cluster.leader(), "n1");
+    assert_eq!(cluster.exec(&["get", "--prefix", "big/", "--count"]), "120\n");
+}

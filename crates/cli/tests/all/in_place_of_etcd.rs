@@ -1,0 +1,80 @@
+//! The program installed as `/usr/bin/etcd`: an existing systemd unit of etcd starts it, with
+//! only ports and directories changed.
+
+use crate::common::{Client, DRIFTLESS, LoggedProcess, command, first_ports, signal};
+use rustix::process::Signal;
+use std::path::PathBuf;
+use std::process::Command;
+use tempfile::TempDir;
+
+/// A directory in which this program is installed as `etcd`.
+struct Machine {
+    home: TempDir,
+    client: u16,
+    peer: u16,
+}
+
+impl Machine {
+    fn new() -> Self {
+        let home = tempfile::tempdir().expect("temporary directory");
+        std::os::unix::fs::symlink(DRIFTLESS, home.path().join("etcd")).expect("symbolic link");
+        let (client, peer) = first_ports();
+        Self { home, client, peer }
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.home.path().join(name)
+    }
+
+    fn etcd(&self) -> Command {
+        command(self.path("etcd").to_str().expect("UTF-8 path"))
+    }
+
+    /// Starts it, writes and reads a key, and stops it.
+    #[track_caller]
+    fn serves(&self, etcd: Command) {
+        let mut process = LoggedProcess::spawn(etcd);
+        process.expect("ready to serve client requests");
+        let client = Client { endpoints: format!("127.0.0.1:{}", self.client) };
+        client.exec(&["put", "greeting", "hello"]);
+        assert_eq!(client.exec(&["get", "greeting", "--value-only"]), "hello\n");
+        signal(process.pid(), Signal::TERM);
+        assert!(process.ended().success(), "{}", process.output.join("\n"));
+    }
+}
+
+/// `Environment=` lines of Debian's unit if it is installed, and otherwise the same settings.
+fn unit_environment() -> Vec<(String, String)> {
+    let unit = ["/lib/systemd/system/etcd.service", "/usr/lib/systemd/system/etcd.service"];
+    let unit = unit.iter().find_map(|path| std::fs::read_to_string(path).ok());
+    let Some(unit) = unit else {
+        eprintln!("SKIPPED: there is no systemd unit for etcd here (Debian: etcd-server)");
+        return vec![("ETCD_NAME".into(), "%H".into()), ("DAEMON_ARGS".into(), String::new())];
+    };
+    assert!(unit.contains("Type=notify"), "{unit}");
+    let lines = unit.lines().filter_map(|line| line.strip_prefix("Environment="));
+    let pairs = lines.filter_map(|line| line.split_once('='));
+    pairs.map(|(name, value)| (name.to_owned(), value.trim_matches('"').to_owned())).collect()
+}
+
+#[test]
+fn the_systemd_unit_of_debian_starts_a_member() {
+    let machine = Machine::new();
+    let mut etcd = machine.etcd();
+    for (name, value) in unit_environment() {
+        etcd.env(name, value.replace("%H", "machine"));
+    }
+    // As /etc/default/etcd sets them.
+    etcd.env("ETCD_DATA_DIR", machine.path("data"));
+    etcd.env("ETCD_LISTEN_CLIENT_URLS", format!("http://localhost:{}", machine.client));
+    etcd.env("ETCD_ADVERTISE_CLIENT_URLS", format!("http://localhost:{}", machine.client));
+    etcd.env("ETCD_LISTEN_PEER_URLS", format!("http://localhost:{}", machine.peer));
+    machine.serves(etcd);
+}
+
+#[test]
+fn the_version_has_the_format_of_etcd() {
+    let output = Machine::new().etcd().arg("--version").output().expect("member is running");
+    let text = crate::common::succeeded(&output);
+    assert!(text.lines().any(|line| line.starts_with("etcd Version: 3.")), "{text}");
+}

@@ -1,0 +1,130 @@
+//! When leases end in clusters of real processes, whose leaders fail or are suspended.
+
+use crate::common::cluster::Cluster;
+use crate::common::{eventually, metric, signal};
+use rustix::process::Signal;
+use serde_json::Value;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+/// Three members that have agreed to use leases.
+fn cluster() -> Cluster {
+    let cluster = Cluster::of_three();
+    eventually("leases are available", || {
+        cluster.run(&["lease", "list"]).status.success().then_some(())
+    });
+    cluster
+}
+
+/// Grants a lease and attaches a key to it.
+fn grant(cluster: &Cluster, key: &str, ttl: &str) -> String {
+    let granted = cluster.json(&["lease", "grant", ttl]);
+    let id = granted["id"].as_str().expect("an ID").to_owned();
+    cluster.exec(&["put", "--lease", &id, key, "v"]);
+    id
+}
+
+/// The remaining seconds, once a leader answers.
+fn left(cluster: &Cluster, id: &str) -> u64 {
+    eventually("the remaining time is known", || {
+        let output = cluster.run(&["lease", "timetolive", id, "--json"]);
+        let left: Value = serde_json::from_slice(&output.stdout).ok()?;
+        left["ttl"].as_u64()
+    })
+}
+
+fn exists(cluster: &Cluster, key: &str) -> bool {
+    eventually("a read is answered", || match cluster.run(&["get", key]).status.code() {
+        Some(0) => Some(true),
+        Some(4) => Some(false),
+        _ => None,
+    })
+}
+
+#[test]
+fn the_remaining_time_survives_a_change_of_leader_and_a_restart() {
+    let mut cluster = cluster();
+    let granted = Instant::now();
+    let id = grant(&cluster, "k", "60");
+    let check = |cluster: &Cluster, what: &str, stopped: Duration| {
+        let expected = 60 - granted.elapsed().saturating_sub(stopped).as_secs();
+        let left = left(cluster, &id);
+        assert!((expected - 4..=expected + 7).contains(&left), "{what}: {left} s, not {expected}");
+    };
+    sleep(Duration::from_secs(10));
+    check(&cluster, "at first", Duration::ZERO);
+
+    let leader = cluster.leader();
+    cluster.kill(&leader);
+    check(&cluster, "after a change of leader", Duration::ZERO);
+    cluster.restart(&leader, &[]);
+    cluster.expect_ready(&leader);
+
+    let names = ["n1", "n2", "n3"];
+    for name in names {
+        cluster.kill(name);
+    }
+    let stopped = Instant::now();
+    sleep(Duration::from_secs(2));
+    for name in names {
+        cluster.restart(name, &[]);
+    }
+    for name in names {
+        cluster.expect_ready(name);
+    }
+    check(&cluster, "after a restart of all members", stopped.elapsed());
+    assert!(exists(&cluster, "k"));
+}
+
+/// A leader is suspended until the lease would have expired, while its client renews it at the next
+/// leader.
+#[test]
+fn a_suspended_leader_ends_no_lease_of_its_successor() {
+    let mut cluster = cluster();
+    for _ in 0..3 {
+        let id = grant(&cluster, "k", "3");
+        let leader = cluster.leader();
+        let suspended = cluster.process(&leader).pid();
+        let others = ["n1", "n2", "n3"].into_iter().filter(|name| *name != leader);
+        let others = others.map(|name| cluster.endpoint(name)).collect::<Vec<_>>().join(",");
+        signal(suspended, Signal::STOP);
+        let renew = || {
+            eventually("the lease is renewed", || {
+                let once = ["lease", "keep-alive", &id, "--once", "--endpoints", &others];
+                crate::common::driftless(once).status.success().then_some(())
+            });
+        };
+        let began = Instant::now();
+        while began.elapsed() < Duration::from_secs(5) {
+            renew();
+            sleep(Duration::from_millis(300));
+        }
+        signal(suspended, Signal::CONT);
+        renew();
+        let resumed = Instant::now();
+        while resumed.elapsed() < Duration::from_secs(2) {
+            assert!(exists(&cluster, "k"));
+        }
+        let last = Instant::now();
+        eventually("the lease ends", || (!exists(&cluster, "k")).then_some(()));
+        // The last renewal was up to two seconds before.
+        assert!(last.elapsed() < Duration::from_secs(4), "{:?}", last.elapsed());
+    }
+}
+
+/// Every member counts the leases that have expired.
+#[test]
+fn leases_that_are_not_renewed_end_in_time() {
+    let cluster = cluster();
+    for number in 0..20 {
+        grant(&cluster, &format!("k/{number}"), "4");
+    }
+    let granted = Instant::now();
+    for name in ["n1", "n2", "n3"] {
+        let expired =
+            || metric(&cluster.endpoint(name), "etcd_debugging_server_lease_expired_total");
+        eventually("all leases have ended", || (expired() == Some(20)).then_some(()));
+    }
+    assert!(granted.elapsed() < Duration::from_secs(6), "{:?}", granted.elapsed());
+    assert_eq!(cluster.exec(&["get", "--prefix", "k/", "--count"]), "0\n");
+}

@@ -1,0 +1,115 @@
+//! `driftless lock` and `driftless elect` with a cluster of real processes.
+
+use crate::common::cluster::Cluster;
+use crate::common::{DRIFTLESS, LoggedProcess, command, is_alive, signal};
+use rustix::process::Signal;
+use std::io::Write as _;
+use std::process::{Command, Stdio};
+
+/// A command for the members that run now.
+fn with(cluster: &Cluster, name: &str, arguments: &[&str]) -> Command {
+    let mut with = command(DRIFTLESS);
+    with.args([name, "--endpoints", &cluster.client().endpoints]).args(arguments);
+    with
+}
+
+fn keys(cluster: &Cluster, prefix: &str) -> Vec<String> {
+    let keys = cluster.exec(&["get", "--prefix", prefix, "--keys-only"]);
+    keys.lines().map(str::to_owned).collect()
+}
+
+#[test]
+fn a_command_runs_while_it_holds_the_lock() {
+    let cluster = Cluster::of_three();
+    let script = "echo $ETCD_LOCK_KEY $ETCD_LOCK_REV; exit 7";
+    let output = with(&cluster, "lock", &["l", "sh", "-c", script]).output().unwrap();
+    let text = String::from_utf8(output.stdout).unwrap();
+    assert_eq!(output.status.code(), Some(7), "{text}");
+    let (key, token) = text.trim().split_once(' ').expect("two variables");
+    assert!(key.starts_with("l/") && token.parse::<u64>().unwrap() > 1, "{text}");
+    assert_eq!(keys(&cluster, "l/"), [""; 0]);
+    let output = with(&cluster, "lock", &["l", "/no/such/program"]).output().unwrap();
+    assert_eq!(output.status.code(), Some(1));
+    assert_eq!(keys(&cluster, "l/"), [""; 0]);
+}
+
+/// Starts a child, an orphan and a process in a session of its own, which each print their ID.
+const JOB: &str = "work='echo pid $$; exec sleep 60'
+    (sh -c \"$work\" &)
+    setsid sh -c \"$work\" &
+    sh -c \"$work\"; true";
+
+#[test]
+fn all_processes_of_a_command_end_before_the_lock_is_left() {
+    let cluster = Cluster::of_three();
+    for is_lost in [true, false] {
+        let mut holder =
+            LoggedProcess::spawn(with(&cluster, "lock", &["--ttl", "6", "l", "sh", "-c", JOB]));
+        let pids = [(); 3].map(|()| holder.expect("pid ")[4..].parse::<i32>().unwrap());
+        if is_lost {
+            cluster.exec(&["lease", "revoke", &keys(&cluster, "l/")[0][2..]]);
+        } else {
+            signal(holder.pid(), Signal::TERM);
+        }
+        crate::common::eventually("the holder ends", || (!is_alive(holder.pid())).then_some(()));
+        assert_eq!(pids.map(is_alive), [false; 3]);
+        assert_eq!(holder.ended().code(), Some(if is_lost { 1 } else { 128 + 15 }));
+    }
+}
+
+#[test]
+fn a_command_can_read_from_the_terminal() {
+    if command("script").arg("--version").output().is_err() {
+        return eprintln!("SKIPPED: the terminal needs `script` from util-linux");
+    }
+    let cluster = Cluster::of_three();
+    let endpoints = cluster.client().endpoints;
+    let job = "read code </dev/tty; exit $code";
+    let line = format!("'{DRIFTLESS}' lock --endpoints {endpoints} l sh -c '{job}'");
+    let mut script = command("script");
+    script.args(["-qec", &line, "/dev/null"]).stdin(Stdio::piped()).stdout(Stdio::null());
+    let mut terminal = script.spawn().unwrap();
+    terminal.stdin.as_ref().unwrap().write_all(b"7\n").unwrap();
+    let status = crate::common::eventually("the command ends", || terminal.try_wait().unwrap());
+    assert_eq!(status.code(), Some(7));
+}
+
+/// One client holds the lock and another waits while the leader is killed.
+#[test]
+fn waiting_survives_the_death_of_the_leader() {
+    let mut cluster = Cluster::of_three();
+    let mut holder = LoggedProcess::spawn(with(&cluster, "lock", &["--ttl", "20", "l"]));
+    holder.expect("l/");
+    let mut waiter = LoggedProcess::spawn(with(&cluster, "lock", &["--ttl", "20", "l"]));
+    crate::common::eventually("the second client waits", || {
+        (keys(&cluster, "l/").len() == 2).then_some(())
+    });
+    let leader = cluster.leader();
+    cluster.kill(&leader);
+    cluster.exec(&["put", "k", "v"]);
+    signal(holder.pid(), Signal::INT);
+    assert!(holder.ended().success());
+    waiter.expect("l/");
+    assert_eq!(keys(&cluster, "l/").len(), 1);
+    signal(waiter.pid(), Signal::TERM);
+    assert!(waiter.ended().success());
+    assert_eq!(keys(&cluster, "l/"), [""; 0]);
+}
+
+#[test]
+fn others_see_the_leader_of_an_election() {
+    let cluster = Cluster::of_three();
+    let mut listener = LoggedProcess::spawn(with(&cluster, "elect", &["--listen", "e"]));
+    let mut first = LoggedProcess::spawn(with(&cluster, "elect", &["e", "host-1"]));
+    first.expect("host-1");
+    listener.expect("host-1");
+    let mut second = LoggedProcess::spawn(with(&cluster, "elect", &["e", "host-2"]));
+    crate::common::eventually("the second client waits", || {
+        (keys(&cluster, "e/").len() == 2).then_some(())
+    });
+    signal(first.pid(), Signal::TERM);
+    second.expect("host-2");
+    listener.expect("host-2");
+    signal(second.pid(), Signal::TERM);
+    assert!(second.ended().success());
+}

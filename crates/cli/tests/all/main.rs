@@ -1,0 +1,31 @@
+//! The `driftless` command, with real processes.
+#![allow(clippy::unwrap_used, reason = "what fails here fails the test")]
+
+mod access_log;
+mod backup;
+mod bad_input;
+mod client;
+mod command_line;
+mod common;
+mod continuous_backup;
+mod damage;
+mod etcdctl;
+mod follow;
+mod full_disk;
+mod in_place_of_etcd;
+mod lease_expiry;
+mod leases;
+mod locks;
+mod maintenance;
+mod members;
+mod phases;
+mod quiescence;
+mod released;
+mod replace_etcd;
+mod restarts;
+mod restores;
+mod supervisor;
+mod torture;
+mod up;
+mod witness;
+mod zones;

@@ -1,0 +1,82 @@
+//! A member under a service manager: the notifications, a clean stop, and the exit codes.
+
+use crate::common::cluster::Cluster;
+use crate::common::{TIMEOUT, signal, succeeded};
+use rustix::process::Signal;
+use std::os::linux::net::SocketAddrExt as _;
+use std::os::unix::net::{SocketAddr, UnixDatagram};
+
+/// Waits for this notification to the service manager.
+#[track_caller]
+fn notifications_until(manager: &UnixDatagram, last: &str) -> Vec<String> {
+    let mut states = Vec::new();
+    while states.last().is_none_or(|state| state != last) {
+        let mut state = [0; 4096];
+        let length = manager.recv(&mut state).unwrap_or_else(|error| {
+            panic!("{last} was not received after {states:?}: {error}");
+        });
+        states.push(String::from_utf8_lossy(&state[..length]).into_owned());
+    }
+    states
+}
+
+#[test]
+fn the_service_manager_is_notified_of_start_and_stop() {
+    let cluster = Cluster::of(1);
+    let path = cluster.home.path().join("notify");
+    let name = format!("driftless-test-{}", std::process::id());
+    let sockets = [
+        (SocketAddr::from_pathname(&path), path.display().to_string()),
+        (SocketAddr::from_abstract_name(&name), format!("@{name}")),
+    ];
+    // The second start uses the data of the first.
+    for (address, variable) in sockets {
+        let manager = UnixDatagram::bind_addr(&address.expect("valid")).expect("free address");
+        manager.set_read_timeout(Some(TIMEOUT)).expect("nonzero timeout");
+        let mut serve = cluster.command("n1", "new", &cluster.initial_cluster(1), &[]);
+        let mut member = crate::common::LoggedProcess::spawn({
+            serve.env("NOTIFY_SOCKET", variable);
+            serve
+        });
+        let states = notifications_until(&manager, "READY=1");
+        assert!(states[0].starts_with("EXTEND_TIMEOUT_USEC="), "{states:?}");
+        let client = crate::common::Client { endpoints: cluster.endpoint("n1") };
+        succeeded(&client.run(&["put", "served", "at once", "--timeout", "1"]));
+        signal(member.pid(), Signal::TERM);
+        assert_eq!(notifications_until(&manager, "STOPPING=1").len(), 1);
+        assert!(member.ended().success());
+    }
+}
+
+#[test]
+fn a_stopping_leader_transfers_its_leadership() {
+    let mut cluster = Cluster::of_three();
+    let leader = cluster.leader();
+    signal(cluster.process(&leader).pid(), Signal::TERM);
+    let process = cluster.process(&leader);
+    assert!(process.ended().success());
+    let text = process.output.join("\n");
+    assert!(text.contains("transferred leadership to member"), "{text}");
+}
+
+/// Exit code 2 means that a restart does not help, 1 that it may.
+#[test]
+fn the_exit_code_distinguishes_configuration_errors_from_failures() {
+    let mut cluster = Cluster::of(2);
+    let all = cluster.initial_cluster(1);
+    let code = |cluster: &Cluster, name: &str, more: &[&str]| {
+        let output = cluster.command(name, "new", &all, more).output().expect("program is built");
+        (output.status.code(), String::from_utf8_lossy(&output.stderr).into_owned())
+    };
+    for wrong in
+        [&["--no-such-option"][..], &["--election-timeout", "soon"], &["--key-file", "server.key"]]
+    {
+        let (code, text) = code(&cluster, "n1", wrong);
+        assert_eq!(code, Some(2), "{wrong:?}: {text}");
+    }
+    cluster.start("n1", "new", &all, &[]);
+    cluster.expect_ready("n1");
+    // Its ports and its directory are free once the other process has ended.
+    let (code, text) = code(&cluster, "n1", &[]);
+    assert_eq!(code, Some(1), "{text}");
+}

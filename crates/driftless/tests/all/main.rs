@@ -1,0 +1,15 @@
+//! The library, with real threads, sockets and files.
+#![allow(clippy::unwrap_used, reason = "what fails here fails the test")]
+
+mod cluster;
+mod full_disk;
+mod leader_requests;
+mod local;
+mod long_batches;
+mod members;
+mod separate_bootstrap;
+mod settings;
+mod start;
+mod support;
+mod tls;
+mod versions;

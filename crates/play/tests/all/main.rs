@@ -1,0 +1,6 @@
+//! The engine of the page.
+#![allow(clippy::unwrap_used, reason = "what fails here fails the test")]
+
+mod limits;
+mod moments;
+mod scenes;

@@ -1,0 +1,176 @@
+//! Three members with etcd's TLS options, and a real `etcdctl` if one is installed.
+
+use driftless_server::config::CommandLine;
+use driftless_server::run;
+use driftless_server::tls::testing::{Authority, Issued};
+use driftless_server::tls::{Tls, TlsOptions};
+use std::net::TcpListener;
+use std::path::Path;
+use std::process::Command;
+use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::net::TcpStream;
+use tokio::sync::oneshot;
+
+struct Member {
+    client: u16,
+    peer: u16,
+    metrics: u16,
+}
+
+/// A running member. It stops when the sender is dropped.
+type Running = (oneshot::Sender<()>, JoinHandle<()>);
+
+fn free_ports() -> Vec<Member> {
+    let listeners: Vec<TcpListener> =
+        (0..9).map(|_| TcpListener::bind("127.0.0.1:0").unwrap()).collect();
+    let port = |at: usize| listeners[at].local_addr().unwrap().port();
+    (0..3).map(|n| Member { client: port(n), peer: port(n + 3), metrics: port(n + 6) }).collect()
+}
+
+fn start(at: usize, members: &[Member], home: &Path, tls: &[String]) -> Running {
+    let Member { client, peer, metrics } = members[at];
+    let initial: Vec<String> =
+        (0..).zip(members).map(|(n, m)| format!("m{n}=https://127.0.0.1:{}", m.peer)).collect();
+    let mut arguments = vec![
+        format!("--name=m{at}"),
+        format!("--data-dir={}", home.join(format!("m{at}")).display()),
+        format!("--listen-client-urls=https://127.0.0.1:{client}"),
+        format!("--advertise-client-urls=https://127.0.0.1:{client}"),
+        format!("--listen-peer-urls=https://127.0.0.1:{peer}"),
+        format!("--initial-advertise-peer-urls=https://127.0.0.1:{peer}"),
+        format!("--listen-metrics-urls=http://127.0.0.1:{metrics}"),
+        format!("--initial-cluster={}", initial.join(",")),
+    ];
+    arguments.extend_from_slice(tls);
+    let CommandLine::Serve(config) = CommandLine::read(arguments, []).unwrap() else {
+        panic!("the options start a member");
+    };
+    let (stop, stopped) = oneshot::channel();
+    let member = std::thread::spawn(move || {
+        let stopped = async { drop(stopped.await) };
+        run(*config, stopped).unwrap();
+    });
+    (stop, member)
+}
+
+async fn get(
+    mut stream: impl AsyncRead + AsyncWrite + Unpin,
+    path: &str,
+) -> std::io::Result<String> {
+    let request = format!("GET {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n");
+    stream.write_all(request.as_bytes()).await?;
+    let mut response = String::new();
+    stream.read_to_string(&mut response).await?;
+    Ok(response)
+}
+
+/// Waits until the member is healthy.
+async fn is_healthy(port: u16, tls: Option<&Tls>) {
+    let deadline = Instant::now() + Duration::from_secs(60);
+    loop {
+        let health = async {
+            let stream = TcpStream::connect(("127.0.0.1", port)).await?;
+            match tls {
+                Some(tls) => get(tls.connect(stream, "127.0.0.1:1").await?, "/health").await,
+                None => get(stream, "/health").await,
+            }
+        };
+        match health.await {
+            Ok(response) if response.contains("\"health\":\"true\"") => return,
+            health => assert!(Instant::now() < deadline, "{health:?}"),
+        }
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+}
+
+/// Runs `$ETCDCTL` or `etcdctl`. `None` if it is not installed.
+fn etcdctl(port: u16, files: &[(&str, &Path)], arguments: &[&str]) -> Option<(bool, String)> {
+    let program = std::env::var_os("ETCDCTL").unwrap_or_else(|| "etcdctl".into());
+    let mut command = Command::new(program);
+    command.env("ETCDCTL_API", "3").arg(format!("--endpoints=https://127.0.0.1:{port}"));
+    for (option, path) in files {
+        command.arg(format!("--{option}={}", path.display()));
+    }
+    let Ok(output) = command.arg("--command-timeout=5s").args(arguments).output() else {
+        eprintln!("SKIPPED: there is no etcdctl on this machine (Debian: etcd-client)");
+        return None;
+    };
+    let is_accepted = output.status.success();
+    let text = if is_accepted { output.stdout } else { output.stderr };
+    Some((is_accepted, String::from_utf8_lossy(&text).into_owned()))
+}
+
+#[tokio::test]
+async fn members_and_clients_are_authenticated() {
+    let home = tempfile::tempdir().unwrap();
+    let authority = Authority::new(&home.path().join("clients"));
+    let peers = Authority::new(&home.path().join("peers"));
+    let option = |name, path: &Path| format!("--{name}={}", path.display());
+    let members = free_ports();
+    let running: Vec<Running> = (0..3)
+        .map(|at| {
+            let name = format!("m{at}");
+            let (server, peer) =
+                (authority.issue(&name, &["127.0.0.1"]), peers.issue(&name, &["127.0.0.1"]));
+            let tls = [
+                option("cert-file", &server.certificate),
+                option("key-file", &server.key),
+                option("trusted-ca-file", &authority.certificate()),
+                "--client-cert-auth".to_owned(),
+                option("peer-cert-file", &peer.certificate),
+                option("peer-key-file", &peer.key),
+                option("peer-trusted-ca-file", &peers.certificate()),
+                "--peer-client-cert-auth".to_owned(),
+            ];
+            start(at, &members, home.path(), &tls)
+        })
+        .collect();
+    let Issued { certificate, key, .. } = authority.issue("client", &[]);
+    let trusted = authority.certificate();
+    let tls = Tls::load(TlsOptions::mutual(&certificate, &key, &trusted)).unwrap();
+    for member in &members {
+        is_healthy(member.client, Some(&tls)).await;
+        is_healthy(member.metrics, None).await;
+    }
+
+    let files = [("cacert", &*trusted), ("cert", &*certificate), ("key", &*key)];
+    let port = members[0].client;
+    if let Some(put) = etcdctl(port, &files, &["put", "greeting", "hello"]) {
+        assert_eq!(put, (true, "OK\n".to_owned()));
+        let got = etcdctl(members[1].client, &files, &["get", "greeting"]);
+        assert_eq!(got, Some((true, "greeting\nhello\n".to_owned())));
+        let (is_accepted, text) = etcdctl(port, &files[..1], &["get", "greeting"]).unwrap();
+        assert!(!is_accepted, "a client without a certificate is accepted: {text}");
+    }
+    for (stop, member) in running {
+        drop(stop);
+        member.join().unwrap();
+    }
+}
+
+#[tokio::test]
+async fn self_signed_certificates_are_created_once() {
+    let home = tempfile::tempdir().unwrap();
+    let members = &free_ports()[..1];
+    let certificate = home.path().join("m0/fixtures/client/cert.pem");
+    let mut created = None;
+    for _ in 0..2 {
+        let options = ["--auto-tls".to_owned(), "--peer-auto-tls".to_owned()];
+        let (stop, member) = start(0, members, home.path(), &options);
+        is_healthy(members[0].metrics, None).await;
+        let mut options = TlsOptions::default();
+        options.trusted_ca_file = Some(certificate.clone());
+        is_healthy(members[0].client, Some(&Tls::load(options).unwrap())).await;
+        let content = std::fs::read(&certificate).unwrap();
+        assert_eq!(*created.get_or_insert_with(|| content.clone()), content);
+        if let Some(put) =
+            etcdctl(members[0].client, &[("cacert", &certificate)], &["put", "k", "v"])
+        {
+            assert_eq!(put, (true, "OK\n".to_owned()));
+        }
+        drop(stop);
+        member.join().unwrap();
+    }
+}

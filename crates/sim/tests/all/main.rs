@@ -1,0 +1,7 @@
+//! Simulations of whole clusters.
+#![allow(clippy::unwrap_used, reason = "what fails here fails the test")]
+
+mod mutations;
+mod simulations;
+mod support;
+mod witnesses;

@@ -1,0 +1,292 @@
+//! Mutations of the simulated host. Each must be detected within a maximum number of
+//! simulations. For those that are listed in `docs/contributors/faults.md` the test prints a row
+//! for `cargo xtask mutations`.
+
+use crate::support::Clients;
+use driftless_sim::plan::{Fault, PlannedFault, Sabotage, Target};
+use driftless_sim::shrink::shrink;
+use driftless_sim::{Plan, Property, World};
+
+/// The plan of `seed` with a mutation, and the settings that the mutation needs to have an
+/// effect.
+fn plan(sabotage: Sabotage, seed: u64) -> Plan {
+    // A simulation that does not recover from its mutation should end soon.
+    let settle_us = 20_000_000;
+    let mut plan = Plan { sabotage: Some(sabotage), settle_us, ..Plan::draw(seed) };
+    match sabotage {
+        Sabotage::HideWipe if plan.members > 2 => {
+            // Usually the peers detect it. So all disks are lost, one after the other.
+            for member in 1..=plan.members {
+                let fault =
+                    Fault::WipeDisk { target: Target::Member(member), is_replacement: false };
+                let at_us = plan.active_us * member / (plan.members + 1);
+                plan.faults.push(PlannedFault { at_us, fault });
+            }
+            plan.loses_disks = true;
+        }
+        Sabotage::StopClocks => suspend_leaders(&mut plan),
+        Sabotage::CompleteByIndex => isolate_leaders(&mut plan, 60),
+        // Without pre-votes there are rival candidates.
+        Sabotage::Misroute => {
+            plan.pre_vote = false;
+            isolate_leaders(&mut plan, 1);
+        }
+        _ => {}
+    }
+    plan
+}
+
+/// Causes one election after another, with writes of the last leader still in progress on slow
+/// disks.
+fn isolate_leaders(plan: &mut Plan, disk_slowness: u64) {
+    plan.think_us_max = 20_000;
+    plan.disk_us_max = 15_000;
+    plan.election_timeout_us = 150_000;
+    plan.heartbeat_interval_us = 30_000;
+    for second in 1..plan.active_us / 1_000_000 {
+        let at_us = second * 1_000_000;
+        let target = Target::Leader(1);
+        let fault = Fault::Isolate { target, for_us: 500_000 };
+        plan.faults.push(PlannedFault { at_us, fault });
+        for target in (1..=plan.members).map(Target::Member) {
+            let fault = Fault::SlowDisk { target, factor: disk_slowness, for_us: 1_000_000 };
+            plan.faults.push(PlannedFault { at_us, fault });
+        }
+    }
+}
+
+/// Suspends leaders that hold a lease for as long as it takes to elect others.
+fn suspend_leaders(plan: &mut Plan) {
+    plan.lease_drift_ppm = Some(200);
+    plan.clock_rates_ppm.fill(1_000_000);
+    let is_clock_rate = |planned: &PlannedFault| matches!(planned.fault, Fault::ClockRate { .. });
+    plan.faults.retain(|planned| !is_clock_rate(planned));
+    for second in (1..plan.active_us / 1_000_000).step_by(3) {
+        let fault = Fault::Suspend { target: Target::Leader(1), for_us: 2_000_000 };
+        plan.faults.push(PlannedFault { at_us: second * 1_000_000, fault });
+    }
+}
+
+/// Runs simulations with a mutation until one of them violates an expected property. Returns
+/// its plan.
+fn detect(
+    sabotage: Sabotage,
+    unchecked: &[Property],
+    seeds: u64,
+    is_expected: impl Fn(Property) -> bool,
+) -> (Plan, Property) {
+    let mut others = Vec::new();
+    for seed in 0..seeds {
+        let plan = Plan { unchecked: unchecked.to_vec(), ..plan(sabotage, seed) };
+        match World::new(plan.clone(), Clients::default()).run().failure {
+            Some(failure) if is_expected(failure.property) => return (plan, failure.property),
+            failure => others.extend(failure.map(|failure| failure.property)),
+        }
+    }
+    panic!(
+        "{sabotage:?} was not detected with {seeds} seeds; unchecked: {unchecked:?}; other \
+         violations: {others:?}"
+    );
+}
+
+/// A mutation, and the expected results.
+struct Mutation {
+    sabotage: Sabotage,
+    /// Its numbers in `docs/contributors/faults.md`, with the description of each.
+    rows: &'static [(u8, &'static str)],
+    /// The properties that may be violated first.
+    violates: &'static [Property],
+    /// The maximum number of seeds until it is detected.
+    seeds: u64,
+}
+
+const fn mutation(
+    sabotage: Sabotage,
+    rows: &'static [(u8, &'static str)],
+    violates: &'static [Property],
+    seeds: u64,
+) -> Mutation {
+    Mutation { sabotage, rows, violates, seeds }
+}
+
+const ACKNOWLEDGES_EARLY: &[(u8, &str)] = &[
+    (4, "a record is reported as durable before it is written, and a follower acknowledges it"),
+    (5, "a record is reported as durable before it is written, and a leader counts itself"),
+    (38, "a record is reported as durable before it is written, and its entries are applied"),
+];
+
+const MUTATIONS: &[Mutation] = &[
+    mutation(Sabotage::DropSyncs, &[], &[Property::Starts, Property::DurableSurvives], 20),
+    mutation(
+        Sabotage::ForgetVote,
+        &[(2, "the vote is not persisted, and lost at a restart")],
+        &[Property::HardStateMonotonic, Property::ElectionSafety],
+        20,
+    ),
+    mutation(
+        Sabotage::ForgetTerm,
+        &[(3, "the term is not persisted, and lost at a restart")],
+        &[Property::HardStateMonotonic, Property::ElectionSafety],
+        20,
+    ),
+    mutation(
+        Sabotage::ReadWithoutBarrier,
+        &[(19, "reads are served without confirming the leadership")],
+        &[Property::Linearizable],
+        20,
+    ),
+    mutation(Sabotage::ApplyTwice, &[], &[Property::Linearizable, Property::SameState], 20),
+    mutation(Sabotage::SkipApply, &[], &[Property::Linearizable, Property::SameState], 20),
+    mutation(
+        Sabotage::AcknowledgeEarly,
+        ACKNOWLEDGES_EARLY,
+        &[Property::CommittedIsDurable, Property::AppliedIsDurable],
+        20,
+    ),
+    mutation(Sabotage::SwallowAnswer, &[], &[Property::AnsweredOnce], 20),
+    mutation(
+        Sabotage::HideDrift,
+        &[(22, "leases ignore clock drift: one clock runs four times slower than the others")],
+        &[Property::OneLease],
+        200,
+    ),
+    mutation(
+        Sabotage::StopClocks,
+        &[(22, "clocks stop while a machine is suspended, so its lease does not expire")],
+        &[Property::OneLease],
+        100,
+    ),
+    mutation(Sabotage::OneZone, &[], &[Property::CommittedIsDurable], 100),
+    mutation(
+        Sabotage::HideWipe,
+        &[(28, "a member with a wiped disk returns under its old incarnation")],
+        &[Property::LeaderCompleteness, Property::CommittedIsDurable],
+        1_000,
+    ),
+    mutation(
+        Sabotage::PurgeEarly,
+        &[(24, "the log is purged before the snapshot is durable, and the power fails in between")],
+        &[Property::Starts, Property::DurableSurvives],
+        100,
+    ),
+    mutation(
+        Sabotage::SnapshotWithOldSidecar,
+        &[(25, "a snapshot lacks the newest sessions and members")],
+        &[Property::StateMachineSafety, Property::AppliedAtMostOnce],
+        20,
+    ),
+    mutation(
+        Sabotage::SnapshotWithoutMembership,
+        &[(25, "a snapshot contains the founding membership instead of the current one")],
+        &[Property::MembershipInForce],
+        100,
+    ),
+    mutation(
+        Sabotage::CompleteByIndex,
+        &[(26, "the log matches completed writes by their index")],
+        &[Property::CommittedIsDurable, Property::AppliedIsDurable],
+        400,
+    ),
+    mutation(
+        Sabotage::CompleteAhead,
+        &[(27, "a write is reported as complete when the previous one completes")],
+        &[Property::CommittedIsDurable, Property::AppliedIsDurable],
+        20,
+    ),
+    mutation(
+        Sabotage::Misroute,
+        &[(35, "votes also reach members that they are not addressed to")],
+        &[Property::ElectionSafety],
+        100,
+    ),
+    mutation(
+        Sabotage::ForgetMembership,
+        &[(16, "a restart restores the founding membership")],
+        &[Property::MembershipInForce],
+        100,
+    ),
+];
+
+#[test]
+fn every_mutation_is_detected() {
+    for Mutation { sabotage, rows, violates, seeds } in MUTATIONS {
+        let (plan, property) =
+            detect(*sabotage, &[], *seeds, |property| violates.contains(&property));
+        let seed = plan.seed;
+        println!("{sabotage:?} violates {property:?} with seed {seed}, of {seeds} at most");
+        if rows.is_empty() {
+            continue;
+        }
+        let settle_us = Plan::draw(seed).settle_us;
+        let unmutated = Plan { sabotage: None, settle_us, ..plan };
+        let unmutated = World::new(unmutated, Clients::default()).run();
+        assert_eq!(unmutated.failure, None, "without {sabotage:?}");
+        for (number, description) in *rows {
+            println!(
+                "mutation\t{number}\t{description}\tsimulator: {property:?}\t{seeds} seeds\t\
+                 seed {seed}\tthe same seed passes"
+            );
+        }
+    }
+}
+
+/// The properties that need the global state of the simulation.
+const GLOBAL_PROPERTIES: &[Property] = &[
+    Property::AppliedIsDurable,
+    Property::AppliedAtMostOnce,
+    Property::CommittedIsDurable,
+    Property::DurableSurvives,
+    Property::ElectionSafety,
+    Property::HardStateMonotonic,
+    Property::LeaderAppendOnly,
+    Property::LeaderCompleteness,
+    Property::LogMatching,
+    Property::MembershipInForce,
+    Property::OneLease,
+    Property::OneMembershipOpen,
+    Property::ReadIsFresh,
+    Property::SameState,
+    Property::StateMachineSafety,
+];
+
+/// Without the global properties, a mutation that loses writes or returns stale data is visible
+/// in the clients' history.
+#[test]
+fn mutations_are_visible_in_client_histories() {
+    let mutations =
+        [Sabotage::AcknowledgeEarly, Sabotage::HideWipe, Sabotage::SkipApply, Sabotage::HideDrift];
+    for sabotage in mutations {
+        detect(sabotage, GLOBAL_PROPERTIES, 1_000, |property| property == Property::Linearizable);
+    }
+}
+
+/// Each of these properties detects the mutation while all other global ones are disabled.
+#[test]
+fn a_mutation_is_detected_by_several_properties() {
+    for detecting in [
+        Property::AppliedIsDurable,
+        Property::CommittedIsDurable,
+        Property::LeaderCompleteness,
+        Property::StateMachineSafety,
+    ] {
+        let others = GLOBAL_PROPERTIES.iter().copied().filter(|other| *other != detecting);
+        let others: Vec<_> = others.collect();
+        detect(Sabotage::AcknowledgeEarly, &others, 100, |property| property == detecting);
+    }
+}
+
+#[test]
+fn a_failing_simulation_shrinks() {
+    let (plan, property) = detect(Sabotage::DropSyncs, &[], 20, |_| true);
+    let shrunk = shrink(&plan, |_| Clients::default()).expect("the simulation fails");
+    assert_eq!(shrunk.failure.property, property);
+    assert!(shrunk.faults.len() < plan.faults.len(), "{shrunk:?} of {:?}", plan.faults);
+    let failure =
+        |faults: &[usize]| World::new(plan.with_faults(faults), Clients::default()).run().failure;
+    assert_eq!(failure(&shrunk.faults).expect("the shrunk simulation fails"), shrunk.failure);
+    for without in &shrunk.faults {
+        let fewer: Vec<_> = shrunk.faults.iter().copied().filter(|it| it != without).collect();
+        let otherwise = failure(&fewer).is_none_or(|failure| failure.property != property);
+        assert!(otherwise, "fault {without} is not needed: {shrunk:?}");
+    }
+}

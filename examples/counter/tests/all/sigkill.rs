@@ -1,0 +1,245 @@
+//! Three processes count while the leader is killed repeatedly. No acknowledged increment may be
+//! lost, and none may be applied twice.
+
+use std::collections::BTreeSet;
+use std::io::{self, BufRead, BufReader, Write};
+use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::path::PathBuf;
+use std::process::{Child, Command, Stdio};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, mpsc};
+use std::thread;
+use std::time::{Duration, Instant};
+
+const MEMBERS: usize = 3;
+const CLIENTS_EACH: usize = 4;
+const ROUNDS: usize = 5;
+/// No operation of this test takes that long. The test fails after this time.
+const TIMEOUT: Duration = Duration::from_secs(40);
+
+struct Cluster {
+    directory: tempfile::TempDir,
+    peers: Vec<SocketAddr>,
+    clients: Vec<SocketAddr>,
+    processes: Vec<Option<Child>>,
+}
+
+impl Cluster {
+    fn start() -> Self {
+        let addresses = free_addresses(2 * MEMBERS);
+        let (peers, clients) = addresses.split_at(MEMBERS);
+        let mut cluster = Self {
+            directory: tempfile::tempdir().unwrap(),
+            peers: peers.to_vec(),
+            clients: clients.to_vec(),
+            processes: (0..MEMBERS).map(|_| None).collect(),
+        };
+        for member in 0..MEMBERS {
+            cluster.start_member(member);
+        }
+        cluster
+    }
+
+    /// Starts a member, and waits until it accepts clients.
+    fn start_member(&mut self, member: usize) {
+        let peers: Vec<String> = self.peers.iter().map(SocketAddr::to_string).collect();
+        let directory: PathBuf = self.directory.path().join(member.to_string());
+        let mut process = Command::new(env!("CARGO_BIN_EXE_counter"))
+            .arg((member + 1).to_string())
+            .arg(peers.join(","))
+            .arg(self.clients[member].to_string())
+            .arg(directory)
+            .stdout(Stdio::piped())
+            .spawn()
+            .unwrap();
+        let mut line = String::new();
+        let stdout = process.stdout.take().unwrap();
+        BufReader::new(stdout).read_line(&mut line).unwrap();
+        self.processes[member] = Some(process);
+        assert_eq!(line, "ready\n");
+    }
+
+    /// Kills a member with SIGKILL.
+    fn kill(&mut self, member: usize) {
+        let mut process = self.processes[member].take().unwrap();
+        process.kill().unwrap();
+        process.wait().unwrap();
+    }
+
+    fn request(&self, member: usize, what: &str) -> u64 {
+        let answer = Connection::open(self.clients[member]).unwrap().request(what).unwrap();
+        answer.parse().unwrap_or_else(|_| panic!("{what}: {answer}"))
+    }
+}
+
+impl Drop for Cluster {
+    fn drop(&mut self) {
+        for process in self.processes.iter_mut().flatten() {
+            let _ = process.kill();
+            let _ = process.wait();
+        }
+    }
+}
+
+/// Addresses with free ports.
+fn free_addresses(count: usize) -> Vec<SocketAddr> {
+    let listeners: Vec<TcpListener> =
+        (0..count).map(|_| TcpListener::bind("127.0.0.1:0").unwrap()).collect();
+    listeners.iter().map(|listener| listener.local_addr().unwrap()).collect()
+}
+
+struct Connection(BufReader<TcpStream>);
+
+impl Connection {
+    fn open(address: SocketAddr) -> io::Result<Self> {
+        let stream = TcpStream::connect(address)?;
+        stream.set_nodelay(true)?;
+        stream.set_read_timeout(Some(TIMEOUT))?;
+        Ok(Self(BufReader::new(stream)))
+    }
+
+    fn request(&mut self, what: &str) -> io::Result<String> {
+        self.0.get_mut().write_all(format!("{what}\n").as_bytes())?;
+        let mut answer = String::new();
+        if self.0.read_line(&mut answer)? == 0 || !answer.ends_with('\n') {
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
+        Ok(answer.trim_end().to_owned())
+    }
+}
+
+/// The result of one request.
+enum ClientResult {
+    /// The increment was acknowledged with this count.
+    Acknowledged { member: usize, count: u64 },
+    /// The connection broke before the reply: the increment may have been applied.
+    Unknown { member: usize },
+    /// The member returned an error.
+    Refused { member: usize, why: String },
+}
+
+/// Sends increments to `member` until `stop` is set.
+fn count(
+    member: usize,
+    address: SocketAddr,
+    stop: &AtomicBool,
+    results: &mpsc::Sender<ClientResult>,
+) {
+    while !stop.load(Ordering::Relaxed) {
+        let Ok(mut connection) = Connection::open(address) else {
+            thread::yield_now(); // The member is not running.
+            continue;
+        };
+        while !stop.load(Ordering::Relaxed) {
+            let outcome = match connection.request("incr") {
+                Ok(answer) => match answer.parse() {
+                    Ok(count) => ClientResult::Acknowledged { member, count },
+                    Err(_) => ClientResult::Refused { member, why: answer },
+                },
+                Err(_) => ClientResult::Unknown { member },
+            };
+            let broken = matches!(outcome, ClientResult::Unknown { .. });
+            let _ = results.send(outcome);
+            if broken {
+                break;
+            }
+        }
+    }
+}
+
+/// The results of all clients, checked as they arrive.
+#[derive(Default)]
+struct Totals {
+    counts: BTreeSet<u64>,
+    unknown: [usize; MEMBERS],
+    kills: [usize; MEMBERS],
+}
+
+impl Totals {
+    /// Adds a result. Returns the member that acknowledged the increment, if any.
+    fn add(&mut self, result: ClientResult) -> Option<usize> {
+        match result {
+            ClientResult::Acknowledged { member, count } => {
+                assert!(self.counts.insert(count), "two increments returned {count}");
+                Some(member)
+            }
+            ClientResult::Unknown { member } => {
+                self.unknown[member] += 1;
+                // Each kill breaks the connection of a client once, and a second time if the client
+                // reconnects before the process has ended.
+                let most = self.kills[member] * CLIENTS_EACH * 2;
+                assert!(self.unknown[member] <= most, "member {} closes connections", member + 1);
+                None
+            }
+            ClientResult::Refused { member, why } => panic!("member {} refused: {why}", member + 1),
+        }
+    }
+
+    /// Waits for `wanted` new acknowledgements from members other than `killed`.
+    fn wait_for(
+        &mut self,
+        wanted: usize,
+        results: &mpsc::Receiver<ClientResult>,
+        killed: Option<usize>,
+    ) {
+        while let Ok(old) = results.try_recv() {
+            self.add(old);
+        }
+        let until = Instant::now() + TIMEOUT;
+        let mut acknowledged = 0;
+        while acknowledged < wanted {
+            let left = until.saturating_duration_since(Instant::now());
+            let result = results.recv_timeout(left).expect("the other members accept increments");
+            if self.add(result).is_some_and(|member| Some(member) != killed) {
+                acknowledged += 1;
+            }
+        }
+    }
+}
+
+#[test]
+fn acknowledged_increments_are_applied_exactly_once() {
+    let mut cluster = Cluster::start();
+    let stop = Arc::new(AtomicBool::new(false));
+    let (sender, results) = mpsc::channel();
+    let mut clients = Vec::new();
+    for member in (0..MEMBERS).flat_map(|member| [member; CLIENTS_EACH]) {
+        let (address, stop, sender) = (cluster.clients[member], stop.clone(), sender.clone());
+        clients.push(thread::spawn(move || count(member, address, &stop, &sender)));
+    }
+    drop(sender);
+
+    let mut totals = Totals::default();
+    let mut member = 0;
+    for _ in 0..ROUNDS {
+        totals.wait_for(100, &results, None);
+        let leader = usize::try_from(cluster.request(member, "leader")).unwrap() - 1;
+        totals.kills[leader] += 1;
+        cluster.kill(leader);
+        // The other members elect a leader and complete the pending requests.
+        totals.wait_for(100, &results, Some(leader));
+        cluster.start_member(leader);
+        member = (leader + 1) % MEMBERS;
+    }
+    totals.wait_for(100, &results, None);
+    stop.store(true, Ordering::Relaxed);
+    for client in clients {
+        client.join().unwrap();
+    }
+    for result in results {
+        totals.add(result);
+    }
+
+    let acknowledged = totals.counts.len() as u64;
+    let counted = cluster.request(0, "get");
+    for member in 1..MEMBERS {
+        assert_eq!(cluster.request(member, "get"), counted, "member {}", member + 1);
+    }
+    let unknown = totals.unknown.iter().sum::<usize>() as u64;
+    assert!(unknown > 0, "no request was interrupted, so the kills had no effect");
+    assert!(totals.counts.last().is_some_and(|last| *last <= counted));
+    assert!(
+        (acknowledged..=acknowledged + unknown).contains(&counted),
+        "{counted} counted, {acknowledged} acknowledged, {unknown} unknown"
+    );
+}
