@@ -13,7 +13,7 @@ const TESTS: &str = "interop/tests";
 const INTRODUCTION: &str = "\
 # Differences from etcd
 
-Driftless has the API of etcd 3.7: existing clients, `etcdctl` and etcd's options work as they are. This page lists every known difference.
+Driftless has the API of etcd 3.7, for its clients and `etcdctl`, and reads its options. This page lists every known difference.
 [Beyond etcd](beyond-etcd.md) describes what Driftless offers in addition.
 
 One rule explains most differences for users and roles: no answer reveals what a plain read by the same user would refuse.
