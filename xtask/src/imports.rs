@@ -98,6 +98,12 @@ const PACKAGES: &[PackageRule] = &[
         imports: &[],
     },
     PackageRule {
+        name: "driftless-member",
+        folder: "crates/member",
+        what: "what a server starts from: data directory, value file, initial cluster",
+        imports: &["driftless", "driftless-kv"],
+    },
+    PackageRule {
         name: "driftless-server",
         folder: "crates/server",
         what: "the etcd v3 API over `kv` on `driftless`",
@@ -106,6 +112,7 @@ const PACKAGES: &[PackageRule] = &[
             "driftless-kv",
             "driftless-etcd-files",
             "driftless-http2",
+            "driftless-member",
             "driftless-tls",
         ],
     },

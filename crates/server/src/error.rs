@@ -2,9 +2,10 @@
 
 use crate::config::{ConfigError, Url};
 use driftless::{LookupError, NodeFailure, OpenError, StartError, StopReason};
+use driftless_member::data_dir::DataDirError;
 use std::fmt;
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// Why a member did not start, or stopped.
 #[derive(Debug)]
@@ -97,6 +98,18 @@ impl fmt::Display for ServeError {
 impl std::error::Error for ServeError {}
 
 impl ServeError {
+    /// The error for a data directory in which the member cannot start.
+    pub(crate) fn of_data_dir(directory: &Path, error: DataDirError) -> Self {
+        let directory = directory.to_owned();
+        Self::from(match error {
+            DataDirError::EtcdData => OriginError::EtcdData { directory },
+            DataDirError::MixedData => OriginError::MixedData { directory },
+            DataDirError::MemberFolderChanged => OriginError::MemberFolderChanged { directory },
+            DataDirError::FilesMissing => OriginError::FilesMissing { directory },
+            DataDirError::Open(error) => return Self::Start(StartError::Data { directory, error }),
+        })
+    }
+
     /// Whether the log is damaged beyond what other members can repair: see
     /// [`DATA_LOST`](crate::DATA_LOST).
     pub fn is_data_lost(&self) -> bool {
@@ -318,3 +331,21 @@ impl fmt::Display for OriginError {
 }
 
 impl std::error::Error for OriginError {}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_refused_data_directory_is_explained() {
+        for (error, words) in [
+            (DataDirError::EtcdData, "belongs to etcd"),
+            (DataDirError::MixedData, "data of Driftless (driftless) and of etcd"),
+            (DataDirError::MemberFolderChanged, "member was deleted, replaced or written by etcd"),
+            (DataDirError::FilesMissing, "they are missing"),
+        ] {
+            let text = ServeError::of_data_dir(Path::new("data"), error).to_string();
+            assert!(text.contains(words), "{text}");
+        }
+    }
+}

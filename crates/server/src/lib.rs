@@ -14,7 +14,6 @@ mod client;
 mod command;
 pub mod config;
 pub mod convert;
-mod data_dir;
 mod edge;
 mod error;
 mod escape;
@@ -30,17 +29,16 @@ pub mod pb;
 mod serve;
 pub mod service;
 mod status;
-mod value_file;
 mod yielding;
 
 pub use backend::{Backend, LeaderRequestHandler};
 pub use command::{DATA_LOST, WRONG_CONFIGURATION, serve_command};
 #[doc(hidden)]
-pub use data_dir::RestoreTarget;
-#[doc(hidden)]
 pub use driftless::RealDisk;
 pub use driftless::{RecoverError, Recovered, recover};
 pub use driftless_etcd_files as etcd_files;
+#[doc(hidden)]
+pub use driftless_member::data_dir::RestoreTarget;
 pub use driftless_tls as tls;
 pub use edge::{
     ClientPort, ConnectionLimits, Encryption, HttpAccess, Listener, UnixSocket, Wire,

@@ -2,7 +2,6 @@
 //! is empty, from its options or from the members of the cluster that it joins.
 
 use crate::config::{Bootstrap, InitialCluster, InitialMember, MemberConfig, Url};
-use crate::data_dir::DataDir;
 use crate::error::{OriginError, ServeError};
 use crate::pb;
 use crate::service::{Identity, urls_of};
@@ -10,6 +9,7 @@ use driftless::StartMode;
 use driftless::{
     ClusterId, Found, LookupError, MemberKind, NodeId, Tls, lookup_with_tls, owner_of,
 };
+use driftless_member::data_dir::DataDir;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};

@@ -16,19 +16,19 @@ mod tls;
 
 use crate::access_log::AccessLog;
 use crate::config::MemberConfig;
-use crate::data_dir::DataDir;
 use crate::edge::{ConnectionLimits, HttpAccess, serve_connections_on};
 use crate::error::ServeError;
 use crate::metrics::Metrics;
 use crate::origin::{Origin, origin};
 use crate::service::{ETCD_VERSION, Limits, Services};
-use crate::value_file::Evictor;
 use announce::{log_leader_changes, log_peer_addresses};
 use client_threads::ClientThreads;
 use driftless::{
     Binder, Builder, ClusterId, NodeFailure, NodeId, NodeOptions, StopReason, Version,
 };
 use driftless_kv::Store;
+use driftless_member::data_dir::DataDir;
+use driftless_member::value_file::Evictor;
 use handover::hand_over;
 use ignored::ignored_options;
 use listen::{connections_possible, listen};
@@ -79,7 +79,8 @@ pub async fn serve(
     let supervisor = Supervisor::of_environment();
     let mut terminate = signal(SignalKind::terminate()).map_err(ServeError::System)?;
     let mut interrupt = signal(SignalKind::interrupt()).map_err(ServeError::System)?;
-    let data_dir = DataDir::open(&config.data_dir)?;
+    let unusable = |error| ServeError::of_data_dir(&config.data_dir, error);
+    let data_dir = DataDir::open(&config.data_dir).map_err(unusable)?;
     let tls = MemberTls::load(&config)?;
     let auth = config.auth.load().map_err(ServeError::Config)?;
     let Origin { identity, start_mode, is_witness, addresses, unassigned } =
@@ -119,7 +120,7 @@ pub async fn serve(
     };
     let ids = (ClusterId(identity.cluster_id), NodeId(identity.member_id));
     let options = NodeOptions { witness: is_witness, ..node_options(&config, ids.1) };
-    data_dir.claim()?;
+    data_dir.claim().map_err(unusable)?;
     let (store, files) = (Store::new(), data_dir.files());
     let evictor = config.value_cache_bytes.map(|bytes| Evictor::start(&store, &files, bytes));
     let _evictor = evictor.transpose().map_err(ServeError::System)?;

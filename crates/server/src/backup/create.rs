@@ -2,12 +2,12 @@
 
 use super::{Backup, BackupError, auth};
 use crate::config::{ConfigError, InitialCluster, InitialMember, Url};
-use crate::data_dir::RestoreTarget;
 use driftless::NodeId;
 use driftless::machine::{AppliedPosition, Batch, StateMachine as _};
 use driftless::raft::Membership;
 use driftless_etcd_files::schema::Member;
 use driftless_kv::{Command, MemberAttributes, MemberIntent, Store};
+use driftless_member::data_dir::RestoreTarget;
 use std::collections::BTreeMap;
 use std::path::Path;
 

@@ -3,10 +3,11 @@
 use super::database::DatabaseFile;
 use super::supplement::Supplement;
 use super::{Backup, BackupError, auth};
-use crate::{pb, value_file};
+use crate::pb;
 use bytes::Bytes;
 use driftless_etcd_files::schema::{self, Lease, Member, Meta, RawAuth, SchemaError};
 use driftless_kv::{BuildError, StoreBuilder, Version};
+use driftless_member::value_file;
 use prost::Message as _;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

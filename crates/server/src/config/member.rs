@@ -6,9 +6,7 @@ use super::given::Given;
 use super::options::{Support, find};
 use super::tls::{CLIENT_OPTIONS, PEER_OPTIONS, TlsConfig, check_urls};
 use super::values::{duration, is_on, millis, number, within};
-use super::{
-    AllowList, AuthConfig, AutoCompaction, ConfigError, Endpoint, InitialOptions, Url, cluster,
-};
+use super::{AllowList, AuthConfig, AutoCompaction, ConfigError, Endpoint, InitialOptions, Url};
 use log::LevelFilter;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -243,7 +241,7 @@ impl MemberConfig {
             read_lease_drift_ppm: within(given, "read-lease-drift-ppm", 1..=DRIFT_PPM_MAX, DRIFT)?,
             election_rank: within(given, "election-rank", 0..=RANK_MAX, RANK)?.unwrap_or(0),
             quiesce_after: (!quiesce_after.is_zero()).then_some(quiesce_after),
-            zone: zone.map_or(0, cluster::zone),
+            zone: zone.map_or(0, driftless_member::zone),
             commit_zones,
             quota_backend_bytes,
             auto_compaction: AutoCompaction::from_given(given)?,

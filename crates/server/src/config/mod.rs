@@ -3,12 +3,10 @@
 
 mod allow_list;
 mod auth;
-mod cluster;
 mod command_line;
 mod compaction;
 mod corruption;
 mod default_host;
-mod error;
 mod file;
 mod given;
 mod help;
@@ -20,7 +18,6 @@ mod nearest;
 mod options;
 mod released;
 mod tls;
-mod url;
 mod values;
 
 #[cfg(test)]
@@ -28,15 +25,13 @@ mod tests;
 
 pub use allow_list::AllowList;
 pub use auth::{AuthConfig, TokenConfig};
-pub(crate) use cluster::member_id;
-pub use cluster::{InitialCluster, InitialMember};
 pub use command_line::CommandLine;
 pub use compaction::AutoCompaction;
-pub use error::ConfigError;
+pub(crate) use driftless_member::member_id;
+pub use driftless_member::{ConfigError, Endpoint, InitialCluster, InitialMember, Url};
 pub(crate) use help::help;
 pub use initial::{Bootstrap, InitialOptions};
 pub use member::MemberConfig;
 pub use released::{Invocation, ServeConfig};
 pub use tls::TlsConfig;
 pub(crate) use tls::{CLIENT_OPTIONS, PEER_OPTIONS, TlsOptionNames};
-pub use url::{Endpoint, Url};

@@ -3,8 +3,8 @@
 
 use super::ConfigError;
 use super::given::Given;
-use super::url::elements;
 use super::values::{is_on, within};
+use driftless_member::elements;
 use driftless_tls::{
     AllowedNames, CipherSuite, FileRole, IdentityFiles, LoadError, TlsOptions, Versions,
 };

@@ -134,7 +134,9 @@ impl std::error::Error for ConfigError {}
 
 impl ConfigError {
     /// Adds the configuration file to the error, if the options are from one.
-    pub(super) fn in_file(self, path: Option<&str>) -> Self {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn in_file(self, path: Option<&str>) -> Self {
         match path {
             Some(path) => Self::InFile { path: path.to_owned(), error: Box::new(self) },
             None => self,

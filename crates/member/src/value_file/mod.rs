@@ -41,11 +41,11 @@ const WRITE_BACK_AGE_MAX: Duration = Duration::from_secs(25);
 const LOAD_DELAY: Duration = Duration::from_secs(1);
 
 /// The thread that evicts values. It stops when this is dropped.
-pub(crate) struct Evictor(Arc<ValueFile>);
+pub struct Evictor(Arc<ValueFile>);
 
 impl Evictor {
     /// Lets `store` keep `cache_bytes` of values in memory, and the others in `directory`.
-    pub(crate) fn start(store: &Store, directory: &Path, cache_bytes: usize) -> io::Result<Self> {
+    pub fn start(store: &Store, directory: &Path, cache_bytes: usize) -> io::Result<Self> {
         let file = Arc::new(ValueFile::new(directory, KEEP_FREE_BYTES));
         let (shared, reader) = (Arc::clone(&file), store.reader());
         let thread =
@@ -64,7 +64,7 @@ impl Drop for Evictor {
 }
 
 /// A file in `directory` without a thread, for an owner that moves the values itself.
-pub(crate) fn without_thread(directory: &Path) -> Arc<dyn ValueStorage> {
+pub fn without_thread(directory: &Path) -> Arc<dyn ValueStorage> {
     Arc::new(ValueFile::new(directory, 0))
 }
 

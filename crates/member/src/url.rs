@@ -1,7 +1,7 @@
 //! The URLs in etcd's options: `http://host:port`, or `unix:///path` for a Unix socket. With TLS, the
 //! schemes are `https` and `unixs`.
 
-use super::ConfigError;
+use crate::ConfigError;
 use std::fmt;
 use std::net::IpAddr;
 
@@ -24,7 +24,6 @@ pub struct Url {
 
 /// An endpoint for clients: a TCP port or a Unix socket.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-#[non_exhaustive]
 pub enum Endpoint {
     /// `http://host:port` or `https://host:port`.
     Tcp(Url),
@@ -64,12 +63,15 @@ impl Url {
     }
 
     /// The host name or IP address, with brackets around an IPv6 address.
-    pub(crate) fn host_name(&self) -> &str {
+    #[doc(hidden)]
+    pub fn host_name(&self) -> &str {
         self.host.strip_prefix(HTTPS).unwrap_or(&self.host)
     }
 
     /// The same URL with another host name.
-    pub(super) fn with_host_name(&self, name: &str) -> Self {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_host_name(&self, name: &str) -> Self {
         let scheme = if self.is_tls() { HTTPS } else { "" };
         Self { host: format!("{scheme}{name}"), port: self.port }
     }
@@ -79,13 +81,15 @@ impl Url {
     }
 
     /// Whether both URLs have the same scheme, host and port. The case of the host is ignored.
-    pub(crate) fn is_same(&self, other: &Self) -> bool {
+    #[doc(hidden)]
+    pub fn is_same(&self, other: &Self) -> bool {
         self.port == other.port && self.host.eq_ignore_ascii_case(&other.host)
     }
 
     /// Whether the host is `0.0.0.0` or `[::]`, which means all addresses of a machine. Other
     /// machines cannot connect to it.
-    pub(crate) fn is_unspecified(&self) -> bool {
+    #[doc(hidden)]
+    pub fn is_unspecified(&self) -> bool {
         let host = self.host_name().trim_start_matches('[').trim_end_matches(']');
         host.parse::<IpAddr>().is_ok_and(|address| address.is_unspecified())
     }
@@ -93,7 +97,8 @@ impl Url {
 
 impl Endpoint {
     /// Reads one URL given for the option `name`.
-    pub(crate) fn parse(name: &'static str, text: &str) -> Result<Self, ConfigError> {
+    #[doc(hidden)]
+    pub fn parse(name: &'static str, text: &str) -> Result<Self, ConfigError> {
         let text = text.trim();
         let bad = |why: &'static str| ConfigError::BadUrl { name, url: text.to_owned(), why };
         // `unix:/path` is a URL without an authority, and equivalent to `unix:///path`.
@@ -141,7 +146,8 @@ impl Endpoint {
     }
 
     /// Parses a list in the same way as [`Url::parse_list`].
-    pub(super) fn parse_list(name: &'static str, text: &str) -> Result<Vec<Self>, ConfigError> {
+    #[doc(hidden)]
+    pub fn parse_list(name: &'static str, text: &str) -> Result<Vec<Self>, ConfigError> {
         list(name, text, Self::parse)
     }
 }
@@ -174,7 +180,7 @@ fn list<T: PartialEq>(
 }
 
 /// The non-empty elements of a comma-separated list, without the spaces around them.
-pub(super) fn elements(text: &str) -> impl Iterator<Item = &str> {
+pub fn elements(text: &str) -> impl Iterator<Item = &str> {
     text.split(',').map(str::trim).filter(|part| !part.is_empty())
 }
 

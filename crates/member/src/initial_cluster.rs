@@ -1,8 +1,8 @@
 //! The initial members, and the IDs of the members and the cluster. The IDs are computed as in etcd
 //! (`server/etcdserver/api/membership`), so the same flags result in the same IDs.
 
-use super::url::elements;
-use super::{ConfigError, Url};
+use crate::url::elements;
+use crate::{ConfigError, Url};
 use sha1::{Digest, Sha1};
 use std::collections::BTreeSet;
 use std::net::{SocketAddr, ToSocketAddrs};
@@ -30,7 +30,8 @@ pub struct InitialMember {
 impl InitialCluster {
     /// Parses `name=url,name=url,...`. A member with several URLs is listed once for each URL.
     /// Spaces and empty elements are ignored.
-    pub(super) fn parse(text: &str, token: &str) -> Result<Self, ConfigError> {
+    #[doc(hidden)]
+    pub fn parse(text: &str, token: &str) -> Result<Self, ConfigError> {
         const NAME: &str = "initial-cluster";
         let mut members: Vec<(String, Vec<Url>)> = Vec::new();
         for part in elements(text) {
@@ -61,7 +62,8 @@ impl InitialCluster {
 
     /// The cluster from the options `--initial-cluster`, `--initial-cluster-token` and
     /// `--initial-advertise-peer-urls` of the member with this name.
-    pub(crate) fn for_member(
+    #[doc(hidden)]
+    pub fn for_member(
         name: &str,
         members: &str,
         token: &str,
@@ -73,7 +75,8 @@ impl InitialCluster {
     }
 
     /// A cluster with a single member.
-    pub(super) fn of_one(name: &str, peer_urls: Vec<Url>, token: &str) -> Self {
+    #[doc(hidden)]
+    pub fn of_one(name: &str, peer_urls: Vec<Url>, token: &str) -> Self {
         Self::of(vec![(name.to_owned(), peer_urls)], token)
     }
 
@@ -87,7 +90,8 @@ impl InitialCluster {
     }
 
     /// A cluster whose members have IDs already.
-    pub(crate) fn of_members(mut members: Vec<InitialMember>) -> Self {
+    #[doc(hidden)]
+    pub fn of_members(mut members: Vec<InitialMember>) -> Self {
         members.sort_by_key(|member| member.id);
         let mut hash = Sha1::new();
         for member in &members {
@@ -102,11 +106,8 @@ impl InitialCluster {
     }
 
     /// Checks that the cluster contains this member, with the peer URLs that it advertises.
-    pub(super) fn check_self(
-        &self,
-        name: &str,
-        advertised: Option<&str>,
-    ) -> Result<(), ConfigError> {
+    #[doc(hidden)]
+    pub fn check_self(&self, name: &str, advertised: Option<&str>) -> Result<(), ConfigError> {
         let Some(member) = self.member(name) else {
             let known: Vec<&str> = self.members.iter().map(|m| m.name.as_str()).collect();
             return Err(ConfigError::Contradiction(format!(
@@ -165,7 +166,7 @@ fn strings(urls: &[Url]) -> Vec<String> {
 
 /// The ID of a member with these peer URLs, which must be sorted. `token` distinguishes the member
 /// from members of other clusters, and from earlier members, with the same URLs.
-pub(crate) fn member_id(urls: &[String], token: &str) -> u64 {
+pub fn member_id(urls: &[String], token: &str) -> u64 {
     let mut hash = Sha1::new();
     for url in urls {
         hash.update(url);
@@ -175,7 +176,7 @@ pub(crate) fn member_id(urls: &[String], token: &str) -> u64 {
 }
 
 /// The number of the zone with this name: a hash of the name.
-pub(crate) fn zone(name: &str) -> u64 {
+pub fn zone(name: &str) -> u64 {
     let mut hash = Sha1::new();
     hash.update(name);
     first_word(hash)

@@ -28,7 +28,7 @@ fn restore(root: &Path) -> Result<(), RestoreMemberError> {
 
 /// The member that would start.
 fn owner(root: &Path) -> Result<Option<(ClusterId, NodeId)>, String> {
-    let directory = DataDir::open(root).map_err(|error| error.to_string())?;
+    let directory = DataDir::open(root).map_err(|error| format!("{error:?}"))?;
     owner_of(directory.files()).map_err(|error| error.to_string())
 }
 
@@ -57,11 +57,11 @@ fn the_folder_member_is_the_whole_state() {
     assert_eq!((owner(&root), owner(&aside)), (Ok(OWNER), Ok(None)));
     assert_eq!(owner_of(&root).unwrap(), OWNER, "programs name the data directory");
     write_as_etcd(&root);
-    assert_refused(&root, "data of Driftless (driftless) and of etcd");
+    assert_refused(&root, "MixedData");
     fs::remove_dir_all(root.join(MEMBER)).unwrap();
     assert_eq!(fs::read_dir(&root).unwrap().count(), 0);
     write_as_etcd(&root);
-    assert_refused(&root, "belongs to etcd");
+    assert_refused(&root, "EtcdData");
 }
 
 #[test]
@@ -74,12 +74,12 @@ fn changes_of_the_folder_beside_the_files_of_a_release_are_refused() {
 
     fs::create_dir(&aside).unwrap();
     fs::rename(root.join(MEMBER), aside.join(MEMBER)).unwrap();
-    assert_refused(&root, "member was deleted, replaced or written by etcd");
-    assert_refused(&aside, "they are missing");
+    assert_refused(&root, "MemberFolderChanged");
+    assert_refused(&aside, "FilesMissing");
     let restored = home.path().join("restored");
     restore(&restored).unwrap();
     fs::rename(restored.join(MEMBER), root.join(MEMBER)).unwrap();
-    assert_refused(&root, "member was deleted, replaced or written by etcd");
+    assert_refused(&root, "MemberFolderChanged");
 
     // The remedy in the message.
     fs::remove_dir_all(root.join(MEMBER)).unwrap();
@@ -91,14 +91,14 @@ fn changes_of_the_folder_beside_the_files_of_a_release_are_refused() {
     directory.stopped(true);
     assert_eq!(owner(&root), Ok(OWNER));
     fs::write(root.join(FILES), copy).unwrap();
-    assert_refused(&root, "replaced");
+    assert_refused(&root, "MemberFolderChanged");
 
     fs::remove_dir_all(root.join(MEMBER)).unwrap();
     fs::remove_file(root.join(UPGRADED)).unwrap();
     fs::remove_file(root.join(IDENTITY)).unwrap();
     assert_refused(&root, "identity at byte 0: the file is missing");
     write_as_etcd(&root);
-    assert_refused(&root, "written by etcd");
+    assert_refused(&root, "MemberFolderChanged");
 }
 
 #[test]

@@ -13,15 +13,13 @@
 //! the file `upgraded` says that there must be a folder `member`. Both count the starts and stops, so
 //! that an older copy of that folder, which contains no data, is not taken for a restore.
 
-use crate::error::{OriginError, ServeError};
-use driftless::{OpenError, RealDisk, RestoreMemberError, Restoring, StartError};
+use driftless::{OpenError, RealDisk, RestoreMemberError, Restoring};
 use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io::{self, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
 #[cfg(test)]
-#[path = "data_dir_tests.rs"]
 mod tests;
 
 const MEMBER: &str = "member";
@@ -38,8 +36,23 @@ const GUARD_TEXT: &str = "This data directory belongs to Driftless, and etcd can
 const POINTER_TEXT: &str = "The files of this member are in the parent of the folder `member`.\n";
 const UPGRADED_TEXT: &str = "The folder `member` belongs to the files in this directory.\n";
 
+/// Why a member cannot start in a data directory. The server has the messages.
+#[derive(Debug)]
+pub enum DataDirError {
+    /// It belongs to etcd.
+    EtcdData,
+    /// It has data of both etcd and Driftless.
+    MixedData,
+    /// The files are where earlier releases have them, and the folder `member` does not match them.
+    MemberFolderChanged,
+    /// The folder `member` points to files that do not exist.
+    FilesMissing,
+    /// It cannot be read or written.
+    Open(OpenError),
+}
+
 /// A data directory that contains no data of etcd, and at most one member's data.
-pub(crate) struct DataDir {
+pub struct DataDir {
     root: PathBuf,
     /// Whether the files are where earlier releases have them.
     has_released_layout: bool,
@@ -47,12 +60,11 @@ pub(crate) struct DataDir {
 
 impl DataDir {
     /// Examines the directory, and completes an interrupted move of its files.
-    pub(crate) fn open(root: &Path) -> Result<Self, ServeError> {
-        let directory = root.to_owned();
+    pub fn open(root: &Path) -> Result<Self, DataDirError> {
         let mut this = Self { root: root.to_owned(), has_released_layout: false };
         let (is_upgraded, files) = (this.at(UPGRADED).exists(), this.at(FILES));
         if is_upgraded && this.is_moving() {
-            this.move_files().map_err(|error| this.failed(error))?;
+            this.move_files().map_err(DataDirError::Open)?;
             return Self::open(root);
         }
         this.has_released_layout = this.has_released_files();
@@ -65,30 +77,29 @@ impl DataDir {
             has_etcd && files.exists() || files.is_file()
         };
         match () {
-            () if is_ambiguous => Err(this.ambiguity().into()),
-            () if has_etcd => Err(OriginError::EtcdData { directory }.into()),
+            () if is_ambiguous => Err(this.ambiguity()),
+            () if has_etcd => Err(DataDirError::EtcdData),
             () => Ok(this),
         }
     }
 
-    fn ambiguity(self) -> OriginError {
-        let directory = self.root.clone();
+    fn ambiguity(self) -> DataDirError {
         match () {
-            () if self.has_released_layout => OriginError::MemberFolderChanged { directory },
-            () if self.at(FILES).is_file() => OriginError::FilesMissing { directory },
-            () => OriginError::MixedData { directory },
+            () if self.has_released_layout => DataDirError::MemberFolderChanged,
+            () if self.at(FILES).is_file() => DataDirError::FilesMissing,
+            () => DataDirError::MixedData,
         }
     }
 
     /// The directory of the log and the snapshots.
-    pub(crate) fn files(&self) -> PathBuf {
+    pub fn files(&self) -> PathBuf {
         if self.has_released_layout { self.root.clone() } else { self.at(FILES) }
     }
 
     /// Marks the directory as one of Driftless. To be called before the node starts.
-    pub(crate) fn claim(&self) -> Result<(), ServeError> {
+    pub fn claim(&self) -> Result<(), DataDirError> {
         if !self.has_released_layout {
-            return self.write(GUARD, GUARD_TEXT).map_err(|error| self.failed(error.into()));
+            return self.write(GUARD, GUARD_TEXT).map_err(|error| DataDirError::Open(error.into()));
         }
         // A member with data also starts on a full disk.
         if let Err(error) = self.write(GUARD, GUARD_TEXT).and_then(|()| self.advance_count()) {
@@ -118,7 +129,7 @@ impl DataDir {
 
     /// To be called when the node has stopped. Moves the files of an earlier release into the folder
     /// `member`, unless the member can still go back to that release.
-    pub(crate) fn stopped(&self, can_go_back: bool) {
+    pub fn stopped(&self, can_go_back: bool) {
         if !self.has_released_layout || !self.at(UPGRADED).exists() {
             return;
         }
@@ -191,16 +202,13 @@ impl DataDir {
     fn at(&self, name: &str) -> PathBuf {
         self.root.join(name)
     }
-
-    fn failed(&self, error: OpenError) -> ServeError {
-        ServeError::Start(StartError::Data { directory: self.root.clone(), error })
-    }
 }
 
 /// A data directory that is reserved for a restore. No member starts in it before the restore is
 /// complete, even if this process is killed. If this is dropped before, the directory is as it was.
 pub struct RestoreTarget {
-    pub(crate) restoring: Restoring,
+    /// Completes the restore.
+    pub restoring: Restoring,
     /// Dropped after `restoring`.
     _created: Created,
 }

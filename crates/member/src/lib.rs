@@ -1,0 +1,22 @@
+//! What a server starts from: its data directory, its file of values, and the initial cluster.
+//!
+//! `driftless-server` starts a member from these, and `driftless-backup` creates them for a restore.
+//! Programs use those two packages, which re-export the types that they need.
+
+#![forbid(unsafe_code)]
+
+mod config_error;
+#[doc(hidden)]
+pub mod data_dir;
+mod initial_cluster;
+mod url;
+#[doc(hidden)]
+pub mod value_file;
+
+pub use config_error::ConfigError;
+pub use initial_cluster::{InitialCluster, InitialMember};
+#[doc(hidden)]
+pub use initial_cluster::{member_id, zone};
+#[doc(hidden)]
+pub use url::elements;
+pub use url::{Endpoint, Url};
