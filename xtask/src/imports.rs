@@ -104,11 +104,18 @@ const PACKAGES: &[PackageRule] = &[
         imports: &["driftless", "driftless-kv"],
     },
     PackageRule {
+        name: "driftless-api",
+        folder: "crates/api",
+        what: "etcd's messages, client stubs and the table of calls, generated from one schema",
+        imports: &[],
+    },
+    PackageRule {
         name: "driftless-server",
         folder: "crates/server",
         what: "the etcd v3 API over `kv` on `driftless`",
         imports: &[
             "driftless",
+            "driftless-api",
             "driftless-kv",
             "driftless-etcd-files",
             "driftless-http2",

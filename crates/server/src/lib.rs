@@ -25,7 +25,6 @@ mod logger;
 mod metrics;
 mod operator_hints;
 mod origin;
-pub mod pb;
 mod serve;
 pub mod service;
 mod status;
@@ -36,6 +35,7 @@ pub use command::{DATA_LOST, WRONG_CONFIGURATION, serve_command};
 #[doc(hidden)]
 pub use driftless::RealDisk;
 pub use driftless::{RecoverError, Recovered, recover};
+pub use driftless_api as pb;
 pub use driftless_etcd_files as etcd_files;
 #[doc(hidden)]
 pub use driftless_member::data_dir::RestoreTarget;

@@ -6,9 +6,8 @@ use bytes::Bytes;
 /// Changes a standby cluster, or returns its state.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
 pub struct StandbyRequest {
-    /// A [`StandbyCommand`](driftless_kv::standby::StandbyCommand), as
-    /// [`Command::encode`](driftless_kv::Command::encode) returns it. Empty: only the state is
-    /// returned.
+    /// A `StandbyCommand` of `driftless-kv`, as `Command::encode` returns it. Empty: only the state
+    /// is returned.
     #[prost(bytes = "bytes", tag = "1")]
     pub command: Bytes,
 }

@@ -17,13 +17,11 @@ pub struct MemberVersions {
     pub store_supported: u32,
 }
 
-impl From<driftless::VersionStatus> for MemberVersions {
-    fn from(status: driftless::VersionStatus) -> Self {
-        Self {
-            protocol_agreed: status.agreed.protocol.0.into(),
-            protocol_supported: status.supported.protocol.0.into(),
-            store_agreed: status.agreed.machine,
-            store_supported: status.supported.machine,
-        }
+/// From the four fields in their order. `driftless::VersionStatus` converts in this way, so neither
+/// package depends on the other.
+impl<T: Into<[u32; 4]>> From<T> for MemberVersions {
+    fn from(versions: T) -> Self {
+        let [protocol_agreed, protocol_supported, store_agreed, store_supported] = versions.into();
+        Self { protocol_agreed, protocol_supported, store_agreed, store_supported }
     }
 }
