@@ -3,6 +3,7 @@
 //! CI runs the same commands. Each check reports the problems, where they are and how to fix them,
 //! and exits with a non-zero status.
 
+mod api;
 mod differences;
 mod fuzz;
 mod h2spec;
@@ -25,8 +26,10 @@ use workspace::Workspace;
 const USAGE: &str = "\
 Development commands of this workspace.
 
-  cargo xtask check                 runs differences, imports, paper, readme and tidy, and checks that
-                                    a real member cannot run a deliberate fault
+  cargo xtask api [--write]         checks that crates/api/src/generated matches the schema
+                                    (crates/api/api.schema); --write generates it
+  cargo xtask check                 runs api, differences, imports, paper, readme and tidy, and checks
+                                    that a real member cannot run a deliberate fault
   cargo xtask check --deep [HOURS]  runs the model checker with wide bounds, then with wider ones
                                     for the rest of 6 HOURS; the tests run it with small bounds
   cargo xtask differences [--write] checks the list of differences from etcd
@@ -78,8 +81,11 @@ fn main() -> ExitCode {
 fn run(words: &[&str]) -> Result<Option<Findings>, Failure> {
     let workspace = Workspace::here()?;
     let findings = match words {
+        ["api"] => api::check(&workspace)?,
+        ["api", "--write"] => api::write(&workspace)?,
         ["check"] => {
-            let mut findings = differences::check(&workspace)?;
+            let mut findings = api::check(&workspace)?;
+            findings.extend(differences::check(&workspace)?);
             findings.extend(imports::check(&workspace)?);
             findings.extend(paper::check(&workspace)?);
             findings.extend(readme::check(&workspace)?);

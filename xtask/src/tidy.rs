@@ -22,7 +22,7 @@ pub(crate) fn check(workspace: &Workspace) -> Result<Findings, Failure> {
             let text = workspace.read(&file)?;
             findings.extend(check_source(&file, &text));
             let lines = text.lines().count();
-            if lines > LINES_MAX {
+            if lines > LINES_MAX && !file.contains("/generated/") {
                 println!("note: {file} has {lines} lines: consider splitting it");
             }
         }

@@ -1,34 +1,30 @@
-//! The messages of the etcd v3 API.
+//! The etcd v3 API: its messages, [client stubs](client) and the [table of calls](method).
 //!
-//! Package, service, message and field numbers are etcd's public ones (`etcdserverpb`, `mvccpb`,
-//! `v3lockpb`, `v3electionpb`) and those of `grpc.health.v1`. The types are written by hand, for the reasons in
-//! `docs/contributors/adr/server-0001-messages-by-hand.md`. Byte fields are [`bytes::Bytes`], so
-//! decoded requests share the buffer in which they arrived.
+//! Services, messages and field numbers are etcd's public ones (`etcdserverpb`, `mvccpb`, `authpb`,
+//! `v3lockpb`, `v3electionpb`) and those of `grpc.health.v1`. Fields above 1000 and the service
+//! `driftless.Maintenance` are additions. Byte fields are [`bytes::Bytes`], so decoded messages share
+//! the buffer in which they arrived.
+//!
+//! `cargo xtask api --write` generates the code from `api.schema`.
 
-mod auth;
-mod cluster;
-mod election;
-mod health;
-mod kv;
-mod lease;
-mod load;
-mod lock;
-mod maintenance;
-mod standby;
-mod versions;
-mod watch;
+mod call;
+mod channel;
+#[doc(hidden)]
+pub mod descriptor;
+#[rustfmt::skip]
+mod generated;
+pub mod method;
 
-pub mod client;
+pub use generated::client;
+pub use generated::messages::*;
+#[doc(hidden)]
+pub use generated::{field, json};
 
-pub use auth::*;
-pub use cluster::*;
-pub use election::*;
-pub use health::*;
-pub use kv::*;
-pub use lease::*;
-pub use load::*;
-pub use lock::*;
-pub use maintenance::*;
-pub use standby::*;
-pub use versions::*;
-pub use watch::*;
+/// From the four fields in their order. `driftless::VersionStatus` converts in this way, so neither
+/// package depends on the other.
+impl<T: Into<[u32; 4]>> From<T> for MemberVersions {
+    fn from(versions: T) -> Self {
+        let [protocol_agreed, protocol_supported, store_agreed, store_supported] = versions.into();
+        Self { protocol_agreed, protocol_supported, store_agreed, store_supported }
+    }
+}

@@ -11,12 +11,12 @@ use driftless_kv::auth::AuthError;
 use driftless_kv::check::CheckError;
 use driftless_kv::{ApplyError, ReadError};
 use std::borrow::Cow;
-use std::fmt;
 
 pub use driftless_http2::grpc::Code;
 
 /// The error of an RPC.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{}: {message}", code.name())]
 pub struct Status {
     /// The code.
     pub code: Code,
@@ -227,14 +227,6 @@ impl Status {
     /// The server is stopping.
     pub const STOPPED: Self = Self::new(Code::Unavailable, "etcdserver: server stopped");
 }
-
-impl fmt::Display for Status {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {}", self.code.name(), self.message)
-    }
-}
-
-impl std::error::Error for Status {}
 
 impl From<grpc::Status> for Status {
     fn from(status: grpc::Status) -> Self {

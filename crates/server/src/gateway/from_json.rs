@@ -4,10 +4,10 @@
 //! both alphabets of base64 with and without padding, values of enums by name or number, both names of
 //! a field, and `null` for a field that is not set. Unknown fields and unknown names of values are ignored.
 
-use super::schema::{Field, Kind, Label, Message, Scalar};
 use base64::Engine as _;
 use base64::alphabet::{STANDARD, URL_SAFE};
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
+use driftless_api::descriptor::{Field, Kind, Label, Message, Scalar};
 use prost::encoding::{WireType, encode_key, encode_varint};
 use serde::de::{
     DeserializeSeed, Deserializer, Error, IgnoredAny, MapAccess, SeqAccess, Unexpected, Visitor,

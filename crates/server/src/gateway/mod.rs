@@ -1,21 +1,19 @@
 //! The messages of etcd's API in JSON, as its gateway reads and writes them.
 //!
-//! [`messages`] lists the fields of each message, and [`routes`] the path and the messages of each
-//! method. From these tables, requests are converted to the protobuf messages that gRPC clients
-//! send ([`to_protobuf`]), and responses to JSON ([`to_json`]), so a service needs no code for JSON.
+//! `driftless-api` has a table of the fields of each message. From these tables, requests are
+//! converted to the protobuf messages that gRPC clients send ([`to_protobuf`]), and responses to JSON
+//! ([`to_json`]), so a service needs no code for JSON.
 //! The HTTP part is `edge/gateway.rs`.
 
 mod documents;
 mod from_json;
-mod messages;
 mod routes;
-mod schema;
 #[cfg(test)]
 mod tests;
 mod to_json;
 
 pub(crate) use documents::Documents;
+pub(crate) use driftless_api::descriptor::Message;
 pub(crate) use from_json::to_protobuf;
 pub(crate) use routes::{Route, find as find_route};
-pub(crate) use schema::Message;
 pub(crate) use to_json::to_json;

@@ -1,11 +1,11 @@
 //! Conversions in both directions, for every message, and invalid input.
 
-use super::messages::{self, *};
-use super::routes::{ROUTES, find};
-use super::schema::{Field, Kind, Label, Message, Scalar};
+use super::routes::find;
 use super::{to_json, to_protobuf};
 use crate::grpc::METHODS;
 use crate::pb;
+use driftless_api::descriptor::{Field, Kind, Label, Message, Scalar};
+use driftless_api::json::*;
 use fastrand::Rng;
 use prost::Message as _;
 use prost::encoding::{WireType, encode_key, encode_varint};
@@ -65,7 +65,7 @@ fn put_random_value(field: &Field, depth: usize, rng: &mut Rng, out: &mut Vec<u8
 #[test]
 fn every_message_is_the_same_after_both_conversions() {
     let mut rng = Rng::with_seed(1);
-    for (name, message) in messages::ALL {
+    for (name, message) in ALL {
         assert!(message.fields.len() <= 64);
         assert!(message.fields.is_sorted_by_key(|field| field.number), "{name}");
         for _ in 0..200 {
@@ -94,42 +94,18 @@ fn the_table_matches_the_types_of_the_services() {
         }
     }
     macro_rules! check_all {
-        ($( $type:ident $message:ident; )*) => {
-            $( check::<pb::$type>(stringify!($type), &$message); )*
+        ($( $name:ident )*) => {
+            $( check::<pb::$name>(stringify!($name), &$name); )*
         };
     }
     check_all! {
-        RangeRequest RangeRequest;
-        RangeResponse RangeResponse;
-        PutRequest PutRequest;
-        PutResponse PutResponse;
-        DeleteRangeRequest DeleteRangeRequest;
-        DeleteRangeResponse DeleteRangeResponse;
-        TxnRequest TxnRequest;
-        TxnResponse TxnResponse;
-        CompactionRequest CompactionRequest;
-        CompactionResponse HeaderOnly;
-        WatchRequest WatchRequest;
-        WatchResponse WatchResponse;
-        MemberAddRequest MemberAddRequest;
-        MemberAddResponse MemberAddResponse;
-        MemberRemoveRequest MemberId;
-        MemberRemoveResponse Members;
-        MemberUpdateRequest MemberUpdateRequest;
-        MemberUpdateResponse Members;
-        MemberListRequest MemberListRequest;
-        MemberListResponse Members;
-        MemberPromoteRequest MemberId;
-        MemberPromoteResponse Members;
-        AlarmRequest AlarmRequest;
-        AlarmResponse AlarmResponse;
-        StatusResponse StatusResponse;
-        DefragmentResponse HeaderOnly;
-        HashResponse HashResponse;
-        HashKvRequest HashKvRequest;
-        HashKvResponse HashKvResponse;
-        MoveLeaderRequest MoveLeaderRequest;
-        MoveLeaderResponse HeaderOnly;
+        RangeRequest RangeResponse PutRequest PutResponse DeleteRangeRequest DeleteRangeResponse
+        TxnRequest TxnResponse CompactionRequest CompactionResponse WatchRequest WatchResponse
+        MemberAddRequest MemberAddResponse MemberRemoveRequest MemberRemoveResponse
+        MemberUpdateRequest MemberUpdateResponse MemberListRequest MemberListResponse
+        MemberPromoteRequest MemberPromoteResponse AlarmRequest AlarmResponse StatusResponse
+        DefragmentResponse HashResponse HashKvRequest HashKvResponse MoveLeaderRequest
+        MoveLeaderResponse
     }
 }
 
@@ -257,7 +233,7 @@ fn random_and_deeply_nested_input_causes_no_panic() {
     let mut rng = Rng::with_seed(3);
     let (mut accepted, mut refused) = (0, 0);
     for _ in 0..20_000 {
-        let (_, message) = messages::ALL[rng.usize(..messages::ALL.len())];
+        let (_, message) = ALL[rng.usize(..ALL.len())];
         let mut text = json(message, &random_message(message, 3, &mut rng)).into_bytes();
         for _ in 0..rng.usize(..4) {
             let at = rng.usize(..text.len());
@@ -285,7 +261,7 @@ fn random_and_deeply_nested_input_causes_no_panic() {
         assert_eq!(nested.is_err(), open.contains("request_txn"), "unknown fields are skipped");
     }
     for _ in 0..20_000 {
-        let (_, message) = messages::ALL[rng.usize(..messages::ALL.len())];
+        let (_, message) = ALL[rng.usize(..ALL.len())];
         let mut bytes = random_message(message, 3, &mut rng);
         if let Some(byte) = rng.choice(&mut bytes) {
             *byte = rng.u8(..);
@@ -296,17 +272,16 @@ fn random_and_deeply_nested_input_causes_no_panic() {
 
 #[test]
 fn every_method_of_etcd_has_a_path() {
-    for (path, route) in ROUTES {
-        for prefix in ["/v3/", "/v3beta/"] {
-            assert_eq!(find(&format!("{prefix}{path}")).unwrap().method, route.method);
-        }
-    }
     for method in METHODS {
+        for path in method.routes() {
+            for prefix in ["/v3/", "/v3beta/"] {
+                assert_eq!(find(&format!("{prefix}{path}")).unwrap().method, *method);
+            }
+        }
         // etcd serves these only to gRPC clients, and the last service not at all.
         let is_grpc_only = method.name() == "RangeStream"
             || ["grpc.health.v1.Health", "driftless.Maintenance"].contains(&method.service());
-        let has_path = ROUTES.iter().any(|(_, route)| route.method == *method);
-        assert_eq!(has_path, !is_grpc_only, "{}", method.name());
+        assert_eq!(method.routes().is_empty(), is_grpc_only, "{}", method.name());
     }
     for path in ["", "/v3", "/v3/", "/v3/kv", "/v3/kv/range/", "/v3/kv/Range", "/v2/kv/range"] {
         assert!(find(path).is_none(), "{path}");

@@ -3,9 +3,9 @@
 //!
 //! An encoded message already lacks such fields, so it is converted field by field.
 
-use super::schema::{Field, Kind, Label, Message, Scalar};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use driftless_api::descriptor::{Field, Kind, Label, Message, Scalar};
 use prost::encoding::{WireType, decode_key, decode_varint};
 use std::fmt::Write as _;
 

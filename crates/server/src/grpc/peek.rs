@@ -1,35 +1,45 @@
 //! Reads single fields of an encoded request, for statistics. The results are hints: the message is not
 //! validated.
 
-use super::Method;
+use driftless_api::field::{
+    campaign_request, compare, delete_range_request, leader_request, lock_request, put_request,
+    range_request, request_op, txn_request, unlock_request,
+};
+use driftless_api::method::Method;
 
 /// The key, or the first one, of a request for keys. The name of a lock or an election counts as one.
 /// Other requests have none.
 pub(crate) fn key_of(method: Method, message: &[u8]) -> Option<&[u8]> {
-    match method {
-        Method::Range
-        | Method::RangeStream
-        | Method::Put
-        | Method::DeleteRange
-        | Method::Lock
-        | Method::Unlock
-        | Method::Campaign
-        | Method::Leader
-        | Method::Observe => field(message, 1),
-        Method::Txn => {
-            let compared = field(message, 1).and_then(|compare| field(compare, 3));
-            compared.or_else(|| {
-                let operation = field(message, 2).or_else(|| field(message, 3))?;
-                // A range, a put or a deletion.
-                field((1..=3).find_map(|kind| field(operation, kind))?, 1)
-            })
-        }
-        _ => None,
-    }
+    let number = match method {
+        Method::Range | Method::RangeStream => range_request::KEY,
+        Method::Put => put_request::KEY,
+        Method::DeleteRange => delete_range_request::KEY,
+        Method::Lock => lock_request::NAME,
+        Method::Unlock => unlock_request::KEY,
+        Method::Campaign => campaign_request::NAME,
+        Method::Leader | Method::Observe => leader_request::NAME,
+        Method::Txn => return key_of_txn(message),
+        _ => return None,
+    };
+    field(message, number)
+}
+
+/// The key of the first condition, or else that of the first operation.
+fn key_of_txn(txn: &[u8]) -> Option<&[u8]> {
+    let compared = field(txn, txn_request::COMPARE).and_then(|it| field(it, compare::KEY));
+    compared.or_else(|| {
+        let op = field(txn, txn_request::SUCCESS).or_else(|| field(txn, txn_request::FAILURE))?;
+        let kinds = [
+            (request_op::REQUEST_RANGE, Method::Range),
+            (request_op::REQUEST_PUT, Method::Put),
+            (request_op::REQUEST_DELETE_RANGE, Method::DeleteRange),
+        ];
+        kinds.into_iter().find_map(|(number, method)| Some(key_of(method, field(op, number)?)))?
+    })
 }
 
 /// The first field with this number in an encoded message, if it is a byte string or a message.
-fn field(mut message: &[u8], number: u64) -> Option<&[u8]> {
+fn field(mut message: &[u8], number: u32) -> Option<&[u8]> {
     loop {
         let tag = varint(&mut message)?;
         let length = match tag & 7 {
@@ -40,7 +50,7 @@ fn field(mut message: &[u8], number: u64) -> Option<&[u8]> {
             _ => return None,
         };
         let value = message.split_off(..length)?;
-        if tag == number << 3 | 2 {
+        if tag == u64::from(number) << 3 | 2 {
             return Some(value);
         }
     }

@@ -3,6 +3,7 @@
 
 use crate::pb::ResponseHeader;
 use bytes::Bytes;
+use driftless_api::field::{key_value, range_response, response_header};
 use driftless_http2::grpc::PREFIX_BYTES;
 use driftless_kv::{KeyValue, KeyValueRef, PointResponse, RangeResponse};
 
@@ -60,19 +61,19 @@ pub(crate) trait Fields {
 
 impl<K: Fields> Fields for RangeFrame<'_, K> {
     fn put(&self, out: &mut impl Sink) {
-        out.message(1, self.header);
-        self.kvs.iter().for_each(|kv| out.message(2, kv));
-        out.number(3, self.more.into());
-        out.number(4, self.count.cast_unsigned());
+        out.message(range_response::HEADER, self.header);
+        self.kvs.iter().for_each(|kv| out.message(range_response::KVS, kv));
+        out.number(range_response::MORE, self.more.into());
+        out.number(range_response::COUNT, self.count.cast_unsigned());
     }
 }
 
 impl Fields for ResponseHeader {
     fn put(&self, out: &mut impl Sink) {
-        out.number(1, self.cluster_id);
-        out.number(2, self.member_id);
-        out.number(3, self.revision.cast_unsigned());
-        out.number(4, self.raft_term);
+        out.number(response_header::CLUSTER_ID, self.cluster_id);
+        out.number(response_header::MEMBER_ID, self.member_id);
+        out.number(response_header::REVISION, self.revision.cast_unsigned());
+        out.number(response_header::RAFT_TERM, self.raft_term);
     }
 }
 
@@ -85,34 +86,34 @@ impl Fields for KeyValue {
 impl Fields for KeyValueRef<'_> {
     #[inline]
     fn put(&self, out: &mut impl Sink) {
-        out.bytes(1, self.key);
-        out.number(2, self.create_revision.cast_unsigned());
-        out.number(3, self.mod_revision.cast_unsigned());
-        out.number(4, self.version.cast_unsigned());
-        out.bytes(5, self.value);
-        out.number(6, self.lease.cast_unsigned());
+        out.bytes(key_value::KEY, self.key);
+        out.number(key_value::CREATE_REVISION, self.create_revision.cast_unsigned());
+        out.number(key_value::MOD_REVISION, self.mod_revision.cast_unsigned());
+        out.number(key_value::VERSION, self.version.cast_unsigned());
+        out.bytes(key_value::VALUE, self.value);
+        out.number(key_value::LEASE, self.lease.cast_unsigned());
     }
 }
 
 /// The wire type of bytes and messages.
-const LENGTH_DELIMITED: u8 = 2;
+const LENGTH_DELIMITED: u32 = 2;
 
 /// Receives fields with numbers below 16. Default values are omitted.
 pub(crate) trait Sink {
     /// Adds a tag and a varint.
-    fn head(&mut self, tag: u8, value: u64);
+    fn head(&mut self, tag: u32, value: u64);
     fn raw(&mut self, bytes: &[u8]);
-    fn message(&mut self, field: u8, message: &impl Fields);
+    fn message(&mut self, field: u32, message: &impl Fields);
 
     #[inline]
-    fn number(&mut self, field: u8, value: u64) {
+    fn number(&mut self, field: u32, value: u64) {
         if value != 0 {
             self.head(field << 3, value);
         }
     }
 
     #[inline]
-    fn bytes(&mut self, field: u8, bytes: &[u8]) {
+    fn bytes(&mut self, field: u32, bytes: &[u8]) {
         if !bytes.is_empty() {
             self.head(field << 3 | LENGTH_DELIMITED, bytes.len() as u64);
             self.raw(bytes);
@@ -125,7 +126,7 @@ struct Length(usize);
 
 impl Sink for Length {
     #[inline]
-    fn head(&mut self, _: u8, value: u64) {
+    fn head(&mut self, _: u32, value: u64) {
         self.0 += 2 + ((value | 1).ilog2() / 7) as usize;
     }
 
@@ -134,7 +135,7 @@ impl Sink for Length {
         self.0 += bytes.len();
     }
 
-    fn message(&mut self, field: u8, message: &impl Fields) {
+    fn message(&mut self, field: u32, message: &impl Fields) {
         let length = message.length();
         self.head(field << 3 | LENGTH_DELIMITED, length as u64);
         self.0 += length;
@@ -143,8 +144,8 @@ impl Sink for Length {
 
 impl Sink for Vec<u8> {
     #[inline]
-    fn head(&mut self, tag: u8, mut value: u64) {
-        self.push(tag);
+    fn head(&mut self, tag: u32, mut value: u64) {
+        self.push(tag as u8);
         while value >= 0x80 {
             self.push(value as u8 | 0x80);
             value >>= 7;
@@ -157,7 +158,7 @@ impl Sink for Vec<u8> {
         self.extend_from_slice(bytes);
     }
 
-    fn message(&mut self, field: u8, message: &impl Fields) {
+    fn message(&mut self, field: u32, message: &impl Fields) {
         self.head(field << 3 | LENGTH_DELIMITED, message.length() as u64);
         message.put(self);
     }

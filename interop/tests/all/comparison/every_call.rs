@@ -14,7 +14,7 @@ use tonic_prost::prost::Message;
 const NO_USER: &str = "etcdserver: user name is empty";
 
 /// The source with the list of all methods.
-const METHODS: &str = include_str!("../../../../crates/server/src/grpc/method.rs");
+const METHODS: &str = include_str!("../../../../crates/api/src/generated/method.rs");
 
 /// How to make a call.
 #[derive(Clone, Copy)]
@@ -156,12 +156,9 @@ async fn answer(member: &Member, token: &str, name: &str, way: Way) -> String {
 /// The calls of the API, as `Service/Method`. Those of Driftless alone are not among them.
 fn methods() -> BTreeSet<String> {
     let method = |line: &str| {
-        let mut quoted = line.split('"').skip(1).step_by(2);
-        let (service, name) = (quoted.next()?, quoted.next()?);
-        let is_method = [" Unary;", " ServerStream;", " Bidirectional;"];
-        let is_method = is_method.iter().any(|end| line.ends_with(end));
-        let (package, service) = service.rsplit_once('.')?;
-        (is_method && package != "driftless").then(|| format!("{service}/{name}"))
+        let path = line.trim().strip_prefix("path: \"/")?.strip_suffix("\",")?;
+        let (package, method) = path.rsplit_once('.')?;
+        (package != "driftless").then(|| method.to_owned())
     };
     METHODS.lines().filter_map(method).collect()
 }

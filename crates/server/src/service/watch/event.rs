@@ -122,8 +122,8 @@ pub(super) struct SharedEvent {
     with_previous: OnceLock<Bytes>,
 }
 
-/// The tag of `WatchResponse.events`: field 11, length-delimited.
-const EVENTS_TAG: u8 = 11 << 3 | 2;
+/// The tag of `WatchResponse.events`: its number, and the wire type of messages.
+const EVENTS_TAG: u8 = (pb::field::watch_response::EVENTS << 3 | 2) as u8;
 
 impl SharedEvent {
     pub(super) fn kind(&self) -> EventKind {

@@ -1,23 +1,23 @@
-//! The description of a message, as far as its JSON depends on it.
+//! The description of a message, as far as its JSON depends on it. The tables are in `json`.
 
 /// A message.
-pub(crate) struct Message {
+pub struct Message {
     /// At most 64.
-    pub(super) fields: &'static [Field],
+    pub fields: &'static [Field],
 }
 
 /// A field of a message.
-pub(super) struct Field {
-    pub(super) number: u32,
-    /// The name in etcd's `.proto` files. JSON uses it too.
-    pub(super) name: &'static str,
-    pub(super) label: Label,
-    pub(super) kind: Kind,
+pub struct Field {
+    pub number: u32,
+    /// The name in JSON.
+    pub name: &'static str,
+    pub label: Label,
+    pub kind: Kind,
 }
 
 /// How often a field occurs.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Label {
+pub enum Label {
     /// At most once.
     Single,
     /// As a list.
@@ -27,7 +27,7 @@ pub(super) enum Label {
 }
 
 /// The type of a field.
-pub(super) enum Kind {
+pub enum Kind {
     Scalar(Scalar),
     String,
     Bytes,
@@ -36,7 +36,7 @@ pub(super) enum Kind {
 
 /// The types that are encoded as a number of variable length.
 #[derive(Clone, Copy)]
-pub(super) enum Scalar {
+pub enum Scalar {
     Bool,
     Int64,
     Uint64,
@@ -47,12 +47,12 @@ pub(super) enum Scalar {
 
 impl Message {
     /// The field with this number.
-    pub(super) fn by_number(&self, number: u32) -> Option<&'static Field> {
+    pub fn by_number(&self, number: u32) -> Option<&'static Field> {
         self.fields.iter().find(|field| field.number == number)
     }
 
-    /// The position of the field with this name, in the form of the `.proto` file or in camel case.
-    pub(super) fn position(&self, name: &str) -> Option<usize> {
+    /// The position of the field with this name, as it is in the schema or in camel case.
+    pub fn position(&self, name: &str) -> Option<usize> {
         self.fields
             .iter()
             .position(|field| field.name == name || name.chars().eq(camel_case(field.name)))
