@@ -7,20 +7,17 @@
 
 #![forbid(unsafe_code)]
 
-mod access_log;
 mod backend;
 pub mod backup;
-mod client;
 mod command;
 pub mod config;
 pub mod convert;
 mod edge;
 mod error;
 mod escape;
-mod exposition;
+mod former_names;
 mod gateway;
 pub mod grpc;
-mod load;
 mod logger;
 mod metrics;
 mod operator_hints;
@@ -28,6 +25,7 @@ mod origin;
 mod serve;
 pub mod service;
 mod status;
+mod version;
 mod yielding;
 
 pub use backend::{Backend, LeaderRequestHandler};
@@ -47,9 +45,9 @@ pub use edge::{
 pub use error::{OriginError, ServeError};
 #[doc(hidden)]
 pub use escape::escape_controls;
-pub use exposition::render as render_metrics;
 pub use metrics::Metrics;
 pub use serve::{run, serve};
+pub use service::render_metrics;
 pub use service::{
     AuthOptions, ETCD_VERSION, Identity, JwtKeys, Limits, ParentToken, Services, TokenType,
 };

@@ -14,11 +14,10 @@ mod start;
 mod supervisor;
 mod tls;
 
-use crate::access_log::AccessLog;
 use crate::config::MemberConfig;
 use crate::edge::{ConnectionLimits, HttpAccess, serve_connections_on};
 use crate::error::ServeError;
-use crate::metrics::Metrics;
+use crate::metrics::{AccessLog, Metrics};
 use crate::origin::{Origin, origin};
 use crate::service::{ETCD_VERSION, Limits, Services};
 use announce::{log_leader_changes, log_peer_addresses};
@@ -171,7 +170,8 @@ pub async fn serve(
             let options = async {
                 if start_mode.is_none()
                     && !publish_new_address(services.backend(), &config, ids, &tls.peers).await
-                    && let Some(ignored) = ignored_options(&config, ids.1.0, &services.members())
+                    && let Some(ignored) =
+                        ignored_options(&config, ids.1.0, &services.member().members())
                 {
                     log::info!("{ignored}");
                 }

@@ -27,7 +27,6 @@ pub use allow_list::AllowList;
 pub use auth::{AuthConfig, TokenConfig};
 pub use command_line::CommandLine;
 pub use compaction::AutoCompaction;
-pub(crate) use driftless_member::member_id;
 pub use driftless_member::{ConfigError, Endpoint, InitialCluster, InitialMember, Url};
 pub(crate) use help::help;
 pub use initial::{Bootstrap, InitialOptions};

@@ -25,7 +25,8 @@ pub(super) async fn unary<B: Backend>(
     services: &Services<B>,
     method: Method,
     message: Bytes,
-    (call, token): (Call, Option<AuthToken>),
+    call: Call,
+    token: Option<AuthToken>,
     timer: &mut CallTimer,
 ) -> Result<Bytes, Status> {
     timer.received(&message);
@@ -34,7 +35,7 @@ pub(super) async fn unary<B: Backend>(
         timer.sent(frame);
     }
     let code = answer.as_ref().map_or_else(|status| status.code, |_| Code::Ok);
-    timer.end_answered(services, code);
+    services.end_timer(timer, code);
     answer
 }
 
@@ -48,7 +49,7 @@ pub(super) async fn compress(frame: Bytes) -> Result<Bytes, Status> {
 }
 
 /// Keeps a response until its converted form is sent. The memory for unsent responses is limited, and
-/// a response counts as long as it exists (`service/long_reads.rs`).
+/// a response counts as long as it exists (`service/kv/long_reads.rs`).
 pub(super) fn keep_until_sent(response: Bytes, converted: Bytes) -> Bytes {
     struct Converted {
         bytes: Bytes,
@@ -93,7 +94,7 @@ pub(super) struct StreamCall {
 }
 
 /// The next part of the response of a streaming call.
-pub(super) enum Outcome {
+pub(super) enum StreamPart {
     /// One or several framed messages.
     Frames(Bytes),
     /// The end of the response.
@@ -106,14 +107,15 @@ impl StreamCall {
     pub(super) fn start<B: Backend>(
         services: Services<B>,
         method: Method,
-        (call, token): (Call, Option<AuthToken>),
+        call: Call,
+        token: Option<AuthToken>,
         format: MessageFormat,
     ) -> Self {
         let (responses, frames) = mpsc::channel(STREAM_QUEUE);
         let (mut end, ended) = oneshot::channel();
         let (writer, body) = request_body();
         let encoding = format.encoding();
-        let mut timer = CallTimer::begin(&services, method, token.as_ref());
+        let mut timer = services.begin_timer(std::time::Instant::now(), method, token.as_ref());
         let meter = timer.stream_meter();
         let requests =
             FramedRequests { body, buffer: MessageBuffer::new(format), meter: Arc::clone(&meter) };
@@ -127,7 +129,7 @@ impl StreamCall {
                 // The call may wait for a leader, and its memory counts only while its stream is open.
                 () = end.closed() => return,
             };
-            timer.end_answered(&services, status.code);
+            services.end_timer(&mut timer, status.code);
             let _ = end.send(status);
         });
         Self { requests: writer, frames, ended, encoding, meter }
@@ -144,17 +146,17 @@ impl StreamCall {
     }
 
     /// The next part of the response. Also wakes the task when the call has read data.
-    pub(super) fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Outcome> {
+    pub(super) fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<StreamPart> {
         self.requests.wake_on_read(context);
         if let Some(frames) = std::task::ready!(self.frames.poll_recv(context)) {
             self.meter.sent(&frames);
             let is_compressed = self.encoding == Encoding::Gzip;
             let frames = if is_compressed { compress_each(frames) } else { frames };
-            return Poll::Ready(Outcome::Frames(frames));
+            return Poll::Ready(StreamPart::Frames(frames));
         }
         let ended = std::task::ready!(Pin::new(&mut self.ended).poll(context));
         let unknown = Status::new(Code::Unknown, "the call ended without a status");
-        Poll::Ready(Outcome::End(ended.unwrap_or(unknown)))
+        Poll::Ready(StreamPart::End(ended.unwrap_or(unknown)))
     }
 }
 

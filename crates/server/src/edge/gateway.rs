@@ -11,7 +11,7 @@ use super::page::{JSON, Page};
 use crate::backend::Backend;
 use crate::gateway::{Documents, Message, Route, find_route, to_json, to_protobuf};
 use crate::grpc::{CallMetadata, Kind, OVERHEAD_BYTES_MAX, PREFIX_BYTES};
-use crate::metrics::{CallTimer, StreamMeter};
+use crate::metrics::StreamMeter;
 use crate::service::{Call, Requests, Services, off_thread};
 use crate::status::{Code, Status};
 use bytes::{Bytes, BytesMut};
@@ -73,7 +73,7 @@ pub(super) fn start<B: Backend>(
     let services = services.without_certificate_user();
     let (parts, response) = mpsc::channel(QUEUE);
     let GatewayRequest { route, metadata, content_length } = request;
-    let message_bytes_max = services.message_bytes_max(route.method);
+    let message_bytes_max = services.auth().message_bytes_max(route.method);
     let mut body = JsonBody {
         body,
         documents: Documents::default(),
@@ -116,8 +116,8 @@ async fn unary<B: Backend>(
     let message = body.only_message().await?;
     let token = metadata.token.take();
     let call = Call::new(&metadata, services.limits());
-    let mut timer = CallTimer::begin(services, route.method, token.as_ref());
-    let frame = calls::unary(services, route.method, message, (call, token), &mut timer).await?;
+    let mut timer = services.begin_timer(std::time::Instant::now(), route.method, token.as_ref());
+    let frame = calls::unary(services, route.method, message, call, token, &mut timer).await?;
     let text = response_text(route.response, frame.clone(), ["", ""]).await?;
     let text = if text.len() > LONG_BYTES { keep_until_sent(frame, text) } else { text };
     Ok(Page { status: 200, content_type: JSON, text, ..Page::default() })
@@ -133,13 +133,13 @@ async fn stream<B: Backend>(
     let token = metadata.token.take();
     let call = Call::new(&metadata, services.limits());
     let (responses, mut frames) = mpsc::channel(QUEUE);
-    let mut timer = CallTimer::begin(services, route.method, token.as_ref());
+    let mut timer = services.begin_timer(std::time::Instant::now(), route.method, token.as_ref());
     let meter = timer.stream_meter();
     body.meter = Some(Arc::clone(&meter));
     let serve = async {
         let result = services.stream(route.method, body, responses, call, token).await;
         let code = result.as_ref().err().map_or(Code::Ok, |status| status.code);
-        timer.end_answered(services, code);
+        services.end_timer(&mut timer, code);
         result
     };
     let forward = async move {

@@ -8,7 +8,7 @@ use super::opening::{Opened, open};
 use super::runtimes::{FastPath, Runtimes};
 use super::socket::{ClientPort, Encryption, Socket};
 use crate::backend::Backend;
-use crate::client::Client;
+use crate::metrics::Client;
 use crate::service::Services;
 use crate::service::auth::Account;
 use crate::yielding::yielding_to_consensus;
@@ -121,11 +121,10 @@ pub(crate) async fn serve_connections_on<B: Backend>(
                     let (encryption, failures) = (encryption.clone(), failures.clone());
                     let fast_path = runtimes.fast_path.clone();
                     async move |stream| {
-                        let (account, closed) = services.open_account();
-                        let opening = (encryption, account, &*failures);
+                        let (account, closed) = services.auth().open_account();
                         let own = services.clone();
                         let mut served = Box::pin(serve_connection(
-                            stream, opening, own, limits, stop, fast_path,
+                            stream, encryption, account, &failures, own, limits, stop, fast_path,
                         ));
                         tokio::select! {
                             biased;
@@ -164,9 +163,12 @@ pub(crate) async fn serve_connections_on<B: Backend>(
     let _ = timeout(limits.grace, async { while connections.join_next().await.is_some() {} }).await;
 }
 
+#[expect(clippy::too_many_arguments, reason = "each has another owner")]
 async fn serve_connection<B: Backend>(
     mut stream: Socket,
-    (encryption, account, failures): (Encryption, Arc<Account>, &FailureLog),
+    encryption: Encryption,
+    account: Arc<Account>,
+    failures: &FailureLog,
     services: Services<B>,
     limits: ConnectionLimits,
     mut stop: watch::Receiver<bool>,

@@ -2,8 +2,8 @@
 
 use super::page::{JSON, Page};
 use crate::backend::Backend;
-use crate::exposition;
 use crate::grpc::Method;
+use crate::service::render_metrics;
 use crate::service::{Call, ETCD_CLUSTER_VERSION, ETCD_VERSION, Services};
 use bytes::Bytes;
 use std::fmt::Write;
@@ -46,7 +46,7 @@ pub(super) async fn page<B: Backend>(
                  \"storage\":\"{ETCD_CLUSTER_VERSION}\"}}"
             ),
         ),
-        "/metrics" => plain(OK, METRICS, exposition::render(services)),
+        "/metrics" => plain(OK, METRICS, render_metrics(services)),
         path => {
             if let Some(name) = path.strip_prefix("/livez/") {
                 checks(services, "livez", &LIVE, Some(name), &query).await
@@ -90,14 +90,15 @@ impl Query<'_> {
 /// is the alarm CORRUPT, because a restart would interrupt the recovery.
 async fn health<B: Backend>(services: &Services<B>, query: &Query<'_>) -> Page {
     let is_serializable = query.is_true("serializable");
-    let is_out_of_space = !query.excludes("NOSPACE") && services.refuses_writes().is_some();
+    let is_out_of_space =
+        !query.excludes("NOSPACE") && services.member().refuses_writes().is_some();
     let reason = if is_out_of_space {
         Some("ALARM NOSPACE".to_owned())
-    } else if !is_serializable && !query.excludes("CORRUPT") && services.may_be_corrupt() {
+    } else if !is_serializable && !query.excludes("CORRUPT") && services.member().may_be_corrupt() {
         Some("ALARM CORRUPT".to_owned())
     } else if !is_serializable && services.backend().status().leader.is_none() {
         Some("RAFT NO LEADER".to_owned())
-    } else if services.is_witness() {
+    } else if services.member().is_witness() {
         let text = "{\"health\":\"true\",\"reason\":\"witness: it votes, and holds no data\"}";
         return plain(OK, JSON, text);
     } else if is_serializable {
@@ -120,8 +121,8 @@ async fn linearizable_read<B: Backend>(services: &Services<B>) -> Result<(), Str
     let deadline = Instant::now() + CHECK_TIMEOUT;
     services.backend().read_barrier(deadline).await.map_err(|error| error.to_string())?;
     // A member that starts is ready a moment after its first read.
-    let call = Call { deadline, ..services.message_call() };
-    let ready = services.wait_until_ready(Method::Range, call).await;
+    let call = Call { deadline, ..services.member().message_call() };
+    let ready = services.member().wait_until_ready(Method::Range, call).await;
     ready.map_err(|_| "this member is checking its data".to_owned())
 }
 
@@ -152,8 +153,10 @@ impl Check {
                 Ok(())
             }
             Self::LinearizableRead => linearizable_read(services).await,
-            Self::NonLearner if services.is_learner() => Err("not supported for learner".into()),
-            Self::DataCorruption if services.may_be_corrupt() => {
+            Self::NonLearner if services.member().is_learner() => {
+                Err("not supported for learner".into())
+            }
+            Self::DataCorruption if services.member().may_be_corrupt() => {
                 Err("alarm activated: CORRUPT".into())
             }
             Self::NonLearner | Self::DataCorruption => Ok(()),

@@ -1,9 +1,9 @@
 //! The numbers, sizes and durations of calls. Each thread has its own counters, because a shared one
 //! would move between the caches of the cores with each call.
 
-use super::{Metrics, Text};
-use crate::access_log::AccessSender;
+use super::text::Text;
 use crate::grpc::{METHODS, Method};
+use crate::metrics::access_log::AccessSender;
 use crate::status::Code;
 use std::fmt::Write;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -79,72 +79,75 @@ impl CallCounters {
     fn sum_of(&self, method: Method, counter: impl Fn(&OfMethod) -> &Counter) -> u64 {
         self.sum(|thread| counter(&thread.methods[method as usize]))
     }
-}
 
-pub(crate) fn calls(text: &mut Text, metrics: &Metrics) {
-    let calls = &metrics.calls;
-    text.counter(
-        "etcd_network_client_grpc_received_bytes_total",
-        "Bytes received from clients.",
-        calls.sum(|it| &it.received_bytes),
-    );
-    text.counter(
-        "etcd_network_client_grpc_sent_bytes_total",
-        "Bytes sent to clients.",
-        calls.sum(|it| &it.sent_bytes),
-    );
-    text.counter(
-        "driftless_access_log_dropped_total",
-        "Calls that are missing in the access log, because it could not be written in time.",
-        metrics.access_log.as_ref().map_or(0, AccessSender::dropped),
-    );
-    let used =
-        || METHODS.iter().copied().filter(|method| calls.sum_of(*method, |it| &it.started) > 0);
-    let labels = |method: Method| {
-        format!(
-            "grpc_type=\"{}\",grpc_service=\"{}\",grpc_method=\"{}\"",
-            method.kind().name(),
-            method.service(),
-            method.name()
-        )
-    };
-    let name = "grpc_server_started_total";
-    text.head(name, "counter", "Total number of RPCs started on the server.");
-    for method in used() {
-        let _ = writeln!(
-            text.0,
-            "{name}{{{}}} {}",
-            labels(method),
-            calls.sum_of(method, |it| &it.started)
+    /// Adds the counters to the text of `/metrics`.
+    pub(super) fn write(&self, text: &mut Text, access_log: Option<&AccessSender>) {
+        text.counter(
+            "etcd_network_client_grpc_received_bytes_total",
+            "Bytes received from clients.",
+            self.sum(|it| &it.received_bytes),
         );
-    }
-    let name = "grpc_server_handled_total";
-    text.head(name, "counter", "Total number of RPCs completed on the server.");
-    for method in used() {
-        for code in Code::all() {
-            let count = calls.sum_of(method, |it| &it.handled[code as usize]);
-            if count > 0 || code == Code::Ok {
-                let labels = labels(method);
-                let _ =
-                    writeln!(text.0, "{name}{{{labels},grpc_code=\"{}\"}} {count}", code.name());
+        text.counter(
+            "etcd_network_client_grpc_sent_bytes_total",
+            "Bytes sent to clients.",
+            self.sum(|it| &it.sent_bytes),
+        );
+        text.counter(
+            "driftless_access_log_dropped_total",
+            "Calls that are missing in the access log, because it could not be written in time.",
+            access_log.map_or(0, AccessSender::dropped),
+        );
+        let used =
+            || METHODS.iter().copied().filter(|method| self.sum_of(*method, |it| &it.started) > 0);
+        let labels = |method: Method| {
+            format!(
+                "grpc_type=\"{}\",grpc_service=\"{}\",grpc_method=\"{}\"",
+                method.kind().name(),
+                method.service(),
+                method.name()
+            )
+        };
+        let name = "grpc_server_started_total";
+        text.head(name, "counter", "Total number of RPCs started on the server.");
+        for method in used() {
+            let _ = writeln!(
+                text.0,
+                "{name}{{{}}} {}",
+                labels(method),
+                self.sum_of(method, |it| &it.started)
+            );
+        }
+        let name = "grpc_server_handled_total";
+        text.head(name, "counter", "Total number of RPCs completed on the server.");
+        for method in used() {
+            for code in Code::all() {
+                let count = self.sum_of(method, |it| &it.handled[code as usize]);
+                if count > 0 || code == Code::Ok {
+                    let labels = labels(method);
+                    let _ = writeln!(
+                        text.0,
+                        "{name}{{{labels},grpc_code=\"{}\"}} {count}",
+                        code.name()
+                    );
+                }
             }
         }
-    }
-    let name = "grpc_server_handling_seconds";
-    text.head(name, "histogram", "Response latency of RPCs on the server, in seconds.");
-    for method in used() {
-        let labels = labels(method);
-        let mut below = 0;
-        for (bucket, bound) in LATENCY_BOUNDS_US.iter().enumerate() {
-            below += calls.sum_of(method, |it| &it.latency[bucket]);
-            let bound = *bound as f64 / 1e6;
-            let _ = writeln!(text.0, "{name}_bucket{{{labels},le=\"{bound}\"}} {below}");
+        let name = "grpc_server_handling_seconds";
+        text.head(name, "histogram", "Response latency of RPCs on the server, in seconds.");
+        for method in used() {
+            let labels = labels(method);
+            let mut below = 0;
+            for (bucket, bound) in LATENCY_BOUNDS_US.iter().enumerate() {
+                below += self.sum_of(method, |it| &it.latency[bucket]);
+                let bound = *bound as f64 / 1e6;
+                let _ = writeln!(text.0, "{name}_bucket{{{labels},le=\"{bound}\"}} {below}");
+            }
+            below += self.sum_of(method, |it| &it.latency[LATENCY_BOUNDS_US.len()]);
+            let _ = writeln!(text.0, "{name}_bucket{{{labels},le=\"+Inf\"}} {below}");
+            let sum = self.sum_of(method, |it| &it.latency_sum_us) as f64 / 1e6;
+            let _ = writeln!(text.0, "{name}_sum{{{labels}}} {sum}");
+            let _ = writeln!(text.0, "{name}_count{{{labels}}} {below}");
         }
-        below += calls.sum_of(method, |it| &it.latency[LATENCY_BOUNDS_US.len()]);
-        let _ = writeln!(text.0, "{name}_bucket{{{labels},le=\"+Inf\"}} {below}");
-        let sum = calls.sum_of(method, |it| &it.latency_sum_us) as f64 / 1e6;
-        let _ = writeln!(text.0, "{name}_sum{{{labels}}} {sum}");
-        let _ = writeln!(text.0, "{name}_count{{{labels}}} {below}");
     }
 }
 

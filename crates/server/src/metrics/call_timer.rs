@@ -1,13 +1,11 @@
 //! Measures calls for the metrics, the load tables and the access log.
 
-use super::Metrics;
-use crate::access_log::{AccessRecord, AccessSender};
-use crate::backend::Backend;
-use crate::client::Client;
+use super::counters::Metrics;
 use crate::grpc::peek::key_of;
 use crate::grpc::{AuthToken, Method, PREFIX_BYTES};
-use crate::load::{Label, Load};
-use crate::service::Services;
+use crate::metrics::access_log::{AccessRecord, AccessSender};
+use crate::metrics::client::Client;
+use crate::metrics::load::{Label, Load};
 use crate::status::Code;
 use bytes::Bytes;
 use driftless_kv::auth::Caller;
@@ -109,28 +107,19 @@ fn waits_for_others(method: Method) -> bool {
 }
 
 impl CallTimer {
-    pub(crate) fn begin<B: Backend>(
-        services: &Services<B>,
-        method: Method,
-        token: Option<&AuthToken>,
-    ) -> Self {
-        Self::begin_at(Instant::now(), services, method, token)
-    }
-
-    pub(crate) fn begin_at<B: Backend>(
+    pub(crate) fn begin(
         begun: Instant,
-        services: &Services<B>,
+        meter: &Arc<ClientMeter>,
         method: Method,
         token: Option<&AuthToken>,
     ) -> Self {
-        let metrics = services.metrics();
-        metrics.calls.started(method);
+        meter.metrics.calls.started(method);
         let user = match token {
-            Some(token) if metrics.access_log.is_some() => TokenUser::of(token.clone(), services),
+            Some(token) if meter.metrics.access_log.is_some() => TokenUser::Unknown(token.clone()),
             _ => TokenUser::None,
         };
         Self {
-            meter: Arc::clone(services.meter()),
+            meter: Arc::clone(meter),
             method,
             begun,
             code: Code::Canceled,
@@ -171,24 +160,18 @@ impl CallTimer {
         meter
     }
 
-    /// Sets the status of a call that the services have answered. They may have waited for the change that
-    /// makes its token valid.
-    pub(crate) fn end_answered<B: Backend>(&mut self, services: &Services<B>, code: Code) {
-        self.end(code);
-        if let TokenUser::Unknown(token) = &self.user {
-            self.user = TokenUser::of(token.clone(), services);
+    /// Looks for the user of the token, if the access log needs it and it is not known yet.
+    pub(crate) fn identify_user(&mut self, find: impl FnOnce(&AuthToken) -> Option<Arc<Caller>>) {
+        if let TokenUser::Unknown(token) = &self.user
+            && let Some(caller) = find(token)
+        {
+            self.user = TokenUser::Known(caller);
         }
     }
 
     /// Sets the status of the call.
     pub(crate) fn end(&mut self, code: Code) {
         self.code = code;
-    }
-}
-
-impl TokenUser {
-    fn of<B: Backend>(token: AuthToken, services: &Services<B>) -> Self {
-        services.token_user(&token).map_or(Self::Unknown(token), Self::Known)
     }
 }
 

@@ -18,7 +18,7 @@ pub(super) fn log_peer_addresses<B: Backend>(backend: &B) {
 /// Logs changes of the leader, by name.
 pub(super) async fn log_leader_changes<B: Backend>(services: Services<B>) {
     let name = |id: NodeId| {
-        let members = services.members();
+        let members = services.member().members();
         let member =
             members.into_iter().find(|member| member.id == id.0 && !member.name.is_empty());
         member.map_or_else(|| format!("member {id}"), |member| member.name)

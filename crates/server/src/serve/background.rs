@@ -17,7 +17,7 @@ pub(super) fn spawn<B: Backend>(
     let members = services.clone();
     tasks.spawn_on(async move { members.attend_members().await }, runtime);
     let comparisons = services.clone();
-    tasks.spawn_on(async move { comparisons.follow_comparisons().await }, runtime);
+    tasks.spawn_on(async move { comparisons.member().follow_comparisons().await }, runtime);
     let leases = services.clone();
     tasks.spawn_on(async move { leases.manage_leases().await }, runtime);
     let compaction = compact_automatically(services.backend().clone(), config.auto_compaction);

@@ -1,13 +1,17 @@
 //! Passes each call to the service that implements its RPC, if this kind of member supports it and
 //! the user may make it.
 
-use super::auth::{Requirement, is_checked_again, requirement};
-use super::{Call, Requests, Responses, Services, decode};
+use super::auth::{Requirement, is_checked_again, requirement, unimplemented};
+use super::call::{Call, Requests, Responses, decode};
+use super::connection::{MemberServices, Services};
+use super::lock::{Boxed, InnerCalls, Locks, WatchRequests};
 use crate::backend::Backend;
 use crate::grpc::{AuthToken, Method, encode};
 use crate::pb;
-use crate::status::{Code, Status};
+use crate::status::Status;
 use bytes::Bytes;
+use driftless_kv::Reader;
+use std::sync::Arc;
 
 impl<B: Backend> Services<B> {
     /// Handles a unary call. Returns the framed response.
@@ -18,104 +22,126 @@ impl<B: Backend> Services<B> {
         call: Call,
         token: Option<AuthToken>,
     ) -> Result<Bytes, Status> {
-        self.wait_for_leader(call).await?;
-        if !self.is_ready() {
-            Box::pin(self.wait_until_ready(method, call)).await?;
+        let (member, token) = (self.member(), token.as_ref());
+        member.wait_for_leader(call).await?;
+        if !member.is_ready() {
+            Box::pin(member.wait_until_ready(method, call)).await?;
         }
         self.check_kind(method, &message)?;
-        if token.as_ref().is_some_and(|token| self.is_call_of_parent(method, token)) {
-            return Box::pin(self.answer(method, message, call)).await;
+        let without_user = self.backend().reader();
+        if token.is_some_and(|token| self.limits().auth.parent_token.allows(method, token)) {
+            return Box::pin(self.answer(without_user, method, message, call, None)).await;
         }
         let requirement = requirement(method, &message);
-        let epoch = self.backend().reader().auth_epoch();
+        let epoch = without_user.auth_epoch();
         let authorized;
-        let services = if token.is_none() && epoch == 0 {
-            self
+        let store = if token.is_none() && epoch == 0 {
+            without_user
         } else {
-            authorized = Box::pin(self.authorize(requirement, token.as_ref(), call)).await?;
+            authorized =
+                Box::pin(self.auth().authorize(requirement, self.credentials(token), call)).await?;
             &authorized
         };
-        let answer = services.answer(method, message, call).await;
-        if is_checked_again(method, requirement) && self.backend().reader().auth_epoch() != epoch {
-            self.try_authorize(requirement, token.as_ref())?;
+        let answer = self.answer(store, method, message, call, token).await;
+        if is_checked_again(method, requirement) && without_user.auth_epoch() != epoch {
+            self.auth().try_authorize(requirement, self.credentials(token))?;
         }
         answer
     }
 
-    /// Handles a call that the client may make.
-    async fn answer(&self, method: Method, message: Bytes, call: Call) -> Result<Bytes, Status> {
+    /// Handles a call that the client may make. `store` has the rights of its user.
+    async fn answer(
+        &self,
+        store: &Reader,
+        method: Method,
+        message: Bytes,
+        call: Call,
+        token: Option<&AuthToken>,
+    ) -> Result<Bytes, Status> {
+        let kv = &self.shared().kv;
         match method {
-            Method::Range => self.range(message, call).await,
-            Method::Put => self.put(message, call).await.map(|m| encode(&m)),
+            Method::Range => kv.range(store, message, call).await,
+            Method::Put => kv.put(store, message, call).await.map(|m| encode(&m)),
             // The future of each call is as large as the largest one that is not boxed.
-            Method::Txn => Box::pin(self.txn(message, call)).await,
-            _ => Box::pin(self.answer_other(method, message, call)).await,
+            Method::Txn => Box::pin(kv.txn(store, message, call)).await,
+            _ => Box::pin(self.answer_other(store, method, message, call, token)).await,
         }
     }
 
     /// Handles the less frequent calls.
     async fn answer_other(
         &self,
+        store: &Reader,
         method: Method,
         message: Bytes,
         call: Call,
+        token: Option<&AuthToken>,
     ) -> Result<Bytes, Status> {
+        let MemberServices { auth, kv, leases, cluster, maintenance, health, .. } = self.shared();
         match method {
-            Method::DeleteRange => self.delete_range(message, call).await.map(|m| encode(&m)),
-            Method::Compact => self.compact(decode(message)?, call).await.map(|m| encode(&m)),
-            Method::LeaseGrant => {
-                Box::pin(self.lease_grant(decode(message)?, call)).await.map(|m| encode(&m))
-            }
-            Method::LeaseRevoke => {
-                Box::pin(self.lease_revoke(decode(message)?, call)).await.map(|m| encode(&m))
-            }
+            Method::DeleteRange => kv.delete_range(store, message, call).await.map(|m| encode(&m)),
+            Method::Compact => kv.compact(store, decode(message)?, call).await.map(|m| encode(&m)),
+            Method::LeaseGrant => Box::pin(leases.lease_grant(store, decode(message)?, call))
+                .await
+                .map(|m| encode(&m)),
+            Method::LeaseRevoke => Box::pin(leases.lease_revoke(store, decode(message)?, call))
+                .await
+                .map(|m| encode(&m)),
             Method::LeaseTimeToLive => {
-                Box::pin(self.lease_time_to_live(decode(message)?, call)).await.map(|m| encode(&m))
+                Box::pin(leases.lease_time_to_live(store, decode(message)?, call))
+                    .await
+                    .map(|m| encode(&m))
             }
-            Method::LeaseLeases => Box::pin(self.lease_leases(call)).await.map(|m| encode(&m)),
+            Method::LeaseLeases => {
+                Box::pin(leases.lease_leases(store, call)).await.map(|m| encode(&m))
+            }
             Method::MemberList => {
-                self.member_list(decode(message)?, call).await.map(|m| encode(&m))
+                cluster.member_list(decode(message)?, call).await.map(|m| encode(&m))
             }
-            Method::MemberAdd => self.member_add(decode(message)?, call).await.map(|m| encode(&m)),
+            Method::MemberAdd => {
+                cluster.member_add(store, decode(message)?, call).await.map(|m| encode(&m))
+            }
             Method::MemberRemove => {
-                self.member_remove(decode(message)?, call).await.map(|m| encode(&m))
+                cluster.member_remove(store, decode(message)?, call).await.map(|m| encode(&m))
             }
             Method::MemberUpdate => {
-                self.member_update(decode(message)?, call).await.map(|m| encode(&m))
+                cluster.member_update(store, decode(message)?, call).await.map(|m| encode(&m))
             }
             Method::MemberPromote => {
-                self.member_promote(decode(message)?, call).await.map(|m| encode(&m))
+                cluster.member_promote(store, decode(message)?, call).await.map(|m| encode(&m))
             }
             Method::MoveLeader => {
-                self.move_leader(decode(message)?, call).await.map(|m| encode(&m))
+                cluster.move_leader(decode(message)?, call).await.map(|m| encode(&m))
             }
-            Method::Status => Ok(encode(&self.member_status())),
-            Method::Alarm => self.alarm(decode(message)?).map(|m| encode(&m)),
-            Method::Defragment => self.defragment(call).await.map(|m| encode(&m)),
-            Method::Hash => self.hash().await.map(|m| encode(&m)),
-            Method::HashKv => self.hash_kv(decode(message)?).await.map(|m| encode(&m)),
+            Method::Status => Ok(encode(&maintenance.member_status())),
+            Method::Alarm => maintenance.alarm(decode(message)?).map(|m| encode(&m)),
+            Method::Defragment => maintenance.defragment(call).await.map(|m| encode(&m)),
+            Method::Hash => maintenance.hash().await.map(|m| encode(&m)),
+            Method::HashKv => maintenance.hash_kv(decode(message)?).await.map(|m| encode(&m)),
             Method::Downgrade => {
-                Box::pin(self.downgrade(decode(message)?, call)).await.map(|m| encode(&m))
+                Box::pin(maintenance.downgrade(decode(message)?, call)).await.map(|m| encode(&m))
             }
-            Method::Load => Ok(encode(&self.heaviest_load())),
-            Method::Standby => {
-                Box::pin(self.standby(decode(message)?, call)).await.map(|m| encode(&m))
+            Method::Load => Ok(encode(&maintenance.heaviest_load())),
+            Method::Standby => Box::pin(maintenance.standby(store, decode(message)?, call))
+                .await
+                .map(|m| encode(&m)),
+            Method::Lock => {
+                Box::pin(self.locks(token).lock(decode(message)?, call)).await.map(|m| encode(&m))
             }
-            Method::Lock => Box::pin(self.lock(decode(message)?, call)).await.map(|m| encode(&m)),
             Method::Unlock => {
-                Box::pin(self.unlock(decode(message)?, call)).await.map(|m| encode(&m))
+                Box::pin(self.locks(token).unlock(decode(message)?, call)).await.map(|m| encode(&m))
             }
-            Method::Campaign => {
-                Box::pin(self.campaign(decode(message)?, call)).await.map(|m| encode(&m))
-            }
-            Method::Proclaim => {
-                Box::pin(self.proclaim(decode(message)?, call)).await.map(|m| encode(&m))
-            }
+            Method::Campaign => Box::pin(self.locks(token).campaign(decode(message)?, call))
+                .await
+                .map(|m| encode(&m)),
+            Method::Proclaim => Box::pin(self.locks(token).proclaim(decode(message)?, call))
+                .await
+                .map(|m| encode(&m)),
             Method::Leader => {
-                Box::pin(self.leader(decode(message)?, call)).await.map(|m| encode(&m))
+                Box::pin(self.locks(token).leader(decode(message)?, call)).await.map(|m| encode(&m))
             }
             Method::Resign => {
-                Box::pin(self.resign(decode(message)?, call)).await.map(|m| encode(&m))
+                Box::pin(self.locks(token).resign(decode(message)?, call)).await.map(|m| encode(&m))
             }
             Method::AuthEnable
             | Method::AuthDisable
@@ -134,9 +160,9 @@ impl<B: Backend> Services<B> {
             | Method::RoleDelete
             | Method::RoleGrantPermission
             | Method::RoleRevokePermission => {
-                Box::pin(self.answer_auth(method, message, call)).await
+                Box::pin(auth.answer_auth(store, method, message, call)).await
             }
-            Method::HealthCheck => self.health_check(&decode(message)?).map(|m| encode(&m)),
+            Method::HealthCheck => health.health_check(&decode(message)?).map(|m| encode(&m)),
             other => Err(unimplemented(other)),
         }
     }
@@ -151,49 +177,82 @@ impl<B: Backend> Services<B> {
         token: Option<AuthToken>,
     ) -> Result<(), Status> {
         let requirement = requirement(method, &Bytes::new());
+        let (member, token) = (self.member(), token.as_ref());
         if requirement != Requirement::KeysOfMessages {
-            self.wait_for_leader(call).await?;
+            member.wait_for_leader(call).await?;
         }
-        self.wait_until_ready(method, call).await?;
+        member.wait_until_ready(method, call).await?;
         self.check_kind(method, &Bytes::new())?;
-        let services = self.authorize(requirement, token.as_ref(), call).await?;
+        let store = self.auth().authorize(requirement, self.credentials(token), call).await?;
         tokio::select! {
             biased;
-            status = self.found_corrupt(), if method != Method::HealthWatch => Err(status),
-            ended = services.answer_stream(method, requests, responses, call, token) => ended,
+            status = member.found_corrupt(), if method != Method::HealthWatch => Err(status),
+            ended = self.answer_stream(&store, method, requests, responses, call, token) => ended,
         }
     }
 
     /// Handles a streaming call that the client may make.
     async fn answer_stream(
         &self,
+        store: &Reader,
         method: Method,
         requests: impl Requests,
         responses: Responses,
         call: Call,
-        token: Option<AuthToken>,
+        token: Option<&AuthToken>,
     ) -> Result<(), Status> {
+        let MemberServices { kv, watches, leases, maintenance, health, .. } = self.shared();
+        let credentials = self.credentials(token);
         match method {
             // A watch is served while it waits for a leader, like one that is already open.
-            Method::Watch => self.watch(requests, responses, call, token).await,
-            Method::RangeStream => self.range_stream(requests, responses, call).await,
-            Method::Snapshot => Box::pin(self.snapshot(requests, responses, call)).await,
-            Method::LeaseKeepAlive => self.lease_keep_alive(requests, responses, call, token).await,
-            Method::HealthWatch => self.health_watch(requests, responses).await,
-            Method::Observe => Box::pin(self.observe(requests, responses, call)).await,
+            Method::Watch => watches.watch(requests, responses, call, credentials).await,
+            Method::RangeStream => kv.range_stream(store, requests, responses, call).await,
+            Method::Snapshot => {
+                Box::pin(maintenance.snapshot(store, requests, responses, call)).await
+            }
+            Method::LeaseKeepAlive => {
+                leases.lease_keep_alive(requests, responses, call, credentials).await
+            }
+            Method::HealthWatch => health.health_watch(requests, responses).await,
+            Method::Observe => Box::pin(self.locks(token).observe(requests, responses, call)).await,
             other => Err(unimplemented(other)),
+        }
+    }
+
+    /// The service for locks and elections, which makes calls with the credentials of this one.
+    fn locks(&self, token: Option<&AuthToken>) -> Locks {
+        Locks {
+            calls: Arc::new(ClientCalls { services: self.clone(), token: token.cloned() }),
+            request_timeout: self.limits().request_timeout,
+            stopping: self.member().stopping(),
         }
     }
 
     /// Refuses calls that this kind of member does not support.
     fn check_kind(&self, method: Method, message: &Bytes) -> Result<(), Status> {
-        if self.is_witness() && !serves_as_witness(method) {
+        if self.member().is_witness() && !serves_as_witness(method) {
             return Err(Status::WITNESS);
         }
-        if self.is_learner() && !serves_as_learner(method, message) {
+        if self.member().is_learner() && !serves_as_learner(method, message) {
             return Err(Status::LEARNER);
         }
         Ok(())
+    }
+}
+
+/// Calls on behalf of a client. They pass the same checks as its own.
+struct ClientCalls<B> {
+    services: Services<B>,
+    token: Option<AuthToken>,
+}
+
+impl<B: Backend> InnerCalls for ClientCalls<B> {
+    fn unary(&self, method: Method, message: Bytes, call: Call) -> Boxed<'_, Bytes> {
+        Box::pin(self.services.unary(method, message, call, self.token.clone()))
+    }
+
+    fn watch(&self, requests: WatchRequests, responses: Responses, call: Call) -> Boxed<'_, ()> {
+        Box::pin(self.services.stream(Method::Watch, requests, responses, call, self.token.clone()))
     }
 }
 
@@ -218,13 +277,5 @@ fn serves_as_witness(method: Method) -> bool {
     matches!(
         method,
         Method::Status | Method::MemberList | Method::HealthCheck | Method::HealthWatch
-    )
-}
-
-/// The status of a call that this version does not support.
-pub(super) fn unimplemented(method: Method) -> Status {
-    Status::with(
-        Code::Unimplemented,
-        format!("driftless does not serve {}/{} yet", method.service(), method.name()),
     )
 }

@@ -1,10 +1,12 @@
 //! `grpc.health.v1.Health`: a member is serving while it knows a leader.
 
-use super::{Requests, Responses, Services, only_request, wait_until_true};
 use crate::backend::Backend;
 use crate::grpc::encode;
 use crate::pb::{self, ServingStatus};
+use crate::service::call::{Requests, Responses, only_request, wait_until_true};
+use crate::service::member::LocalMember;
 use crate::status::{Code, Status};
+use std::sync::Arc;
 
 /// The known service names. The empty one is the server as a whole.
 const KNOWN: [&str; 7] = [
@@ -17,8 +19,17 @@ const KNOWN: [&str; 7] = [
     "grpc.health.v1.Health",
 ];
 
-impl<B: Backend> Services<B> {
-    pub(super) fn health_check(
+/// Answers health checks.
+pub(super) struct Health<B> {
+    member: Arc<LocalMember<B>>,
+}
+
+impl<B: Backend> Health<B> {
+    pub(super) fn new(member: Arc<LocalMember<B>>) -> Self {
+        Self { member }
+    }
+
+    pub(crate) fn health_check(
         &self,
         request: &pb::HealthCheckRequest,
     ) -> Result<pb::HealthCheckResponse, Status> {
@@ -32,10 +43,10 @@ impl<B: Backend> Services<B> {
     fn serving(&self, service: &str) -> ServingStatus {
         let needs_data =
             ["", "etcdserverpb.KV", "etcdserverpb.Watch", "etcdserverpb.Lease"].contains(&service);
-        if self.is_witness() && needs_data {
+        if self.member.is_witness() && needs_data {
             return ServingStatus::NotServing;
         }
-        if self.backend().status().leader.is_some() {
+        if self.member.backend().status().leader.is_some() {
             ServingStatus::Serving
         } else {
             ServingStatus::NotServing
@@ -43,15 +54,15 @@ impl<B: Backend> Services<B> {
     }
 
     /// Sends the current status, then each change.
-    pub(super) async fn health_watch(
+    pub(crate) async fn health_watch(
         &self,
         requests: impl Requests,
         responses: Responses,
     ) -> Result<(), Status> {
         let request: pb::HealthCheckRequest = only_request(requests).await?;
         let known = KNOWN.contains(&request.service.as_str());
-        let mut status = self.backend().watch_status();
-        let mut stopping = self.inner.stopping.subscribe();
+        let mut status = self.member.backend().watch_status();
+        let mut stopping = self.member.stopping();
         let mut last = None;
         loop {
             status.borrow_and_update();

@@ -6,10 +6,11 @@ mod head;
 mod session;
 mod slot;
 
+use super::ConnectionLimits;
 use super::runtimes::FastPath;
 use super::socket::Socket;
-use super::{ConnectionLimits, answer};
 use crate::backend::Backend;
+use crate::edge::work::answer;
 use crate::service::Services;
 use crate::service::auth::Account;
 use driftless_tls::Stream;

@@ -4,7 +4,7 @@ use crate::edge::body::BodyWriter;
 use crate::edge::calls::StreamCall;
 use crate::edge::gateway::Part;
 use crate::edge::page::AllowedOrigin;
-use crate::edge::{UnaryCall, Work};
+use crate::edge::work::{UnaryCall, Work};
 use driftless_http2::{CallWaker, WokenCalls};
 use std::pin::Pin;
 use std::sync::Arc;
@@ -20,8 +20,8 @@ pub(super) struct Wakeable<T> {
 
 /// The place of a call. Its memory is reused for later calls.
 pub(super) struct Slot<F> {
-    pub(super) state: State,
-    /// The future of the call, if the state is [`State::Running`].
+    pub(super) state: CallState,
+    /// The future of the call, if the state is [`CallState::Running`].
     pub(super) future: Option<Pin<Box<Option<F>>>>,
     /// Whether the consensus thread may run the call.
     pub(super) is_short: bool,
@@ -33,7 +33,7 @@ pub(super) struct Slot<F> {
     pub(super) waker: Waker,
 }
 
-pub(super) enum State {
+pub(super) enum CallState {
     /// There is no call, or its response is complete.
     Idle,
     /// The request of a unary call is not complete.
@@ -81,7 +81,7 @@ impl<F> Slot<F> {
         let call_waker = CallWaker::new(calls, number);
         let waker = Waker::from(Arc::clone(&call_waker));
         Self {
-            state: State::Idle,
+            state: CallState::Idle,
             future: None,
             is_short: false,
             granted: 0,

@@ -7,13 +7,12 @@
 //! A connection becomes exempt for good when it shows a user, or needs none. Its calls then pay for one
 //! atomic load.
 
+use super::Auth;
+use super::Credentials;
 use super::{Requirement, requirement};
 use crate::backend::Backend;
-use crate::grpc::{AuthToken, Method, OVERHEAD_BYTES_MAX};
-use crate::service::{Call, Services};
-use crate::status::Status;
+use crate::grpc::{Method, OVERHEAD_BYTES_MAX};
 use bytes::Bytes;
-use driftless_kv::auth::AuthError;
 use parking_lot::Mutex;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -120,44 +119,36 @@ impl Ledger {
     }
 }
 
-impl<B: Backend> Services<B> {
+impl<B: Backend> Auth<B> {
     /// An account for a new connection. The receiver gets a message if the connection must be closed.
     pub(crate) fn open_account(&self) -> (Arc<Account>, oneshot::Receiver<()>) {
-        self.auth().accounts.open()
+        self.accounts.open()
     }
 
-    /// Exempts this connection if its certificate or this token is that of a user, or if authentication is
+    /// Exempts this connection if the credentials are those of a user, or if authentication is
     /// disabled. Returns `false` if this member does not know the users yet. A witness never does.
-    pub(crate) fn exempt_user(&self, account: &Account, token: Option<&AuthToken>) -> bool {
+    pub(crate) fn exempt_user(&self, account: &Account, credentials: Credentials<'_>) -> bool {
         if account.is_exempt() {
             return true;
         }
-        if !self.is_ready() || self.is_witness() {
+        if !self.member.is_ready() || self.member.is_witness() {
             return false;
         }
-        let table = self.backend().reader().auth();
-        if self.identify(token, &table).is_ok_and(|it| table.check_user(it.as_deref()).is_ok()) {
+        let table = self.member.backend().reader().auth();
+        if self
+            .identify(credentials, &table)
+            .is_ok_and(|it| table.check_user(it.as_deref()).is_ok())
+        {
             account.exempt();
         }
         true
-    }
-
-    /// Whether authentication is enabled, and the current call has no user.
-    pub(in crate::service) fn lacks_user(&self) -> bool {
-        self.reader().caller().is_none() && self.reader().auth_epoch() != 0
-    }
-
-    /// Refuses a call that [lacks a user](Self::lacks_user), unless authentication was just disabled.
-    pub(in crate::service) async fn require_user(&self, call: Call) -> Result<(), Status> {
-        self.catch_up(call).await;
-        if self.lacks_user() { Err(AuthError::UserEmpty.into()) } else { Ok(()) }
     }
 
     /// The limit for a message of this method, before and after decompression.
     pub(crate) fn message_bytes_max(&self, method: Method) -> usize {
         match requirement(method, &Bytes::new()) {
             Requirement::Nothing => PUBLIC_MESSAGE_BYTES_MAX,
-            _ => self.limits().request_bytes_max.saturating_add(OVERHEAD_BYTES_MAX),
+            _ => self.member.limits().request_bytes_max.saturating_add(OVERHEAD_BYTES_MAX),
         }
     }
 }

@@ -1,136 +1,104 @@
 //! `etcdserverpb.Auth`, and the check of every call.
 //!
-//! [`Services::unary`] and [`Services::stream`] are the only entries for calls of clients. While
-//! authentication is enabled, both determine the user from a token or a certificate, check what
-//! [`requirement()`] returns for the method, and continue with services that have the rights of this user:
-//! [`Services::reader`] refuses reads that the user may not make, and [`Services::propose`] adds the user
-//! to each command, which the store checks when it applies it (`driftless_kv::auth`).
+//! `dispatch.rs` is the only entry for calls of clients. While authentication is enabled, it determines the
+//! user from a token or a certificate, checks what [`requirement()`] returns for the method, and passes the
+//! service a reader with the rights of this user. The reader refuses reads that the user may not make.
+//! [`LocalMember::propose`] adds the user to each command, which the store checks when it applies it
+//! (`driftless_kv::auth`).
 
 mod anonymous;
-mod jwt;
-mod parent;
 mod passwords;
 mod requirement;
-mod tokens;
 
+pub(crate) use super::tokens::{Algorithm, KeyError};
 pub(crate) use anonymous::Account;
-pub(crate) use jwt::{Algorithm, KeyError};
-pub use parent::ParentToken;
 pub(crate) use requirement::{Requirement, is_checked_again, requirement};
-pub use tokens::{JwtKeys, TokenType};
 
-use super::kv::mismatched;
-use super::{Call, Services, decode, off_thread, unimplemented};
+use super::tokens::{Tokens, new_token_key};
 use crate::backend::Backend;
 use crate::convert;
 use crate::grpc::{AuthToken, Method, encode};
 use crate::pb;
+use crate::service::call::{Call, decode, off_thread};
+use crate::service::member::LocalMember;
+use crate::service::member::mismatched;
 use crate::status::{Code, Status};
 use bytes::Bytes;
-use driftless_kv::auth::{AuthCommand, AuthError, AuthTable, Caller, TokenKey};
+use driftless_kv::auth::{AuthCommand, AuthError, AuthTable, Caller};
 use driftless_kv::{Command, Reader, Response};
 use passwords::Passwords;
 use std::sync::Arc;
-use std::time::Duration;
-use tokens::Tokens;
-use tokio::time::Instant;
 
 /// The version of the store that added authentication.
 const STORE_VERSION: u32 = 2;
 
-/// How long a refused call waits for changes that this member has not applied.
-const CATCH_UP_MAX: Duration = Duration::from_secs(1);
-
 /// How much of a wrong user name is logged. Clients without a user can send long ones.
 const LOGGED_CHARS_MAX: usize = 64;
 
-/// How users are authenticated.
-#[derive(Clone, Debug)]
-pub struct AuthOptions {
-    /// The type of the tokens.
-    pub tokens: TokenType,
-    /// The cost of hashing a password: each step doubles it.
-    pub bcrypt_cost: u32,
-    /// Whether the common name in the certificate of a client is its user.
-    pub certificate_users: bool,
-    /// The token of the parent process.
-    pub parent_token: ParentToken,
-}
-
-impl Default for AuthOptions {
-    fn default() -> Self {
-        let (tokens, parent_token) = (TokenType::default(), ParentToken::default());
-        Self { tokens, bcrypt_cost: 10, certificate_users: false, parent_token }
-    }
+/// What a client has presented for a call.
+#[derive(Clone, Copy)]
+pub(crate) struct Credentials<'a> {
+    pub(crate) token: Option<&'a AuthToken>,
+    /// The user of a call without a token: the common name in the certificate of the connection.
+    pub(crate) certificate_user: Option<&'a str>,
 }
 
 /// What authentication needs besides the replicated users and roles.
-pub(super) struct Authenticator {
+pub(crate) struct Auth<B> {
+    member: Arc<LocalMember<B>>,
     tokens: Arc<Tokens>,
     passwords: Passwords,
     accounts: Arc<anonymous::Accounts>,
 }
 
-impl Authenticator {
-    pub(super) fn new(options: &AuthOptions) -> Self {
+impl<B: Backend> Auth<B> {
+    pub(super) fn new(member: Arc<LocalMember<B>>) -> Self {
         Self {
-            tokens: Arc::new(Tokens::new(options.tokens.clone())),
-            passwords: Passwords::new(options.bcrypt_cost),
+            tokens: Arc::new(Tokens::new(member.limits().auth.tokens.clone())),
+            passwords: Passwords::new(member.limits().auth.bcrypt_cost),
             accounts: Arc::default(),
+            member,
         }
     }
-}
 
-impl<B: Backend> Services<B> {
-    /// The same services without the user of a certificate. For the JSON gateway, as in etcd: browsers
-    /// present certificates also for requests of other web pages.
-    pub(crate) fn without_certificate_user(&self) -> Self {
-        Self { certificate_user: None, ..self.clone() }
-    }
-
-    /// This member's store, with the rights of the user of the current call.
-    pub(super) fn reader(&self) -> &Reader {
-        self.user_reader.as_ref().unwrap_or_else(|| self.backend().reader())
-    }
-
-    /// Checks whether a client may make this call. Returns the services with its rights.
-    pub(super) async fn authorize(
+    /// Checks whether a client may make this call. Returns a reader with its rights.
+    pub(crate) async fn authorize(
         &self,
         requirement: Requirement,
-        token: Option<&AuthToken>,
+        credentials: Credentials<'_>,
         call: Call,
-    ) -> Result<Self, Status> {
+    ) -> Result<Reader, Status> {
         if matches!(requirement, Requirement::Nothing | Requirement::KeysOfMessages) {
             // Without a user, the store refuses all commands and reads of keys.
-            return Ok(self.clone());
+            return Ok(self.member.backend().reader().clone());
         }
-        let is_disabled = || self.backend().reader().auth_epoch() == 0;
-        if let Some(token) = token
+        let is_disabled = || self.member.backend().reader().auth_epoch() == 0;
+        if let Some(token) = credentials.token
             && is_disabled()
-            && !self.auth().tokens.is_ineffective(token)
+            && !self.tokens.is_ineffective(token)
         {
             // Another member has issued the token, so this one may not know that authentication is
             // enabled.
-            self.catch_up(call).await;
+            self.member.catch_up(call).await;
             if is_disabled() {
-                self.auth().tokens.set_ineffective(token);
+                self.tokens.set_ineffective(token);
             }
         }
-        if let Ok(services) = self.try_authorize(requirement, token) {
-            return Ok(services);
+        if let Ok(store) = self.try_authorize(requirement, credentials) {
+            return Ok(store);
         }
-        self.catch_up(call).await;
-        self.try_authorize(requirement, token)
+        self.member.catch_up(call).await;
+        self.try_authorize(requirement, credentials)
     }
 
     /// The same in the current state of the store, without waiting.
-    pub(super) fn try_authorize(
+    pub(crate) fn try_authorize(
         &self,
         requirement: Requirement,
-        token: Option<&AuthToken>,
-    ) -> Result<Self, Status> {
-        let table = self.backend().reader().auth();
-        let caller = self.identify(token, &table)?;
+        credentials: Credentials<'_>,
+    ) -> Result<Reader, Status> {
+        let table = self.member.backend().reader().auth();
+        let caller = self.identify(credentials, &table)?;
         match requirement {
             Requirement::Nothing => {}
             Requirement::User => table.check_user(caller.as_deref())?,
@@ -138,83 +106,58 @@ impl<B: Backend> Services<B> {
             Requirement::Keys | Requirement::KeysOfMessages => {
                 // As in etcd, this includes a later revision, as from before a restore.
                 let is_old = |caller: &Arc<Caller>| caller.revision != table.revision();
-                if self.auth().tokens.end_with_changes() && caller.as_ref().is_some_and(is_old) {
+                if self.tokens.end_with_changes() && caller.as_ref().is_some_and(is_old) {
                     return Err(AuthError::OldRevision.into());
                 }
             }
         }
-        let user_reader = Some(self.backend().reader().with_caller(caller));
-        Ok(Self { user_reader, token: token.cloned(), ..self.clone() })
+        Ok(self.member.backend().reader().with_caller(caller))
     }
 
     /// The user of a call. `None` if there is none, or while authentication is disabled.
     fn identify(
         &self,
-        token: Option<&AuthToken>,
+        credentials: Credentials<'_>,
         table: &AuthTable,
     ) -> Result<Option<Arc<Caller>>, Status> {
         if !table.is_enabled() {
             return Ok(None);
         }
-        if let Some(token) = token {
-            let caller = self.auth().tokens.verify(token, table);
+        if let Some(token) = credentials.token {
+            let caller = self.tokens.verify(token, table);
             return caller.map(Some).ok_or(Status::INVALID_AUTH_TOKEN);
         }
-        let caller = |name: &Arc<str>| {
-            Arc::new(Caller { user: name.to_string(), revision: table.revision() })
-        };
-        Ok(self.certificate_user.as_ref().map(caller))
+        let caller =
+            |name: &str| Arc::new(Caller { user: name.to_owned(), revision: table.revision() });
+        Ok(credentials.certificate_user.map(caller))
     }
 
     /// The user of a token. `None` if it is invalid, or while authentication is disabled.
     pub(crate) fn token_user(&self, token: &AuthToken) -> Option<Arc<Caller>> {
-        self.identify(Some(token), &self.backend().reader().auth()).ok().flatten()
-    }
-
-    /// Another member may have confirmed a change that allows the call, such as a new user. Without a
-    /// majority, the call is decided by what this member knows.
-    async fn catch_up(&self, call: Call) {
-        let deadline = call.deadline.min(Instant::now() + CATCH_UP_MAX);
-        let _ = self.backend().read_barrier(deadline).await;
+        let credentials = Credentials { token: Some(token), certificate_user: None };
+        self.identify(credentials, &self.member.backend().reader().auth()).ok().flatten()
     }
 
     /// Checks a watcher of these keys. Returns a reader for further checks while it is open.
-    pub(super) async fn authorize_watcher(
+    pub(crate) async fn authorize_watcher(
         &self,
-        (key, range_end): (&[u8], &[u8]),
-        token: Option<&AuthToken>,
+        key: &[u8],
+        range_end: &[u8],
+        credentials: Credentials<'_>,
     ) -> Result<Reader, Status> {
-        let call = self.message_call();
-        let reader = self.authorize(Requirement::Keys, token, call).await?.reader().clone();
+        let call = self.member.message_call();
+        let reader = self.authorize(Requirement::Keys, credentials, call).await?;
         if reader.check_range(key, range_end).is_err() {
-            self.catch_up(call).await;
+            self.member.catch_up(call).await;
             reader.check_range(key, range_end)?;
         }
         Ok(reader)
     }
 
-    /// The deadline for a message of a stream.
-    pub(crate) fn message_call(&self) -> Call {
-        Call {
-            deadline: Instant::now() + self.limits().request_timeout,
-            client_deadline: None,
-            require_leader: false,
-            refuse_without_leader: false,
-        }
-    }
-
-    /// Checks again, after a read barrier, that the user of a change of the members may make it.
-    pub(super) fn check_root(&self) -> Result<(), Status> {
-        Ok(self.reader().auth().check_root(self.reader().caller())?)
-    }
-
-    fn auth(&self) -> &Authenticator {
-        &self.inner.auth
-    }
-
     /// Handles a call of the Auth service. Returns the framed response.
-    pub(super) async fn answer_auth(
+    pub(crate) async fn answer_auth(
         &self,
+        store: &Reader,
         method: Method,
         message: Bytes,
         call: Call,
@@ -232,7 +175,7 @@ impl<B: Backend> Services<B> {
                 let request: pb::AuthUserGetRequest = decode(message)?;
                 let (table, header) = self.latest_users(call).await?;
                 let is_own = |caller: &Caller| caller.user == request.name;
-                self.check_own(&table, is_own)?;
+                check_own(store, &table, is_own)?;
                 let roles = table.user(&request.name)?.roles().map(str::to_owned).collect();
                 Ok(encode(&pb::AuthRolesResponse { header, roles }))
             }
@@ -242,7 +185,7 @@ impl<B: Backend> Services<B> {
                 let has_role = |caller: &Caller| {
                     table.user(&caller.user).is_ok_and(|u| u.has_role(&request.role))
                 };
-                self.check_own(&table, has_role)?;
+                check_own(store, &table, has_role)?;
                 let perm = table
                     .permissions(&request.role)?
                     .into_iter()
@@ -252,22 +195,22 @@ impl<B: Backend> Services<B> {
             }
             Method::UserList => {
                 let (table, header) = self.latest_users(call).await?;
-                table.check_root(self.reader().caller())?;
+                table.check_root(store.caller())?;
                 let users = table.user_names().map(str::to_owned).collect();
                 Ok(encode(&pb::AuthUserListResponse { header, users }))
             }
             Method::RoleList => {
                 let (table, header) = self.latest_users(call).await?;
-                table.check_root(self.reader().caller())?;
+                table.check_root(store.caller())?;
                 let roles = table.role_names().map(str::to_owned).collect();
                 Ok(encode(&pb::AuthRolesResponse { header, roles }))
             }
             method => {
-                self.wait_for_version(STORE_VERSION, call, Status::AUTH_NOT_AGREED).await?;
+                self.member.wait_for_version(STORE_VERSION, call, Status::AUTH_NOT_AGREED).await?;
                 let command = self.auth_command(method, message, call).await?;
-                match self.propose(&Command::Auth(command), call).await? {
+                match self.member.propose(store, &Command::Auth(command), call).await? {
                     Response::Auth { revision } => {
-                        let header = Some(self.header(revision));
+                        let header = Some(self.member.header(revision));
                         Ok(encode(&pb::AuthChangeResponse { header }))
                     }
                     other => Err(mismatched(&other)),
@@ -284,7 +227,7 @@ impl<B: Backend> Services<B> {
         message: Bytes,
         call: Call,
     ) -> Result<AuthCommand, Status> {
-        let passwords = &self.auth().passwords;
+        let passwords = &self.passwords;
         Ok(match method {
             Method::AuthEnable => AuthCommand::Enable { token_key: new_token_key()? },
             Method::UserAdd => {
@@ -327,13 +270,13 @@ impl<B: Backend> Services<B> {
             }
             let hash = table.user(&request.name).ok().and_then(|user| user.password().cloned());
             let password = request.password.clone();
-            if !self.auth().passwords.verify(password, hash.clone(), call).await? {
+            if !self.passwords.verify(password, hash.clone(), call).await? {
                 let name: String = request.name.chars().take(LOGGED_CHARS_MAX).collect();
                 log::warn!("the authentication of user {name:?} failed");
                 return Err(Status::AUTH_FAILED);
             }
             // The password may have changed meanwhile.
-            let now = self.backend().reader().auth();
+            let now = self.member.backend().reader().auth();
             let is_unchanged =
                 now.user(&request.name).is_ok_and(|user| user.password() == hash.as_ref());
             table = now;
@@ -341,9 +284,9 @@ impl<B: Backend> Services<B> {
                 break;
             }
         }
-        let tokens = Arc::clone(&self.auth().tokens);
+        let tokens = Arc::clone(&self.tokens);
         let token = off_thread(move || tokens.issue(&request.name, &table)).await??;
-        let header = Some(self.header(self.backend().reader().revision()));
+        let header = Some(self.member.header(self.member.backend().reader().revision()));
         Ok(pb::AuthenticateResponse { header, token })
     }
 
@@ -352,22 +295,22 @@ impl<B: Backend> Services<B> {
         &self,
         call: Call,
     ) -> Result<(Arc<AuthTable>, Option<pb::ResponseHeader>), Status> {
-        self.read_barrier(call).await?;
-        let reader = self.backend().reader();
-        Ok((reader.auth(), Some(self.header(reader.revision()))))
+        self.member.read_barrier(call).await?;
+        let reader = self.member.backend().reader();
+        Ok((reader.auth(), Some(self.member.header(reader.revision()))))
     }
+}
 
-    /// Users without the role `root` may only read what belongs to them.
-    fn check_own(
-        &self,
-        table: &AuthTable,
-        is_own: impl FnOnce(&Caller) -> bool,
-    ) -> Result<(), Status> {
-        let caller = self.reader().caller();
-        match table.check_root(caller) {
-            Err(AuthError::PermissionDenied) if caller.is_some_and(is_own) => Ok(()),
-            checked => Ok(checked?),
-        }
+/// Users without the role `root` may only read what belongs to them.
+fn check_own(
+    store: &Reader,
+    table: &AuthTable,
+    is_own: impl FnOnce(&Caller) -> bool,
+) -> Result<(), Status> {
+    let caller = store.caller();
+    match table.check_root(caller) {
+        Err(AuthError::PermissionDenied) if caller.is_some_and(is_own) => Ok(()),
+        checked => Ok(checked?),
     }
 }
 
@@ -419,12 +362,10 @@ pub(crate) fn command_without_password(
     })
 }
 
-pub(super) fn new_token_key() -> Result<TokenKey, Status> {
-    let mut key = [0; 32];
-    match getrandom::fill(&mut key) {
-        Ok(()) => Ok(TokenKey(key)),
-        Err(error) => {
-            Err(Status::with(Code::Unknown, format!("driftless: no random numbers: {error}")))
-        }
-    }
+/// The status of a call that this version does not support.
+pub(super) fn unimplemented(method: Method) -> Status {
+    Status::with(
+        Code::Unimplemented,
+        format!("driftless does not serve {}/{} yet", method.service(), method.name()),
+    )
 }

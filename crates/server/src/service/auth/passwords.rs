@@ -4,7 +4,7 @@
 //! time, at a low priority. Many clients that authenticate at once wait for each other, not the others
 //! for them.
 
-use crate::service::Call;
+use crate::service::call::Call;
 use crate::status::{Code, Status};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -151,7 +151,7 @@ async fn at_low_priority<T: Send + 'static>(
 mod tests {
     use super::*;
     use crate::grpc::CallMetadata;
-    use crate::service::Limits;
+    use crate::service::limits::Limits;
     use std::time::Duration;
 
     fn call(timeout: Duration) -> Call {

@@ -4,7 +4,7 @@
 
 use crate::grpc::Method;
 use crate::pb;
-use crate::service::decode;
+use crate::service::call::decode;
 use bytes::Bytes;
 
 /// What a client needs for a call.

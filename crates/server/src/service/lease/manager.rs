@@ -3,9 +3,10 @@
 //! The decisions are in [`Lessor`]. This module gives it the time, the changes of the store and the
 //! renewals, and proposes its commands.
 
-use super::super::Services;
-use super::super::leader_requests::LeaseQuery;
+use super::Leases;
+use super::leader_requests::LeaseQuery;
 use crate::backend::Backend;
+use crate::service::member::LocalMember;
 use driftless::Status as NodeStatus;
 use driftless_kv::lease::{
     LeaseChanges, LeaseClock, LeaseCommand, Lessor, LessorOptions, NumberedCommand, Renewal,
@@ -162,12 +163,12 @@ impl LeaseManager {
     }
 }
 
-impl<B: Backend> Services<B> {
+impl<B: Backend> Leases<B> {
     /// Background work: ends leases that are not renewed, while this member is the leader. Returns
     /// when the node has stopped.
-    pub async fn manage_leases(&self) {
-        let manager = &self.inner.leases;
-        let mut status = self.backend().watch_status();
+    pub(crate) async fn manage_leases(&self) {
+        let manager = &self.manager;
+        let mut status = self.member.backend().watch_status();
         loop {
             // Renewals that wait for a lessor check whether this member still leads.
             manager.end();
@@ -193,24 +194,26 @@ impl<B: Backend> Services<B> {
 
     /// The source of a standby cluster decides when its leases end.
     fn needs_lessor(&self) -> bool {
-        self.backend().reader().has_leases() && !self.is_standby()
+        self.member.backend().reader().has_leases() && !self.member.is_standby()
     }
 
     /// The current term, if this member believes to be the leader.
     fn leading_term(&self) -> Option<u64> {
-        let status = self.backend().status();
+        let status = self.member.backend().status();
         (status.leader == Some(status.node_id)).then_some(status.term.0)
     }
 
     /// Starts the lessor. Returns false if another one has taken over, or if this could not be
     /// determined.
     async fn take_over(&self, term: u64) -> bool {
-        let manager = &self.inner.leases;
-        if self.propose_for_lessor(LeaseCommand::TakeOver { term }).await != Some(true) {
+        let manager = &self.manager;
+        if propose_for_lessor(&self.member, LeaseCommand::TakeOver { term }).await != Some(true) {
             return false;
         }
-        let Some(managed) = self.backend().reader().manage_leases(term) else { return false };
-        let grace = GRACE_MIN.max(self.limits().election_timeout * 3 / 2);
+        let Some(managed) = self.member.backend().reader().manage_leases(term) else {
+            return false;
+        };
+        let grace = GRACE_MIN.max(self.member.limits().election_timeout * 3 / 2);
         let options = LessorOptions { grace_ms: grace.as_millis() as u64, drift_ppm: DRIFT_PPM };
         let mut active = manager.active.lock();
         let now_ms = manager.now_ms();
@@ -224,13 +227,13 @@ impl<B: Backend> Services<B> {
 
     /// Proposes the commands of the lessor until this member no longer leads in `term`.
     async fn run_lessor(&self, term: u64, status: &mut watch::Receiver<NodeStatus>) {
-        let manager = &self.inner.leases;
+        let manager = &self.manager;
         let mut proposed = JoinSet::new();
         while self.leading_term() == Some(term) {
             let (command, next_poll) = manager.poll();
             if let Some(NumberedCommand { number, command }) = command {
-                let services = self.clone();
-                proposed.spawn(async move { (number, services.propose_for_lessor(command).await) });
+                let member = Arc::clone(&self.member);
+                proposed.spawn(async move { (number, propose_for_lessor(&member, command).await) });
                 continue;
             }
             let next_poll = async {
@@ -259,25 +262,14 @@ impl<B: Backend> Services<B> {
         }
     }
 
-    /// Whether the command had an effect. `None` if its result is unknown.
-    async fn propose_for_lessor(&self, command: LeaseCommand) -> Option<bool> {
-        let deadline = Instant::now() + self.limits().request_timeout;
-        let command = Command::Lease(command).encode();
-        let applied = self.backend().propose(command, deadline).await.ok()?;
-        match Reply::decode(&applied.reply) {
-            Ok(Reply(Ok(Response::Lessor { in_effect }))) => Some(in_effect),
-            _ => None,
-        }
-    }
-
     /// Answers a query as the leader. `None` if this member is not the leader, or if there is no
     /// answer in time.
-    pub(in crate::service) async fn query_own_lessor(
+    pub(super) async fn query_own_lessor(
         &self,
         query: &LeaseQuery,
         deadline: Instant,
     ) -> Option<Vec<i64>> {
-        let manager = &self.inner.leases;
+        let manager = &self.manager;
         let mut progress = manager.progress.subscribe();
         loop {
             progress.borrow_and_update();
@@ -286,12 +278,12 @@ impl<B: Backend> Services<B> {
             // attempt renews them again, so that the TTL in the answer does not include that time.
             let from_ms = manager.now_ms();
             if !query.renew || manager.extend(&query.ids, from_ms) {
-                self.backend().read_barrier(deadline).await.ok()?;
-                match manager.attempt(self.backend().reader(), query, from_ms) {
+                self.member.backend().read_barrier(deadline).await.ok()?;
+                match manager.attempt(self.member.backend().reader(), query, from_ms) {
                     Attempt::Done(seconds) => {
                         if query.renew {
                             let renewed = seconds.iter().filter(|ttl| **ttl != NOT_FOUND).count();
-                            self.metrics().leases_renewed.fetch_add(renewed as u64, Relaxed);
+                            self.member.metrics().leases_renewed.fetch_add(renewed as u64, Relaxed);
                         }
                         return Some(seconds);
                     }
@@ -301,6 +293,20 @@ impl<B: Backend> Services<B> {
             }
             timeout_at(deadline, progress.changed()).await.ok()?.ok()?;
         }
+    }
+}
+
+/// Whether the command had an effect. `None` if its result is unknown.
+async fn propose_for_lessor(
+    member: &LocalMember<impl Backend>,
+    command: LeaseCommand,
+) -> Option<bool> {
+    let deadline = Instant::now() + member.limits().request_timeout;
+    let command = Command::Lease(command).encode();
+    let applied = member.backend().propose(command, deadline).await.ok()?;
+    match Reply::decode(&applied.reply) {
+        Ok(Reply(Ok(Response::Lessor { in_effect }))) => Some(in_effect),
+        _ => None,
     }
 }
 

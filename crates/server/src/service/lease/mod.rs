@@ -3,22 +3,24 @@
 //! Grants and revocations are replicated commands. The lessor of the leader ([`manager`]) decides when
 //! leases end, so only it can renew them and knows their remaining time. Other members ask it.
 
+mod leader_requests;
 mod manager;
 
-pub(super) use manager::LeaseManager;
-
-use super::auth::Requirement;
-use super::kv::mismatched;
-use super::leader::leader_lost;
-use super::leader_requests::LeaseQuery;
-use super::{Call, Requests, Responses, Services, decode, wait_until_true};
+use super::auth::{Auth, Credentials, Requirement};
 use crate::backend::Backend;
-use crate::grpc::{AuthToken, encode};
+use crate::grpc::encode;
 use crate::pb;
+use crate::service::call::{Call, Requests, Responses, decode, wait_until_true};
+use crate::service::member::LocalMember;
+use crate::service::member::mismatched;
 use crate::status::{Code, Status};
+use driftless_kv::Reader;
 use driftless_kv::lease::{LeaseCommand, TTL_MAX};
 use driftless_kv::{Command, Response};
+use leader_requests::LeaseQuery;
+use manager::LeaseManager;
 use std::hash::{BuildHasher, RandomState};
+use std::sync::Arc;
 use tokio::time::Instant;
 
 /// The version of the store that added leases.
@@ -29,60 +31,74 @@ const RENEWALS_MAX: usize = 1_000;
 
 const CANCELED: Status = Status::new(Code::Canceled, "context canceled");
 
-impl<B: Backend> Services<B> {
-    pub(super) async fn lease_grant(
+/// Grants, renews and ends leases.
+pub(super) struct Leases<B> {
+    member: Arc<LocalMember<B>>,
+    auth: Arc<Auth<B>>,
+    manager: LeaseManager,
+}
+
+impl<B: Backend> Leases<B> {
+    pub(super) fn new(member: Arc<LocalMember<B>>, auth: Arc<Auth<B>>) -> Self {
+        Self { auth, manager: LeaseManager::new(member.backend().reader()), member }
+    }
+
+    pub(crate) async fn lease_grant(
         &self,
+        store: &Reader,
         request: pb::LeaseGrantRequest,
         call: Call,
     ) -> Result<pb::LeaseGrantResponse, Status> {
-        self.wait_for_version(STORE_VERSION, call, Status::LEASES_NOT_AGREED).await?;
-        self.check_quota()?;
+        self.member.wait_for_version(STORE_VERSION, call, Status::LEASES_NOT_AGREED).await?;
+        self.member.check_quota()?;
         if request.ttl > TTL_MAX {
             return Err(Status::LEASE_TTL_TOO_LARGE);
         }
-        let ttl = request.ttl.max(self.limits().lease_ttl_min());
+        let ttl = request.ttl.max(self.member.limits().lease_ttl_min());
         loop {
             let id = if request.id == 0 { random_id() } else { request.id };
             let grant = Command::Lease(LeaseCommand::Grant { id, ttl });
-            let revision = match self.propose(&grant, call).await {
+            let revision = match self.member.propose(store, &grant, call).await {
                 Ok(Response::Lease { revision }) => revision,
                 Ok(other) => return Err(mismatched(&other)),
                 // Another lease has this random ID.
                 Err(status) if request.id == 0 && status == Status::LEASE_EXISTS => continue,
                 Err(status) => return Err(status),
             };
-            let header = Some(self.header(revision));
+            let header = Some(self.member.header(revision));
             return Ok(pb::LeaseGrantResponse { header, id, ttl, error: String::new() });
         }
     }
 
-    pub(super) async fn lease_revoke(
+    pub(crate) async fn lease_revoke(
         &self,
+        store: &Reader,
         request: pb::LeaseRevokeRequest,
         call: Call,
     ) -> Result<pb::LeaseRevokeResponse, Status> {
-        self.wait_for_version(STORE_VERSION, call, Status::LEASES_NOT_AGREED).await?;
+        self.member.wait_for_version(STORE_VERSION, call, Status::LEASES_NOT_AGREED).await?;
         let revoke = Command::Lease(LeaseCommand::Revoke { id: request.id });
-        match self.propose(&revoke, call).await? {
+        match self.member.propose(store, &revoke, call).await? {
             Response::Lease { revision } => {
-                Ok(pb::LeaseRevokeResponse { header: Some(self.header(revision)) })
+                Ok(pb::LeaseRevokeResponse { header: Some(self.member.header(revision)) })
             }
             other => Err(mismatched(&other)),
         }
     }
 
-    pub(super) async fn lease_time_to_live(
+    pub(crate) async fn lease_time_to_live(
         &self,
+        store: &Reader,
         request: pb::LeaseTimeToLiveRequest,
         call: Call,
     ) -> Result<pb::LeaseTimeToLiveResponse, Status> {
-        self.wait_for_version(STORE_VERSION, call, Status::LEASES_NOT_AGREED).await?;
-        self.read_barrier(call).await?;
-        let (id, reader) = (request.id, self.reader());
+        self.member.wait_for_version(STORE_VERSION, call, Status::LEASES_NOT_AGREED).await?;
+        self.member.read_barrier(call).await?;
+        let id = request.id;
         // Fails without permission, also if the lease is about to end.
-        let keys = if request.keys { reader.lease_keys(id)? } else { Vec::new() };
+        let keys = if request.keys { store.lease_keys(id)? } else { Vec::new() };
         let mut response = pb::LeaseTimeToLiveResponse { id, ttl: -1, ..Default::default() };
-        if let Some(lease) = reader.lease(id) {
+        if let Some(lease) = store.lease(id) {
             let query = LeaseQuery { ids: vec![id], renew: false };
             response.ttl = self.ask_lessor(query, call).await?.first().copied().unwrap_or(-1);
             if response.ttl >= 0 {
@@ -90,34 +106,36 @@ impl<B: Backend> Services<B> {
                 response.keys = keys;
             }
         }
-        response.header = Some(self.header(reader.revision()));
+        response.header = Some(self.member.header(store.revision()));
         Ok(response)
     }
 
-    pub(super) async fn lease_leases(&self, call: Call) -> Result<pb::LeaseLeasesResponse, Status> {
-        self.wait_for_version(STORE_VERSION, call, Status::LEASES_NOT_AGREED).await?;
-        self.read_barrier(call).await?;
-        let reader = self.reader();
-        let leases = reader.lease_ids()?.into_iter().map(|id| pb::LeaseStatus { id }).collect();
-        Ok(pb::LeaseLeasesResponse { header: Some(self.header(reader.revision())), leases })
+    pub(crate) async fn lease_leases(
+        &self,
+        store: &Reader,
+        call: Call,
+    ) -> Result<pb::LeaseLeasesResponse, Status> {
+        self.member.wait_for_version(STORE_VERSION, call, Status::LEASES_NOT_AGREED).await?;
+        self.member.read_barrier(call).await?;
+        let leases = store.lease_ids()?.into_iter().map(|id| pb::LeaseStatus { id }).collect();
+        Ok(pb::LeaseLeasesResponse { header: Some(self.member.header(store.revision())), leases })
     }
 
     /// Renews leases until the client closes its side of the stream.
-    pub(super) async fn lease_keep_alive(
+    pub(crate) async fn lease_keep_alive(
         &self,
         mut requests: impl Requests,
         responses: Responses,
         call: Call,
-        token: Option<AuthToken>,
+        credentials: Credentials<'_>,
     ) -> Result<(), Status> {
-        self.wait_for_leader(call).await?;
-        let leader_lost = leader_lost(self.backend().watch_status(), self.limits().leader_patience);
-        let mut stopping = self.inner.stopping.subscribe();
+        self.member.wait_for_leader(call).await?;
+        let mut stopping = self.member.stopping();
         tokio::select! {
-            ended = self.answer_keep_alives(&mut requests, &responses, call, token.as_ref()) => ended,
+            ended = self.answer_keep_alives(&mut requests, &responses, call, credentials) => ended,
             () = responses.closed() => Err(CANCELED),
             () = wait_until_true(&mut stopping) => Err(Status::STOPPED),
-            () = leader_lost, if call.require_leader => Err(Status::NO_LEADER),
+            () = self.member.leader_lost(), if call.require_leader => Err(Status::NO_LEADER),
         }
     }
 
@@ -126,17 +144,17 @@ impl<B: Backend> Services<B> {
         requests: &mut impl Requests,
         responses: &Responses,
         stream: Call,
-        token: Option<&AuthToken>,
+        credentials: Credentials<'_>,
     ) -> Result<(), Status> {
         while let Some(mut ids) = next_renewals(requests).await? {
-            let deadline = Instant::now() + self.limits().request_timeout;
+            let deadline = Instant::now() + self.member.limits().request_timeout;
             let call = Call { deadline, client_deadline: None, ..stream };
-            self.wait_for_version(STORE_VERSION, call, Status::LEASES_NOT_AGREED).await?;
+            self.member.wait_for_version(STORE_VERSION, call, Status::LEASES_NOT_AGREED).await?;
             let mut refused = None;
-            if self.reader().auth_epoch() != 0 {
-                let services = self.authorize(Requirement::Keys, token, call).await?;
+            if self.member.backend().reader().auth_epoch() != 0 {
+                let store = self.auth.authorize(Requirement::Keys, credentials, call).await?;
                 // As in etcd, the leases before the first refused one are renewed.
-                let checks = ids.iter().map(|id| services.reader().check_renewal(*id));
+                let checks = ids.iter().map(|id| store.check_renewal(*id));
                 let first = checks.enumerate().find(|(_, check)| check.is_err());
                 if let Some((number, Err(error))) = first {
                     ids.truncate(number);
@@ -145,7 +163,7 @@ impl<B: Backend> Services<B> {
             }
             // As in etcd, the revision is from before the renewal. A later one could be that of the
             // revocation.
-            let header = self.header(self.backend().reader().revision());
+            let header = self.member.header(self.member.backend().reader().revision());
             let query = LeaseQuery { ids: ids.clone(), renew: true };
             let ttls = self.ask_lessor(query, call).await?;
             for (id, ttl) in ids.into_iter().zip(ttls) {

@@ -1,10 +1,10 @@
 //! `v3electionpb.Election`. See [`queue`](super::queue) for the keys of an election.
 
+use super::inner::Locks;
 use super::inner::{by_creation, created_at, op, without_code};
-use crate::backend::Backend;
 use crate::grpc::{Method, encode};
 use crate::pb::{self, request_op::Request};
-use crate::service::{Call, Requests, Responses, Services, only_request, wait_until_true};
+use crate::service::call::{Call, Requests, Responses, only_request, wait_until_true};
 use crate::status::{Code, Status};
 use bytes::Bytes;
 
@@ -16,23 +16,25 @@ const NO_KEY: Status = Status::new(Code::Unknown, "\"leader\" field must be prov
 
 const CANCELED: Status = Status::new(Code::Canceled, "context canceled");
 
-impl<B: Backend> Services<B> {
+impl Locks {
     /// Waits until the client is the leader.
-    pub(in crate::service) async fn campaign(
+    pub(crate) async fn campaign(
         &self,
         request: pb::CampaignRequest,
         call: Call,
     ) -> Result<pb::CampaignResponse, Status> {
         let pb::CampaignRequest { name, lease, value } = request;
-        let candidate = (name.clone(), lease, value);
-        let owner = self.wait_in_queue(candidate, EXPIRED, call).await.map_err(without_code)?;
+        let owner = self
+            .wait_in_queue(name.clone(), lease, value, EXPIRED, call)
+            .await
+            .map_err(without_code)?;
         let (key, rev, lease) = (owner.key, owner.revision, owner.lease);
         let leader = Some(pb::LeaderKey { name, key, rev, lease });
         Ok(pb::CampaignResponse { header: owner.joined, leader })
     }
 
     /// Changes the leader's value.
-    pub(in crate::service) async fn proclaim(
+    pub(crate) async fn proclaim(
         &self,
         request: pb::ProclaimRequest,
         call: Call,
@@ -54,7 +56,7 @@ impl<B: Backend> Services<B> {
     }
 
     /// Ends a leadership. As in etcd, it is no error if it has ended before.
-    pub(in crate::service) async fn resign(
+    pub(crate) async fn resign(
         &self,
         request: pb::ResignRequest,
         call: Call,
@@ -80,7 +82,7 @@ impl<B: Backend> Services<B> {
         self.inner_txn(txn, call).await.map_err(without_code)
     }
 
-    pub(in crate::service) async fn leader(
+    pub(crate) async fn leader(
         &self,
         request: pb::LeaderRequest,
         call: Call,
@@ -91,7 +93,7 @@ impl<B: Backend> Services<B> {
     }
 
     /// Sends the leader, and then each new leader and each new value.
-    pub(in crate::service) async fn observe(
+    pub(crate) async fn observe(
         &self,
         requests: impl Requests,
         responses: Responses,
@@ -99,7 +101,7 @@ impl<B: Backend> Services<B> {
     ) -> Result<(), Status> {
         let request: pb::LeaderRequest = only_request(requests).await?;
         let prefix = prefix(&request.name);
-        let mut stopping = self.inner.stopping.subscribe();
+        let mut stopping = self.stopping.clone();
         tokio::select! {
             status = self.report_leaders(&prefix, &responses, call) => {
                 Err(without_code(status))

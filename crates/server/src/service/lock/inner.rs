@@ -2,25 +2,40 @@
 //!
 //! They take the same way as calls of the clients themselves, so the same checks apply to them.
 
-use crate::backend::Backend;
 use crate::grpc::{Method, PREFIX_BYTES};
 use crate::pb::{self, watch_request::RequestUnion};
-use crate::service::{Call, Requests, Responses, Services, decode};
+use crate::service::call::{Call, Requests, Responses, decode};
 use crate::status::{Code, Status};
 use bytes::Bytes;
 use driftless_http2::grpc::{Encoding, MessageBuffer, MessageFormat};
 use prost::Message;
 use std::pin::Pin;
-use tokio::sync::mpsc;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
 /// How many responses of a watch may wait.
 const QUEUE: usize = 4;
 
 /// A boxed future, because the service of the client's call and the inner one call each other.
-type Boxed<'a, T> = Pin<Box<dyn Future<Output = Result<T, Status>> + Send + 'a>>;
+pub(crate) type Boxed<'a, T> = Pin<Box<dyn Future<Output = Result<T, Status>> + Send + 'a>>;
 
-impl<B: Backend> Services<B> {
+/// Makes calls with the credentials of one client.
+pub(crate) trait InnerCalls: Send + Sync {
+    fn unary(&self, method: Method, message: Bytes, call: Call) -> Boxed<'_, Bytes>;
+    fn watch(&self, requests: WatchRequests, responses: Responses, call: Call) -> Boxed<'_, ()>;
+}
+
+/// Locks and elections for one call of a client. Their only state is in the keys of the store.
+#[derive(Clone)]
+pub(crate) struct Locks {
+    pub(crate) calls: Arc<dyn InnerCalls>,
+    pub(crate) request_timeout: Duration,
+    pub(crate) stopping: watch::Receiver<bool>,
+}
+
+impl Locks {
     pub(super) async fn inner_txn(
         &self,
         txn: pb::TxnRequest,
@@ -37,17 +52,13 @@ impl<B: Backend> Services<B> {
         call: Call,
     ) -> Result<M, Status> {
         let message = Bytes::from(request.encode_to_vec());
-        let frame = self.boxed_unary(method, message, self.renewed(call)).await?;
+        let frame = self.calls.unary(method, message, self.renewed(call)).await?;
         decode(frame.slice(PREFIX_BYTES..))
-    }
-
-    fn boxed_unary(&self, method: Method, message: Bytes, call: Call) -> Boxed<'_, Bytes> {
-        Box::pin(self.unary(method, message, call, self.token.clone()))
     }
 
     /// The options for the next step of a call that may take longer than the timeout of a request.
     fn renewed(&self, call: Call) -> Call {
-        let deadline = Instant::now() + self.limits().request_timeout;
+        let deadline = Instant::now() + self.request_timeout;
         let deadline = call.client_deadline.map_or(deadline, |client| client.min(deadline));
         Call { deadline, ..call }
     }
@@ -62,19 +73,15 @@ impl<B: Backend> Services<B> {
         let format = MessageFormat::new(Encoding::Identity, usize::MAX);
         let requests = WatchRequests(ranges.into());
         InnerWatch {
-            stream: self.boxed_watch(requests, responses, call),
+            stream: self.calls.watch(requests, responses, call),
             frames,
             buffer: MessageBuffer::new(format),
         }
     }
-
-    fn boxed_watch(&self, requests: WatchRequests, to: Responses, call: Call) -> Boxed<'_, ()> {
-        Box::pin(self.stream(Method::Watch, requests, to, call, self.token.clone()))
-    }
 }
 
 /// The requests of an inner watch.
-struct WatchRequests(Vec<pb::WatchCreateRequest>);
+pub(crate) struct WatchRequests(Vec<pb::WatchCreateRequest>);
 
 impl Requests for WatchRequests {
     async fn next(&mut self) -> Result<Option<Bytes>, Status> {

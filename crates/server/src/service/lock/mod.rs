@@ -4,10 +4,11 @@ mod election;
 mod inner;
 mod queue;
 
-use super::{Call, Services};
-use crate::backend::Backend;
+pub(super) use inner::{Boxed, InnerCalls, Locks, WatchRequests};
+
 use crate::grpc::Method;
 use crate::pb;
+use crate::service::call::Call;
 use crate::status::{Code, Status};
 use bytes::Bytes;
 use inner::without_code;
@@ -15,15 +16,17 @@ use inner::without_code;
 /// The text is etcd's.
 const EXPIRED: Status = Status::new(Code::Unknown, "mutex: session is expired");
 
-impl<B: Backend> Services<B> {
+impl Locks {
     /// Waits until the client holds the lock.
-    pub(super) async fn lock(
+    pub(crate) async fn lock(
         &self,
         request: pb::LockRequest,
         call: Call,
     ) -> Result<pb::LockResponse, Status> {
-        let client = (request.name, request.lease, Bytes::new());
-        let owner = self.wait_in_queue(client, EXPIRED, call).await.map_err(without_code)?;
+        let owner = self
+            .wait_in_queue(request.name, request.lease, Bytes::new(), EXPIRED, call)
+            .await
+            .map_err(without_code)?;
         Ok(pb::LockResponse {
             header: owner.confirmed,
             key: owner.key,
@@ -31,7 +34,7 @@ impl<B: Backend> Services<B> {
         })
     }
 
-    pub(super) async fn unlock(
+    pub(crate) async fn unlock(
         &self,
         request: pb::UnlockRequest,
         call: Call,

@@ -9,11 +9,11 @@
 //! A client owns the lock if, in one transaction, its key exists, is attached to its lease, and no key
 //! in the queue is older. The keys of a lease are deleted in the same step in which it ends.
 
+use super::inner::Locks;
 use super::inner::{by_creation, created_at, op};
-use crate::backend::Backend;
 use crate::grpc::Method;
 use crate::pb::{self, request_op::Request, response_op::Response};
-use crate::service::{Call, Services, wait_until_true};
+use crate::service::call::{Call, wait_until_true};
 use crate::status::{Code, Status};
 use bytes::Bytes;
 use std::time::Duration;
@@ -42,8 +42,8 @@ pub(super) struct Owner {
 }
 
 /// The key of a client that waits. If its call ends, the key is deleted when this is dropped.
-struct Place<B: Backend> {
-    services: Services<B>,
+struct Place {
+    locks: Locks,
     call: Call,
     prefix: Bytes,
     key: Bytes,
@@ -63,25 +63,27 @@ enum Turn {
     After(Bytes, i64),
 }
 
-impl<B: Backend> Services<B> {
+impl Locks {
     /// Adds the client to the queue `name`, and waits until it is the first. If its key or its lease
     /// does not exist then, the result is `expired`.
     pub(super) async fn wait_in_queue(
         &self,
-        (name, lease, value): (Bytes, i64, Bytes),
+        name: Bytes,
+        lease: i64,
+        value: Bytes,
         expired: Status,
         call: Call,
     ) -> Result<Owner, Status> {
         let lease = if lease == 0 { self.grant_for_queue(call).await? } else { lease };
         // A task of its own without the client's deadline, because it must know the result to delete
         // the key, also if the client disconnects or does not wait any longer.
-        let services = self.clone();
+        let locks = self.clone();
         let step = Call { client_deadline: None, ..call };
         let joining =
-            tokio::spawn(async move { services.join_queue(&name, lease, value, step).await });
+            tokio::spawn(async move { locks.join_queue(&name, lease, value, step).await });
         let joining = async { joining.await.map_err(|_| Status::STOPPED)? };
         let (mut place, joined, turn) = until_deadline(call, joining).await?;
-        let mut stopping = self.inner.stopping.subscribe();
+        let mut stopping = self.stopping.clone();
         let turn = async {
             tokio::select! {
                 header = place.wait(turn, expired) => header,
@@ -119,7 +121,7 @@ impl<B: Backend> Services<B> {
         lease: i64,
         value: Bytes,
         call: Call,
-    ) -> Result<(Place<B>, Option<pb::ResponseHeader>, Option<Turn>), Status> {
+    ) -> Result<(Place, Option<pb::ResponseHeader>, Option<Turn>), Status> {
         let prefix = Bytes::from([name, b"/"].concat());
         let key = Bytes::from([&prefix[..], lease_name(lease).as_bytes()].concat());
         let put = pb::PutRequest {
@@ -151,7 +153,7 @@ impl<B: Backend> Services<B> {
             _ => return Err(Status::new(Code::Internal, "the transaction has another response")),
         };
         let place = Place {
-            services: self.clone(),
+            locks: self.clone(),
             call,
             prefix,
             key,
@@ -164,7 +166,7 @@ impl<B: Backend> Services<B> {
     }
 }
 
-impl<B: Backend> Place<B> {
+impl Place {
     /// Waits until this client is the first. `turn` is its turn if it is known.
     async fn wait(
         &mut self,
@@ -196,7 +198,7 @@ impl<B: Backend> Place<B> {
             ..pb::WatchCreateRequest::default()
         };
         let keys = [deletions(before), deletions(self.key.clone())];
-        self.services.inner_watch(keys, self.call).next().await.map(drop)
+        self.locks.inner_watch(keys, self.call).next().await.map(drop)
     }
 
     /// Whose turn it is. `None` if the key or the lease of this client does not exist any more.
@@ -218,7 +220,7 @@ impl<B: Backend> Place<B> {
             failure: Vec::new(),
         };
         let response = loop {
-            match self.services.inner_txn(txn.clone(), self.call).await {
+            match self.locks.inner_txn(txn.clone(), self.call).await {
                 Err(status) if self.is_temporary(&status) => sleep(RETRY_PAUSE).await,
                 response => break response?,
             }
@@ -240,7 +242,7 @@ impl<B: Backend> Place<B> {
     }
 
     /// Deletes the key, unless a later call uses it. Returns whether this was successful.
-    fn leave(&self, within: Duration) -> impl Future<Output = bool> + Send + use<B> {
+    fn leave(&self, within: Duration) -> impl Future<Output = bool> + Send + use<> {
         let written = pb::Compare {
             target: pb::CompareTarget::Mod as i32,
             target_union: Some(pb::compare::TargetUnion::ModRevision(self.written)),
@@ -255,9 +257,9 @@ impl<B: Backend> Place<B> {
         };
         let deadline = Instant::now() + within;
         let call = Call { require_leader: false, ..self.call };
-        let services = self.services.clone();
+        let locks = self.locks.clone();
         async move {
-            while services.inner_txn(txn.clone(), call).await.is_err() {
+            while locks.inner_txn(txn.clone(), call).await.is_err() {
                 if Instant::now() >= deadline {
                     return false;
                 }
@@ -268,7 +270,7 @@ impl<B: Backend> Place<B> {
     }
 }
 
-impl<B: Backend> Drop for Place<B> {
+impl Drop for Place {
     fn drop(&mut self) {
         if self.is_left {
             return;

@@ -2,8 +2,8 @@
 //! It holds no lock while it waits for an evicted value.
 
 use super::event::SharedRevision;
-use super::hub::{Match, Shared};
-use crate::service::load;
+use super::hub::{HubShared, Match};
+use crate::service::call::load;
 use crate::status::Status;
 use driftless_kv::{Events, Unloaded};
 use std::sync::{Arc, Weak};
@@ -23,7 +23,7 @@ const DELIVERIES_PER_TURN: usize = 2 << 10;
 const DISPATCH_TIME_MAX: Duration = Duration::from_millis(20);
 
 /// Runs until the hub is dropped or the runtime stops.
-pub(super) async fn run(hub: Weak<Shared>, new_entries: Arc<Notify>) {
+pub(super) async fn run(hub: Weak<HubShared>, new_entries: Arc<Notify>) {
     let mut matches = Vec::new();
     loop {
         new_entries.notified().await;
@@ -36,7 +36,7 @@ pub(super) async fn run(hub: Weak<Shared>, new_entries: Arc<Notify>) {
 }
 
 struct Dispatcher<'a> {
-    hub: &'a Shared,
+    hub: &'a HubShared,
     /// The matches of the current revision. Reused for its memory.
     matches: &'a mut Vec<Match>,
     /// When the other tasks last had their turn.
@@ -69,7 +69,7 @@ impl Dispatcher<'_> {
     }
 
     async fn dispatch(&mut self, events: Unloaded<Events>) -> Result<(), Status> {
-        let Shared { reader, metrics, state, .. } = self.hub;
+        let HubShared { reader, metrics, state, .. } = self.hub;
         for revision in &load(events).await?.revisions {
             let with_previous = state.lock().find(revision, self.matches);
             if self.matches.is_empty() {

@@ -2,7 +2,7 @@
 
 use crate::convert;
 use crate::pb;
-use crate::service::load;
+use crate::service::call::load;
 use crate::status::Status;
 use bytes::{BufMut, Bytes, BytesMut};
 use driftless_kv::{Event, EventKind, KeyValue, Reader, RevisionEvents};

@@ -73,10 +73,10 @@ pub(super) struct Lagging {
 
 #[derive(Clone)]
 pub(crate) struct Hub {
-    shared: Arc<Shared>,
+    shared: Arc<HubShared>,
 }
 
-pub(super) struct Shared {
+pub(super) struct HubShared {
     pub(super) reader: Reader,
     pub(super) metrics: Arc<Metrics>,
     new_entries: Arc<Notify>,
@@ -84,10 +84,10 @@ pub(super) struct Shared {
     wakes_from: Arc<AtomicI64>,
     /// Notified after each batch of the dispatcher.
     pub(super) dispatched: Notify,
-    pub(super) state: Mutex<State>,
+    pub(super) state: Mutex<Subscriptions>,
 }
 
-pub(super) struct State {
+pub(super) struct Subscriptions {
     /// Reads new events. It keeps them from being compacted, so that a compaction does not
     /// cancel watchers that are up to date.
     follower: Follower,
@@ -143,7 +143,7 @@ impl Hub {
                 notifier.notify_one();
             }
         }));
-        let state = State {
+        let state = Subscriptions {
             follower: reader.follow(),
             undelivered: None,
             next_stream: 0,
@@ -152,7 +152,7 @@ impl Hub {
             watchers: BTreeMap::new(),
             wakes: Wakes::default(),
         };
-        let shared = Arc::new(Shared {
+        let shared = Arc::new(HubShared {
             reader,
             metrics: Arc::clone(metrics),
             new_entries,
@@ -188,7 +188,7 @@ impl Hub {
     }
 }
 
-impl Drop for Shared {
+impl Drop for HubShared {
     fn drop(&mut self) {
         // Wakes the task, which then ends.
         self.new_entries.notify_one();
@@ -197,7 +197,7 @@ impl Drop for Shared {
 
 /// The hub's interface for one stream. Dropping it removes the stream and its watchers.
 pub(super) struct HubStream {
-    shared: Arc<Shared>,
+    shared: Arc<HubShared>,
     id: u64,
 }
 
@@ -324,7 +324,7 @@ impl Delivery {
     }
 }
 
-impl State {
+impl Subscriptions {
     fn remove(&mut self, key: WatcherKey) {
         if let Some(watcher) = self.watchers.remove(&key) {
             self.index.remove((key, watcher.prev_kv), &watcher.range);
@@ -404,7 +404,7 @@ impl State {
     }
 }
 
-impl Shared {
+impl HubShared {
     /// The first revision whose events are not in all queues.
     pub(super) fn next_revision(&self) -> i64 {
         self.state.lock().next_revision()
@@ -428,7 +428,7 @@ impl Shared {
     }
 
     /// Returns whether there are no watchers.
-    fn skip_if_unwatched(&self, state: &mut State) -> bool {
+    fn skip_if_unwatched(&self, state: &mut Subscriptions) -> bool {
         if state.watchers.is_empty() {
             state.follower.skip();
             self.wakes_from.store(state.follower.next_revision() + CHUNK_REVISIONS as i64, SeqCst);

@@ -14,19 +14,34 @@ mod wakes;
 
 pub(crate) use hub::Hub;
 
-use super::{Call, Requests, Responses, Services};
+use super::auth::{Auth, Credentials};
+use super::call::{Call, Requests, Responses};
+use super::member::LocalMember;
 use crate::backend::Backend;
-use crate::grpc::AuthToken;
 use crate::status::Status;
+use std::sync::Arc;
+use stream::WatchStream;
 
-impl<B: Backend> Services<B> {
+/// Serves watch streams.
+pub(super) struct Watches<B> {
+    member: Arc<LocalMember<B>>,
+    auth: Arc<Auth<B>>,
+    hub: Hub,
+}
+
+impl<B: Backend> Watches<B> {
+    pub(super) fn new(member: Arc<LocalMember<B>>, auth: Arc<Auth<B>>, hub: Hub) -> Self {
+        Self { member, auth, hub }
+    }
+
     pub(super) async fn watch(
         &self,
         requests: impl Requests,
         responses: Responses,
         call: Call,
-        token: Option<AuthToken>,
+        credentials: Credentials<'_>,
     ) -> Result<(), Status> {
-        stream::WatchStream::new(self, responses, token).run(requests, call.require_leader).await
+        let stream = WatchStream::new(&self.member, &self.auth, &self.hub, responses, credentials);
+        stream.run(requests, call.require_leader).await
     }
 }

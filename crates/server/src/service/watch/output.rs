@@ -3,16 +3,17 @@
 //! Passing a message to the connection costs more than encoding a small one. So all responses that
 //! are ready at the same time share a buffer, and are passed on together.
 
-use super::stream::CANCELED;
 use crate::grpc::put_frame;
 use crate::pb;
-use crate::service::{Responses, wait_until_true};
-use crate::status::Status;
+use crate::service::call::{Responses, wait_until_true};
+use crate::status::{Code, Status};
 use bytes::{Bytes, BytesMut};
 use tokio::sync::watch;
 
 /// A buffer of this size is passed on before more responses are added.
 const BUFFER_BYTES: usize = 64 << 10;
+
+pub(super) const CANCELED: Status = Status::new(Code::Canceled, "etcdserver: watch canceled");
 
 pub(super) struct Output {
     responses: Responses,

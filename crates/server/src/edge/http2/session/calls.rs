@@ -3,12 +3,11 @@
 use super::Session;
 use super::fast_path::is_short;
 use crate::backend::Backend;
-use crate::edge::calls::{LONG_BYTES, Outcome, StreamCall};
+use crate::edge::calls::{LONG_BYTES, StreamCall, StreamPart};
 use crate::edge::http2::head::{CallHead, Path};
-use crate::edge::http2::slot::State;
-use crate::edge::{Answer, UnaryCall, Work};
+use crate::edge::http2::slot::CallState;
+use crate::edge::work::{Answer, UnaryCall, Work};
 use crate::grpc::{self, Kind};
-use crate::metrics::CallTimer;
 use crate::service::{Call, Services};
 use crate::status::{Code, Status};
 use bytes::Bytes;
@@ -58,18 +57,18 @@ where
         let token = metadata.token.take();
         let now = tokio::time::Instant::now();
         let call = Call::started_at(now, &metadata, self.services.limits());
-        let format = MessageFormat::new(head.encoding, self.services.message_bytes_max(method));
+        let format =
+            MessageFormat::new(head.encoding, self.services.auth().message_bytes_max(method));
         self.slots[key].is_short = true;
         if !is_short(method) || head.encoding != Encoding::Identity {
             self.mark_expensive(key);
         }
         match method.kind() {
             Kind::Unary => {
-                let timer =
-                    CallTimer::begin_at(now.into_std(), &self.services, method, token.as_ref());
+                let timer = self.services.begin_timer(now.into_std(), method, token.as_ref());
                 let (encoding, body) = (head.encoding, UnaryBody::new(format));
                 let receiving = UnaryCall { method, call, token, timer, encoding, body };
-                self.slots[key].state = State::Receiving(Box::new(receiving));
+                self.slots[key].state = CallState::Receiving(Box::new(receiving));
                 if is_ended {
                     self.receive_data(key, &[], true);
                 }
@@ -77,11 +76,11 @@ where
             Kind::ServerStream | Kind::ClientStream | Kind::Bidirectional => {
                 self.start_grpc_response(key, head.encoding);
                 let mut call =
-                    StreamCall::start(self.services.clone(), method, (call, token), format);
+                    StreamCall::start(self.services.clone(), method, call, token, format);
                 if is_ended {
                     call.push(&[], true);
                 }
-                self.slots[key].state = State::Streaming { call };
+                self.slots[key].state = CallState::Streaming { call };
                 self.poll_call(key);
             }
         }
@@ -95,7 +94,7 @@ where
     /// Part of the body of a request has arrived.
     pub(super) fn receive_data(&mut self, key: StreamKey, bytes: &[u8], is_ended: bool) {
         match &mut self.slots[key].state {
-            State::Receiving(receiving) => match receiving.body.push(bytes, is_ended) {
+            CallState::Receiving(receiving) => match receiving.body.push(bytes, is_ended) {
                 Ok(None) => {
                     if let Some(missing) = receiving.body.missing_bytes() {
                         self.request_window(key, missing);
@@ -108,11 +107,11 @@ where
                     self.connection.respond_with_status(key, &status);
                 }
             },
-            State::Streaming { call } => call.push(bytes, is_ended),
-            State::Gateway(call) => call.body.push(bytes, is_ended),
-            State::Waiting { .. } if is_ended => self.run_waiting(key),
+            CallState::Streaming { call } => call.push(bytes, is_ended),
+            CallState::Gateway(call) => call.body.push(bytes, is_ended),
+            CallState::Waiting { .. } if is_ended => self.run_waiting(key),
             // Nothing needs the data.
-            State::Idle | State::Waiting { .. } | State::Running { .. } => {
+            CallState::Idle | CallState::Waiting { .. } | CallState::Running { .. } => {
                 self.connection.release(key, bytes.len());
             }
         }
@@ -146,8 +145,8 @@ where
     }
 
     fn run_unary(&mut self, key: StreamKey, message: Bytes) {
-        let State::Receiving(receiving) =
-            std::mem::replace(&mut self.slots[key].state, State::Idle)
+        let CallState::Receiving(receiving) =
+            std::mem::replace(&mut self.slots[key].state, CallState::Idle)
         else {
             return;
         };
@@ -160,8 +159,8 @@ where
     }
 
     fn run_waiting(&mut self, key: StreamKey) {
-        if let State::Waiting { is_head, work } =
-            std::mem::replace(&mut self.slots[key].state, State::Idle)
+        if let CallState::Waiting { is_head, work } =
+            std::mem::replace(&mut self.slots[key].state, CallState::Idle)
         {
             self.run(key, is_head, *work);
         }
@@ -175,7 +174,7 @@ where
             Some(place) => place.as_mut().set(Some(future)),
             none => *none = Some(Box::pin(Some(future))),
         }
-        slot.state = State::Running { is_head };
+        slot.state = CallState::Running { is_head };
         if self.must_move() {
             self.slots[key].waker.wake_by_ref();
         } else {
@@ -189,14 +188,14 @@ where
         slot.call_waker.reset();
         let mut context = Context::from_waker(&slot.waker);
         match &mut slot.state {
-            State::Idle | State::Receiving(_) | State::Waiting { .. } => {}
-            State::Running { is_head } => {
+            CallState::Idle | CallState::Receiving(_) | CallState::Waiting { .. } => {}
+            CallState::Running { is_head } => {
                 let Some(place) = &mut slot.future else { return };
                 let Some(future) = place.as_mut().as_pin_mut() else { return };
                 let Poll::Ready(answer) = future.poll(&mut context) else { return };
                 place.as_mut().set(None);
                 let is_head = *is_head;
-                slot.state = State::Idle;
+                slot.state = CallState::Idle;
                 self.release_window(key);
                 match answer {
                     Answer::Message(message) => {
@@ -217,16 +216,16 @@ where
                     Answer::Page(page) => self.send_page(key, is_head, page),
                 }
             }
-            State::Streaming { call } => {
+            CallState::Streaming { call } => {
                 let read_bytes = call.take_read_bytes();
                 self.connection.release(key, read_bytes);
                 while self.connection.is_writable(key) {
                     match call.poll_next(&mut context) {
                         Poll::Pending => return,
-                        Poll::Ready(Outcome::Frames(frames)) => {
+                        Poll::Ready(StreamPart::Frames(frames)) => {
                             self.connection.send_data(key, frames);
                         }
-                        Poll::Ready(Outcome::End(status)) => {
+                        Poll::Ready(StreamPart::End(status)) => {
                             self.drop_call(key);
                             let end = ResponseEnd::Status(status.into());
                             return self.connection.end_response(key, end);
@@ -234,7 +233,7 @@ where
                     }
                 }
             }
-            State::Gateway(_) => self.poll_gateway(key),
+            CallState::Gateway(_) => self.poll_gateway(key),
         }
     }
 
@@ -255,7 +254,7 @@ where
         if let Some(place) = &mut slot.future {
             place.as_mut().set(None);
         }
-        slot.state = State::Idle;
+        slot.state = CallState::Idle;
         self.window_budget.cancel(key);
         self.release_window(key);
     }

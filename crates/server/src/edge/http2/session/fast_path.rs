@@ -6,10 +6,10 @@
 
 use super::{Session, SessionEnd};
 use crate::backend::Backend;
-use crate::edge::http2::slot::State;
+use crate::edge::http2::slot::CallState;
 use crate::edge::runtimes::FastPath;
 use crate::edge::socket::Socket;
-use crate::edge::{Answer, Work};
+use crate::edge::work::{Answer, Work};
 use crate::grpc::Method;
 use crate::metrics::Count;
 use crate::service::Services;
@@ -86,7 +86,7 @@ where
         // After a refusal, the count starts again, so that not every turn pays for an attempt.
         self.short_calls = 0;
         let place = path.places.try_acquire().ok()?;
-        if !self.slots.iter().all(|slot| slot.is_short || matches!(slot.state, State::Idle)) {
+        if !self.slots.iter().all(|slot| slot.is_short || matches!(slot.state, CallState::Idle)) {
             return None;
         }
         let long_batches = self.long_batches()?;

@@ -6,7 +6,7 @@
 use super::Session;
 use crate::backend::Backend;
 use crate::edge::http2::head::{CallHead, Path};
-use crate::edge::http2::slot::{Slot, State};
+use crate::edge::http2::slot::{CallState, Slot};
 use crate::edge::memory::{CALL_BYTES, INPUT_FACTOR, PARTIAL_MESSAGE_BYTES, idle_bytes};
 use crate::grpc::AuthToken;
 use crate::service::auth::Account;
@@ -46,7 +46,7 @@ impl<B: Backend, Io, A, F> Session<B, Io, A, F> {
         self.exempt_user();
         let decompressed = match head.fields.path {
             Path::Method(method) if head.encoding == Encoding::Gzip => {
-                self.services.message_bytes_max(method)
+                self.services.auth().message_bytes_max(method)
             }
             _ => 0,
         };
@@ -70,7 +70,7 @@ impl<B: Backend, Io, A, F> Session<B, Io, A, F> {
             return;
         }
         self.exempt_user();
-        let calls = self.slots.iter().filter(|slot| !matches!(slot.state, State::Idle));
+        let calls = self.slots.iter().filter(|slot| !matches!(slot.state, CallState::Idle));
         // The lists of ready calls and of streams have grown with the slots.
         let slots =
             self.slots.capacity() * 2 * size_of::<Slot<F>>() + self.slots.len() * size_of::<F>();

@@ -6,9 +6,9 @@ use crate::edge::access::Target;
 use crate::edge::body::request_body;
 use crate::edge::gateway::{self, GatewayRequest, Part};
 use crate::edge::http2::head::{CallHead, Path};
-use crate::edge::http2::slot::{GatewayCall, State};
+use crate::edge::http2::slot::{CallState, GatewayCall};
 use crate::edge::page::{JSON, Page};
-use crate::edge::{Answer, Work};
+use crate::edge::work::{Answer, Work};
 use crate::service::Services;
 use crate::status::Status;
 use driftless_http2::hpack::ResponseField;
@@ -53,7 +53,7 @@ where
                 }
                 let parts = gateway::start(&self.services, &self.limits, request, reader);
                 let call = GatewayCall { body, parts, origin, has_begun: false };
-                self.slots[key].state = State::Gateway(Box::new(call));
+                self.slots[key].state = CallState::Gateway(Box::new(call));
                 return self.poll_call(key);
             }
             Target::Operator => {
@@ -64,14 +64,14 @@ where
         if is_ended {
             return self.run(key, is_head, work);
         }
-        self.slots[key].state = State::Waiting { is_head, work: Box::new(work) };
+        self.slots[key].state = CallState::Waiting { is_head, work: Box::new(work) };
     }
 
     /// Continues a call through the JSON gateway.
     pub(super) fn poll_gateway(&mut self, key: StreamKey) {
         let slot = &mut self.slots[key];
         let mut context = Context::from_waker(&slot.waker);
-        let State::Gateway(call) = &mut slot.state else { return };
+        let CallState::Gateway(call) = &mut slot.state else { return };
         call.body.wake_on_read(&context);
         self.connection.release(key, call.body.take_read_bytes());
         while self.connection.is_writable(key) {

@@ -3,7 +3,7 @@
 use super::{BATCH_BYTES, Batch, WatchStream, Watcher};
 use crate::backend::Backend;
 use crate::pb;
-use crate::service::load;
+use crate::service::call::load;
 use crate::service::watch::dispatcher::CHUNK_REVISIONS;
 use crate::service::watch::event::SharedRevision;
 use crate::status::Status;
@@ -78,7 +78,7 @@ impl<B: Backend> WatchStream<'_, B> {
             self.watchers.remove(&watch_id);
             self.send(pb::WatchResponse {
                 // etcd returns no revision here.
-                header: Some(self.services.header(0)),
+                header: Some(self.member.header(0)),
                 watch_id,
                 canceled: true,
                 compact_revision,

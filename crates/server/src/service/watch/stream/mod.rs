@@ -4,15 +4,16 @@ mod history;
 mod progress;
 
 use super::event::{Range, response_bytes};
-use super::hub::{Filters, HubStream, Lagging};
-use super::output::Output;
+use super::hub::{Filters, Hub, HubStream, Lagging};
+use super::output::{CANCELED, Output};
 use crate::backend::Backend;
-use crate::grpc::{AuthToken, MESSAGE_BYTES_MAX};
+use crate::grpc::MESSAGE_BYTES_MAX;
 use crate::metrics::Count;
 use crate::pb::{self, watch_request::RequestUnion};
-use crate::service::leader::leader_lost;
-use crate::service::{Requests, Responses, Services, decode, wait_until_true};
-use crate::status::{Code, Status};
+use crate::service::auth::{Auth, Credentials};
+use crate::service::call::{Requests, Responses, decode, wait_until_true};
+use crate::service::member::LocalMember;
+use crate::status::Status;
 use bytes::Bytes;
 use driftless_kv::{EventKind, Reader};
 use smallvec::SmallVec;
@@ -32,11 +33,10 @@ const WATCHERS_MAX: usize = 100_000;
 /// larger ones would need too much memory.
 const BATCH_BYTES: usize = 64 << 10;
 
-pub(super) const CANCELED: Status = Status::new(Code::Canceled, "etcdserver: watch canceled");
-
 pub(super) struct WatchStream<'a, B> {
-    services: &'a Services<B>,
-    token: Option<AuthToken>,
+    member: &'a LocalMember<B>,
+    auth: &'a Auth<B>,
+    credentials: Credentials<'a>,
     /// The users and roles with which all watchers were checked: see [`Reader::auth_epoch`].
     auth_epoch: u64,
     /// Detects that the client has disconnected.
@@ -75,26 +75,29 @@ struct Watcher {
 
 impl<'a, B: Backend> WatchStream<'a, B> {
     pub(super) fn new(
-        services: &'a Services<B>,
+        member: &'a LocalMember<B>,
+        auth: &'a Auth<B>,
+        hub: &Hub,
         responses: Responses,
-        token: Option<AuthToken>,
+        credentials: Credentials<'a>,
     ) -> Self {
         let wake = Arc::new(Notify::new());
-        let stopping = services.inner.stopping.subscribe();
+        let stopping = member.stopping();
         Self {
             output: Output::new(responses.clone(), stopping.clone()),
             responses,
-            token,
-            auth_epoch: services.reader().auth_epoch(),
-            hub: services.inner.watches.open(Arc::clone(&wake)),
+            credentials,
+            auth_epoch: member.backend().reader().auth_epoch(),
+            hub: hub.open(Arc::clone(&wake)),
             wake,
             watchers: BTreeMap::new(),
             next_id: 0,
             progress_requested: false,
             sent_revision: 0,
             stopping,
-            _streams: Count::one(services.metrics(), |metrics| &metrics.watch_streams),
-            services,
+            _streams: Count::one(member.metrics(), |metrics| &metrics.watch_streams),
+            member,
+            auth,
         }
     }
 
@@ -104,9 +107,8 @@ impl<'a, B: Backend> WatchStream<'a, B> {
         mut requests: impl Requests,
         require_leader: bool,
     ) -> Result<(), Status> {
-        let limits = self.services.limits();
-        let leader_lost =
-            leader_lost(self.services.backend().watch_status(), limits.leader_patience);
+        let limits = self.member.limits();
+        let leader_lost = self.member.leader_lost();
         tokio::pin!(leader_lost);
         let mut stopping = self.stopping.clone();
         let responses = self.responses.clone();
@@ -166,8 +168,8 @@ impl<'a, B: Backend> WatchStream<'a, B> {
         }
         let mut reader = None;
         if self.hub.reader().auth_epoch() != 0 {
-            let token = self.token.as_ref();
-            match self.services.authorize_watcher(range.as_request(), token).await {
+            let (key, range_end) = range.as_request();
+            match self.auth.authorize_watcher(key, range_end, self.credentials).await {
                 Ok(authorized) => reader = Some(Box::new(authorized)),
                 Err(status) => return self.refuse(revision, &cancel_reason(&status)).await,
             }
@@ -190,7 +192,7 @@ impl<'a, B: Backend> WatchStream<'a, B> {
         };
         let next = if create.start_revision == 0 { revision + 1 } else { create.start_revision };
         let joined = self.hub.add_watcher(watch_id, &range, filters, create.prev_kv, next);
-        let metrics = self.services.metrics();
+        let metrics = self.member.metrics();
         let watcher = Watcher {
             range,
             filters,
@@ -205,7 +207,7 @@ impl<'a, B: Backend> WatchStream<'a, B> {
         };
         self.watchers.insert(watch_id, watcher);
         self.send(pb::WatchResponse {
-            header: Some(self.services.header(revision)),
+            header: Some(self.member.header(revision)),
             watch_id,
             created: true,
             ..pb::WatchResponse::default()
@@ -216,7 +218,7 @@ impl<'a, B: Backend> WatchStream<'a, B> {
     /// Answers that a watcher was created and cancelled.
     async fn refuse(&mut self, revision: i64, reason: &str) -> Result<(), Status> {
         self.send(pb::WatchResponse {
-            header: Some(self.services.header(revision)),
+            header: Some(self.member.header(revision)),
             watch_id: NO_WATCHER,
             created: true,
             canceled: true,
@@ -232,7 +234,7 @@ impl<'a, B: Backend> WatchStream<'a, B> {
         }
         self.hub.remove_watcher(watch_id);
         self.send(pb::WatchResponse {
-            header: Some(self.services.header(self.hub.reader().revision())),
+            header: Some(self.member.header(self.hub.reader().revision())),
             watch_id,
             canceled: true,
             ..pb::WatchResponse::default()
@@ -260,7 +262,7 @@ impl<'a, B: Backend> WatchStream<'a, B> {
             self.watchers.remove(&watch_id);
             self.hub.remove_watcher(watch_id);
             self.send(pb::WatchResponse {
-                header: Some(self.services.header(self.hub.reader().revision())),
+                header: Some(self.member.header(self.hub.reader().revision())),
                 watch_id,
                 canceled: true,
                 cancel_reason: cancel_reason(&error.into()),
@@ -308,9 +310,9 @@ impl<'a, B: Backend> WatchStream<'a, B> {
         watcher.quiet = false;
         self.sent_revision = self.sent_revision.max(batch.revision);
         let fragment = watcher.fragment;
-        self.services.metrics().events.fetch_add(batch.events.len() as u64, Relaxed);
+        self.member.metrics().events.fetch_add(batch.events.len() as u64, Relaxed);
         let mut head = pb::WatchResponse {
-            header: Some(self.services.header(batch.revision)),
+            header: Some(self.member.header(batch.revision)),
             watch_id,
             ..pb::WatchResponse::default()
         };

@@ -24,7 +24,7 @@ impl<B: Backend> WatchStream<'_, B> {
             return Ok(());
         }
         self.send(pb::WatchResponse {
-            header: Some(self.services.header(revision)),
+            header: Some(self.member.header(revision)),
             watch_id: NO_WATCHER,
             ..pb::WatchResponse::default()
         })
@@ -45,7 +45,7 @@ impl<B: Backend> WatchStream<'_, B> {
         }
         for watch_id in quiet {
             self.send(pb::WatchResponse {
-                header: Some(self.services.header(revision)),
+                header: Some(self.member.header(revision)),
                 watch_id,
                 ..pb::WatchResponse::default()
             })

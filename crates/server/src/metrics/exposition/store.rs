@@ -1,13 +1,11 @@
 //! Metrics of the key-value store and of its watchers.
 
-use crate::backend::Backend;
-use crate::metrics::Text;
-use crate::service::Services;
+use crate::metrics::counters::Metrics;
+use crate::metrics::text::Text;
+use driftless_kv::Reader;
 use std::sync::atomic::Ordering::Relaxed;
 
-pub(super) fn store<B: Backend>(text: &mut Text, services: &Services<B>) {
-    let reader = services.backend().reader();
-    let metrics = services.metrics();
+pub(super) fn store(text: &mut Text, reader: &Reader, metrics: &Metrics, quota: i64) {
     let size = reader.size();
     text.gauge(
         "etcd_mvcc_db_total_size_in_bytes",
@@ -32,7 +30,7 @@ pub(super) fn store<B: Backend>(text: &mut Text, services: &Services<B>) {
     text.gauge(
         "etcd_server_quota_backend_bytes",
         "The quota of the store, in bytes; -1: no limit.",
-        services.quota(),
+        quota,
     );
     text.gauge("etcd_debugging_mvcc_current_revision", "The current revision.", reader.revision());
     text.gauge(

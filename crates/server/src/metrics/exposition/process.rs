@@ -1,7 +1,7 @@
 //! Metrics of the process, from `/proc`.
 
-use super::Metrics;
-use crate::metrics::Text;
+use crate::metrics::counters::Metrics;
+use crate::metrics::text::Text;
 use rustix::param::{clock_ticks_per_second, page_size};
 
 /// Adds the metrics of the process, if `/proc` exists.

@@ -2,12 +2,15 @@
 //!
 //! The rules are in [`driftless_kv::standby`].
 
-use super::auth::new_token_key;
-use super::kv::mismatched;
-use super::{Call, Services};
+use super::Maintenance;
 use crate::backend::Backend;
 use crate::pb;
+use crate::service::call::Call;
+use crate::service::member::check_root;
+use crate::service::member::mismatched;
+use crate::service::tokens::new_token_key;
 use crate::status::{Code, Status};
+use driftless_kv::Reader;
 use driftless_kv::standby::{StandbyCommand, StandbyStatus};
 use driftless_kv::{Command, Response};
 use std::sync::Arc;
@@ -22,31 +25,32 @@ pub(super) const STANDBY_NOTE: &str = "driftless: this cluster is a standby of a
 const INVALID_COMMAND: Status =
     Status::new(Code::InvalidArgument, "driftless: this is no command for a standby cluster");
 
-impl<B: Backend> Services<B> {
+impl<B: Backend> Maintenance<B> {
     /// Changes a standby cluster, and returns its state.
-    pub(super) async fn standby(
+    pub(crate) async fn standby(
         &self,
+        store: &Reader,
         request: pb::StandbyRequest,
         call: Call,
     ) -> Result<pb::StandbyResponse, Status> {
         if request.command.is_empty() {
-            self.read_barrier(call).await?;
-            self.check_root()?;
-            return Ok(self.standby_response(self.backend().reader().standby_status()));
+            self.member.read_barrier(call).await?;
+            check_root(store)?;
+            return Ok(self.standby_response(self.member.backend().reader().standby_status()));
         }
         let Ok(Command::Standby(mut command)) = Command::decode(&request.command) else {
             return Err(INVALID_COMMAND);
         };
-        self.wait_for_version(STORE_VERSION, call, Status::STANDBY_NOT_AGREED).await?;
+        self.member.wait_for_version(STORE_VERSION, call, Status::STANDBY_NOT_AGREED).await?;
         match &mut command {
             // The key must be secret, so it does not come from the client.
             StandbyCommand::Users(table) => {
                 Arc::make_mut(table).replace_token_key(new_token_key()?);
             }
-            StandbyCommand::Change(_) => self.check_quota()?,
+            StandbyCommand::Change(_) => self.member.check_quota()?,
             _ => {}
         }
-        match self.propose(&Command::Standby(command), call).await? {
+        match self.member.propose(store, &Command::Standby(command), call).await? {
             Response::Standby(status) => Ok(self.standby_response(status)),
             other => Err(mismatched(&other)),
         }
@@ -54,17 +58,12 @@ impl<B: Backend> Services<B> {
 
     fn standby_response(&self, status: StandbyStatus) -> pb::StandbyResponse {
         pb::StandbyResponse {
-            header: Some(self.header(status.position.revision)),
+            header: Some(self.member.header(status.position.revision)),
             is_standby: status.source.is_some(),
             source: status.source.unwrap_or_default(),
             is_loading: status.is_loading,
             revision: status.position.revision,
             events: status.position.events,
         }
-    }
-
-    /// Whether this member has the data of a standby cluster.
-    pub(super) fn is_standby(&self) -> bool {
-        self.backend().reader().standby_status().source.is_some()
     }
 }

@@ -1,27 +1,18 @@
-//! Counters of the RPC layer and of the process.
+//! Counters of the RPC layer and the services.
 
-mod call_counters;
-mod call_timer;
-mod process;
-mod text;
-
-use crate::access_log::AccessSender;
-use crate::load::LoadTables;
-use call_counters::CallCounters;
-pub(crate) use call_counters::calls;
-pub(crate) use call_timer::{CallTimer, ClientMeter, StreamMeter};
-pub(crate) use process::process;
+use super::access_log::AccessSender;
+use super::call_counters::CallCounters;
+use super::load::LoadTables;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering::Relaxed};
 use std::time::{SystemTime, UNIX_EPOCH};
-pub(crate) use text::Text;
 
 /// Counters of the RPC layer and the services.
 #[derive(Debug)]
 pub struct Metrics {
-    calls: CallCounters,
+    pub(super) calls: CallCounters,
     /// The start time of the process, in seconds since 1970.
-    started: f64,
+    pub(super) started: f64,
     pub(crate) watch_streams: AtomicI64,
     pub(crate) watchers: AtomicI64,
     pub(crate) slow_watchers: AtomicI64,
@@ -30,7 +21,7 @@ pub struct Metrics {
     /// Renewals by this member as the leader.
     pub(crate) leases_renewed: AtomicU64,
     pub(crate) load: LoadTables,
-    access_log: Option<AccessSender>,
+    pub(super) access_log: Option<AccessSender>,
 }
 
 impl Default for Metrics {

@@ -1,46 +1,65 @@
 //! `etcdserverpb.Cluster`: the members and their changes.
 //!
 //! A member that is added as a voter starts as a learner, and votes once it has caught up
-//! ([`Services::attend_members`]). Until then, its vote could only cost the cluster its
+//! ([`Cluster::attend_members`]). Until then, its vote could only cost the cluster its
 //! majority. Clients see it as a voter from the start, as in etcd. A member that is added as a
 //! learner stays one until it is promoted.
 
-use super::reconfig_check::ReconfigCheck;
-use super::{Call, Services};
+mod reconfig_check;
+
 use crate::backend::Backend;
-use crate::config::{Url, member_id};
 use crate::pb;
+use crate::service::call::Call;
+use crate::service::member::LocalMember;
+use crate::service::member::check_root;
 use crate::status::Status;
 use bytes::Bytes;
 use driftless::raft::{Change, ChangeRefusal, Term};
 use driftless::{MemberChange, MemberKind, Members, NodeId, RequestError};
+use driftless_kv::Reader;
 use driftless_kv::{Command, MemberAttributes, MemberIntent};
+use driftless_member::{Url, member_id};
+use reconfig_check::ReconfigCheck;
 use std::collections::BTreeMap;
-use std::sync::atomic::Ordering;
+use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::time::{Instant, sleep};
 
-impl<B: Backend> Services<B> {
-    pub(super) async fn member_list(
+/// Changes the members of the cluster.
+pub(super) struct Cluster<B> {
+    member: Arc<LocalMember<B>>,
+}
+
+impl<B: Backend> Cluster<B> {
+    pub(super) fn new(member: Arc<LocalMember<B>>) -> Self {
+        Self { member }
+    }
+
+    pub(crate) async fn member_list(
         &self,
         request: pb::MemberListRequest,
         call: Call,
     ) -> Result<pb::MemberListResponse, Status> {
         if request.linearizable {
-            self.read_barrier(call).await?;
+            self.member.read_barrier(call).await?;
         }
-        Ok(pb::MemberListResponse { header: Some(self.header(0)), members: self.members() })
+        Ok(pb::MemberListResponse {
+            header: Some(self.member.header(0)),
+            members: self.member.members(),
+        })
     }
 
-    pub(super) async fn member_add(
+    pub(crate) async fn member_add(
         &self,
+        store: &Reader,
         request: pb::MemberAddRequest,
         call: Call,
     ) -> Result<pb::MemberAddResponse, Status> {
         let urls = peer_urls(&request.peer_urls)?;
         let kind = NewMemberKind::of(&request)?;
-        let current =
-            self.members_to_change(call, |voters| voters.may_add(request.is_learner)).await?;
+        let current = self
+            .members_to_change(store, call, |voters| voters.may_add(request.is_learner))
+            .await?;
         if has_url(&current, &urls, None) {
             return Err(Status::PEER_URL_EXISTS);
         }
@@ -49,7 +68,7 @@ impl<B: Backend> Services<B> {
             return Err(Status::WITNESS_TOO_EARLY);
         }
         let learners = current.iter().filter(|member| member.is_learner).count();
-        if request.is_learner && learners >= self.limits().learners_max {
+        if request.is_learner && learners >= self.member.limits().learners_max {
             return Err(Status::TOO_MANY_LEARNERS);
         }
 
@@ -66,7 +85,8 @@ impl<B: Backend> Services<B> {
             }
         };
         if let Some(attributes) = &attributes {
-            let attributes = self.backend().propose(attributes.encode(), call.deadline).await;
+            let attributes =
+                self.member.backend().propose(attributes.encode(), call.deadline).await;
             attributes.map_err(|error| call.refusal(error))?;
         }
         let contacts = BTreeMap::from([(NodeId(id), urls.join(","))]);
@@ -75,54 +95,56 @@ impl<B: Backend> Services<B> {
             NewMemberKind::Witness(_) => Change::AddWitness(NodeId(id)),
         };
         let change = MemberChange { contacts, ..change.into() };
-        if let Err(error) = self.backend().change_members(change, call.deadline).await {
+        if let Err(error) = self.member.backend().change_members(change, call.deadline).await {
             // After a timeout the change may still be made.
             if attributes.is_some() && error != RequestError::TimedOut {
                 let _ = self.declare(id, MemberIntent::Gone, call.deadline).await;
             }
             return Err(refusal(error, call));
         }
-        let members = self.members();
+        let members = self.member.members();
         if has_url(&members, &urls, Some(id)) {
             // Another member has handled a request with the same URL meanwhile.
             let change = Change::Remove(NodeId(id)).into();
-            let rollback = self.backend().change_members(change, call.deadline).await;
+            let rollback = self.member.backend().change_members(change, call.deadline).await;
             rollback.map_err(|error| refusal(error, call))?;
             return Err(Status::PEER_URL_EXISTS);
         }
         let member = members.iter().find(|member| member.id == id).cloned();
-        Ok(pb::MemberAddResponse { header: Some(self.header(0)), member, members })
+        Ok(pb::MemberAddResponse { header: Some(self.member.header(0)), member, members })
     }
 
-    pub(super) async fn member_remove(
+    pub(crate) async fn member_remove(
         &self,
+        store: &Reader,
         request: pb::MemberRemoveRequest,
         call: Call,
     ) -> Result<pb::MemberRemoveResponse, Status> {
         let id = request.id;
-        let current = self.members_to_change(call, |voters| voters.may_remove(id)).await?;
+        let current = self.members_to_change(store, call, |voters| voters.may_remove(id)).await?;
         if !current.iter().any(|member| member.id == id) {
             return Err(Status::MEMBER_NOT_FOUND);
         }
-        let forced = !self.limits().strict_reconfig_check;
+        let forced = !self.member.limits().strict_reconfig_check;
         let change = MemberChange { forced, ..Change::Remove(NodeId(id)).into() };
         self.change(change, call).await?;
-        let mut members = self.members();
+        let mut members = self.member.members();
         // A member that removes itself stops applying entries before it sees its own removal.
         members.retain(|member| member.id != id);
-        Ok(pb::MemberRemoveResponse { header: Some(self.header(0)), members })
+        Ok(pb::MemberRemoveResponse { header: Some(self.member.header(0)), members })
     }
 
-    pub(super) async fn member_update(
+    pub(crate) async fn member_update(
         &self,
+        store: &Reader,
         request: pb::MemberUpdateRequest,
         call: Call,
     ) -> Result<pb::MemberUpdateResponse, Status> {
         let id = request.id;
         let urls = peer_urls(&request.peer_urls)?;
-        self.read_barrier(call).await?;
-        self.check_root()?;
-        let current = self.members();
+        self.member.read_barrier(call).await?;
+        check_root(store)?;
+        let current = self.member.members();
         if !current.iter().any(|member| member.id == id) {
             return Err(Status::MEMBER_NOT_FOUND);
         }
@@ -131,11 +153,15 @@ impl<B: Backend> Services<B> {
         }
         let contacts = BTreeMap::from([(NodeId(id), urls.join(","))]);
         self.change(MemberChange { contacts, ..MemberChange::default() }, call).await?;
-        Ok(pb::MemberUpdateResponse { header: Some(self.header(0)), members: self.members() })
+        Ok(pb::MemberUpdateResponse {
+            header: Some(self.member.header(0)),
+            members: self.member.members(),
+        })
     }
 
-    pub(super) async fn member_promote(
+    pub(crate) async fn member_promote(
         &self,
+        store: &Reader,
         request: pb::MemberPromoteRequest,
         call: Call,
     ) -> Result<pb::MemberPromoteResponse, Status> {
@@ -144,7 +170,7 @@ impl<B: Backend> Services<B> {
             Some(true) => voters.may_promote(),
             _ => Ok(()),
         };
-        let current = self.members_to_change(call, may).await?;
+        let current = self.members_to_change(store, call, may).await?;
         let Some(member) = current.iter().find(|member| member.id == id) else {
             return Err(Status::MEMBER_NOT_FOUND);
         };
@@ -156,17 +182,20 @@ impl<B: Backend> Services<B> {
         }
         // Not forced: that would also skip the check that the learner has caught up.
         self.change(Change::Promote(NodeId(id)).into(), call).await?;
-        Ok(pb::MemberPromoteResponse { header: Some(self.header(0)), members: self.members() })
+        Ok(pb::MemberPromoteResponse {
+            header: Some(self.member.header(0)),
+            members: self.member.members(),
+        })
     }
 
     /// `etcdserverpb.Maintenance.MoveLeader`.
-    pub(super) async fn move_leader(
+    pub(crate) async fn move_leader(
         &self,
         request: pb::MoveLeaderRequest,
         call: Call,
     ) -> Result<pb::MoveLeaderResponse, Status> {
         let to = NodeId(request.target_id);
-        let status = self.backend().status();
+        let status = self.member.backend().status();
         if status.leader != Some(status.node_id) {
             return Err(Status::NOT_LEADER);
         }
@@ -174,13 +203,13 @@ impl<B: Backend> Services<B> {
         if to == status.node_id {
             return done;
         }
-        let members = self.backend().members().members;
+        let members = self.member.backend().members().members;
         match members.get(&to).map(|member| member.kind) {
             Some(MemberKind::Voter) => {}
             Some(MemberKind::Witness) => return Err(Status::WITNESS_CANNOT_LEAD),
             Some(MemberKind::Learner) | None => return Err(Status::BAD_TRANSFEREE),
         }
-        match self.backend().transfer_leadership(to, call.deadline).await {
+        match self.member.backend().transfer_leadership(to, call.deadline).await {
             Ok(()) => done,
             Err(RequestError::TimedOut) => Err(Status::TRANSFER_TIMED_OUT),
             Err(error) => Err(refusal(error, call)),
@@ -192,64 +221,34 @@ impl<B: Backend> Services<B> {
     /// cause.
     async fn members_to_change(
         &self,
+        store: &Reader,
         call: Call,
         may: impl Fn(&ReconfigCheck) -> Result<(), Status>,
     ) -> Result<Vec<pb::Member>, Status> {
-        let barrier = self.read_barrier(call).await;
-        let current = self.members();
-        if self.limits().strict_reconfig_check {
-            let own = self.identity().member_id;
-            may(&ReconfigCheck::of(&current, own, |id| self.backend().reached_for(NodeId(id))))?;
+        let barrier = self.member.read_barrier(call).await;
+        let current = self.member.members();
+        if self.member.limits().strict_reconfig_check {
+            let own = self.member.identity().member_id;
+            may(&ReconfigCheck::of(&current, own, |id| {
+                self.member.backend().reached_for(NodeId(id))
+            }))?;
         }
         barrier?;
-        self.check_root()?;
+        check_root(store)?;
         Ok(current)
     }
 
     async fn change(&self, change: MemberChange, call: Call) -> Result<Members, Status> {
-        let changed = self.backend().change_members(change, call.deadline).await;
+        let changed = self.member.backend().change_members(change, call.deadline).await;
         changed.map_err(|error| refusal(error, call))
-    }
-
-    /// The members as clients see them, with the attributes that they have published.
-    pub(crate) fn members(&self) -> Vec<pb::Member> {
-        let reader = self.backend().reader();
-        let (published, learners) = (reader.members(), reader.declared_learners());
-        let current = self.backend().members().members;
-        if current.is_empty() {
-            // A new member that has not received any entries yet.
-            return self.identity().members.clone();
-        }
-        let text = |bytes: &Bytes| String::from_utf8_lossy(bytes).into_owned();
-        let member = |(id, member): (NodeId, driftless::Member)| {
-            let id = id.0;
-            let known = self.identity().members.iter().find(|known| known.id == id);
-            let mut listed = known.cloned().unwrap_or_default();
-            listed.id = id;
-            if let Some(address) = &member.address {
-                listed.peer_urls = urls_of(address);
-            }
-            listed.is_learner = member.kind == MemberKind::Learner && learners.contains(&id);
-            listed.role = match member.kind {
-                MemberKind::Voter => pb::MemberRole::Voter,
-                MemberKind::Learner => pb::MemberRole::Learner,
-                MemberKind::Witness => pb::MemberRole::Witness,
-            } as i32;
-            if let Some(attributes) = published.iter().find(|attributes| attributes.id == id) {
-                listed.name = text(&attributes.name);
-                listed.client_urls = attributes.client_urls.iter().map(text).collect();
-            }
-            listed
-        };
-        current.into_iter().map(member).collect()
     }
 
     /// Created like etcd's IDs, but from a time in nanoseconds instead of seconds.
     fn new_member_id(&self, urls: &[String]) -> u64 {
-        let known = self.backend().members();
+        let known = self.member.backend().members();
         let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let mut ids = (0..).map(|n| {
-            let salt = format!("{:x}{}", self.identity().cluster_id, since.as_nanos() + n);
+            let salt = format!("{:x}{}", self.member.identity().cluster_id, since.as_nanos() + n);
             member_id(urls, &salt)
         });
         let is_new = |id: &u64| {
@@ -266,20 +265,19 @@ impl<B: Backend> Services<B> {
         deadline: Instant,
     ) -> Result<(), RequestError> {
         let command = Command::Declare { id, intent }.encode();
-        self.backend().propose(command, deadline).await.map(drop)
+        self.member.backend().propose(command, deadline).await.map(drop)
     }
 
-    /// Background work: the leader has future voters promoted when they have caught up, and removes
-    /// the attributes of former members. Every member updates its own role.
-    pub async fn attend_members(&self) {
-        let mut changes = self.backend().watch_members();
-        let mut leadership = self.backend().watch_status();
+    /// Background work: promotes future voters, removes former members' attributes, updates the own role.
+    pub(crate) async fn attend_members(&self) {
+        let mut changes = self.member.backend().watch_members();
+        let mut leadership = self.member.backend().watch_status();
         let mut future_voters = FutureVoters::default();
         loop {
             changes.borrow_and_update();
             leadership.borrow_and_update();
-            self.update_role();
-            let status = self.backend().status();
+            self.member.update_role();
+            let status = self.member.backend().status();
             if status.leader == Some(status.node_id) {
                 self.manage_members(status.term, &mut future_voters).await;
             }
@@ -294,25 +292,9 @@ impl<B: Backend> Services<B> {
         }
     }
 
-    /// Whether this member is currently a learner, including a future voter.
-    pub(crate) fn learns(&self) -> bool {
-        let own = NodeId(self.identity().member_id);
-        let members = self.backend().members().members;
-        members.get(&own).is_some_and(|member| member.kind == MemberKind::Learner)
-    }
-
-    pub(super) fn update_role(&self) {
-        let own = self.identity().member_id;
-        let is_learner =
-            self.learns() && self.backend().reader().declared_learners().contains(&own);
-        self.inner.is_learner.store(is_learner, Ordering::Relaxed);
-        let is_witness = self.backend().status().is_witness;
-        self.inner.is_witness.store(is_witness, Ordering::Relaxed);
-    }
-
     async fn manage_members(&self, term: Term, future_voters: &mut FutureVoters) {
-        let Members { members, removed, .. } = self.backend().members();
-        let declared = self.backend().reader().declared_learners();
+        let Members { members, removed, .. } = self.member.backend().members();
+        let declared = self.member.backend().reader().declared_learners();
         let deadline = Instant::now() + MEMBER_CHANGE_TIMEOUT;
         // Failed changes are repeated in the next round.
         let of_kind = |kind: MemberKind| {
@@ -324,35 +306,33 @@ impl<B: Backend> Services<B> {
             for id in of_kind(MemberKind::Voter).filter(|id| future_voters.ids.contains(id)) {
                 log::info!("member {:x} has caught up and was promoted to a voter", id.0);
             }
-            if self.backend().promote_when_ready(requested.ids.clone()).await.is_ok() {
+            if self.member.backend().promote_when_ready(requested.ids.clone()).await.is_ok() {
                 *future_voters = requested;
             }
         }
         for id in of_kind(MemberKind::Voter).filter(|id| declared.contains(&id.0)) {
             let _ = self.declare(id.0, MemberIntent::Voter, deadline).await;
         }
-        let published = self.backend().reader().members();
+        let published = self.member.backend().reader().members();
         self.publish_names(&members, &published, deadline).await;
         let known = published.into_iter().map(|attributes| attributes.id).chain(declared);
         for id in known.filter(|id| removed.contains(&NodeId(*id))) {
             let _ = self.declare(id, MemberIntent::Gone, deadline).await;
         }
     }
-}
 
-impl<B: Backend> Services<B> {
-    /// Publishes the names of founders that have not started yet, from this member's options.
-    /// Founders that run publish their names themselves.
+    /// Publishes the names of initial members that have not started yet, from this member's
+    /// options. Those that run publish their names themselves.
     async fn publish_names(
         &self,
         members: &BTreeMap<NodeId, driftless::Member>,
         published: &[MemberAttributes],
         deadline: Instant,
     ) {
-        for pb::Member { id, name, .. } in &self.identity().members {
-            let is_connected = self.backend().reached_for(NodeId(*id)).is_some();
+        for pb::Member { id, name, .. } in &self.member.identity().members {
+            let is_connected = self.member.backend().reached_for(NodeId(*id)).is_some();
             let is_published = published.iter().any(|known| known.id == *id);
-            let is_own = *id == self.identity().member_id;
+            let is_own = *id == self.member.identity().member_id;
             if name.is_empty()
                 || is_own
                 || is_connected
@@ -364,7 +344,7 @@ impl<B: Backend> Services<B> {
             let name = Bytes::copy_from_slice(name.as_bytes());
             let attributes = MemberAttributes { id: *id, name, client_urls: Vec::new() };
             let command = Command::Publish(attributes).encode();
-            if self.backend().propose(command, deadline).await.is_err() {
+            if self.member.backend().propose(command, deadline).await.is_err() {
                 return;
             }
         }
@@ -444,14 +424,6 @@ fn peer_urls(texts: &[String]) -> Result<Vec<String>, Status> {
     Ok(urls)
 }
 
-/// The URLs of an address, which may have the library's form `host:port`.
-pub(crate) fn urls_of(address: &str) -> Vec<String> {
-    let url = |part: &str| {
-        if part.contains("://") { part.to_owned() } else { format!("http://{part}") }
-    };
-    address.split(',').map(str::trim).filter(|part| !part.is_empty()).map(url).collect()
-}
-
 /// Whether a member other than `except` has one of these URLs.
 fn has_url(members: &[pb::Member], urls: &[String], except: Option<u64>) -> bool {
     let others = members.iter().filter(|member| Some(member.id) != except);
@@ -461,6 +433,7 @@ fn has_url(members: &[pb::Member], urls: &[String], except: Option<u64>) -> bool
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::service::member::urls_of;
 
     #[test]
     fn urls_are_validated_like_in_etcd() {

@@ -4,9 +4,10 @@
 //! last entries are committed. Even the permissions may be missing. So no call is answered before a
 //! leader has confirmed a read. The same holds while the store differs from that of the majority.
 
-use super::{Call, Services};
+use super::LocalMember;
 use crate::backend::Backend;
 use crate::grpc::Method;
+use crate::service::call::Call;
 use crate::status::{Code, Status};
 use driftless::{Comparison, MemberKind, NodeId, RequestError};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -49,19 +50,18 @@ impl Readiness {
     }
 }
 
-impl<B: Backend> Services<B> {
-    /// Sets whether the store contains all writes that were acknowledged before the start. Until
-    /// then, all calls except health checks wait. (etcd serves no requests until then.)
-    pub fn set_has_state(&self, has_state: bool) {
+impl<B: Backend> LocalMember<B> {
+    /// Sets whether the store contains all writes that were acknowledged before the start.
+    pub(crate) fn set_has_state(&self, has_state: bool) {
         // The kind of this member decides which calls it serves.
         self.update_role();
-        self.inner.readiness.change(|reasons| reasons.is_starting = !has_state);
+        self.readiness.change(|reasons| reasons.is_starting = !has_state);
     }
 
     /// Whether calls are answered now.
     #[inline]
     pub(crate) fn is_ready(&self) -> bool {
-        !self.inner.readiness.has_reason.load(Ordering::Acquire)
+        !self.readiness.has_reason.load(Ordering::Acquire)
     }
 
     /// Waits until this member may answer a call of `method`.
@@ -69,7 +69,7 @@ impl<B: Backend> Services<B> {
         if matches!(method, Method::HealthCheck | Method::HealthWatch) {
             return Ok(());
         }
-        let mut reasons = self.inner.readiness.reasons.subscribe();
+        let mut reasons = self.readiness.reasons.subscribe();
         let is_decided = |reasons: &Reasons| !reasons.is_starting || reasons.is_corrupt;
         let _ = timeout_at(before_deadline(call), reasons.wait_for(is_decided)).await;
         let Reasons { is_starting, is_corrupt } = *reasons.borrow();
@@ -94,7 +94,7 @@ impl<B: Backend> Services<B> {
     }
 
     /// Waits until the store contains all acknowledged writes, for a copy of it.
-    pub(super) async fn wait_until_complete(&self, call: Call) -> Result<(), Status> {
+    pub(crate) async fn wait_until_complete(&self, call: Call) -> Result<(), Status> {
         match self.backend().read_barrier(before_deadline(call)).await {
             Err(RequestError::NoLeader | RequestError::TimedOut) => Err(self.not_current()),
             result => Ok(result?),
@@ -102,8 +102,8 @@ impl<B: Backend> Services<B> {
     }
 
     /// Returns the status for open streams, once this member is found to differ.
-    pub(super) async fn found_corrupt(&self) -> Status {
-        let mut reasons = self.inner.readiness.reasons.subscribe();
+    pub(crate) async fn found_corrupt(&self) -> Status {
+        let mut reasons = self.readiness.reasons.subscribe();
         let _ = reasons.wait_for(|reasons| reasons.is_corrupt).await;
         RequestError::Corrupt.into()
     }
@@ -113,7 +113,7 @@ impl<B: Backend> Services<B> {
         let mut comparison = self.backend().watch_comparison();
         loop {
             let is_corrupt = self.differs(&comparison.borrow_and_update());
-            self.inner.readiness.change(|reasons| reasons.is_corrupt = is_corrupt);
+            self.readiness.change(|reasons| reasons.is_corrupt = is_corrupt);
             if comparison.changed().await.is_err() {
                 return;
             }

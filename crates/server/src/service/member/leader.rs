@@ -4,17 +4,16 @@
 //! etcd's clients end a watch that is refused with "no leader" instead of resuming it. So a
 //! new call waits for a leader as long as an open stream does.
 
-use super::{Call, Services};
+use super::LocalMember;
 use crate::backend::Backend;
+use crate::service::call::Call;
 use crate::status::Status;
-use driftless::{RequestError, Status as NodeStatus};
-use std::time::Duration;
-use tokio::sync::watch;
+use driftless::RequestError;
 use tokio::time::{Instant, timeout, timeout_at};
 
-impl<B: Backend> Services<B> {
+impl<B: Backend> LocalMember<B> {
     /// Waits until this member knows a leader, if the call requires one.
-    pub(super) async fn wait_for_leader(&self, call: Call) -> Result<(), Status> {
+    pub(crate) async fn wait_for_leader(&self, call: Call) -> Result<(), Status> {
         if !call.require_leader || self.backend().status().leader.is_some() {
             return Ok(());
         }
@@ -29,17 +28,19 @@ impl<B: Backend> Services<B> {
             Err(_) => Err(call.refusal(RequestError::NoLeader)),
         }
     }
-}
 
-/// Returns after there was no leader for `patience`.
-pub(super) async fn leader_lost(mut status: watch::Receiver<NodeStatus>, patience: Duration) {
-    loop {
-        if status.wait_for(|status| status.leader.is_none()).await.is_err() {
-            return;
-        }
-        let found = status.wait_for(|status| status.leader.is_some());
-        if timeout(patience, found).await.is_err() {
-            return;
+    /// Returns after there was no leader for as long as a call waits for one.
+    pub(crate) async fn leader_lost(&self) {
+        let (mut status, wait_timeout) =
+            (self.backend().watch_status(), self.limits().leader_patience);
+        loop {
+            if status.wait_for(|status| status.leader.is_none()).await.is_err() {
+                return;
+            }
+            let found = status.wait_for(|status| status.leader.is_some());
+            if timeout(wait_timeout, found).await.is_err() {
+                return;
+            }
         }
     }
 }

@@ -4,38 +4,19 @@
 //! the current state. NOSPACE is raised while the store has reached its quota or a disk is nearly
 //! full, and CORRUPT while members differ. Disarming an alarm is accepted but not needed.
 
-use super::Services;
+use super::LocalMember;
 use crate::backend::Backend;
+use crate::metrics::{MemberCondition, OutOfSpace};
 use crate::pb;
 use crate::status::Status;
 use std::collections::BTreeSet;
 
-/// Why writes are refused.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum OutOfSpace {
-    /// The store has reached its quota.
-    Quota,
-    /// The leader's disk is full, or the disks of so many members that no majority can store a
-    /// write.
-    Disk,
-}
-
-impl OutOfSpace {
-    /// The name in metrics.
-    pub(crate) fn name(self) -> &'static str {
-        match self {
-            Self::Quota => "quota",
-            Self::Disk => "disk",
-        }
-    }
-}
-
 /// The name of an active alarm in etcd's messages and metrics.
-pub(crate) fn alarm_name(alarm: &pb::AlarmMember) -> &'static str {
+fn alarm_name(alarm: &pb::AlarmMember) -> &'static str {
     if alarm.alarm == pb::AlarmType::Corrupt as i32 { "CORRUPT" } else { "NOSPACE" }
 }
 
-impl<B: Backend> Services<B> {
+impl<B: Backend> LocalMember<B> {
     /// The quota in bytes; -1 means none, as in etcd.
     pub(crate) fn quota(&self) -> i64 {
         match self.limits().quota_bytes {
@@ -45,7 +26,7 @@ impl<B: Backend> Services<B> {
     }
 
     /// Returns an error if the store has reached its quota.
-    pub(super) fn check_quota(&self) -> Result<(), Status> {
+    pub(crate) fn check_quota(&self) -> Result<(), Status> {
         if self.is_at_quota() { Err(Status::NO_SPACE) } else { Ok(()) }
     }
 
@@ -81,8 +62,20 @@ impl<B: Backend> Services<B> {
         full.chain(corrupt.map(of(pb::AlarmType::Corrupt))).collect()
     }
 
+    /// What `/metrics` shows about this member.
+    pub(crate) fn condition(&self) -> MemberCondition {
+        MemberCondition {
+            member_id: self.identity().member_id,
+            is_learner: self.learns(),
+            is_witness: self.is_witness(),
+            quota: self.quota(),
+            alarms: self.alarms().iter().map(|it| (it.member_id, alarm_name(it))).collect(),
+            refuses_writes: self.refuses_writes(),
+        }
+    }
+
     /// The errors in `endpoint status`: the alarms in etcd's format, and what to do.
-    pub(super) fn alarm_errors(&self) -> Vec<String> {
+    pub(crate) fn alarm_errors(&self) -> Vec<String> {
         let alarms = self.alarms();
         let mut errors: Vec<String> = alarms
             .iter()
@@ -99,21 +92,5 @@ impl<B: Backend> Services<B> {
             errors.push("driftless: the disk is nearly full".to_owned());
         }
         errors
-    }
-
-    /// Lists alarms. For a request to disarm alarms, returns the ones that it matches.
-    pub(super) fn alarm(&self, request: pb::AlarmRequest) -> Result<pb::AlarmResponse, Status> {
-        let is_list = request.action == pb::AlarmAction::Get as i32;
-        if !is_list && request.action != pb::AlarmAction::Deactivate as i32 {
-            return Err(Status::ALARM_BY_HAND);
-        }
-        let is_requested = |alarm: &pb::AlarmMember| {
-            let is_any = request.alarm == pb::AlarmType::None as i32;
-            (is_any || request.alarm == alarm.alarm)
-                && (is_list || request.member_id == 0 || request.member_id == alarm.member_id)
-        };
-        let alarms = self.alarms().into_iter().filter(is_requested).collect();
-        let header = self.header(self.backend().reader().revision());
-        Ok(pb::AlarmResponse { header: Some(header), alarms })
     }
 }

@@ -1,19 +1,28 @@
 //! `etcdserverpb.KV`.
 
-use super::{Call, Services, decode, off_thread};
+mod long_reads;
+mod range_stream;
+
 use crate::backend::Backend;
 use crate::convert;
 use crate::grpc::{RangeFrame, encode};
 use crate::pb;
+use crate::service::call::{Call, decode, off_thread};
+use crate::service::member::LocalMember;
+use crate::service::member::check_root;
+use crate::service::member::lacks_user;
+use crate::service::member::mismatched;
 use crate::status::{Code, Status};
 use crate::yielding::yield_to_consensus;
 use bytes::Bytes;
-use driftless_kv::lease::LeaseCommand;
+use driftless_kv::Reader;
 use driftless_kv::{
-    Command, PointResponse, RangeRequest, RangeResponse, Reply, RequestOp, Response, TxnRequest,
+    Command, PointResponse, RangeRequest, RangeResponse, RequestOp, Response, TxnRequest,
     TxnResponse,
 };
+use long_reads::LongReads;
 use prost::Message;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -26,69 +35,88 @@ const CATCH_UP_MAX: Duration = Duration::from_secs(1);
 /// As in etcd, an error in a transaction is reported before a missing user, but only up to this size.
 const ANONYMOUS_TXN_BYTES_MAX: usize = 64 << 10;
 
-impl<B: Backend> Services<B> {
+/// Reads and writes of keys.
+pub(super) struct Kv<B> {
+    member: Arc<LocalMember<B>>,
+    long_reads: LongReads,
+}
+
+impl<B: Backend> Kv<B> {
+    pub(super) fn new(member: Arc<LocalMember<B>>) -> Self {
+        Self { long_reads: LongReads::new(), member }
+    }
+
     /// Returns the framed response.
-    pub(super) async fn range(&self, message: Bytes, call: Call) -> Result<Bytes, Status> {
+    pub(crate) async fn range(
+        &self,
+        store: &Reader,
+        message: Bytes,
+        call: Call,
+    ) -> Result<Bytes, Status> {
         let range = convert::range(decode(message)?)?;
         self.prepare_read(range.serializable, range.revision, call).await?;
         if range.range_end.is_empty() {
             let encode = |point: PointResponse<'_>| {
-                let header = self.header(point.revision);
+                let header = self.member.header(point.revision);
                 let frame = RangeFrame::of_point(&header, &point);
                 check_response_size(frame.message_bytes()).map(|()| frame.encode())
             };
-            if let Some(frame) = self.reader().point_if_cached(&range, encode) {
+            if let Some(frame) = store.point_if_cached(&range, encode) {
                 return frame?;
             }
-        } else if let Some(response) = self.reader().range_if_short(&range) {
-            return self.range_frame(&response?);
+        } else if let Some(response) = store.range_if_short(&range) {
+            return range_frame(&self.member, &response?);
         }
-        Box::pin(self.range_off_thread(range, call)).await
+        Box::pin(self.range_off_thread(store, range, call)).await
     }
 
-    async fn range_off_thread(&self, range: RangeRequest, call: Call) -> Result<Bytes, Status> {
+    async fn range_off_thread(
+        &self,
+        store: &Reader,
+        range: RangeRequest,
+        call: Call,
+    ) -> Result<Bytes, Status> {
         // A single value that is on the disk does not wait for the lists of other clients.
         let is_long = !range.range_end.is_empty();
-        let services = self.clone();
+        let (member, store) = (Arc::clone(&self.member), store.clone());
         let read = move || {
-            let pause = || yield_to_consensus(services.backend());
-            services.range_frame(&services.reader().range_with_pauses(&range, pause)?)
+            let pause = || yield_to_consensus(member.backend());
+            range_frame(&member, &store.range_with_pauses(&range, pause)?)
         };
-        if is_long { self.inner.long_reads.run(call, read).await } else { off_thread(read).await? }
+        if is_long { self.long_reads.run(call, read).await } else { off_thread(read).await? }
     }
 
-    fn range_frame(&self, response: &RangeResponse) -> Result<Bytes, Status> {
-        let header = self.header(response.revision);
-        let frame = RangeFrame::new(&header, response);
-        check_response_size(frame.message_bytes())?;
-        Ok(frame.encode())
-    }
-
-    pub(super) async fn put(&self, message: Bytes, call: Call) -> Result<pb::PutResponse, Status> {
+    pub(crate) async fn put(
+        &self,
+        store: &Reader,
+        message: Bytes,
+        call: Call,
+    ) -> Result<pb::PutResponse, Status> {
         let bytes = message.len();
         let put = convert::put(decode(message)?)?;
         self.check_size(bytes)?;
-        self.check_quota()?;
-        match self.propose(&Command::Put(put), call).await? {
+        self.member.check_quota()?;
+        match self.member.propose(store, &Command::Put(put), call).await? {
             Response::Put(response) => {
-                let header = self.header(response.revision);
+                let header = self.member.header(response.revision);
                 Ok(convert::put_response(response, header))
             }
             other => Err(mismatched(&other)),
         }
     }
 
-    pub(super) async fn delete_range(
+    pub(crate) async fn delete_range(
         &self,
+        store: &Reader,
         message: Bytes,
         call: Call,
     ) -> Result<pb::DeleteRangeResponse, Status> {
         let bytes = message.len();
         let delete = convert::delete_range(decode(message)?)?;
         self.check_size(bytes)?;
-        match self.propose(&Command::DeleteRange(delete), call).await? {
+        match self.member.propose(store, &Command::DeleteRange(delete), call).await? {
             Response::DeleteRange(response) => {
-                let header = self.header(response.revision);
+                let header = self.member.header(response.revision);
                 Ok(convert::delete_range_response(response, header))
             }
             other => Err(mismatched(&other)),
@@ -96,120 +124,109 @@ impl<B: Backend> Services<B> {
     }
 
     /// Returns the framed response.
-    pub(super) async fn txn(&self, message: Bytes, call: Call) -> Result<Bytes, Status> {
+    pub(crate) async fn txn(
+        &self,
+        store: &Reader,
+        message: Bytes,
+        call: Call,
+    ) -> Result<Bytes, Status> {
         let bytes = message.len();
         // A decoded transaction can be a hundred times as large as its message.
-        if self.lacks_user()
-            && let Err(refusal) = Box::pin(self.require_user(call)).await
+        if lacks_user(store)
+            && let Err(refusal) = Box::pin(self.member.require_user(store, call)).await
         {
             if bytes <= ANONYMOUS_TXN_BYTES_MAX {
-                convert::txn(decode(message)?, self.limits().txn_ops_max)?;
+                convert::txn(decode(message)?, self.member.limits().txn_ops_max)?;
             }
             return Err(refusal);
         }
-        let txn = convert::txn(decode(message)?, self.limits().txn_ops_max)?;
+        let txn = convert::txn(decode(message)?, self.member.limits().txn_ops_max)?;
         if !txn.is_read_only() {
             self.check_size(bytes)?;
             if txn.puts() {
-                self.check_quota()?;
+                self.member.check_quota()?;
             }
-            return match self.propose(&Command::Txn(txn), call).await? {
-                Response::Txn(response) => self.txn_frame(response),
+            return match self.member.propose(store, &Command::Txn(txn), call).await? {
+                Response::Txn(response) => txn_frame(&self.member, response),
                 other => Err(mismatched(&other)),
             };
         }
         let revision = reads(&txn).map(|range| range.revision).max().unwrap_or(0);
         self.prepare_read(is_serializable(&txn), revision, call).await?;
-        if let Some(response) = self.reader().txn_if_short(&txn) {
-            return self.txn_frame(response?);
+        if let Some(response) = store.txn_if_short(&txn) {
+            return txn_frame(&self.member, response?);
         }
         let is_long = is_long(&txn);
-        let services = self.clone();
-        let read = move || match services.reader().txn(&txn) {
-            Some(response) => services.txn_frame(response?),
+        let (member, store) = (Arc::clone(&self.member), store.clone());
+        let read = move || match store.txn(&txn) {
+            Some(response) => txn_frame(&member, response?),
             None => unreachable!("the store answers read-only transactions"),
         };
-        if is_long { self.inner.long_reads.run(call, read).await } else { off_thread(read).await? }
+        if is_long { self.long_reads.run(call, read).await } else { off_thread(read).await? }
     }
 
-    fn txn_frame(&self, response: TxnResponse) -> Result<Bytes, Status> {
-        let header = self.header(response.revision);
-        let response = convert::txn_response(response, header);
-        check_response_size(response.encoded_len())?;
-        Ok(encode(&response))
-    }
-
-    pub(super) async fn compact(
+    pub(crate) async fn compact(
         &self,
+        store: &Reader,
         request: pb::CompactionRequest,
         call: Call,
     ) -> Result<pb::CompactionResponse, Status> {
         // The store cannot check this command, because members also compact without a user.
-        self.read_barrier(call).await?;
-        self.check_root()?;
-        match self.propose(&Command::Compact(convert::compact(request)), call).await? {
+        self.member.read_barrier(call).await?;
+        check_root(store)?;
+        match self.member.propose(store, &Command::Compact(convert::compact(request)), call).await?
+        {
             Response::Compact(response) => {
-                Ok(pb::CompactionResponse { header: Some(self.header(response.revision)) })
+                Ok(pb::CompactionResponse { header: Some(self.member.header(response.revision)) })
             }
             other => Err(mismatched(&other)),
         }
     }
 
-    /// Replicates a command with the rights of the user of the current call.
-    pub(super) async fn propose(&self, command: &Command, call: Call) -> Result<Response, Status> {
-        let needs_user = matches!(
-            command,
-            Command::Put(_) | Command::DeleteRange(_) | Command::Lease(LeaseCommand::Revoke { .. })
-        );
-        // The store would refuse it too, but only from the logs of all members.
-        if needs_user && self.lacks_user() {
-            Box::pin(self.require_user(call)).await?;
-        }
-        let applied = self
-            .backend()
-            .propose(command.encode_for(self.reader().caller()), call.deadline)
-            .await
-            .map_err(|error| call.refusal(error))?;
-        match Reply::decode(&applied.reply) {
-            Ok(Reply(reply)) => Ok(reply?),
-            Err(error) => Err(Status::with(
-                Code::Unknown,
-                format!("the write was executed, but its response is invalid: {error}"),
-            )),
-        }
-    }
-
     /// Waits until this member's store can be read at `revision` (0 or less: the latest).
-    pub(super) async fn prepare_read(
+    pub(crate) async fn prepare_read(
         &self,
         is_serializable: bool,
         revision: i64,
         call: Call,
     ) -> Result<(), Status> {
         if !is_serializable {
-            return self.read_barrier(call).await;
+            return self.member.read_barrier(call).await;
         }
-        if revision > self.backend().reader().revision() {
+        if revision > self.member.backend().reader().revision() {
             // Clients that read from several members may know revisions that this one has not applied.
             // The barrier waits for all that exist, according to the leader. Without one, the read
             // fails as in etcd.
             let now = Instant::now();
             let patience = (call.deadline.saturating_duration_since(now) / 2).min(CATCH_UP_MAX);
-            let _ = self.backend().read_barrier(now + patience).await;
+            let _ = self.member.backend().read_barrier(now + patience).await;
         }
         Ok(())
     }
 
-    pub(super) async fn read_barrier(&self, call: Call) -> Result<(), Status> {
-        self.backend().read_barrier(call.deadline).await.map_err(|error| call.refusal(error))
-    }
-
     fn check_size(&self, bytes: usize) -> Result<(), Status> {
-        if bytes > self.limits().request_bytes_max {
+        if bytes > self.member.limits().request_bytes_max {
             return Err(Status::REQUEST_TOO_LARGE);
         }
         Ok(())
     }
+}
+
+fn range_frame(
+    member: &LocalMember<impl Backend>,
+    response: &RangeResponse,
+) -> Result<Bytes, Status> {
+    let header = member.header(response.revision);
+    let frame = RangeFrame::new(&header, response);
+    check_response_size(frame.message_bytes())?;
+    Ok(frame.encode())
+}
+
+fn txn_frame(member: &LocalMember<impl Backend>, response: TxnResponse) -> Result<Bytes, Status> {
+    let header = member.header(response.revision);
+    let response = convert::txn_response(response, header);
+    check_response_size(response.encoded_len())?;
+    Ok(encode(&response))
 }
 
 /// A transaction can read a large value any number of times, so a small request may have a response
@@ -252,14 +269,6 @@ fn reads(txn: &TxnRequest) -> Box<dyn Iterator<Item = &RangeRequest> + '_> {
         RequestOp::Txn(nested) => reads(nested),
         RequestOp::Put(_) | RequestOp::DeleteRange(_) => Box::new(std::iter::empty()),
     }))
-}
-
-/// The response does not match the request. This is a bug, but no reason to stop the process.
-pub(super) fn mismatched(response: &Response) -> Status {
-    Status::with(
-        Code::Unknown,
-        format!("the write was executed, but its response has the wrong type: {response:?}"),
-    )
 }
 
 #[cfg(test)]

@@ -1,15 +1,16 @@
 //! Metrics of the member as part of its cluster: consensus, disk and peers.
 
+use super::{MemberCondition, OutOfSpace};
 use crate::backend::Backend;
-use crate::metrics::Text;
-use crate::service::{ETCD_CLUSTER_VERSION, ETCD_VERSION, OutOfSpace, Services};
+use crate::metrics::text::Text;
+use crate::version::{ETCD_CLUSTER_VERSION, ETCD_VERSION};
 use driftless::{NodeId, PeerMetrics};
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
-pub(super) fn node<B: Backend>(text: &mut Text, services: &Services<B>) {
-    let status = services.backend().status();
-    let node = services.backend().metrics();
+pub(super) fn node(text: &mut Text, backend: &impl Backend, member: &MemberCondition) {
+    let status = backend.status();
+    let node = backend.metrics();
     let leads = status.leader == Some(status.node_id);
     text.gauge(
         "etcd_server_has_leader",
@@ -20,7 +21,7 @@ pub(super) fn node<B: Backend>(text: &mut Text, services: &Services<B>) {
     text.gauge(
         "etcd_server_is_learner",
         "1 if this member is a learner.",
-        u8::from(services.learns()),
+        u8::from(member.is_learner),
     );
     text.counter(
         "etcd_server_leader_changes_seen_total",
@@ -53,7 +54,7 @@ pub(super) fn node<B: Backend>(text: &mut Text, services: &Services<B>) {
     let _ =
         writeln!(text.0, "etcd_cluster_version{{cluster_version=\"{ETCD_CLUSTER_VERSION}\"}} 1");
     text.head("etcd_server_id", "gauge", "Server or member ID in hexadecimal format. 1 for this.");
-    let id = services.identity().member_id;
+    let id = member.member_id;
     let _ = writeln!(text.0, "etcd_server_id{{server_id=\"{id:x}\"}} 1");
 
     text.seconds_by_powers(
@@ -102,7 +103,7 @@ pub(super) fn node<B: Backend>(text: &mut Text, services: &Services<B>) {
     text.gauge(
         "driftless_is_witness",
         "1 if this member is a witness.",
-        u8::from(services.is_witness()),
+        u8::from(member.is_witness),
     );
     text.gauge("driftless_raft_term", "The current term.", status.term.0);
     text.gauge("driftless_raft_first_index", "The first entry in the log.", status.first_index.0);
@@ -127,7 +128,7 @@ pub(super) fn node<B: Backend>(text: &mut Text, services: &Services<B>) {
         "1 while the disk is nearly full.",
         u8::from(status.low_space),
     );
-    space(text, services);
+    space(text, member);
     for (name, help, value) in [
         ("driftless_proposals_total", "Writes that clients sent to this member.", node.proposals),
         ("driftless_reads_total", "Linearizable reads of clients of this member.", node.reads),
@@ -198,17 +199,16 @@ fn peers(text: &mut Text, peers: &BTreeMap<NodeId, PeerMetrics>) {
 }
 
 /// The members that are out of space, and why writes are refused.
-fn space<B: Backend>(text: &mut Text, services: &Services<B>) {
+fn space(text: &mut Text, member: &MemberCondition) {
     let name = "etcd_debugging_server_alarms";
     text.head(name, "gauge", "Alarms for every member in cluster. 1 while the alarm is raised.");
-    for alarm in services.alarms() {
-        let kind = crate::service::alarm_name(&alarm);
-        let labels = format!("alarm_type=\"{kind}\",server_id=\"{:x}\"", alarm.member_id);
+    for (member_id, kind) in &member.alarms {
+        let labels = format!("alarm_type=\"{kind}\",server_id=\"{member_id:x}\"");
         let _ = writeln!(text.0, "{name}{{{labels}}} 1");
     }
     let name = "driftless_writes_refused";
     text.head(name, "gauge", "1 if writes are refused because the quota or the disks are full.");
-    let refusal = services.refuses_writes();
+    let refusal = member.refuses_writes;
     for cause in [OutOfSpace::Quota, OutOfSpace::Disk] {
         let is_cause = u8::from(refusal == Some(cause));
         let _ = writeln!(text.0, "{name}{{full=\"{}\"}} {is_cause}", cause.name());

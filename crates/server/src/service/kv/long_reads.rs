@@ -2,7 +2,7 @@
 //! their own, a few at a time, and the memory for their responses is limited. These threads have a normal
 //! priority: consensus would have to wait for one that is suspended while it holds the lock of the store.
 
-use super::{Call, off_thread};
+use crate::service::call::{Call, off_thread};
 use crate::status::Status;
 use bytes::Bytes;
 use driftless::RequestError;
@@ -71,7 +71,7 @@ impl AsRef<[u8]> for LargeFrame {
 mod tests {
     use super::*;
     use crate::grpc::CallMetadata;
-    use crate::service::Limits;
+    use crate::service::limits::Limits;
     use std::time::Duration;
 
     fn call(patience: Duration) -> Call {

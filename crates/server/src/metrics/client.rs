@@ -1,6 +1,6 @@
 //! The client at the other end of a connection.
 
-use crate::load::Label;
+use crate::metrics::load::Label;
 use std::net::SocketAddr;
 
 /// A client, as far as it is known.

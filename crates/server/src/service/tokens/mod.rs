@@ -10,10 +10,16 @@
 //!   ends at a fixed time. For calls that read or write keys, it also ends with every change of users
 //!   and roles.
 
-use super::jwt::{Algorithm, KeyError, Signer};
+mod jwt;
+mod parent;
+
+pub(crate) use jwt::{Algorithm, KeyError};
+pub use parent::ParentToken;
+
 use crate::grpc::AuthToken;
 use crate::status::{Code, Status};
 use driftless_kv::auth::{AuthTable, Caller, TokenKey};
+use jwt::Signer;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use std::collections::{HashMap, HashSet};
@@ -182,7 +188,7 @@ impl Tokens {
             None => self.verify_new(token, table, now)?,
         };
         let is_current = || table.user(&caller.user).is_ok_and(|u| u.since() <= caller.revision);
-        // With `jwt`, this has another error: see `Services::identify`.
+        // With `jwt`, this has another error: see `Auth::identify`.
         (self.end_with_changes() || is_current()).then_some(caller)
     }
 
@@ -249,6 +255,17 @@ fn time(value: &Value) -> Option<SystemTime> {
 
 fn seconds_since_1970() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs()
+}
+
+/// A random key for the tokens of a cluster.
+pub(super) fn new_token_key() -> Result<TokenKey, Status> {
+    let mut key = [0; 32];
+    match getrandom::fill(&mut key) {
+        Ok(()) => Ok(TokenKey(key)),
+        Err(error) => {
+            Err(Status::with(Code::Unknown, format!("driftless: no random numbers: {error}")))
+        }
+    }
 }
 
 #[cfg(test)]

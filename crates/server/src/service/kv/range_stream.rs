@@ -1,11 +1,13 @@
 //! `KV.RangeStream`: a range in parts, so that it needs little memory however large it is.
 
-use super::{Call, Requests, Responses, Services, load, only_request};
+use super::Kv;
 use crate::backend::Backend;
 use crate::convert;
 use crate::grpc::encode;
 use crate::pb;
+use crate::service::call::{Call, Requests, Responses, load, only_request};
 use crate::status::{Code, Status};
+use driftless_kv::Reader;
 use driftless_kv::{KeyValue, RangePart, RangeParts};
 
 /// The approximate size of a response. Smaller ones cost more for each key, larger ones more memory for
@@ -18,10 +20,11 @@ const ORDERED: Status =
 const FILTERED: Status =
     Status::new(Code::Unimplemented, "RangeStream does not support revision filters");
 
-impl<B: Backend> Services<B> {
+impl<B: Backend> Kv<B> {
     /// Sends the keys in several responses. Only the last one has the other fields.
-    pub(super) async fn range_stream(
+    pub(crate) async fn range_stream(
         &self,
+        store: &Reader,
         requests: impl Requests,
         responses: Responses,
         call: Call,
@@ -40,7 +43,7 @@ impl<B: Backend> Services<B> {
             return Err(FILTERED);
         }
         self.prepare_read(range.serializable, range.revision, call).await?;
-        let mut parts = self.reader().range_parts(&range, PART_BYTES);
+        let mut parts = store.range_parts(&range, PART_BYTES);
         loop {
             let (response, is_last) = match load(parts.next_part_unloaded()?).await? {
                 RangePart::Keys(kvs) if kvs.is_empty() => {
@@ -49,7 +52,7 @@ impl<B: Backend> Services<B> {
                 }
                 RangePart::Keys(kvs) => (keys(kvs), false),
                 RangePart::End(end) => {
-                    let header = self.header(end.revision);
+                    let header = self.member.header(end.revision);
                     (convert::range_response(end, header), true)
                 }
             };

@@ -1,16 +1,28 @@
 //! `etcdserverpb.Maintenance`: status, hashes, defragmentation and downgrades.
 
-use super::standby::STANDBY_NOTE;
-use super::{Call, ETCD_CLUSTER_VERSION, ETCD_VERSION, Services, off_thread};
+mod snapshot;
+mod standby;
+
 use crate::backend::Backend;
-use crate::load::{Label, Load};
+use crate::metrics::{Label, Load};
 use crate::pb;
+use crate::service::call::{Call, off_thread};
+use crate::service::member::LocalMember;
+use crate::service::watch::Hub;
 use crate::status::{Code, Status};
+use crate::version::{ETCD_CLUSTER_VERSION, ETCD_VERSION};
 use bytes::Bytes;
-use std::time::Instant;
+use standby::STANDBY_NOTE;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tokio::time::sleep;
 
 /// The error in a witness's status, for tools that do not know witnesses.
 const WITNESS_NOTE: &str = "driftless: this member is a witness: it votes and stores no data";
+
+/// How often to look for memory to release, and the pause between two steps.
+const RECLAIM_INTERVAL: Duration = Duration::from_secs(1);
+const RECLAIM_PAUSE: Duration = Duration::from_millis(2);
 
 /// The maximum number of clients, and of prefixes, in a [`pb::LoadResponse`].
 const LOAD_ROWS: usize = 10;
@@ -29,32 +41,42 @@ const UPGRADE_COMPLETE: Status = Status::new(
 );
 const UNKNOWN_ACTION: Status = Status::new(Code::Unknown, "etcdserver: unknown method");
 
-impl<B: Backend> Services<B> {
-    pub(super) fn member_status(&self) -> pb::StatusResponse {
-        let status = self.backend().status();
-        let reader = self.backend().reader();
-        let is_witness = self.is_witness();
+/// The calls for operators.
+pub(super) struct Maintenance<B> {
+    member: Arc<LocalMember<B>>,
+    watches: Hub,
+}
+
+impl<B: Backend> Maintenance<B> {
+    pub(super) fn new(member: Arc<LocalMember<B>>, watches: Hub) -> Self {
+        Self { member, watches }
+    }
+
+    pub(crate) fn member_status(&self) -> pb::StatusResponse {
+        let status = self.member.backend().status();
+        let reader = self.member.backend().reader();
+        let is_witness = self.member.is_witness();
         let size = reader.size();
         let mut errors = Vec::new();
         if status.leader.is_none() {
             errors.push(Status::NO_LEADER.message.into_owned());
         }
-        errors.extend(self.alarm_errors());
+        errors.extend(self.member.alarm_errors());
         if is_witness {
             errors.push(WITNESS_NOTE.to_owned());
         }
-        if self.is_standby() {
+        if self.member.is_standby() {
             errors.push(STANDBY_NOTE.to_owned());
         }
         // The store of a witness is always empty.
         let stored = |what| if is_witness { 0 } else { what };
         let role = match () {
             () if is_witness => pb::MemberRole::Witness,
-            () if self.learns() => pb::MemberRole::Learner,
+            () if self.member.learns() => pb::MemberRole::Learner,
             () => pb::MemberRole::Voter,
         };
         pb::StatusResponse {
-            header: Some(self.header(stored(reader.revision()))),
+            header: Some(self.member.header(stored(reader.revision()))),
             version: ETCD_VERSION.to_owned(),
             db_size: stored(size.total_bytes as i64),
             leader: status.leader.map_or(0, |leader| leader.0),
@@ -64,20 +86,48 @@ impl<B: Backend> Services<B> {
             errors,
             db_size_in_use: stored(size.in_use_bytes as i64),
             // The current role, which is also learner for a voter that has not caught up.
-            is_learner: self.learns(),
+            is_learner: self.member.learns(),
             storage_version: ETCD_CLUSTER_VERSION.to_owned(),
-            db_size_quota: self.quota(),
+            db_size_quota: self.member.quota(),
             downgrade_info: Some(pb::DowngradeInfo::default()),
             role: role as i32,
-            versions: Some(self.backend().versions().into()),
+            versions: Some(self.member.backend().versions().into()),
+        }
+    }
+
+    /// Lists alarms. For a request to disarm alarms, returns the ones that it matches.
+    pub(crate) fn alarm(&self, request: pb::AlarmRequest) -> Result<pb::AlarmResponse, Status> {
+        let is_list = request.action == pb::AlarmAction::Get as i32;
+        if !is_list && request.action != pb::AlarmAction::Deactivate as i32 {
+            return Err(Status::ALARM_BY_HAND);
+        }
+        let is_requested = |alarm: &pb::AlarmMember| {
+            let is_any = request.alarm == pb::AlarmType::None as i32;
+            (is_any || request.alarm == alarm.alarm)
+                && (is_list || request.member_id == 0 || request.member_id == alarm.member_id)
+        };
+        let alarms = self.member.alarms().into_iter().filter(is_requested).collect();
+        let header = self.member.header(self.member.backend().reader().revision());
+        Ok(pb::AlarmResponse { header: Some(header), alarms })
+    }
+
+    /// Background work: releases the memory of compacted revisions. Writes do this too, but a store that
+    /// has reached its quota accepts none.
+    pub(crate) async fn reclaim_compacted(&self) {
+        loop {
+            self.watches.release_history();
+            while self.member.backend().reader().sweep() {
+                sleep(RECLAIM_PAUSE).await;
+            }
+            sleep(RECLAIM_INTERVAL).await;
         }
     }
 
     /// Releases the memory of compacted revisions. The server does this in the background, but
     /// after this call the memory of an earlier compaction is certainly free.
-    pub(super) async fn defragment(&self, call: Call) -> Result<pb::DefragmentResponse, Status> {
-        let reader = self.backend().reader().clone();
-        self.inner.watches.release_history();
+    pub(crate) async fn defragment(&self, call: Call) -> Result<pb::DefragmentResponse, Status> {
+        let reader = self.member.backend().reader().clone();
+        self.watches.release_history();
         let until = call.deadline.into_std();
         off_thread(move || {
             while Instant::now() < until && (reader.sweep() || reader.transfer_values()) {
@@ -89,24 +139,24 @@ impl<B: Backend> Services<B> {
     }
 
     /// The hash of this member's whole store.
-    pub(super) async fn hash(&self) -> Result<pb::HashResponse, Status> {
-        let reader = self.backend().reader().clone();
+    pub(crate) async fn hash(&self) -> Result<pb::HashResponse, Status> {
+        let reader = self.member.backend().reader().clone();
         let hash = off_thread(move || reader.hash_all()).await??;
         Ok(pb::HashResponse {
-            header: Some(self.header(hash.revision)),
+            header: Some(self.member.header(hash.revision)),
             hash: (hash.hash ^ hash.hash >> 32) as u32,
         })
     }
 
-    pub(super) async fn hash_kv(
+    pub(crate) async fn hash_kv(
         &self,
         request: pb::HashKvRequest,
     ) -> Result<pb::HashKvResponse, Status> {
-        let reader = self.backend().reader().clone();
+        let reader = self.member.backend().reader().clone();
         let revision = request.revision;
         let hash = off_thread(move || reader.hash(revision)).await??;
         Ok(pb::HashKvResponse {
-            header: Some(self.header(self.backend().reader().revision())),
+            header: Some(self.member.header(self.member.backend().reader().revision())),
             hash: (hash.hash ^ hash.hash >> 32) as u32,
             compact_revision: hash.compact_revision,
             hash_revision: hash.revision,
@@ -114,8 +164,8 @@ impl<B: Backend> Services<B> {
     }
 
     /// The heaviest clients and key prefixes of this member in the last minute.
-    pub(super) fn heaviest_load(&self) -> pb::LoadResponse {
-        let heaviest = self.metrics().load.heaviest(LOAD_ROWS);
+    pub(crate) fn heaviest_load(&self) -> pb::LoadResponse {
+        let heaviest = self.member.metrics().load.heaviest(LOAD_ROWS);
         let rows = |loads: Vec<(Label, Load)>| {
             let row = |(label, load): (Label, Load)| pb::LoadRow {
                 name: Bytes::copy_from_slice(label.as_bytes()),
@@ -126,7 +176,7 @@ impl<B: Backend> Services<B> {
             loads.into_iter().map(row).collect()
         };
         pb::LoadResponse {
-            header: Some(self.header(self.backend().reader().revision())),
+            header: Some(self.member.header(self.member.backend().reader().revision())),
             clients: rows(heaviest.clients),
             prefixes: rows(heaviest.prefixes),
         }
@@ -134,7 +184,7 @@ impl<B: Backend> Services<B> {
 
     /// Whether members can return to the previous release. This is so until all members run this one,
     /// and needs no preparation. So `ENABLE` has no effect beyond the check, and `CANCEL` has none.
-    pub(super) async fn downgrade(
+    pub(crate) async fn downgrade(
         &self,
         request: pb::DowngradeRequest,
         call: Call,
@@ -143,11 +193,11 @@ impl<B: Backend> Services<B> {
             Ok(pb::DowngradeAction::Validate | pb::DowngradeAction::Enable) => {
                 let target = minor_version(&request.version).ok_or(WRONG_VERSION_FORMAT)?;
                 // A restarted member does not know the agreement before it has applied its log.
-                self.read_barrier(call).await?;
+                self.member.read_barrier(call).await?;
                 if target != PREVIOUS_VERSION {
                     return Err(INVALID_TARGET);
                 }
-                let versions = self.backend().versions();
+                let versions = self.member.backend().versions();
                 if versions.agreed == versions.supported {
                     return Err(UPGRADE_COMPLETE);
                 }
@@ -158,7 +208,7 @@ impl<B: Backend> Services<B> {
         }
         let (major, minor) = minor_version(ETCD_CLUSTER_VERSION).unwrap_or_default();
         Ok(pb::DowngradeResponse {
-            header: Some(self.header(self.backend().reader().revision())),
+            header: Some(self.member.header(self.member.backend().reader().revision())),
             version: format!("{major}.{minor}"),
         })
     }

@@ -1,7 +1,8 @@
 //! Commands that members of earlier versions cannot execute.
 
-use super::{Call, Services};
+use super::LocalMember;
 use crate::backend::Backend;
+use crate::service::call::Call;
 use crate::status::Status;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -11,10 +12,10 @@ use tokio::time::{Instant, sleep};
 const PATIENCE: Duration = Duration::from_secs(3);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-impl<B: Backend> Services<B> {
+impl<B: Backend> LocalMember<B> {
     /// Waits until all members can execute the commands that this version of the store has added. The
     /// request is refused if they do not agree in time.
-    pub(super) async fn wait_for_version(
+    pub(crate) async fn wait_for_version(
         &self,
         version: u32,
         call: Call,

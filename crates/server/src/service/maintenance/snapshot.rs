@@ -3,38 +3,42 @@
 //! It contains the state of one moment, while more writes are applied. The memory does not depend on the
 //! size of the store, and a slow client only keeps compacted versions from being removed.
 
-use super::auth::new_token_key;
-use super::{Call, ETCD_CLUSTER_VERSION, Requests, Responses, Services, off_thread, only_request};
+use super::Maintenance;
 use crate::backend::Backend;
 use crate::backup::{ClusterData, SnapshotPlan};
 use crate::grpc::encode;
 use crate::pb;
+use crate::service::call::{Call, Requests, Responses, off_thread, only_request};
+use crate::service::tokens::new_token_key;
 use crate::status::Status;
+use crate::version::ETCD_CLUSTER_VERSION;
 use bytes::Bytes;
+use driftless_kv::Reader;
 use std::ops::ControlFlow;
 
 /// The size of the data in a response, as in etcd.
 const BLOB_BYTES: usize = 32 << 10;
 
-impl<B: Backend> Services<B> {
+impl<B: Backend> Maintenance<B> {
     /// Sends the database, then its checksum.
-    pub(super) async fn snapshot(
+    pub(crate) async fn snapshot(
         &self,
+        store: &Reader,
         requests: impl Requests,
         responses: Responses,
         call: Call,
     ) -> Result<(), Status> {
         let pb::SnapshotRequest {} = only_request(requests).await?;
-        self.wait_until_complete(call).await?;
-        let status = self.backend().status();
+        self.member.wait_until_complete(call).await?;
+        let status = self.member.backend().status();
         let cluster = ClusterData {
-            cluster_id: self.identity().cluster_id,
-            members: self.members(),
+            cluster_id: self.member.identity().cluster_id,
+            members: self.member.members(),
             applied_index: status.applied_index.0,
             term: status.term.0,
             token_seed: new_token_key()?,
         };
-        let reader = self.reader().clone();
+        let reader = store.clone();
         let begin = move || {
             let history = reader.history();
             // The users may have changed since the call began.
@@ -42,7 +46,7 @@ impl<B: Backend> Services<B> {
             Ok::<_, Status>(SnapshotPlan::new(history, &cluster)?)
         };
         let mut plan = off_thread(begin).await??;
-        let stopping = self.inner.stopping.subscribe();
+        let stopping = self.member.stopping();
         let mut stream = loop {
             if *stopping.borrow() {
                 return Err(Status::STOPPED);

@@ -4,9 +4,7 @@
 //! member a random token over the pipe that is the member's standard input, where no other process can
 //! read it.
 
-use crate::backend::Backend;
 use crate::grpc::{AuthToken, Method};
-use crate::service::Services;
 use aws_lc_rs::constant_time::verify_slices_are_equal;
 use std::sync::{Arc, OnceLock};
 
@@ -22,17 +20,11 @@ impl ParentToken {
         }
     }
 
-    fn is(&self, token: &AuthToken) -> bool {
-        self.0.get().is_some_and(|own| {
-            verify_slices_are_equal(own.as_str().as_bytes(), token.as_str().as_bytes()).is_ok()
-        })
-    }
-}
-
-impl<B: Backend> Services<B> {
     /// Whether the parent process makes this call. It may not read or write keys.
-    pub(in crate::service) fn is_call_of_parent(&self, method: Method, token: &AuthToken) -> bool {
+    pub(crate) fn allows(&self, method: Method, token: &AuthToken) -> bool {
         matches!(method, Method::Status | Method::MemberList | Method::MoveLeader)
-            && self.limits().auth.parent_token.is(token)
+            && self.0.get().is_some_and(|own| {
+                verify_slices_are_equal(own.as_str().as_bytes(), token.as_str().as_bytes()).is_ok()
+            })
     }
 }

@@ -4,13 +4,13 @@
 //! Members of different versions exchange these messages, so fields are only added. To a request that
 //! it does not know, the leader sends an empty reply.
 
-use super::{Call, Services};
-use crate::backend::{Backend, LeaderRequestHandler};
+use super::Leases;
+use crate::backend::Backend;
+use crate::service::call::Call;
 use crate::status::Status;
 use bytes::Bytes;
 use driftless::RequestError;
 use prost::Message;
-use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -46,7 +46,7 @@ struct LeaseTimes {
     seconds: Vec<i64>,
 }
 
-impl<B: Backend> Services<B> {
+impl<B: Backend> Leases<B> {
     /// Asks the lessor of the leader. While there is no leader, or a new one has not taken over, it
     /// tries again until the deadline.
     pub(super) async fn ask_lessor(
@@ -54,18 +54,18 @@ impl<B: Backend> Services<B> {
         query: LeaseQuery,
         call: Call,
     ) -> Result<Vec<i64>, Status> {
-        if self.is_standby() {
+        if self.member.is_standby() {
             return Err(Status::STANDBY);
         }
         let asked = query.ids.len();
         let request = LeaderRequest { leases: Some(query.clone()) }.encode_to_vec();
         let request = Bytes::from(request);
         loop {
-            let status = self.backend().status();
+            let status = self.member.backend().status();
             let times = if status.leader == Some(status.node_id) {
                 self.query_own_lessor(&query, call.deadline).await
             } else {
-                match self.backend().ask_leader(request.clone(), call.deadline).await {
+                match self.member.backend().ask_leader(request.clone(), call.deadline).await {
                     Ok(reply) => LeaderReply::decode(reply)
                         .ok()
                         .and_then(|reply| reply.leases)
@@ -78,7 +78,7 @@ impl<B: Backend> Services<B> {
                 return Ok(times);
             }
             if Instant::now() + RETRY_PAUSE >= call.deadline {
-                let has_leader = self.backend().status().leader.is_some();
+                let has_leader = self.member.backend().status().leader.is_some();
                 let error =
                     if has_leader { RequestError::TimedOut } else { RequestError::NoLeader };
                 return Err(call.refusal(error));
@@ -87,20 +87,11 @@ impl<B: Backend> Services<B> {
         }
     }
 
-    /// Answers the requests of other members. To be registered with
-    /// [`Backend::answer_requests`].
-    pub fn leader_request_handler(&self) -> LeaderRequestHandler {
-        let services = self.clone();
-        Arc::new(move |request| {
-            let services = services.clone();
-            Box::pin(async move { services.answer_member(request).await })
-        })
-    }
-
-    async fn answer_member(&self, request: Bytes) -> Bytes {
+    /// Answers the request of another member.
+    pub(crate) async fn answer_member(&self, request: Bytes) -> Bytes {
         let mut reply = LeaderReply::default();
         if let Ok(LeaderRequest { leases: Some(query) }) = LeaderRequest::decode(request) {
-            let deadline = Instant::now() + self.limits().request_timeout;
+            let deadline = Instant::now() + self.member.limits().request_timeout;
             let seconds = self.query_own_lessor(&query, deadline).await;
             reply.leases = seconds.map(|seconds| LeaseTimes { seconds });
         }

@@ -1,0 +1,11 @@
+//! Names of earlier releases. They keep compiling, and rustdoc does not show them.
+
+use crate::{Backend, Services};
+
+impl<B: Backend> Services<B> {
+    /// Now [`Self::reclaim_compacted`].
+    #[doc(hidden)]
+    pub async fn tidy(&self) {
+        self.reclaim_compacted().await;
+    }
+}

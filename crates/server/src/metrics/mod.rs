@@ -1,0 +1,18 @@
+//! What a member measures: counters, the heaviest load, the access log, and the text of `/metrics`.
+
+mod access_log;
+mod call_counters;
+mod call_timer;
+mod client;
+mod counters;
+mod exposition;
+mod load;
+mod text;
+
+pub(crate) use access_log::AccessLog;
+pub(crate) use call_timer::{CallTimer, ClientMeter, StreamMeter};
+pub(crate) use client::Client;
+pub(crate) use counters::Count;
+pub use counters::Metrics;
+pub(crate) use exposition::{MemberCondition, OutOfSpace, render};
+pub(crate) use load::{Label, Load};

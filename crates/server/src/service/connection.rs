@@ -1,0 +1,194 @@
+//! [`Services`]: the services of a member, as one connection uses them.
+
+use super::auth::{Account, Auth, Credentials};
+use super::cluster::Cluster;
+use super::health::Health;
+use super::kv::Kv;
+use super::lease::Leases;
+use super::limits::Limits;
+use super::maintenance::Maintenance;
+use super::member::{Identity, LocalMember};
+use super::watch::{Hub, Watches};
+use crate::backend::{Backend, LeaderRequestHandler};
+use crate::grpc::{AuthToken, Method};
+use crate::metrics::{CallTimer, Client, ClientMeter, Metrics};
+use crate::status::Code;
+use std::sync::Arc;
+use std::time::Instant;
+
+/// All services of a member. Clones share the state.
+pub struct Services<B> {
+    /// Each call holds a clone of this pointer, whose counter belongs to one connection, so that threads
+    /// do not compete for it.
+    connection: Arc<ClientConnection<B>>,
+    /// The user of calls without a token: the common name in the certificate of the connection.
+    certificate_user: Option<Arc<str>>,
+}
+
+struct ClientConnection<B> {
+    shared: Arc<MemberServices<B>>,
+    meter: Arc<ClientMeter>,
+}
+
+/// The services that all connections share. Each owns its state.
+pub(super) struct MemberServices<B> {
+    member: Arc<LocalMember<B>>,
+    pub(super) auth: Arc<Auth<B>>,
+    pub(super) kv: Kv<B>,
+    pub(super) watches: Watches<B>,
+    pub(super) leases: Leases<B>,
+    pub(super) cluster: Cluster<B>,
+    pub(super) maintenance: Maintenance<B>,
+    pub(super) health: Health<B>,
+}
+
+impl<B> Clone for Services<B> {
+    fn clone(&self) -> Self {
+        let certificate_user = self.certificate_user.clone();
+        Self { connection: Arc::clone(&self.connection), certificate_user }
+    }
+}
+
+impl<B> Services<B> {
+    /// The counters of the services.
+    pub fn metrics(&self) -> &Arc<Metrics> {
+        self.member().metrics()
+    }
+
+    pub(crate) fn member(&self) -> &LocalMember<B> {
+        &self.shared().member
+    }
+
+    pub(crate) fn auth(&self) -> &Auth<B> {
+        &self.shared().auth
+    }
+
+    pub(super) fn shared(&self) -> &MemberServices<B> {
+        &self.connection.shared
+    }
+}
+
+impl<B: Backend> Services<B> {
+    /// Creates the services of a member.
+    pub fn new(backend: B, identity: Identity, limits: Limits, metrics: Arc<Metrics>) -> Self {
+        let hub = Hub::new(&backend, &metrics);
+        let member = Arc::new(LocalMember::new(backend, identity, limits, metrics));
+        let auth = Arc::new(Auth::new(Arc::clone(&member)));
+        let shared = MemberServices {
+            kv: Kv::new(Arc::clone(&member)),
+            watches: Watches::new(Arc::clone(&member), Arc::clone(&auth), hub.clone()),
+            leases: Leases::new(Arc::clone(&member), Arc::clone(&auth)),
+            cluster: Cluster::new(Arc::clone(&member)),
+            maintenance: Maintenance::new(Arc::clone(&member), hub),
+            health: Health::new(Arc::clone(&member)),
+            auth,
+            member,
+        };
+        Self::connect(Arc::new(shared), Client::new(None, None))
+    }
+
+    /// The replicated store.
+    pub fn backend(&self) -> &B {
+        self.member().backend()
+    }
+
+    /// The identity of the cluster and this member.
+    pub fn identity(&self) -> &Identity {
+        self.member().identity()
+    }
+
+    /// The limits of the services.
+    pub fn limits(&self) -> &Limits {
+        self.member().limits()
+    }
+
+    /// Sets whether the store contains all writes that were acknowledged before the start. Until
+    /// then, all calls except health checks wait. (etcd serves no requests until then.)
+    pub fn set_has_state(&self, has_state: bool) {
+        self.member().set_has_state(has_state);
+    }
+
+    /// Ends all streams. New calls are still answered.
+    pub fn stop(&self) {
+        self.member().stop();
+    }
+
+    /// Background work: the leader has future voters promoted when they have caught up, and removes
+    /// the attributes of former members. Every member updates its own role.
+    pub async fn attend_members(&self) {
+        self.shared().cluster.attend_members().await;
+    }
+
+    /// Background work: ends leases that are not renewed, while this member is the leader. Returns
+    /// when the node has stopped.
+    pub async fn manage_leases(&self) {
+        self.shared().leases.manage_leases().await;
+    }
+
+    /// Background work: releases the memory of compacted revisions, until it is dropped.
+    pub async fn reclaim_compacted(&self) {
+        self.shared().maintenance.reclaim_compacted().await;
+    }
+
+    /// Answers the requests of other members. To be registered with [`Backend::answer_requests`].
+    pub fn leader_request_handler(&self) -> LeaderRequestHandler {
+        let shared = Arc::clone(&self.connection.shared);
+        Arc::new(move |request| {
+            let shared = Arc::clone(&shared);
+            Box::pin(async move { shared.leases.answer_member(request).await })
+        })
+    }
+
+    /// A clone for the calls of one connection. If the options say so, the common name in the
+    /// certificate of the client is the user of calls without a token.
+    pub(crate) fn for_connection(&self, client: Client) -> Self {
+        Self::connect(Arc::clone(&self.connection.shared), client)
+    }
+
+    fn connect(shared: Arc<MemberServices<B>>, client: Client) -> Self {
+        let is_user = shared.member.limits().auth.certificate_users;
+        let certificate_user = client.common_name.as_deref().filter(|_| is_user).map(Into::into);
+        let meter = Arc::new(ClientMeter::new(shared.member.metrics(), client));
+        Self { connection: Arc::new(ClientConnection { shared, meter }), certificate_user }
+    }
+
+    /// The same services without the user of a certificate. For the JSON gateway, as in etcd: browsers
+    /// present certificates also for requests of other web pages.
+    pub(crate) fn without_certificate_user(&self) -> Self {
+        Self { certificate_user: None, ..self.clone() }
+    }
+
+    /// The credentials of a call on this connection.
+    pub(super) fn credentials<'a>(&'a self, token: Option<&'a AuthToken>) -> Credentials<'a> {
+        Credentials { token, certificate_user: self.certificate_user.as_deref() }
+    }
+
+    /// See [`Auth::exempt_user`].
+    pub(crate) fn exempt_user(&self, account: &Account, token: Option<&AuthToken>) -> bool {
+        self.auth().exempt_user(account, self.credentials(token))
+    }
+
+    /// Begins to measure a call of this connection.
+    pub(crate) fn begin_timer(
+        &self,
+        now: Instant,
+        method: Method,
+        token: Option<&AuthToken>,
+    ) -> CallTimer {
+        let mut timer = CallTimer::begin(now, &self.connection.meter, method, token);
+        timer.identify_user(|token| self.auth().token_user(token));
+        timer
+    }
+
+    /// Sets the status of an answered call. It may have waited for the change that makes its token valid.
+    pub(crate) fn end_timer(&self, timer: &mut CallTimer, code: Code) {
+        timer.end(code);
+        timer.identify_user(|token| self.auth().token_user(token));
+    }
+}
+
+/// The text of `/metrics`.
+pub fn render_metrics<B: Backend>(services: &Services<B>) -> String {
+    let member = services.member();
+    crate::metrics::render(member.backend(), member.metrics(), &member.condition())
+}

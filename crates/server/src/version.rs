@@ -1,0 +1,16 @@
+//! The version of etcd whose API the server implements.
+
+/// [`ETCD_VERSION`] as a literal, for `concat!`.
+#[doc(hidden)]
+#[macro_export]
+macro_rules! etcd_version {
+    () => {
+        "3.7.0"
+    };
+}
+
+/// The etcd version with this API.
+pub const ETCD_VERSION: &str = etcd_version!();
+
+/// The etcd cluster version: `ETCD_VERSION` without its patch number.
+pub const ETCD_CLUSTER_VERSION: &str = "3.7.0";
