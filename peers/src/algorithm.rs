@@ -158,12 +158,12 @@ impl Member {
                     let found =
                         self.payloads.range(first, last_max, bytes_max).expect("they are cached");
                     let (last, bytes) = (Index(prev.index.0 + found.count() as u64), found.bytes());
-                    let trail = self.raft.trail();
+                    let log_terms = self.raft.log_terms();
                     let message = Message::Append {
                         term,
                         prev_log: prev,
-                        runs: trail.runs_between(first, last),
-                        memberships: trail.memberships_between(first, last),
+                        runs: log_terms.runs_between(first, last),
+                        memberships: log_terms.memberships_between(first, last),
                         leader_commit,
                         round,
                     };
@@ -204,8 +204,8 @@ impl Member {
 
     fn compact(&mut self, through: Index) -> Input {
         self.compacted = through.0;
-        let last = self.raft.trail().position_at(through).expect("the entry was just applied");
-        let membership = self.raft.trail().membership_at(through).clone();
+        let last = self.raft.log_terms().position_at(through).expect("the entry was just applied");
+        let membership = self.raft.log_terms().membership_at(through).clone();
         let snapshot = SnapshotMeta { last, membership };
         self.log.run(LogJob::Compact { snapshot, through: last });
         Input::Compacted { through: last }

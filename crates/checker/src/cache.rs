@@ -70,7 +70,7 @@ impl Outcome {
         let (old, new) = (&before.raft, &self.member.value.raft);
         !self.observations.is_empty()
             || old.commit_index() != new.commit_index()
-            || old.trail() != new.trail()
+            || old.log_terms() != new.log_terms()
     }
 
     /// Checks that a quorum stores what the step committed.

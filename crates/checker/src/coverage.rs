@@ -98,8 +98,11 @@ pub(crate) fn count(state: &State, members: &[&Member], coverage: &mut Coverage)
     count(at::LEASED, members.iter().any(|member| member.raft.has_lease(now)));
     let votes_again = |id: &NodeId| {
         let raft = &members[member_index(*id)].raft;
-        raft.can_vote() && raft.commit_index() >= raft.trail().membership_index()
+        raft.can_vote() && raft.commit_index() >= raft.log_terms().membership_index()
     };
     count(at::READMITTED, history.lost_disks.iter().any(votes_again));
-    count(at::COMPACTED, members.iter().any(|member| member.raft.trail().base().index > Index(0)));
+    count(
+        at::COMPACTED,
+        members.iter().any(|member| member.raft.log_terms().base().index > Index(0)),
+    );
 }

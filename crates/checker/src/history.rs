@@ -105,7 +105,7 @@ impl History {
     /// A member uses the newest membership in its log, committed or not, and a log contains at
     /// most one membership that is not committed.
     pub(crate) fn check_membership(&self, raft: &Raft) -> Check {
-        let (log, id) = (raft.trail(), raft.id());
+        let (log, id) = (raft.log_terms(), raft.id());
         if log.last() == Position::ZERO {
             return Ok(());
         }
@@ -154,7 +154,7 @@ impl History {
     pub(crate) fn check_leader(&self, leader: &Raft) -> Check {
         for &(position, term) in &self.committed {
             ensure!(
-                term >= leader.term() || holds(leader.trail(), position),
+                term >= leader.term() || holds(leader.log_terms(), position),
                 LeaderCompleteness,
                 "S{} leads term {} without entry {position}, which was committed in term {term}",
                 leader.id(),
@@ -166,7 +166,7 @@ impl History {
 
     /// Records the entries that a member considers committed after a step.
     pub(crate) fn commit(&mut self, raft: &Raft) -> Check {
-        let (id, base) = (raft.id(), raft.trail().base());
+        let (id, base) = (raft.id(), raft.log_terms().base());
         if let Some(at) = base.index.0.checked_sub(1) {
             ensure!(
                 self.committed.get(at as usize).is_some_and(|(known, _)| *known == base),
@@ -175,7 +175,7 @@ impl History {
             );
         }
         let commit_index = raft.commit_index();
-        for position in positions(raft.trail()).take_while(|at| at.index <= commit_index) {
+        for position in positions(raft.log_terms()).take_while(|at| at.index <= commit_index) {
             match self.committed.get(position.index.0 as usize - 1) {
                 Some(&(known, _)) => ensure!(
                     known == position,

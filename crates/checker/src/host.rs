@@ -249,7 +249,7 @@ impl State {
     fn write(&self, member: &mut Member, mut persist: Persist, results: &mut StepResults) {
         self.narrate(|| format!("S{} writes {persist}", member.raft.id()));
         let appended = |entry: &MembershipEntry| {
-            let position = member.raft.trail().position_at(entry.index);
+            let position = member.raft.log_terms().position_at(entry.index);
             (position.expect("the entry was appended"), entry.membership.clone())
         };
         if !persist.memberships.is_empty() {
@@ -278,7 +278,7 @@ impl State {
         results: &mut StepResults,
     ) {
         let last = member.disk.trail.base();
-        if last.index < least || !holds(member.raft.trail(), last) {
+        if last.index < least || !holds(member.raft.log_terms(), last) {
             let outcome = SnapshotOutcome::Failed;
             results.inputs.push_back(Input::SnapshotSent { to, term, outcome });
             return;
@@ -289,7 +289,7 @@ impl State {
         let membership = if self.rules.mutation == Some(Mutation::SnapshotOldMembership) {
             self.history.value.first_membership()
         } else {
-            member.raft.trail().membership_at(last.index).clone()
+            member.raft.log_terms().membership_at(last.index).clone()
         };
         let membership = Box::new(membership);
         results.sent.push((to, Message::InstallSnapshot { term, leader, last, membership }));
@@ -309,7 +309,7 @@ fn send_entries(member: &mut Member, to: NodeId, at: usize, results: &mut StepRe
     if permits.is_empty() {
         member.permits.remove(&to);
     }
-    let (last, log) = (prev.index.next(), member.raft.trail());
+    let (last, log) = (prev.index.next(), member.raft.log_terms());
     if !log.contains(prev) || log.last().index < last {
         results.situations.push("an entry to send is no longer in the log");
         return Input::Unreadable { to, term };
@@ -322,7 +322,7 @@ fn send_entries(member: &mut Member, to: NodeId, at: usize, results: &mut StepRe
 }
 
 fn is_applicable(member: &Member, through: Index) -> Check {
-    let applied = member.raft.trail().position_at(through);
+    let applied = member.raft.log_terms().position_at(through);
     ensure!(
         applied.is_some_and(|applied| holds(&member.disk.trail, applied)),
         AppliedIsDurable,

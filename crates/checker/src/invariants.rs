@@ -46,7 +46,7 @@ pub(crate) fn check_commit<'a>(
 ) -> Check {
     let raft = &leader.raft;
     let is_new = |at: &Position| before < at.index && at.index <= raft.commit_index();
-    for position in positions(raft.trail()).filter(is_new) {
+    for position in positions(raft.log_terms()).filter(is_new) {
         let stores = |id: NodeId| {
             let disk = if id == raft.id() { &leader.disk } else { &member(member_index(id)).disk };
             holds(&disk.trail, position) || history.lost_disks.contains(&id)
@@ -103,10 +103,11 @@ fn one_lease(holders: usize) -> Check {
 /// Logs that contain the same entry are equal up to it.
 fn log_matching(one: &Raft, other: &Raft) -> Check {
     let mut agree_below = false;
-    let last = other.trail().last().index;
-    let ours: Vec<Position> = positions(one.trail()).take_while(|at| at.index <= last).collect();
+    let last = other.log_terms().last().index;
+    let ours: Vec<Position> =
+        positions(one.log_terms()).take_while(|at| at.index <= last).collect();
     for position in ours.into_iter().rev() {
-        let is_shared = holds(other.trail(), position);
+        let is_shared = holds(other.log_terms(), position);
         ensure!(
             is_shared || !agree_below,
             LogMatching,
@@ -132,7 +133,7 @@ fn acknowledged(leader: &Member, members: &[&Member], history: &History) -> Chec
             continue;
         }
         let match_index = progress.match_index();
-        let is_stored = match leader.raft.trail().position_at(match_index) {
+        let is_stored = match leader.raft.log_terms().position_at(match_index) {
             Some(matched) => holds(&follower.disk.trail, matched),
             None => match_index <= follower.disk.trail.last().index,
         };

@@ -87,12 +87,12 @@ impl Member {
     /// The last applied entry, if it is still in the log.
     pub(crate) fn applied(&self, rules: &Rules) -> Option<Position> {
         let applied = if rules.late_applies { self.applied } else { self.raft.last_applied() };
-        self.raft.trail().position_at(applied)
+        self.raft.log_terms().position_at(applied)
     }
 
     /// The last applied entry after the next [`Action::Apply`](crate::Action::Apply).
     pub(crate) fn next_applied(&self) -> Index {
-        self.applied.next().max(self.raft.trail().base().index)
+        self.applied.next().max(self.raft.log_terms().base().index)
     }
 
     /// Makes the oldest write durable, without notifying the algorithm.

@@ -27,8 +27,8 @@ impl Founders {
     pub fn encode(&self) -> Bytes {
         let mut out = BytesMut::new();
         put_membership(&mut out, &self.membership);
-        for contact in &self.contacts {
-            contact.put(&mut out);
+        for peer_address in &self.contacts {
+            peer_address.put(&mut out);
         }
         out.freeze()
     }
@@ -37,10 +37,10 @@ impl Founders {
     pub fn decode(payload: &Bytes) -> Result<Self, DecodeError> {
         let mut reader = Reader::new(payload.clone());
         let membership = reader.membership("the founders")?;
-        let mut contacts = Vec::new();
+        let mut addresses = Vec::new();
         while reader.remaining() > 0 {
-            contacts.push(PeerAddress::read(&mut reader)?);
+            addresses.push(PeerAddress::read(&mut reader)?);
         }
-        Ok(Self { membership, contacts })
+        Ok(Self { membership, contacts: addresses })
     }
 }

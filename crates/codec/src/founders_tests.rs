@@ -6,10 +6,10 @@ use driftless_raft::NodeId;
 
 fn founders() -> Founders {
     let membership = Membership::of([1, 2, 3].map(NodeId));
-    let contact =
+    let peer_address =
         |id, address: &str| PeerAddress { node_id: NodeId(id), address: address.to_owned() };
-    let contacts = vec![contact(1, "http://a:2380,http://b:2380"), contact(3, "")];
-    Founders { membership, contacts }
+    let addresses = vec![peer_address(1, "http://a:2380,http://b:2380"), peer_address(3, "")];
+    Founders { membership, contacts: addresses }
 }
 
 #[test]
@@ -29,8 +29,8 @@ fn without_addresses_the_payload_is_a_membership() {
 fn truncated_founders_are_refused() {
     let (whole, bytes) = (founders(), founders().encode());
     let ends = |count: usize| {
-        let contacts = whole.contacts[..count].to_vec();
-        Founders { contacts, ..whole.clone() }.encode().len()
+        let addresses = whole.contacts[..count].to_vec();
+        Founders { contacts: addresses, ..whole.clone() }.encode().len()
     };
     let sound: Vec<usize> = (0..=whole.contacts.len()).map(ends).collect();
     for len in 0..bytes.len() {

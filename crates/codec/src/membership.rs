@@ -19,7 +19,14 @@ const RETURNING_ROW: u64 = 1 << 62;
 
 /// The words of `membership`.
 pub fn membership_words(membership: &Membership) -> Vec<u64> {
-    let Membership { voters, outgoing, learners, witnesses, readmitted, returning } = membership;
+    let Membership {
+        voters,
+        outgoing,
+        learners,
+        witnesses,
+        readmitted,
+        returning: voters_to_restore,
+    } = membership;
     let mut words = Vec::with_capacity(1 + voters.len());
     row(&mut words, voters);
     if *membership != Membership::of(voters.iter().copied()) {
@@ -29,9 +36,9 @@ pub fn membership_words(membership: &Membership) -> Vec<u64> {
         row(&mut words, witnesses);
         words.push(readmitted.len() as u64);
         words.extend(readmitted.iter().flat_map(|(id, incarnation)| [id.0, *incarnation]));
-        if !returning.is_empty() {
+        if !voters_to_restore.is_empty() {
             words[0] |= RETURNING_ROW;
-            row(&mut words, returning);
+            row(&mut words, voters_to_restore);
         }
     }
     words
@@ -73,9 +80,9 @@ pub fn read_membership(mut next: impl FnMut() -> Option<u64>) -> Option<Membersh
             return None;
         }
     }
-    let Membership { learners, witnesses, returning, .. } = &membership;
+    let Membership { learners, witnesses, returning: voters_to_restore, .. } = &membership;
     let is_sound = witnesses.iter().all(|&id| membership.contains(id))
-        && returning.iter().all(|id| learners.contains(id));
+        && voters_to_restore.iter().all(|id| learners.contains(id));
     is_sound.then_some(membership)
 }
 

@@ -43,7 +43,7 @@ fn invalid_memberships_are_refused() {
         assert_eq!(read_membership(|| rest.next()), None, "truncated after {len} words");
     }
     let bad: [&[u64]; 9] = [
-        // A returning member that is no learner, an empty row, too many members, and a row
+        // A voter to restore that is no learner, an empty row, too many members, and a row
         // without the others.
         &[MORE_ROWS | RETURNING_ROW | 1, 1, 0, 1, 2, 0, 0, 1, 1],
         &[MORE_ROWS | RETURNING_ROW | 1, 1, 0, 1, 2, 0, 0, 0],

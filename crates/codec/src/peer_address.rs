@@ -34,9 +34,9 @@ impl PeerAddress {
     /// Decodes the result of [`PeerAddress::encode`].
     pub fn decode(payload: &Bytes) -> Result<Self, DecodeError> {
         let mut reader = Reader::new(payload.clone());
-        let contact = Self::read(&mut reader)?;
+        let peer_address = Self::read(&mut reader)?;
         reader.end()?;
-        Ok(contact)
+        Ok(peer_address)
     }
 
     pub(crate) fn read(reader: &mut Reader) -> Result<Self, DecodeError> {

@@ -7,7 +7,7 @@ use crate::links::{Dialler, LinkContext, LinkLimits};
 use crate::listen::PeerListener;
 use crate::log_thread::LogThread;
 use crate::release::LockRelease;
-use crate::report_logger::{Advice, ReportLogger};
+use crate::report_logger::{Hints, ReportLogger};
 use crate::running::{Running, run};
 use crate::security::Security;
 use crate::snapshot_thread::SnapshotThread;
@@ -68,7 +68,7 @@ pub struct Builder<M> {
     log_options: Option<LogOptions>,
     start_mode: StartMode,
     compare_every: Duration,
-    advice: Option<Advice>,
+    hints: Option<Hints>,
     security: Option<Arc<dyn Security>>,
 }
 
@@ -94,7 +94,7 @@ impl<M: StateMachine> Builder<M> {
             log_options: None,
             start_mode: StartMode::Bootstrap,
             compare_every: COMPARE_EVERY,
-            advice: None,
+            hints: None,
             security: None,
         }
     }
@@ -174,15 +174,25 @@ impl<M: StateMachine> Builder<M> {
         self
     }
 
-    /// Adds hints for operators to the log messages about reports. `advice` gets the report
+    /// Adds hints for operators to the log messages about reports. `hints` gets the report
     /// and the member's status. Each hint is logged once, not with every report.
     #[must_use]
-    pub fn advice(
+    pub fn hints(
         mut self,
-        advice: impl Fn(&Report, &Status) -> Option<&'static str> + Send + 'static,
+        hints: impl Fn(&Report, &Status) -> Option<&'static str> + Send + 'static,
     ) -> Self {
-        self.advice = Some(Box::new(advice));
+        self.hints = Some(Box::new(hints));
         self
+    }
+
+    #[doc(hidden)]
+    #[deprecated(note = "renamed to `hints`")]
+    #[must_use]
+    pub fn advice(
+        self,
+        hints: impl Fn(&Report, &Status) -> Option<&'static str> + Send + 'static,
+    ) -> Self {
+        self.hints(hints)
     }
 
     /// Encrypts connections between members. Changed certificates are loaded while the member runs.
@@ -309,7 +319,7 @@ impl<M: StateMachine> Builder<M> {
         let dialler = Dialler::new(links.clone());
         let Assembled { shard, handle, ended } =
             assembly.finish((node, self.machine), log, snapshots, dialler);
-        let shard = shard.log_reports_with(ReportLogger::new(self.advice));
+        let shard = shard.log_reports_with(ReportLogger::new(self.hints));
         let running = Running { handle, node_id, peer_address, runtime };
         let node = async move {
             let outcome = run(shard, links, listener, release).await;

@@ -223,8 +223,8 @@ impl<M: StateMachine> Handle<M> {
         address: String,
         deadline: Instant,
     ) -> Result<Members, RequestError> {
-        let contacts = BTreeMap::from([(id, address)]);
-        let change = MemberChange { contacts, ..MemberChange::from(change) };
+        let addresses = BTreeMap::from([(id, address)]);
+        let change = MemberChange { contacts: addresses, ..MemberChange::from(change) };
         self.change_members(change, deadline).await
     }
 
@@ -257,8 +257,8 @@ impl<M: StateMachine> Handle<M> {
         address: impl Into<String>,
         deadline: Instant,
     ) -> Result<Members, RequestError> {
-        let contacts = BTreeMap::from([(id, address.into())]);
-        let change = MemberChange { contacts, ..MemberChange::default() };
+        let addresses = BTreeMap::from([(id, address.into())]);
+        let change = MemberChange { contacts: addresses, ..MemberChange::default() };
         self.change_members(change, deadline).await
     }
 

@@ -15,20 +15,20 @@ const REPEAT_AFTER: Duration = Duration::from_secs(60);
 const RECENT_MAX: usize = 64;
 
 /// Returns a hint for operators about a report, if there is one.
-pub(crate) type Advice = Box<dyn Fn(&Report, &Status) -> Option<&'static str> + Send>;
+pub(crate) type Hints = Box<dyn Fn(&Report, &Status) -> Option<&'static str> + Send>;
 
 /// Logs the reports of a node.
 #[derive(Default)]
 pub(crate) struct ReportLogger {
     recent: VecDeque<(String, Instant)>,
-    advice: Option<Advice>,
+    hints: Option<Hints>,
     /// When each hint last applied.
-    hints: BTreeMap<&'static str, Instant>,
+    applied_at: BTreeMap<&'static str, Instant>,
 }
 
 impl ReportLogger {
-    pub(crate) fn new(advice: Option<Advice>) -> Self {
-        Self { advice, ..Self::default() }
+    pub(crate) fn new(hints: Option<Hints>) -> Self {
+        Self { hints, ..Self::default() }
     }
 
     /// Logs a report. `from` is the remote address of the link, if the report concerns one.
@@ -40,15 +40,15 @@ impl ReportLogger {
         };
         let from = from.map_or_else(String::new, |from| format!(" (from {from})"));
         log::log!(level, "member {}: {text}{from}", status.node_id);
-        let advice = self.advice.as_ref().and_then(|advice| advice(report, status));
-        if let Some(advice) = advice.filter(|advice| self.is_new_hint(advice, now)) {
-            log::warn!("{advice}");
+        let hint = self.hints.as_ref().and_then(|hints| hints(report, status));
+        if let Some(hint) = hint.filter(|hint| self.is_new_hint(hint, now)) {
+            log::warn!("{hint}");
         }
     }
 
     /// A hint is logged once, as long as it applies without a long interruption.
-    fn is_new_hint(&mut self, advice: &'static str, now: Instant) -> bool {
-        let before = self.hints.insert(advice, now);
+    fn is_new_hint(&mut self, hint: &'static str, now: Instant) -> bool {
+        let before = self.applied_at.insert(hint, now);
         before.is_none_or(|before| now.duration_since(before) >= REPEAT_AFTER)
     }
 

@@ -75,14 +75,14 @@ pub(crate) struct ClusterScan {
     founders: Founding,
     commit_index: Index,
     /// Addresses after `known.through`, in log order.
-    contacts: Vec<(Index, PeerAddress)>,
+    addresses: Vec<(Index, PeerAddress)>,
 }
 
 impl ClusterScan {
     /// Starts with the content of the file.
     pub(crate) fn new(known: KnownCluster) -> Self {
-        let (founders, contacts) = (Founding::UNKNOWN, Vec::new());
-        Self { known, group: None, founders, commit_index: Index(0), contacts }
+        let (founders, addresses) = (Founding::UNKNOWN, Vec::new());
+        Self { known, group: None, founders, commit_index: Index(0), addresses }
     }
 
     /// Adds the next record of the log.
@@ -96,19 +96,19 @@ impl ClusterScan {
             self.founders = Founding::by(members);
         }
         if let Some(from) = state.truncate_from {
-            self.contacts.retain(|(index, _)| *index < from);
+            self.addresses.retain(|(index, _)| *index < from);
         }
         for entry in state.entries().filter(|entry| entry.position.index > self.known.through) {
-            let contacts = contacts(&entry, &body[entry.offset..entry.offset + entry.length]);
-            self.contacts.extend(contacts.into_iter().map(|it| (entry.position.index, it)));
+            let addresses = addresses(&entry, &body[entry.offset..entry.offset + entry.length]);
+            self.addresses.extend(addresses.into_iter().map(|it| (entry.position.index, it)));
         }
         self.commit_index = self.commit_index.max(state.hard_state.commit_index);
     }
 
     /// Combines the file and the log.
     pub(crate) fn finish(self) -> KnownCluster {
-        let Self { mut known, founders, commit_index, contacts, .. } = self;
-        for (index, PeerAddress { node_id, address }) in contacts {
+        let Self { mut known, founders, commit_index, addresses, .. } = self;
+        for (index, PeerAddress { node_id, address }) in addresses {
             known.through = index;
             if let Some(founding) = Founding::from_address(node_id, &address) {
                 // An uncommitted entry may still be replaced by another founding.
@@ -134,17 +134,17 @@ impl ClusterScan {
 }
 
 /// The addresses in an entry. A payload that is damaged or invalid contains none.
-fn contacts(entry: &EntryHead, payload: &[u8]) -> Vec<PeerAddress> {
+fn addresses(entry: &EntryHead, payload: &[u8]) -> Vec<PeerAddress> {
     let is_about_addresses = matches!(entry.kind, EntryKind::PeerAddress | EntryKind::Founders);
     if !is_about_addresses || !entry.verifies(payload) {
         return Vec::new();
     }
     let payload = Bytes::copy_from_slice(payload);
-    let contacts = match entry.kind {
+    let addresses = match entry.kind {
         EntryKind::Founders => Founders::decode(&payload).map(|founders| founders.contacts),
-        _ => PeerAddress::decode(&payload).map(|contact| vec![contact]),
+        _ => PeerAddress::decode(&payload).map(|peer_address| vec![peer_address]),
     };
-    contacts.unwrap_or_default()
+    addresses.unwrap_or_default()
 }
 
 /// Reads the file. If it is missing or damaged, returns an empty value.

@@ -235,23 +235,23 @@ impl Group {
         {
             return None;
         }
-        let mut trail = LogTerms::new(base.last, base.membership.clone());
+        let mut log_terms = LogTerms::new(base.last, base.membership.clone());
         for run in self.runs.iter().filter(|run| run.last >= begins) {
-            if run.term < trail.last().term {
+            if run.term < log_terms.last().term {
                 return None;
             }
-            trail.append(TermRange { first: run.first.max(begins), ..*run });
+            log_terms.append(TermRange { first: run.first.max(begins), ..*run });
         }
         for entry in self.memberships.iter().filter(|entry| entry.index >= begins) {
-            trail.append_membership(entry.clone());
+            log_terms.append_membership(entry.clone());
         }
         let damaged =
             self.damaged.iter().copied().filter(|damaged| damaged.index >= begins).collect();
         Some(Recovered {
             group,
             hard_state: self.hard_state,
-            membership: trail.membership().clone(),
-            trail,
+            membership: log_terms.membership().clone(),
+            trail: log_terms,
             snapshot: (base.last != Position::ZERO).then(|| base.clone()),
             damaged,
         })

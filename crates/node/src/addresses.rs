@@ -43,7 +43,7 @@ impl Node {
     pub(crate) fn addresses_are_applied(
         &mut self,
         moment: Moment,
-        contacts: &BTreeMap<NodeId, String>,
+        addresses: &BTreeMap<NodeId, String>,
         required: RequiredAddresses<'_>,
         write: &mut Option<AddressWrite>,
         actions: &mut Vec<Action>,
@@ -51,9 +51,9 @@ impl Node {
         let lacks = |(id, address): &(&NodeId, &String)| {
             self.applied_members.address(**id) != Some(*address)
         };
-        let mut lacking: Vec<NodeId> = contacts.iter().filter(lacks).map(|(id, _)| *id).collect();
+        let mut lacking: Vec<NodeId> = addresses.iter().filter(lacks).map(|(id, _)| *id).collect();
         if let RequiredAddresses::Before(changes) = required {
-            self.keep_needed_before(&mut lacking, contacts, changes);
+            self.keep_needed_before(&mut lacking, addresses, changes);
         }
         if lacking.is_empty() {
             *write = None;
@@ -70,8 +70,9 @@ impl Node {
         let is_sure = leader.0.is_some_and(|id| id == self.raft.id() || self.links.reaches(id));
         let retry_after_us = if is_sure { RETRY_AFTER_US << tries.min(4) } else { HOUSEKEEPING_US };
         lacking.truncate(AT_ONCE_MAX);
-        let contact = |id: &NodeId| PeerAddress { node_id: *id, address: contacts[id].clone() };
-        let payloads: Vec<Bytes> = lacking.iter().map(|id| contact(id).encode()).collect();
+        let peer_address =
+            |id: &NodeId| PeerAddress { node_id: *id, address: addresses[id].clone() };
+        let payloads: Vec<Bytes> = lacking.iter().map(|id| peer_address(id).encode()).collect();
         *write = Some(AddressWrite {
             ids: lacking,
             leader,
@@ -87,7 +88,7 @@ impl Node {
     fn keep_needed_before(
         &self,
         lacking: &mut Vec<NodeId>,
-        contacts: &BTreeMap<NodeId, String>,
+        addresses: &BTreeMap<NodeId, String>,
         changes: &[Change],
     ) {
         let is_member = |id: &NodeId| self.applied_members.membership().contains(*id);
@@ -99,7 +100,7 @@ impl Node {
                 _ => {}
             }
         }
-        to_come.retain(|(_, id)| contacts.contains_key(id) && !is_member(id));
+        to_come.retain(|(_, id)| addresses.contains_key(id) && !is_member(id));
         to_come.sort_unstable();
         let mut ahead: Vec<NodeId> =
             to_come.into_iter().take(AHEAD_MAX).map(|(_, id)| id).collect();

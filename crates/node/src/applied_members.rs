@@ -83,11 +83,11 @@ impl AppliedMembers {
         if std::mem::replace(&mut self.founded, true) {
             return;
         }
-        let Founders { membership, contacts } = founders;
+        let Founders { membership, contacts: addresses } = founders;
         if self.membership == Membership::default() {
             self.membership = membership;
         }
-        for address in contacts {
+        for address in addresses {
             if !self.addresses.contains_key(&address.node_id) {
                 self.apply_address(at, address);
             }

@@ -6,8 +6,8 @@ fn ids(ids: impl IntoIterator<Item = u64>) -> Membership {
     Membership::of(ids.into_iter().map(NodeId))
 }
 
-fn founders(contacts: &[PeerAddress]) -> Founders {
-    Founders { membership: ids([1, 2, 3]), contacts: contacts.to_vec() }
+fn founders(addresses: &[PeerAddress]) -> Founders {
+    Founders { membership: ids([1, 2, 3]), contacts: addresses.to_vec() }
 }
 
 fn address(id: u64, address: &str) -> PeerAddress {

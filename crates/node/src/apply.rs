@@ -256,7 +256,7 @@ impl Node {
         } else if self.snapshots.due(&self.options, self.space.is_low()) && self.knows_members() {
             self.snapshots.begin_saving();
             let last = self.applier.applied;
-            let membership = self.raft.trail().membership_at(last.index).clone();
+            let membership = self.raft.log_terms().membership_at(last.index).clone();
             let meta = SnapshotMeta { last, membership };
             let sidecar = sidecar::encode(&self.sessions, &self.applied_members);
             let maker = self.links.incarnation();
@@ -333,9 +333,9 @@ impl Node {
     /// state machine has loaded the snapshot. The log of a joining member contains no membership
     /// before the first entry that names the members.
     fn knows_members(&self) -> bool {
-        let trail = self.raft.trail();
-        self.applier.applied.index >= trail.base().index
-            && !trail.membership_at(self.applier.applied.index).voters.is_empty()
+        let log_terms = self.raft.log_terms();
+        self.applier.applied.index >= log_terms.base().index
+            && !log_terms.membership_at(self.applier.applied.index).voters.is_empty()
     }
 
     fn apply(&mut self, prepared: Prepared, actions: &mut Vec<Action>) {

@@ -98,8 +98,8 @@ impl Changes {
     /// This member was removed. Returns the requests for exactly this change, which are complete.
     pub(crate) fn removed(&mut self, me: NodeId) -> Vec<RequestToken> {
         let is_it = |pending: &mut ChangeRequest| {
-            let MemberChange { changes, contacts, .. } = &pending.change;
-            contacts.is_empty() && changes[..] == [Change::Remove(me)]
+            let MemberChange { changes, contacts: addresses, .. } = &pending.change;
+            addresses.is_empty() && changes[..] == [Change::Remove(me)]
         };
         self.requests.extract_if(.., is_it).map(|pending| pending.token).collect()
     }
@@ -282,8 +282,8 @@ impl Node {
         } else {
             RequiredAddresses::Before(&pending.change.changes)
         };
-        let (contacts, write) = (&pending.change.contacts, &mut pending.addresses);
-        if !self.addresses_are_applied(moment, contacts, required, write, actions) {
+        let (addresses, write) = (&pending.change.contacts, &mut pending.addresses);
+        if !self.addresses_are_applied(moment, addresses, required, write, actions) {
             return None;
         }
         if is_done {
@@ -366,7 +366,7 @@ impl Node {
         }
         // A removal is known here only once it is applied, and a removed member must not be added
         // again.
-        let at = self.raft.trail().membership_index();
+        let at = self.raft.log_terms().membership_index();
         let is_behind = self.applier.applied.index < at;
         let was_removed = |id: NodeId| self.applied_members.is_removed(id);
         // A new voter may need a snapshot, which a leader whose state differs does not send.

@@ -32,16 +32,16 @@ impl<'a> MembershipView<'a> {
         applied_members: &'a AppliedMembers,
         options: &'a NodeOptions,
     ) -> Self {
-        let trail = raft.trail();
-        let at = |index: Index| trail.position_at(index).unwrap_or(trail.base());
+        let log_terms = raft.log_terms();
+        let at = |index: Index| log_terms.position_at(index).unwrap_or(log_terms.base());
         let commit_index = raft.commit_index();
         Self {
             me: raft.id(),
             term: raft.term(),
             last: raft.last().index,
-            in_force: trail.membership(),
-            in_force_at: at(trail.membership_index()),
-            committed: (trail.membership_at(commit_index), at(commit_index)),
+            in_force: log_terms.membership(),
+            in_force_at: at(log_terms.membership_index()),
+            committed: (log_terms.membership_at(commit_index), at(commit_index)),
             applied_members,
             named: &options.addresses,
             leads: raft.role() == Role::Leader,

@@ -94,7 +94,7 @@ impl Node {
                 self.pump(actions);
             }
             Effect::Restore { snapshot } => {
-                let membership = self.raft.trail().membership_at(snapshot.index).clone();
+                let membership = self.raft.log_terms().membership_at(snapshot.index).clone();
                 let meta = SnapshotMeta { last: snapshot, membership };
                 if self.is_witness() {
                     self.witness_restored(meta, actions);

@@ -181,9 +181,9 @@ impl Node {
             return false;
         }
         // An earlier leader may have written them in entries that are not applied yet.
-        let (trail, term) = (self.raft.trail(), self.raft.term());
+        let (log_terms, term) = (self.raft.log_terms(), self.raft.term());
         let is_first =
-            trail.base() == Position::ZERO && trail.runs().iter().all(|it| it.term == term);
+            log_terms.base() == Position::ZERO && log_terms.runs().iter().all(|it| it.term == term);
         let may_publish = is_first || self.applier.applied.term == term;
         if !may_publish || self.changes.founders_retry_at > moment.now {
             return true;
@@ -240,10 +240,10 @@ impl Node {
         }
         self.changes.founders_retry_at = moment.now.after(RETRY_AFTER_US);
         let membership = self.applied_members.membership().clone();
-        let mut contacts: Vec<_> =
+        let mut addresses: Vec<_> =
             membership.iter().filter_map(|id| self.peer_address(id)).collect();
-        contacts.push(self.founding_to_publish().to_peer_address());
-        let founders = Founders { membership, contacts }.encode();
+        addresses.push(self.founding_to_publish().to_peer_address());
+        let founders = Founders { membership, contacts: addresses }.encode();
         self.propose_own(moment, EntryKind::Founders, &[founders], actions);
     }
 

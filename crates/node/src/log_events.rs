@@ -61,18 +61,18 @@ impl Node {
             (Some(ReadPurpose::Send(permission)), entries) => {
                 let Permission { to, head: AppendHead { term, prev_log: prev, .. }, .. } =
                     permission;
-                let trail = self.raft.trail();
-                let is_in_log = |entry: &Entry| trail.contains(entry.position);
+                let log_terms = self.raft.log_terms();
+                let is_in_log = |entry: &Entry| log_terms.contains(entry.position);
                 match entries {
                     Ok(entries)
-                        if trail.contains(prev)
+                        if log_terms.contains(prev)
                             && follows(prev, &entries)
                             && entries.iter().all(is_in_log)
                             && !entries.is_empty() =>
                     {
                         self.send_read_entries(&permission, &entries, actions);
                     }
-                    Err(ReadFailure::Damaged(position)) if trail.contains(position) => {
+                    Err(ReadFailure::Damaged(position)) if log_terms.contains(position) => {
                         if self.snapshots.to_send().is_some()
                             && self.snapshots.covers(position.index)
                         {

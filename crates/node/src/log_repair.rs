@@ -211,10 +211,10 @@ impl Node {
         if self.is_witness() {
             return;
         }
-        let trail = self.raft.trail();
-        let given = if first.index <= trail.base().index {
+        let log_terms = self.raft.log_terms();
+        let given = if first.index <= log_terms.base().index {
             RepairReply::InSnapshot
-        } else if trail.contains(first) {
+        } else if log_terms.contains(first) {
             let at_most = Index(first.index.0 + REPAIR_ENTRIES_MAX - 1);
             let last = last.min(self.raft.durable_index()).min(at_most);
             if first.index <= last {
@@ -331,7 +331,7 @@ impl Node {
         if last > self.raft.commit_index() {
             return false;
         }
-        if last <= self.raft.last_applied() && self.raft.trail().position_at(last).is_some() {
+        if last <= self.raft.last_applied() && self.raft.log_terms().position_at(last).is_some() {
             self.snapshots.newest = Some(meta.clone());
             if self.is_worth_loading(last) {
                 self.snapshots.to_load = Some(meta.clone());
@@ -346,7 +346,7 @@ impl Node {
 
     /// Ends the repair of damaged entries that a snapshot has replaced.
     pub(crate) fn forget_covered_damage(&mut self, moment: Moment, actions: &mut Vec<Action>) {
-        let base = self.raft.trail().base().index;
+        let base = self.raft.log_terms().base().index;
         self.forget_damage(moment, |at| at.index <= base, actions);
     }
 

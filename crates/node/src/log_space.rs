@@ -379,7 +379,7 @@ impl Node {
         let Message::Append { prev_log, runs, memberships, leader_commit, .. } = message else {
             return;
         };
-        let first_missing = self.raft.trail().first_missing(runs);
+        let first_missing = self.raft.log_terms().first_missing(runs);
         let held =
             first_missing.map_or(entries.len(), |first| (first.0 - prev_log.index.0 - 1) as usize);
         let fitting = held + self.space.fitting(&entries[held..]);

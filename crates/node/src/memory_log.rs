@@ -101,21 +101,21 @@ impl MemoryLog {
         let base = self.snapshot.as_ref().map(|snapshot| snapshot.last).unwrap_or_default();
         let newest = self.snapshot.as_ref();
         let membership = newest.map_or(&self.membership, |newest| &newest.membership);
-        let mut trail = LogTerms::new(base, membership.clone());
+        let mut log_terms = LogTerms::new(base, membership.clone());
         if let Some(entries) = self.entries.range(base.index.next(), self.last, u64::MAX) {
             for entry in entries.iter() {
                 let (term, index) = (entry.position.term, entry.position.index);
-                trail.append(TermRange { term, first: index, last: index });
+                log_terms.append(TermRange { term, first: index, last: index });
                 if let Some(membership) = entry.membership() {
-                    trail.append_membership(membership);
+                    log_terms.append_membership(membership);
                 }
             }
         }
         Recovered {
             group: self.group,
             hard_state: self.hard_state,
-            membership: trail.membership().clone(),
-            trail,
+            membership: log_terms.membership().clone(),
+            trail: log_terms,
             snapshot: self.snapshot.clone(),
             damaged: Vec::new(),
         }

@@ -161,17 +161,18 @@ impl Node {
         }
         options.check()?;
         let Identity { node_id, incarnation, replacement, lease_promise_us, .. } = identity;
-        let Recovered { group, hard_state, trail, membership: _, snapshot, damaged } = recovered;
-        let is_witness = options.witness || trail.membership().is_witness(node_id);
+        let Recovered { group, hard_state, trail: log_terms, membership: _, snapshot, damaged } =
+            recovered;
+        let is_witness = options.witness || log_terms.membership().is_witness(node_id);
         if let Some(position) = damaged.first()
-            && !can_be_repaired(node_id, is_witness, trail.membership())
+            && !can_be_repaired(node_id, is_witness, log_terms.membership())
         {
             return Err(StartError::EntryDamaged(*position));
         }
         let snapshot = snapshot.filter(|snapshot| snapshot.last > Position::ZERO);
         let in_machine = Position::new(machine.position.term, machine.position.index);
         // The log cannot check a position before its base. The entries there are committed.
-        if in_machine.index >= trail.base().index && !trail.contains(in_machine) {
+        if in_machine.index >= log_terms.base().index && !log_terms.contains(in_machine) {
             return Err(StartError::Machine(
                 "it has applied entries that the log does not contain",
             ));
@@ -183,7 +184,8 @@ impl Node {
             // members.
             return Err(StartError::Machine("it has a state, but no sidecar"));
         }
-        let at_base = || AppliedMembers::of(trail.membership_at(trail.base().index).clone());
+        let at_base =
+            || AppliedMembers::of(log_terms.membership_at(log_terms.base().index).clone());
         let (sessions, applied_members) = own.unwrap_or_else(|| (Sessions::default(), at_base()));
         let at_snapshot = snapshot.as_ref().map_or(Position::ZERO, |snapshot| snapshot.last);
         let applied = if is_witness { in_machine.max(at_snapshot) } else { in_machine };
@@ -203,7 +205,7 @@ impl Node {
         let setup = Setup { promise_us: options.raft.promise_us(), zone: options.raft.zone };
         let links = Links::new(identity, (nonce, setup), group, known_peers);
         let replacement = replacement.then_some(incarnation);
-        let restored = Restored { hard_state, trail, replacement };
+        let restored = Restored { hard_state, trail: log_terms, replacement };
         let mut config = options.raft.clone();
         if options.readmit_lost_disks && config.promotion == Promotion::ByHand {
             config.promotion = Promotion::Readmitted;
@@ -385,7 +387,7 @@ impl Node {
             role: self.raft.role(),
             term: self.raft.term(),
             leader: self.raft.leader(),
-            first_index: self.raft.trail().base().index.next(),
+            first_index: self.raft.log_terms().base().index.next(),
             last: self.raft.last(),
             commit_index: self.raft.commit_index(),
             durable_index: self.raft.durable_index(),

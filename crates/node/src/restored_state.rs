@@ -51,10 +51,10 @@ pub fn restored_state_of(
     let founding = Founding::by(&membership).completed(checksum ^ checksum >> 32);
     let address =
         |(id, address): (&NodeId, &String)| PeerAddress { node_id: *id, address: address.clone() };
-    let mut contacts: Vec<PeerAddress> = addresses.iter().map(address).collect();
-    contacts.push(founding.to_peer_address());
+    let mut published: Vec<PeerAddress> = addresses.iter().map(address).collect();
+    published.push(founding.to_peer_address());
     let mut applied_members = AppliedMembers::of(membership.clone());
-    let founders = Founders { membership: membership.clone(), contacts };
+    let founders = Founders { membership: membership.clone(), contacts: published };
     applied_members.apply_founders(RESTORED_AT.index, founders);
     let meta = SnapshotMeta { last: RESTORED_AT, membership };
     let record = Record {

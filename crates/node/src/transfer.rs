@@ -339,8 +339,8 @@ impl Node {
     /// Removes the log up to `through`, which the newest snapshot covers.
     pub(crate) fn compact(&mut self, moment: Moment, through: Index, actions: &mut Vec<Action>) {
         let Some(snapshot) = self.snapshots.newest.clone() else { return };
-        let trail = self.raft.trail();
-        let through = trail.position_at(through).unwrap_or(trail.base());
+        let log_terms = self.raft.log_terms();
+        let through = log_terms.position_at(through).unwrap_or(log_terms.base());
         if through > Position::ZERO {
             actions.push(Action::Log(LogJob::Compact { snapshot, through }));
             self.step(moment, Input::Compacted { through }, actions);
@@ -355,7 +355,7 @@ impl Node {
         self.snapshots.begin_saving();
         self.snapshots.saved();
         let last = self.applier.applied;
-        let membership = self.raft.trail().membership_at(last.index).clone();
+        let membership = self.raft.log_terms().membership_at(last.index).clone();
         let snapshot = SnapshotMeta { last, membership };
         self.snapshots.newest = Some(snapshot.clone());
         actions.push(Action::Log(LogJob::Compact { snapshot, through: last }));
@@ -382,7 +382,7 @@ impl Node {
     pub(crate) fn compact_covered(&mut self, moment: Moment, actions: &mut Vec<Action>) {
         let covered = self.snapshots.to_send().map(|newest| newest.last.index);
         if let Some(covered) = covered
-            && covered > self.raft.trail().base().index
+            && covered > self.raft.log_terms().base().index
             && !self.snapshots.must_load()
         {
             self.compact(moment, covered, actions);

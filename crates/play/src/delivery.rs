@@ -226,7 +226,7 @@ impl World {
         };
         let value = process.machine.data.get(key).cloned();
         let applied = Index(process.machine.applied);
-        let seen = process.raft.trail().position_at(applied);
+        let seen = process.raft.log_terms().position_at(applied);
         let seen = seen.unwrap_or(Position { index: applied, ..Position::ZERO });
         self.reply(id, number, value, seen, cause);
     }

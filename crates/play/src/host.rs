@@ -446,7 +446,7 @@ impl World {
         let first = process.machine.applied + 1;
         let mut answers = Vec::new();
         for index in (first..=through.0).map(Index) {
-            let position = process.raft.trail().position_at(index).unwrap_or_default();
+            let position = process.raft.log_terms().position_at(index).unwrap_or_default();
             let value = process.machine.apply(index.0, server.commands.get(&position));
             if let Some(request) = process.proposals.remove(&position) {
                 answers.push((request, value, position));
@@ -488,7 +488,7 @@ impl World {
     fn save_snapshot_if_due(&mut self, id: NodeId) {
         let Some(every) = self.snapshot_every else { return };
         let Some(process) = self.process_of(id) else { return };
-        let base = process.raft.trail().base().index.0;
+        let base = process.raft.log_terms().base().index.0;
         if process.machine.applied >= base + every {
             self.save_snapshot(id);
         }
@@ -498,7 +498,7 @@ impl World {
     pub(crate) fn save_snapshot(&mut self, id: NodeId) -> bool {
         let (duration, is_manual) = (3 * self.timing.disk_write, self.is_manual);
         let Some(process) = self.process_of(id) else { return false };
-        let log = process.raft.trail();
+        let log = process.raft.log_terms();
         let applied = Index(process.machine.applied);
         let last = log.position_at(applied).filter(|last| *last != log.base());
         let (None, Some(last)) = (&process.saving, last) else { return false };

@@ -122,7 +122,7 @@ impl Server {
 
     /// The log in memory or, while it is down, the one on disk.
     pub(crate) fn log(&self) -> &LogTerms {
-        self.raft().map_or(&self.disk.restored.trail, Raft::trail)
+        self.raft().map_or(&self.disk.restored.trail, Raft::log_terms)
     }
 
     pub(crate) fn is_witness(&self) -> bool {
@@ -158,11 +158,11 @@ impl Server {
     }
 
     fn disk_view(&self) -> DiskView<'_> {
-        let Restored { hard_state, trail, replacement } = &self.disk.restored;
+        let Restored { hard_state, trail: log_terms, replacement } = &self.disk.restored;
         let readmitted = self.log().membership().readmitted.get(&self.id);
         DiskView {
             hard_state: *hard_state,
-            log: trail,
+            log: log_terms,
             writes: self.process.as_ref().map_or(0, |process| process.writes.len()),
             factor: self.disk.factor,
             is_replaced: replacement.is_some() && replacement.as_ref() != readmitted,

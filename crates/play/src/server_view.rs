@@ -51,7 +51,7 @@ pub struct DiskView<'a> {
 impl<'a> ServerView<'a> {
     /// The log in memory or, while the server is down, the one on disk.
     pub(crate) fn log(&self) -> &'a LogTerms {
-        self.process.map_or(self.disk.log, |process| process.raft.trail())
+        self.process.map_or(self.disk.log, |process| process.raft.log_terms())
     }
 
     /// `more` contains the fields that only the host knows.

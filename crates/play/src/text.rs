@@ -78,12 +78,12 @@ impl Server {
                 state.commit_index,
                 process.machine.applied,
                 raft.durable_index(),
-                raft.trail()
+                raft.log_terms()
             )
         } else {
-            let Restored { hard_state, trail, .. } = &self.disk.restored;
+            let Restored { hard_state, trail: log_terms, .. } = &self.disk.restored;
             format!(
-                "S{id} crashed, term {}, {}: {trail}",
+                "S{id} crashed, term {}, {}: {log_terms}",
                 hard_state.current_term,
                 vote(hard_state.voted_for)
             )

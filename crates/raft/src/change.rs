@@ -191,8 +191,8 @@ impl Membership {
     /// members from `returning`. `readmitted` keeps removed members, because they may be added
     /// again with the same disk.
     fn remove_stale_ids(&mut self) {
-        let Self { voters, learners, witnesses, returning, .. } = self;
-        returning.retain(|id| learners.contains(id));
+        let Self { voters, learners, witnesses, returning: voters_to_restore, .. } = self;
+        voters_to_restore.retain(|id| learners.contains(id));
         witnesses.retain(|id| voters.contains(id) || learners.contains(id));
     }
 }

@@ -14,6 +14,12 @@ pub type Run = TermRange;
 pub type Trail = LogTerms;
 
 impl Raft {
+    /// The former name of [`Raft::log_terms`].
+    #[deprecated(note = "renamed to `log_terms`")]
+    pub fn trail(&self) -> &LogTerms {
+        self.log_terms()
+    }
+
     /// The former name of [`Raft::is_quiesced`].
     #[deprecated(note = "renamed to `is_quiesced`")]
     pub fn rests(&self) -> bool {

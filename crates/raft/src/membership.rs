@@ -31,6 +31,7 @@ pub struct Membership {
     /// [`Change::Readmit`]: crate::Change::Readmit
     pub readmitted: BTreeMap<NodeId, u64>,
     /// Learners that were voters when they lost their disk, and are to become voters again.
+    #[doc(alias = "voters_to_restore")]
     pub returning: NodeSet,
 }
 

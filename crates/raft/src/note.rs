@@ -177,6 +177,7 @@ pub enum Note {
     /// The disk stalled, so the leader transfers its leadership.
     DiskStalled {
         /// The transfer target.
+        #[doc(alias = "transfer_target")]
         heir: NodeId,
     },
     /// The group is idle, so the leader quiesced it.
@@ -371,8 +372,8 @@ impl fmt::Display for Note {
             Self::TransferTaken { from } => {
                 write!(f, "TimeoutNow from member {from} -> campaign at once")
             }
-            Self::DiskStalled { heir } => {
-                write!(f, "my disk does not respond -> transfer leadership to member {heir}")
+            Self::DiskStalled { heir: target } => {
+                write!(f, "my disk does not respond -> transfer leadership to member {target}")
             }
             Self::Quiesced => write!(f, "no requests for a while -> stop sending heartbeats"),
             Self::Resigned { term } => write!(f, "step down in term {term}"),

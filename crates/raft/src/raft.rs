@@ -362,7 +362,7 @@ impl Raft {
     }
 
     /// The log.
-    pub fn trail(&self) -> &LogTerms {
+    pub fn log_terms(&self) -> &LogTerms {
         &self.log_terms
     }
 

@@ -16,6 +16,7 @@ pub struct Restored {
     /// Term, vote and a lower bound of the commit index.
     pub hard_state: HardState,
     /// The log after its newest snapshot, with its memberships.
+    #[doc(alias = "log_terms")]
     pub trail: LogTerms,
     /// The incarnation of this disk, if it replaces one that this member lost. The member does
     /// not vote until a membership lists it with this incarnation.

@@ -16,7 +16,7 @@ const ENABLE_READMISSION: &str = "a member with a different data directory than 
                             it: restart another member with that option, and transfer leadership \
                             to it: `driftless move-leader NAME`";
 
-/// For a member that is outvoted by another cluster. No other member gets advice that discards data.
+/// For a member that is outvoted by another cluster. No other member gets a hint that discards data.
 const JOIN_THEIR_CLUSTER: &str = "to continue with the data of that majority, move this member's \
                                   --data-dir away, and start it with an empty one and \
                                   --initial-cluster-state existing. If their cluster already had \

@@ -85,8 +85,8 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
             AddressChange::Done => self.any_member(pick, &[]),
         };
         if let Some(receiver) = receiver {
-            let contacts = BTreeMap::from([(id, address.to_string())]);
-            let change = MemberChange { contacts, ..MemberChange::default() };
+            let addresses = BTreeMap::from([(id, address.to_string())]);
+            let change = MemberChange { contacts: addresses, ..MemberChange::default() };
             self.submit_change(receiver, change, ChangeReason::Address(address), false, false);
         }
         self.after(ANNOUNCE_INTERVAL_US, SimEvent::AnnounceAddress(id));

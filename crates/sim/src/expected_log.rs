@@ -25,7 +25,7 @@ pub(crate) struct ExpectedLog {
 struct LogContent {
     hard_state: HardState,
     /// Positions and terms, without payloads.
-    trail: LogTerms,
+    log_terms: LogTerms,
 }
 
 /// The effect of a record, without its payloads.
@@ -59,32 +59,32 @@ impl RecordEffect {
 impl LogContent {
     fn apply(&mut self, change: &RecordEffect) {
         if let Some(from) = change.truncate_from {
-            if from > self.trail.base().index {
-                self.trail.truncate_from(from);
+            if from > self.log_terms.base().index {
+                self.log_terms.truncate_from(from);
             } else {
-                self.trail.reset(self.trail.base(), Membership::default());
+                self.log_terms.reset(self.log_terms.base(), Membership::default());
             }
         }
         if let Some(last) = change.snapshot {
             self.compact(last);
         }
         for run in &change.runs {
-            self.trail.append(*run);
+            self.log_terms.append(*run);
         }
         self.hard_state = change.hard_state;
     }
 
     fn compact(&mut self, through: Position) {
-        if self.trail.contains(through) {
-            self.trail.compact(through);
-        } else if through.index > self.trail.base().index {
-            self.trail.reset(through, Membership::default());
+        if self.log_terms.contains(through) {
+            self.log_terms.compact(through);
+        } else if through.index > self.log_terms.base().index {
+            self.log_terms.reset(through, Membership::default());
         }
     }
 
     /// Whether `recovered` is the same, from the later of the two bases on.
     fn agrees(&self, recovered: &Recovered) -> bool {
-        let (mine, theirs) = (&self.trail, &recovered.trail);
+        let (mine, theirs) = (&self.log_terms, &recovered.trail);
         let from = mine.base().index.max(theirs.base().index);
         let last = Index(u64::MAX);
         self.hard_state == recovered.hard_state
@@ -95,14 +95,14 @@ impl LogContent {
 
 impl ExpectedLog {
     /// The acknowledged log.
-    pub(crate) fn trail(&self) -> &LogTerms {
-        &self.acknowledged.trail
+    pub(crate) fn log_terms(&self) -> &LogTerms {
+        &self.acknowledged.log_terms
     }
 
     /// The last entry that a later write proves to be durable. Corruption after it looks like an
     /// incomplete write.
     pub(crate) fn proven_last(&self) -> Index {
-        self.without_last_write.trail.last().index
+        self.without_last_write.log_terms.last().index
     }
 
     /// The acknowledged term, vote and commit index.
@@ -117,7 +117,7 @@ impl ExpectedLog {
 
     /// The term of the entry at `index`, after all pending records.
     pub(crate) fn requested_term_at(&self, index: Index) -> Option<Term> {
-        self.requested.trail.term_at(index)
+        self.requested.log_terms.term_at(index)
     }
 
     /// Number of pending records.
@@ -127,7 +127,7 @@ impl ExpectedLog {
 
     /// The last entry, after all pending records.
     pub(crate) fn requested_last(&self) -> Position {
-        self.requested.trail.last()
+        self.requested.log_terms.last()
     }
 
     /// The node requests a write.
@@ -185,9 +185,9 @@ impl ExpectedLog {
         }
         let recovered_as = LogContent {
             hard_state: recovered.hard_state,
-            trail: found
+            log_terms: found
                 .as_ref()
-                .map_or_else(|| recovered.trail.clone(), |(_, held)| held.trail.clone()),
+                .map_or_else(|| recovered.trail.clone(), |(_, held)| held.log_terms.clone()),
         };
         self.requested = recovered_as.clone();
         let before = std::mem::replace(&mut self.acknowledged, recovered_as);
@@ -201,7 +201,7 @@ impl ExpectedLog {
                     recovered.hard_state,
                     recovered.trail,
                     before.hard_state,
-                    before.trail,
+                    before.log_terms,
                     pending.len()
                 ),
             )),

@@ -121,10 +121,10 @@ impl InvariantChecker {
     }
 
     /// Whether the log contains all committed entries.
-    pub(crate) fn holds_all_committed(&self, trail: &LogTerms) -> bool {
+    pub(crate) fn holds_all_committed(&self, log_terms: &LogTerms) -> bool {
         let commit = self.commit_index();
         let newest = self.committed.last().map(|last| Position { term: last.term, index: commit });
-        newest.is_none_or(|newest| trail.base().index >= commit || trail.contains(newest))
+        newest.is_none_or(|newest| log_terms.base().index >= commit || log_terms.contains(newest))
     }
 
     /// The newest committed membership.
@@ -160,7 +160,7 @@ impl InvariantChecker {
 
     /// Records the recovered state of a new process.
     pub(crate) fn process_started(&mut self, member: NodeId, raft: &Raft) {
-        let commit = raft.trail().base().index;
+        let commit = raft.log_terms().base().index;
         self.last_states.insert(
             member,
             NodeState {
@@ -168,7 +168,7 @@ impl InvariantChecker {
                 term: raft.term(),
                 last: raft.last(),
                 commit,
-                membership_at: raft.trail().membership_index(),
+                membership_at: raft.log_terms().membership_index(),
             },
         );
     }
@@ -252,7 +252,7 @@ impl InvariantChecker {
             term: raft.term(),
             last: raft.last(),
             commit: raft.commit_index(),
-            membership_at: raft.trail().membership_index(),
+            membership_at: raft.log_terms().membership_index(),
         };
         let Some(before) = self.last_states.insert(member, now) else { return Ok(false) };
         ensure!(
@@ -273,7 +273,7 @@ impl InvariantChecker {
         if now.role == Role::Leader {
             elected = self.check_leader(member, raft)?;
             ensure!(
-                elected || now.term != before.term || raft.trail().contains(before.last),
+                elected || now.term != before.term || raft.log_terms().contains(before.last),
                 LeaderAppendOnly,
                 "leader {member} of term {} no longer holds {}",
                 now.term,
@@ -281,7 +281,7 @@ impl InvariantChecker {
             );
         }
         if now.last != before.last {
-            self.check_log_matching(member, raft.trail())?;
+            self.check_log_matching(member, raft.log_terms())?;
         }
         if now.commit > before.commit {
             let before = (before.commit, before.last.index);
@@ -289,9 +289,9 @@ impl InvariantChecker {
         }
         self.truncated_memberships += u64::from(now.membership_at < before.membership_at);
         if now.last != before.last {
-            self.check_open_memberships(member, raft.trail())?;
-            self.memberships.record(member, raft.trail())?;
-            self.memberships.check_in_force(member, raft.trail(), initial, |position| {
+            self.check_open_memberships(member, raft.log_terms())?;
+            self.memberships.record(member, raft.log_terms())?;
+            self.memberships.check_in_force(member, raft.log_terms(), initial, |position| {
                 self.is_committed(position)
             })?;
         }
@@ -309,13 +309,14 @@ impl InvariantChecker {
             return Ok(false);
         }
         self.leaders.insert(term, member);
-        let trail = raft.trail();
-        for (committed, index) in self.committed.iter().zip(1..).skip(trail.base().index.0 as usize)
+        let log_terms = raft.log_terms();
+        for (committed, index) in
+            self.committed.iter().zip(1..).skip(log_terms.base().index.0 as usize)
         {
             if committed.known_in >= term {
                 break;
             }
-            let held = trail.term_at(Index(index));
+            let held = log_terms.term_at(Index(index));
             ensure!(
                 held == Some(committed.term),
                 LeaderCompleteness,
@@ -327,9 +328,9 @@ impl InvariantChecker {
         Ok(true)
     }
 
-    fn check_log_matching(&mut self, member: NodeId, trail: &LogTerms) -> Check {
-        let mut before = trail.base();
-        for run in trail.runs() {
+    fn check_log_matching(&mut self, member: NodeId, log_terms: &LogTerms) -> Check {
+        let mut before = log_terms.base();
+        for run in log_terms.runs() {
             // If the log begins inside this term, the first index of the term is unknown.
             if before.term != run.term {
                 let start = (run.first, before.term);
@@ -353,9 +354,9 @@ impl InvariantChecker {
 
     /// At most one membership may be uncommitted; otherwise the majorities of the old and the
     /// new one need not overlap.
-    fn check_open_memberships(&self, member: NodeId, trail: &LogTerms) -> Check {
+    fn check_open_memberships(&self, member: NodeId, log_terms: &LogTerms) -> Check {
         let first = self.commit_index().next();
-        let open = trail.memberships_between(first, trail.last().index).len();
+        let open = log_terms.memberships_between(first, log_terms.last().index).len();
         // With zones, an entry that a quorum holds may still wait for a second zone.
         ensure!(
             open <= 1 || self.zones > 1,
@@ -386,12 +387,12 @@ impl InvariantChecker {
         copies: impl Fn(NodeId) -> Vec<&'a LogTerms>,
         has_data: impl Fn(NodeId) -> bool,
     ) -> Check {
-        let (trail, term, commit) = (raft.trail(), raft.term(), raft.commit_index());
+        let (log_terms, term, commit) = (raft.log_terms(), raft.term(), raft.commit_index());
         let known = self.committed.len() as u64;
         for index in after.0 + 1..=commit.0 {
-            let Some(held) = trail.term_at(Index(index)) else {
+            let Some(held) = log_terms.term_at(Index(index)) else {
                 ensure!(
-                    index <= trail.base().index.0,
+                    index <= log_terms.base().index.0,
                     StateMachineSafety,
                     "member {member} commits {index}, which it does not hold"
                 );
@@ -419,12 +420,14 @@ impl InvariantChecker {
         if commit.0 > known {
             let position =
                 Position { term: self.committed[commit.0 as usize - 1].term, index: commit };
-            let holds = |trail: &LogTerms| trail.base().index >= commit || trail.contains(position);
+            let holds = |log_terms: &LogTerms| {
+                log_terms.base().index >= commit || log_terms.contains(position)
+            };
             // The current membership is the newest one in the log, committed or not. Entries
             // appended in this step are excluded: the commit may have come before them.
-            let membership = trail.membership_at(last_before.max(trail.base().index));
+            let membership = log_terms.membership_at(last_before.max(log_terms.base().index));
             let now = raft.membership();
-            let stores = |id| copies(id).iter().any(|trail| holds(trail));
+            let stores = |id| copies(id).iter().any(|log_terms| holds(log_terms));
             ensure!(
                 membership.is_quorum(stores) || now.is_quorum(stores),
                 CommittedIsDurable,

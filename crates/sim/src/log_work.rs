@@ -295,18 +295,18 @@ fn check_new_disk_vote<M: StateMachine>(
     raft: &Raft,
     votes: bool,
 ) -> Result<(), Breach> {
-    let (id, incarnation, trail) = (member.id, member.incarnation, raft.trail());
+    let (id, incarnation, log_terms) = (member.id, member.incarnation, raft.log_terms());
     let named = |membership: &Membership| {
         membership.is_voter(id) && membership.readmitted.get(&id) == Some(&incarnation)
     };
     let may_vote = member.start_mode != StartMode::ReplaceDisk
-        || named(trail.membership_at(trail.base().index))
-        || trail.memberships().iter().any(|entry| named(&entry.membership));
+        || named(log_terms.membership_at(log_terms.base().index))
+        || log_terms.memberships().iter().any(|entry| named(&entry.membership));
     ensure!(
         may_vote || !votes,
         NoAmnesia,
         "member {id} votes, but no membership in its log names its disk {incarnation:x}: {:?}",
-        trail.membership()
+        log_terms.membership()
     );
     Ok(())
 }

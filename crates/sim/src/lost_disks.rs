@@ -25,7 +25,8 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
             let is_back = membership.readmitted.get(&member.id) == Some(&member.incarnation);
             let (id, voters) = (&member.id, &membership.voters);
             // The member votes only after this membership is on its disk.
-            let knows = member.durable.trail().last().index >= self.invariants.membership_index();
+            let knows =
+                member.durable.log_terms().last().index >= self.invariants.membership_index();
             let votes = voters.contains(id) && knows;
             !membership.contains(*id) || is_back && (votes || !lost.was_voter)
         };
@@ -176,7 +177,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
         assert!(member.running.is_none(), "the disk of a running process must not be wiped");
         member.disk = SimDisk::new(false);
         let durable = std::mem::take(&mut member.durable);
-        member.wiped.push((member.incarnation, durable.trail().clone()));
+        member.wiped.push((member.incarnation, durable.log_terms().clone()));
         member.copy = None;
         member.damage = DiskDamage::None;
         if !hide {
@@ -218,7 +219,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
         let Some(copy) = member.copy.take() else { return };
         (member.disk, member.damage) = (copy.disk, copy.damage);
         let durable = std::mem::replace(&mut member.durable, copy.durable);
-        member.wiped.push((member.incarnation, durable.trail().clone()));
+        member.wiped.push((member.incarnation, durable.log_terms().clone()));
         self.forget_peers(id);
         self.workload.disk_lost(id);
     }

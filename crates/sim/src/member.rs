@@ -196,10 +196,14 @@ impl<M: StateMachine> Member<M> {
     /// counts until the member has been re-admitted.
     pub(crate) fn copies(&self, membership: &Membership) -> Vec<&LogTerms> {
         let readmitted = membership.readmitted.get(&self.id);
-        let present = (self.incarnation, self.durable.trail());
-        let wiped = self.wiped.iter().map(|(incarnation, trail)| (*incarnation, trail));
+        let present = (self.incarnation, self.durable.log_terms());
+        let wiped = self.wiped.iter().map(|(incarnation, log_terms)| (*incarnation, log_terms));
         let counts = |of: u64| readmitted.is_none_or(|readmitted| *readmitted == of);
-        wiped.chain([present]).filter(|(of, _)| counts(*of)).map(|(_, trail)| trail).collect()
+        wiped
+            .chain([present])
+            .filter(|(of, _)| counts(*of))
+            .map(|(_, log_terms)| log_terms)
+            .collect()
     }
 
     /// The peer addresses that it is given at its start, and its own.
@@ -444,9 +448,9 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
 }
 
 /// The same positions without the memberships.
-fn without_memberships(trail: &LogTerms, initial_membership: Membership) -> LogTerms {
-    let mut without = LogTerms::new(trail.base(), initial_membership);
-    trail.runs().iter().for_each(|run| without.append(*run));
+fn without_memberships(log_terms: &LogTerms, initial_membership: Membership) -> LogTerms {
+    let mut without = LogTerms::new(log_terms.base(), initial_membership);
+    log_terms.runs().iter().for_each(|run| without.append(*run));
     without
 }
 

@@ -14,9 +14,9 @@ pub(crate) struct Memberships {
 impl Memberships {
     /// Records the memberships of a log. Logs that contain the same entry must contain the
     /// same membership.
-    pub(crate) fn record(&mut self, member: NodeId, trail: &LogTerms) -> Check {
-        for entry in trail.memberships().iter().rev() {
-            let term = trail.term_at(entry.index).unwrap_or_default();
+    pub(crate) fn record(&mut self, member: NodeId, log_terms: &LogTerms) -> Check {
+        for entry in log_terms.memberships().iter().rev() {
+            let term = log_terms.term_at(entry.index).unwrap_or_default();
             let here = self.entries.entry(entry.index).or_default();
             match here.iter().find(|(known, _)| *known == term) {
                 Some((_, membership)) => {
@@ -59,16 +59,16 @@ impl Memberships {
     pub(crate) fn check_in_force(
         &self,
         member: NodeId,
-        trail: &LogTerms,
+        log_terms: &LogTerms,
         initial: &Membership,
         is_committed: impl Fn(Position) -> bool,
     ) -> Check {
-        let (base, last) = (trail.base().index, trail.last().index);
+        let (base, last) = (log_terms.base().index, log_terms.last().index);
         let newest = self.entries.range(..=last).rev().find_map(|(&index, here)| {
             let valid = |term: Term| {
                 let position = Position { term, index };
                 // Entries that a snapshot covers are committed.
-                if index <= base { is_committed(position) } else { trail.contains(position) }
+                if index <= base { is_committed(position) } else { log_terms.contains(position) }
             };
             here.iter().find(|(term, _)| valid(*term)).map(|(_, membership)| membership)
         });
@@ -76,13 +76,13 @@ impl Memberships {
         // A member that joined with a snapshot taken before any change has the founding
         // membership.
         ensure!(
-            trail.membership() == wanted || newest.is_none() && base > Index(0),
+            log_terms.membership() == wanted || newest.is_none() && base > Index(0),
             MembershipInForce,
             "member {member}, whose log goes from {} to {}, uses the membership {:?} instead of \
              {wanted:?}",
-            trail.base(),
-            trail.last(),
-            trail.membership()
+            log_terms.base(),
+            log_terms.last(),
+            log_terms.membership()
         );
         Ok(())
     }

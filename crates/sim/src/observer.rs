@@ -174,7 +174,7 @@ impl<M: StateMachine> Member<M> {
             is_removed: self.is_removed,
             has_lost_data: self.lost.is_some(),
             hard_state: self.durable.hard_state(),
-            log: self.durable.trail(),
+            log: self.durable.log_terms(),
             pending_records: self.durable.pending_count(),
             disk_slowness: self.disk_slowness,
             clock: self.clock,

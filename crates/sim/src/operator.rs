@@ -237,7 +237,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
         // A new member is not connected before it is a member, so a group of one or two voters
         // adds it as a voter only if forced. Here all new members do start.
         let forced = must_succeed || reason != ChangeReason::LostDisk && self.random.chance(1, 4);
-        let contacts = changes
+        let addresses = changes
             .iter()
             .filter_map(|change| match change {
                 Change::AddLearner(id) | Change::AddVoter(id) | Change::AddWitness(id) => Some(*id),
@@ -251,7 +251,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
         let removes_leader = changes
             .iter()
             .any(|change| matches!(change, Change::Remove(id) if Some(*id) == leader));
-        let change = MemberChange { changes, contacts, forced };
+        let change = MemberChange { changes, contacts: addresses, forced };
         self.submit_change(receiver, change, reason, removes_leader, must_succeed);
     }
 

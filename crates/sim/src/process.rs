@@ -122,8 +122,9 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
         let (members, membership) = (&self.members, raft.membership());
         let copies = |id| members.get(&id).map_or_else(Vec::new, |peer| peer.copies(membership));
         let initial_membership = members[&id].initial_membership(&self.group.founding);
-        let has_data =
-            |id| members.get(&id).is_some_and(|peer| peer.durable.trail().last() > Position::ZERO);
+        let has_data = |id| {
+            members.get(&id).is_some_and(|peer| peer.durable.log_terms().last() > Position::ZERO)
+        };
         let check = self.invariants.check_step(id, raft, &initial_membership, copies, has_data);
         let elected = self.enforce(check, false)?;
         if std::mem::take(&mut self.invariants.truncated_memberships) > 0 {
@@ -223,7 +224,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
             Action::Apply(job) => {
                 let member = &self.members[&id];
                 let running = member.running.as_ref().expect("the process is running");
-                let (raft, durable) = (running.node.raft(), member.durable.trail());
+                let (raft, durable) = (running.node.raft(), member.durable.log_terms());
                 let check = self.invariants.check_apply(id, raft, durable, job.through);
                 self.enforce(check, ())?;
                 let running = self.running(process);

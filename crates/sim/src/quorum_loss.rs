@@ -89,7 +89,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
             && self.invariants.memberships_possible(&self.group.founding).count() == 1
             && !member.disk_is_full
             && Some(member.durable.hard_state().current_term) == newest
-            && self.invariants.holds_all_committed(member.durable.trail())
+            && self.invariants.holds_all_committed(member.durable.log_terms())
     }
 
     /// The same as `driftless recover` on the data directory.

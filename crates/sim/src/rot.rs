@@ -62,8 +62,8 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
             for entry in self.members[&id].entries_in_turn(turn, holders.len()) {
                 let at = entry.position;
                 let holds = |other: &&NodeId| {
-                    let trail = self.members[other].durable.trail();
-                    **other != id && (trail.contains(at) || at.index <= trail.base().index)
+                    let log_terms = self.members[other].durable.log_terms();
+                    **other != id && (log_terms.contains(at) || at.index <= log_terms.base().index)
                 };
                 if random.chance(1, 3) && holders.iter().any(|other| holds(&other)) {
                     self.member(id).rot_entry(&entry.payload, &mut random);
@@ -86,7 +86,7 @@ impl<M: StateMachine> Member<M> {
     /// Every `every`th committed command in its log, beginning with number `turn`.
     fn entries_in_turn(&self, turn: usize, every: usize) -> Vec<Entry> {
         let Some(running) = &self.running else { return Vec::new() };
-        let base = running.node.raft().trail().base().index.next();
+        let base = running.node.raft().log_terms().base().index.next();
         let last = self.durable.hard_state().commit_index.min(self.durable.proven_last());
         let own = (base.0..=last.0).filter(|index| *index as usize % every == turn);
         let read = |index| running.log.read(GROUP, Index(index), Index(index), 0).ok();

@@ -117,13 +117,13 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
 
     fn check_all_data_members(&self, membership: &Membership) -> Check {
         for id in membership.voters.iter().filter(|id| !membership.is_witness(**id)) {
-            let trail = self.members[id].durable.trail();
+            let log_terms = self.members[id].durable.log_terms();
             ensure!(
-                self.invariants.holds_all_committed(trail),
+                self.invariants.holds_all_committed(log_terms),
                 OnAllDataMembers,
                 "entry {} is committed, and data member {id} has stored entries up to {}",
                 self.invariants.commit_index(),
-                trail.last().index
+                log_terms.last().index
             );
         }
         Ok(())
@@ -158,7 +158,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
         let logs = self.members.values().map(|other| {
             let kind =
                 if self.group.witnesses.contains(&other.id) { "witness" } else { "data member" };
-            format!("{kind} {} holds entries up to {}", other.id, other.durable.trail().last())
+            format!("{kind} {} holds entries up to {}", other.id, other.durable.log_terms().last())
         });
         let Some(progress_at) = progress_at else {
             let logs = logs.collect::<Vec<_>>().join(", ");

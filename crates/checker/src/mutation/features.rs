@@ -44,9 +44,9 @@ pub(super) fn step(
             }
         }
         Mutation::KeepsCutMembership => {
-            let (in_force, at) = (raft.membership().clone(), raft.trail().membership_index());
+            let (in_force, at) = (raft.membership().clone(), raft.log_terms().membership_index());
             raft.step(moment, input.clone(), effects);
-            if raft.trail().membership_index() < at {
+            if raft.log_terms().membership_index() < at {
                 replace_in_force(raft, in_force);
             }
         }
@@ -95,7 +95,7 @@ pub(super) fn step(
             if let Input::Receive { message: Message::InstallSnapshot { last, .. }, .. } = input
                 && last.index <= raft.commit_index()
             {
-                let mut log = LogTerms::of(raft.trail().membership_at(last.index).clone());
+                let mut log = LogTerms::of(raft.log_terms().membership_at(last.index).clone());
                 log.append(TermRange { term: last.term, first: Index(1), last: Index(1) });
                 *raft.state_mut().log = log;
                 raft.state_mut().hard_state.commit_index = last.index.previous();
@@ -159,11 +159,11 @@ fn with_witnesses_as_data_members(
     input: &Input,
     effects: &mut Effects,
 ) {
-    let (at, in_force) = (raft.trail().membership_index(), raft.membership().clone());
+    let (at, in_force) = (raft.log_terms().membership_index(), raft.membership().clone());
     let without = Membership { witnesses: NodeSet::NONE, ..in_force.clone() };
     replace_in_force(raft, without);
     raft.step(moment, input.clone(), effects);
-    if raft.trail().membership_index() == at {
+    if raft.log_terms().membership_index() == at {
         replace_in_force(raft, in_force);
     }
 }
@@ -180,7 +180,7 @@ fn commit_by(raft: &mut Raft, mut counts: impl FnMut(NodeId, Index) -> Option<In
     held.sort_unstable_by(|one, other| other.cmp(one));
     let needed = if held.len() == 1 { 1 } else { raft.membership().voters.len() / 2 + 1 };
     let Some(&index) = held.get(needed - 1) else { return };
-    if raft.trail().term_at(index) == Some(raft.term()) {
+    if raft.log_terms().term_at(index) == Some(raft.term()) {
         commit(raft, index);
     }
 }

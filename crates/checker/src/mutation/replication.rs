@@ -33,7 +33,8 @@ pub(super) fn step(
         }
         Mutation::CountsItselfVolatile => {
             let held = quorum_index(raft, raft.last().index);
-            if let Some(held) = held.filter(|&held| raft.trail().term_at(held) == Some(raft.term()))
+            if let Some(held) =
+                held.filter(|&held| raft.log_terms().term_at(held) == Some(raft.term()))
             {
                 commit(raft, held);
             }
@@ -91,7 +92,7 @@ fn before_step(mutation: Mutation, raft: &mut Raft, input: &mut Input) {
         (Mutation::CutsWithoutConflict, Message::Append { term, prev_log, runs, .. }) => {
             let last_new = runs.last().map_or(prev_log.index, |run| run.last);
             if *term >= raft.term()
-                && raft.trail().contains(*prev_log)
+                && raft.log_terms().contains(*prev_log)
                 && last_new < raft.last().index
                 && !runs.is_empty()
             {

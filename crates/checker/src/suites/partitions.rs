@@ -144,7 +144,7 @@ impl Network {
                 }
                 Effect::Send { to, message } => self.send(id, to, message),
                 Effect::SendEntries { to, term, prev, last_max, leader_commit, round, .. } => {
-                    let (prev_log, log_terms) = (prev, self.members[id].trail());
+                    let (prev_log, log_terms) = (prev, self.members[id].log_terms());
                     let runs = log_terms.runs_between(prev.index.next(), last_max);
                     let memberships = Memberships::NONE;
                     let message =

@@ -175,7 +175,7 @@ fn other_input(state: &mut State, random: &mut Random, coverage: &mut Coverage) 
     let id = random.below(MEMBERS as u64) as usize;
     let to = node_id(random.below(MEMBERS as u64) as usize);
     let raft = &state.members[id].value.raft;
-    let (term, base) = (raft.term(), raft.trail().base());
+    let (term, base) = (raft.term(), raft.log_terms().base());
     let leads = raft.role() == Role::Leader;
     let input = match random.below(16) {
         0 => Input::DiskStalled,

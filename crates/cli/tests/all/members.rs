@@ -295,8 +295,8 @@ fn a_member_with_a_lost_disk_waits_until_a_leader_readmits_it() {
     cluster.expect_ready(lost);
     cluster.wait_for_kinds(&voters(["n1", "n2", "n3"]));
     let lines = &cluster.process(lost).output;
-    let advice = lines.iter().filter(|line| line.contains("--readmit-lost-disks"));
-    assert_eq!(advice.count(), 1, "{lines:#?}");
+    let hint = lines.iter().filter(|line| line.contains("--readmit-lost-disks"));
+    assert_eq!(hint.count(), 1, "{lines:#?}");
 }
 
 fn copy(from: &Path, to: &Path) {

@@ -313,8 +313,8 @@ fn data_that_all_members_lost_is_reported_as_lost() {
     assert_eq!(succeeded(&answer), "1\n");
     signal(process.pid(), Signal::TERM);
     assert_eq!(process.ended().code(), Some(0));
-    let advice = process.output.iter().find(|line| line.contains("cannot be recovered"));
-    assert_eq!(advice, None);
+    let hint = process.output.iter().find(|line| line.contains("cannot be recovered"));
+    assert_eq!(hint, None);
 
     std::fs::remove_dir_all(home.path().join("n3")).unwrap();
     let text = failed(&driftless(["up", "--dir", home.path().to_str().unwrap()]), 1);

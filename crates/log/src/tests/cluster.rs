@@ -13,7 +13,7 @@ fn entry_record(index: u64, kind: EntryKind, payload: Bytes) -> Record {
     Record { entries: vec![entry].into(), ..record(1, index..=index, 0) }
 }
 
-fn contact(id: u64, address: &str) -> PeerAddress {
+fn peer_address(id: u64, address: &str) -> PeerAddress {
     PeerAddress { node_id: NodeId(id), address: address.to_owned() }
 }
 
@@ -26,16 +26,17 @@ fn addresses_are_read_from_the_log() {
     let disk = MemoryDisk::new();
     let mut log = create(&disk);
     let founding = Founding::by(&members()).completed(7);
-    let contacts = vec![contact(1, "a:1"), contact(2, "b:1"), founding.to_peer_address()];
-    let founders = Founders { membership: members(), contacts };
+    let addresses =
+        vec![peer_address(1, "a:1"), peer_address(2, "b:1"), founding.to_peer_address()];
+    let founders = Founders { membership: members(), contacts: addresses };
     log.append(&[entry_record(1, EntryKind::Founders, founders.encode())]).unwrap();
     let known = open(&disk).identity.cluster;
     assert_eq!(addresses(&known), [(1, "a:1"), (2, "b:1")]);
     assert_eq!(known.founding, Founding::by(&members()), "the random half is not committed");
 
     // One member moves. The entry that moves the other one is truncated.
-    let moves = entry_record(2, EntryKind::PeerAddress, contact(2, "b:2").encode());
-    let cancelled = entry_record(3, EntryKind::PeerAddress, contact(1, "a:2").encode());
+    let moves = entry_record(2, EntryKind::PeerAddress, peer_address(2, "b:2").encode());
+    let cancelled = entry_record(3, EntryKind::PeerAddress, peer_address(1, "a:2").encode());
     let other = Record { truncate_from: Some(Index(3)), ..record(1, 3..=3, 10) };
     let mut log = open(&disk).log;
     for mut record in [moves, cancelled, other] {
@@ -52,7 +53,7 @@ fn only_later_entries_are_added_to_the_file() {
     let disk = MemoryDisk::new();
     let mut log = create(&disk);
     for (index, address) in [(1, "b:1"), (2, "b:2"), (3, "b:3")] {
-        let payload = contact(2, address).encode();
+        let payload = peer_address(2, address).encode();
         log.append(&[entry_record(index, EntryKind::PeerAddress, payload)]).unwrap();
     }
     let through = Index(2);

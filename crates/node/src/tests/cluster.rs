@@ -88,12 +88,12 @@ impl Cluster {
         let at_start = if starts_empty { Membership::default() } else { founders };
         let at_base = snapshot.as_ref().map_or(at_start, |meta| meta.membership.clone());
         let base = snapshot.as_ref().map_or(Position::ZERO, |meta| meta.last);
-        let mut trail = LogTerms::new(base, at_base);
+        let mut log_terms = LogTerms::new(base, at_base);
         for entry in disk.entries.iter().filter(|entry| entry.position.index > base.index) {
             let (term, index) = (entry.position.term, entry.position.index);
-            trail.append(driftless_raft::TermRange { term, first: index, last: index });
+            log_terms.append(driftless_raft::TermRange { term, first: index, last: index });
             if let Some(membership) = entry.membership() {
-                trail.append_membership(membership);
+                log_terms.append_membership(membership);
             }
         }
         let positions = disk.entries.iter().map(|entry| entry.position);
@@ -102,8 +102,8 @@ impl Cluster {
         let recovered = Recovered {
             group: GroupId(1),
             hard_state: disk.hard_state,
-            membership: trail.membership().clone(),
-            trail,
+            membership: log_terms.membership().clone(),
+            trail: log_terms,
             snapshot,
             damaged,
         };

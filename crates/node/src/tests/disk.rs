@@ -339,13 +339,13 @@ fn a_leader_that_cannot_repair_an_entry_stops() {
 
 #[test]
 fn a_state_machine_ahead_of_the_log_is_refused() {
-    let mut trail = LogTerms::default();
-    trail.append(TermRange::new(2, 1, 5));
+    let mut log_terms = LogTerms::default();
+    log_terms.append(TermRange::new(2, 1, 5));
     let start = |term, index| {
         let recovered = Recovered {
             group: GroupId(1),
             hard_state: HardState { current_term: Term(3), ..HardState::default() },
-            trail: trail.clone(),
+            trail: log_terms.clone(),
             membership: Membership::of([NodeId(1)]),
             snapshot: None,
             damaged: Vec::new(),

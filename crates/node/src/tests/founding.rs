@@ -59,8 +59,8 @@ fn joining_members_learn_the_founding() {
     cluster.advance(1_000_000);
     for (id, change) in [(4, Change::AddLearner(NodeId(4))), (5, Change::AddWitness(NodeId(5)))] {
         cluster.join(id);
-        let contacts = BTreeMap::from([(NodeId(id), id.to_string())]);
-        let change = MemberChange { contacts, ..change.into() };
+        let addresses = BTreeMap::from([(NodeId(id), id.to_string())]);
+        let change = MemberChange { contacts: addresses, ..change.into() };
         let (token, deadline) = (RequestToken(100 + id), Time(cluster.now + 20_000_000));
         let request = ClientRequest::Change { token, change, deadline };
         cluster.queue.push_back((leader, Event::Client(request)));

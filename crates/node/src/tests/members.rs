@@ -11,9 +11,9 @@ impl Cluster {
     /// Requests a change from member `at`. The members in `added` get addresses, which are their
     /// IDs.
     fn change(&mut self, at: u64, token: u64, changes: &[Change], added: &[u64]) {
-        let contacts: BTreeMap<NodeId, String> =
+        let addresses: BTreeMap<NodeId, String> =
             added.iter().map(|id| (NodeId(*id), id.to_string())).collect();
-        let change = MemberChange { changes: changes.to_vec(), contacts, forced: false };
+        let change = MemberChange { changes: changes.to_vec(), contacts: addresses, forced: false };
         let deadline = Time(self.now + 20_000_000);
         let request = ClientRequest::Change { token: RequestToken(token), change, deadline };
         self.queue.push_back((at, Event::Client(request)));

@@ -231,7 +231,7 @@ fn a_damaged_snapshot_is_replaced_and_the_new_one_is_sent() {
 fn the_log_is_compacted_only_after_the_snapshot_is_durable() {
     let mut cluster = elected(1, frequent_snapshots);
     let base = |cluster: &Cluster| {
-        cluster.members[&1].node.as_ref().expect("it runs").raft().trail().base().index.0
+        cluster.members[&1].node.as_ref().expect("it runs").raft().log_terms().base().index.0
     };
     cluster.members.get_mut(&1).expect("the member").saves_wait = true;
     for token in 0..30 {

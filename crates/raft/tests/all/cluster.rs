@@ -61,7 +61,7 @@ impl Cluster {
             }
             Effect::SendEntries { to, term, prev, last_max, leader_commit, round, .. } => {
                 let (prev_log, first) = (prev, prev.index.next());
-                let log_terms = self.members[&id].trail();
+                let log_terms = self.members[&id].log_terms();
                 let runs = log_terms.runs_between(first, last_max);
                 let memberships = log_terms.memberships_between(first, last_max);
                 let message =
@@ -119,7 +119,7 @@ fn a_cluster_elects_a_leader_commits_and_reads() {
         assert_eq!(cluster.accepted, 11);
         let log = [TermRange::new(1, 1, 12)];
         for (id, member) in &cluster.members {
-            assert_eq!(member.trail().runs(), log);
+            assert_eq!(member.log_terms().runs(), log);
             assert_eq!(cluster.applied[id], Index(12), "{size} members");
             assert_eq!(member.leader(), Some(leader));
         }

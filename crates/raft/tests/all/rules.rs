@@ -201,7 +201,7 @@ fn sl_3_a_leader_appends_the_commands_of_clients() {
         (&*persist.runs, persist.source),
         (&[TermRange::new(2, 2, 4)][..], Source::Proposal)
     );
-    assert_eq!(me.raft.trail().runs(), [TermRange::new(2, 1, 4)]);
+    assert_eq!(me.raft.log_terms().runs(), [TermRange::new(2, 1, 4)]);
     // A follower refuses commands.
     let effects = follower(1, &[]).step(Input::Propose { count: 3 });
     assert_eq!(effects, [Effect::Refuse { reason: Refusal::NotLeader { leader: None } }]);
@@ -265,7 +265,7 @@ fn ae_1_an_append_of_an_old_term_is_rejected() {
     let mut me = follower(3, &[]);
     let effects = me.hear(BOB, append(2, at(0, 0), &[TermRange::new(2, 1, 1)], 0));
     assert!(is_rejection(&effects));
-    assert!(me.raft.trail().is_empty());
+    assert!(me.raft.log_terms().is_empty());
     assert_eq!(me.raft.leader(), None);
 }
 
@@ -285,14 +285,14 @@ fn ae_3_a_conflicting_entry_is_deleted_with_all_that_follow() {
     let log = [TermRange::new(1, 1, 2), TermRange::new(2, 3, 6)];
     let mut me = follower(3, &log);
     let effects = me.hear(BOB, append(3, at(1, 2), &[TermRange::new(3, 3, 3)], 0));
-    assert_eq!(me.raft.trail().runs(), [TermRange::new(1, 1, 2), TermRange::new(3, 3, 3)]);
+    assert_eq!(me.raft.log_terms().runs(), [TermRange::new(1, 1, 2), TermRange::new(3, 3, 3)]);
     assert_eq!(record(&effects).unwrap().truncate_from, Some(Index(3)));
     // Without a conflict, no entry is deleted, although the append ends before the log does.
     let mut me = follower(3, &log);
     let effects =
         me.hear(BOB, append(3, at(1, 1), &[TermRange::new(1, 2, 2), TermRange::new(2, 3, 4)], 0));
     assert_eq!(record(&effects), None);
-    assert_eq!(me.raft.trail().runs(), log);
+    assert_eq!(me.raft.log_terms().runs(), log);
 }
 
 #[test]
@@ -303,7 +303,7 @@ fn ae_4_new_entries_are_appended() {
     let persist = record(&effects).unwrap();
     assert_eq!(*persist.runs, [TermRange::new(1, 3, 3), TermRange::new(2, 4, 5)]);
     assert_eq!(persist.source, Source::Append { from: BOB });
-    assert_eq!(me.raft.trail().runs(), [TermRange::new(1, 1, 3), TermRange::new(2, 4, 5)]);
+    assert_eq!(me.raft.log_terms().runs(), [TermRange::new(1, 1, 3), TermRange::new(2, 4, 5)]);
     assert!(sent(&me.sync()).contains(&(BOB, stored(2, 5))));
 }
 
@@ -355,15 +355,15 @@ fn is_1_a_snapshot_of_an_old_term_is_refused() {
     let effects = me.hear(BOB, snapshot(2, at(2, 5)));
     assert!(is_rejection(&effects));
     assert_eq!(record(&effects), None);
-    assert_eq!(me.raft.trail().base(), Position::ZERO);
+    assert_eq!(me.raft.log_terms().base(), Position::ZERO);
 }
 
 #[test]
 fn is_6_the_log_after_the_snapshot_is_retained() {
     let mut me = follower(2, &[TermRange::new(1, 1, 3), TermRange::new(2, 4, 9)]);
     let effects = me.hear(BOB, snapshot(2, at(2, 5)));
-    assert_eq!(me.raft.trail().base(), at(2, 5));
-    assert_eq!(me.raft.trail().runs(), [TermRange::new(2, 6, 9)]);
+    assert_eq!(me.raft.log_terms().base(), at(2, 5));
+    assert_eq!(me.raft.log_terms().runs(), [TermRange::new(2, 6, 9)]);
     assert_eq!(record(&effects).unwrap().truncate_from, None);
     assert_eq!(sent(&effects), []);
     assert_eq!(sent(&me.sync()), [(BOB, stored(2, 5))]);
@@ -376,8 +376,8 @@ fn is_7_a_log_that_lacks_the_snapshots_last_entry_is_discarded() {
         let (term, last, membership) = (Term(2), at(2, 5), Box::new(Membership::of([ME, BOB])));
         let message = install(term, last, &membership);
         let effects = me.hear(BOB, message);
-        assert_eq!(me.raft.trail().base(), at(2, 5));
-        assert!(me.raft.trail().is_empty());
+        assert_eq!(me.raft.log_terms().base(), at(2, 5));
+        assert!(me.raft.log_terms().is_empty());
         assert_eq!(me.raft.membership(), &*membership);
         assert_eq!(record(&effects).unwrap().truncate_from, Some(Index(1)));
     }

@@ -52,8 +52,8 @@ pub(super) async fn publish_new_address<B: Backend>(
     log::info!("this member has moved from {old} to {new}: updating the member list");
     // An operator may update it meanwhile.
     while listed().as_ref() == Some(&old) {
-        let contacts = BTreeMap::from([(own, new.clone())]);
-        let change = MemberChange { contacts, ..MemberChange::default() };
+        let addresses = BTreeMap::from([(own, new.clone())]);
+        let change = MemberChange { contacts: addresses, ..MemberChange::default() };
         match backend.change_members(change, Instant::now() + REQUEST_TIMEOUT).await {
             Ok(_) | Err(RequestError::Stopped) => break,
             Err(_) => sleep(RETRY_DELAY).await,

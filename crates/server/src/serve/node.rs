@@ -33,7 +33,7 @@ pub(super) fn start_node(
     };
     builder = builder.compare_every(config.corruption_check.interval);
     let readmits = config.readmit_lost_disks;
-    builder = builder.advice(move |report, status| operator_hint(readmits, report, status));
+    builder = builder.hints(move |report, status| operator_hint(readmits, report, status));
     let listen: Vec<String> = config.listen_peer_urls.iter().map(Url::to_string).collect();
     builder.listen(listen.join(",")).start_on_current()
 }

@@ -53,7 +53,7 @@ pub struct LocalBackend {
 /// The membership, which changes at once, without replication.
 struct Group {
     membership: Membership,
-    contacts: BTreeMap<NodeId, String>,
+    addresses: BTreeMap<NodeId, String>,
     removed: BTreeSet<NodeId>,
     /// Learners that have not caught up.
     behind: BTreeSet<NodeId>,
@@ -63,7 +63,7 @@ struct Group {
 
 impl Group {
     fn members(&self) -> Members {
-        let address = |id| self.contacts.get(&id).cloned();
+        let address = |id| self.addresses.get(&id).cloned();
         Members { removed: self.removed.clone(), ..Members::of(&self.membership, address) }
     }
 
@@ -82,7 +82,7 @@ impl Group {
             let changed = self.membership.changed(&change.changes).map_err(RequestError::Change)?;
             self.membership = Membership { outgoing: NodeSet::default(), ..changed };
         }
-        self.contacts.extend(change.contacts);
+        self.addresses.extend(change.contacts);
         Ok(())
     }
 }
@@ -110,7 +110,7 @@ impl LocalBackend {
         });
         let group = Group {
             membership: Membership::of([NodeId(MEMBER)]),
-            contacts: BTreeMap::from([(NodeId(MEMBER), "localhost:2380".to_owned())]),
+            addresses: BTreeMap::from([(NodeId(MEMBER), "localhost:2380".to_owned())]),
             removed: BTreeSet::new(),
             behind: BTreeSet::new(),
             reached: BTreeMap::new(),

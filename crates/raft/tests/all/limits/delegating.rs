@@ -43,7 +43,7 @@ fn follower_of_bob(config: Config) -> Member {
 fn a_delegated_snapshot_is_acknowledged_to_the_leader() {
     let mut me = follower_of_bob(plain());
     me.hear(CAROL, snapshot_for(BOB, 2, at(2, 5)));
-    assert_eq!(me.raft.trail().base(), at(2, 5));
+    assert_eq!(me.raft.log_terms().base(), at(2, 5));
     assert_eq!(sent(&me.sync()), [(BOB, stored(2, 5))]);
 }
 
@@ -67,10 +67,10 @@ fn a_delegated_snapshot_does_not_postpone_an_election() {
 fn a_delegated_snapshot_does_not_identify_the_leader() {
     let mut me = follower(2, &[TermRange::new(1, 1, 3)]);
     me.hear(CAROL, snapshot_for(BOB, 2, at(2, 5)));
-    assert_eq!((me.raft.leader(), me.raft.trail().base()), (None, at(2, 5)));
+    assert_eq!((me.raft.leader(), me.raft.log_terms().base()), (None, at(2, 5)));
     let mut me = candidate(1, &[TermRange::new(1, 1, 3)]);
     me.hear(CAROL, snapshot_for(BOB, 2, at(1, 5)));
-    assert_eq!((me.raft.role(), me.raft.trail().base()), (Role::Candidate, at(1, 5)));
+    assert_eq!((me.raft.role(), me.raft.log_terms().base()), (Role::Candidate, at(1, 5)));
 }
 
 /// A promise to the leader, on which a lease depends, is not a promise to the sender of the
@@ -97,7 +97,7 @@ fn a_delegated_snapshot_of_an_old_term_is_refused() {
     let mut me = follower(3, &[]);
     let effects = me.hear(CAROL, snapshot_for(BOB, 2, at(2, 5)));
     assert!(is_rejection(&effects) && sent(&effects)[0].0 == CAROL);
-    assert_eq!((record(&effects), me.raft.trail().base()), (None, Position::ZERO));
+    assert_eq!((record(&effects), me.raft.log_terms().base()), (None, Position::ZERO));
 }
 
 #[test]
@@ -106,7 +106,7 @@ fn a_delegated_snapshot_for_another_leader_is_ignored() {
     assert_eq!(me.hear(CAROL, snapshot_for(ME, 2, at(2, 5))), []);
     let mut me = leader(1, &[]);
     assert_eq!(me.hear(CAROL, snapshot_for(BOB, 2, at(2, 5))), []);
-    assert_eq!(me.raft.trail().base(), Position::ZERO);
+    assert_eq!(me.raft.log_terms().base(), Position::ZERO);
 }
 
 // The delegate.

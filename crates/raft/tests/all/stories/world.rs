@@ -104,7 +104,7 @@ impl World {
         let now = self.now.after(self.member(id).ahead);
         let raft = self.member(id).raft.as_mut().unwrap();
         raft.restore_lease_promise(raft.config().prior_promise_us(), now);
-        let (term, log) = (self.raft(id).term(), self.raft(id).trail());
+        let (term, log) = (self.raft(id).term(), self.raft(id).log_terms());
         let text = format!("restarts in term {term} with {log}");
         self.print(id, &text);
         self.step(id, Input::Wake);
@@ -292,7 +292,7 @@ impl World {
                 // An entry has one kilobyte.
                 let last = last_max.min(Index(prev.index.0 + (bytes_max >> 10).max(1)));
                 let (prev_log, first) = (prev, prev.index.next());
-                let log_terms = self.raft(id).trail();
+                let log_terms = self.raft(id).log_terms();
                 let runs = log_terms.runs_between(first, last);
                 let memberships = log_terms.memberships_between(first, last);
                 let message =
@@ -305,7 +305,7 @@ impl World {
                 self.print(id, &format!("stops the snapshot for S{to}"));
             }
             Effect::SendSnapshot { to, term, least, .. }
-                if self.raft(id).trail().base().index < least =>
+                if self.raft(id).log_terms().base().index < least =>
             {
                 self.print(id, &format!("has no snapshot up to {least} for S{to}"));
                 let outcome = SnapshotOutcome::Failed;
@@ -319,8 +319,8 @@ impl World {
                 self.print(id, &format!("sends S{to} a snapshot, from {from}"));
             }
             Effect::SendSnapshot { to, term, leader, .. } => {
-                let last = self.raft(id).trail().base();
-                let membership = self.raft(id).trail().membership_at(last.index).clone();
+                let last = self.raft(id).log_terms().base();
+                let membership = self.raft(id).log_terms().membership_at(last.index).clone();
                 let membership = Box::new(membership);
                 self.send(id, to, Message::InstallSnapshot { term, leader, last, membership });
             }
@@ -382,7 +382,7 @@ impl World {
                     raft.role(),
                     raft.commit_index(),
                     raft.durable_index(),
-                    raft.trail()
+                    raft.log_terms()
                 );
                 (id, text)
             })

@@ -89,12 +89,12 @@ impl<B: Backend> Cluster<B> {
                 self.member.backend().propose(attributes.encode(), call.deadline).await;
             attributes.map_err(|error| call.refusal(error))?;
         }
-        let contacts = BTreeMap::from([(NodeId(id), urls.join(","))]);
+        let addresses = BTreeMap::from([(NodeId(id), urls.join(","))]);
         let change = match kind {
             NewMemberKind::Voter | NewMemberKind::Learner => Change::AddLearner(NodeId(id)),
             NewMemberKind::Witness(_) => Change::AddWitness(NodeId(id)),
         };
-        let change = MemberChange { contacts, ..change.into() };
+        let change = MemberChange { contacts: addresses, ..change.into() };
         if let Err(error) = self.member.backend().change_members(change, call.deadline).await {
             // After a timeout the change may still be made.
             if attributes.is_some() && error != RequestError::TimedOut {
@@ -151,8 +151,8 @@ impl<B: Backend> Cluster<B> {
         if has_url(&current, &urls, Some(id)) {
             return Err(Status::PEER_URL_EXISTS);
         }
-        let contacts = BTreeMap::from([(NodeId(id), urls.join(","))]);
-        self.change(MemberChange { contacts, ..MemberChange::default() }, call).await?;
+        let addresses = BTreeMap::from([(NodeId(id), urls.join(","))]);
+        self.change(MemberChange { contacts: addresses, ..MemberChange::default() }, call).await?;
         Ok(pb::MemberUpdateResponse {
             header: Some(self.member.header(0)),
             members: self.member.members(),

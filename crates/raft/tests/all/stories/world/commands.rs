@@ -155,7 +155,7 @@ impl World {
                 let term = self.raft(id(name)).term();
                 let (to, received) = (id(to), received.parse().unwrap());
                 let index = Index(index.parse().unwrap());
-                let snapshot = self.raft(id(name)).trail().position_at(index).unwrap();
+                let snapshot = self.raft(id(name)).log_terms().position_at(index).unwrap();
                 self.step(id(name), Input::SnapshotProgress { to, term, snapshot, received });
             }
             ["fail", name, to] => {
@@ -172,7 +172,7 @@ impl World {
             ["restart", name] => self.restart(id(name)),
             ["compact", name, index] => {
                 let index = Index(index.parse().unwrap());
-                let through = self.raft(id(name)).trail().position_at(index).unwrap();
+                let through = self.raft(id(name)).log_terms().position_at(index).unwrap();
                 self.member(id(name)).disk.trail.compact(through);
                 self.step(id(name), Input::Compacted { through });
             }
