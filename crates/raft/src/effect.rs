@@ -35,7 +35,6 @@ impl Effects {
     }
 
     /// Appends an effect.
-    #[inline]
     pub fn push(&mut self, effect: Effect) {
         self.list.push(effect);
     }

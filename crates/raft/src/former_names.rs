@@ -5,28 +5,42 @@ use crate::raft::Raft;
 use crate::runs::TermRange;
 use crate::types::{Config, Time};
 
+/// The former name of [`crate::log_terms`].
+#[doc(hidden)]
+#[deprecated(note = "renamed to `log_terms`")]
+pub mod trail {
+    #[allow(deprecated)]
+    pub use super::Trail;
+    pub use crate::log_terms::*;
+}
+
 /// The former name of [`TermRange`].
+#[doc(hidden)]
 #[deprecated(note = "renamed to `TermRange`")]
 pub type Run = TermRange;
 
 /// The former name of [`LogTerms`].
+#[doc(hidden)]
 #[deprecated(note = "renamed to `LogTerms`")]
 pub type Trail = LogTerms;
 
 impl Raft {
     /// The former name of [`Raft::log_terms`].
+    #[doc(hidden)]
     #[deprecated(note = "renamed to `log_terms`")]
     pub fn trail(&self) -> &LogTerms {
         self.log_terms()
     }
 
     /// The former name of [`Raft::is_quiesced`].
+    #[doc(hidden)]
     #[deprecated(note = "renamed to `is_quiesced`")]
     pub fn rests(&self) -> bool {
         self.is_quiesced()
     }
 
     /// The former name of [`Raft::restore_lease_promise`].
+    #[doc(hidden)]
     #[deprecated(note = "renamed to `restore_lease_promise`")]
     pub fn owe(&mut self, owed_us: u64, now: Time) {
         self.restore_lease_promise(owed_us, now);
@@ -35,6 +49,7 @@ impl Raft {
 
 impl Config {
     /// The former name of [`Config::prior_promise_us`].
+    #[doc(hidden)]
     #[deprecated(note = "renamed to `prior_promise_us`")]
     pub fn owed_us(&self) -> u64 {
         self.prior_promise_us()

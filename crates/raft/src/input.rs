@@ -2,6 +2,7 @@
 
 use crate::change::Change;
 use crate::message::Message;
+pub use crate::message::SnapshotOutcome;
 use crate::types::{Index, NodeId, Position, ReadId, Term, Ticket, Time, Zone};
 use alloc::vec::Vec;
 
@@ -150,13 +151,4 @@ pub enum Input {
     Forwarded,
     /// Start an election now, as if the election timeout had passed.
     Campaign,
-}
-
-/// How a snapshot transfer ended.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum SnapshotOutcome {
-    /// The follower has durably received all chunks.
-    Delivered,
-    /// The transfer was interrupted. The algorithm decides when to retry.
-    Failed,
 }

@@ -16,21 +16,25 @@
 //! | paper | code |
 //! |---|---|
 //! | Figure 2, persistent state | [`HardState`] and [`LogTerms`] |
-//! | Figure 2, volatile state | [`Raft`]; [`Progress`] has `next_index` and `match_index` |
+//! | Figure 2, volatile state | `server_state.rs`, `roles/leader.rs`; [`Progress`] has `next_index` and `match_index` |
 //! | Figure 2, AppendEntries RPC (§5.3) | `rpc/append_entries.rs`; [`Message::Append`] |
 //! | Figure 2, RequestVote RPC (§5.2) | `rpc/request_vote.rs`; [`Message::RequestVote`] |
 //! | "at least as up-to-date" (§5.4.1) | the order of [`Position`] |
 //! | Figure 2, Rules for Servers | `roles/`, a file per role; `commit.rs` for §5.4.2, Figure 8 |
-//! | Figure 4 | [`Role`]; only `Raft::change_role` changes it |
+//! | Figure 4 | [`Role`]; only `RoleState::change_to` changes it |
 //! | §5.3, Figure 7 | `roles/replicate.rs`: how a leader finds where two logs diverge |
 //! | §6, joint consensus | [`change`], [`membership`], `roles/membership.rs` |
 //! | Figure 13, InstallSnapshot RPC (§7) | `rpc/install_snapshot.rs`; the host handles the chunks |
-//! | §8, reads | `rpc/read_index.rs` |
+//! | §8, reads | `roles/read_index.rs` |
+//!
+//! A member is the state that all servers have (`ServerState`) and the state of its role. The role
+//! is matched where an input arrives: in `raft.rs` and, for messages, in `rpc/mod.rs`. The rules
+//! for leaders are methods of `Leader`, so no other role can run them.
 //!
 //! A file that goes beyond the paper says so in its first line, and cites Ongaro's thesis:
 //! leadership transfer (§3.10, `roles/transfer.rs`), changes of membership (§4), snapshots and
 //! followers that lag behind (§5, `roles/catch_up.rs`), reads and leases (§6.4,
-//! `rpc/read_index.rs`, `rpc/lease.rs`), pre-vote (§9.6, `roles/pre_candidate.rs`,
+//! `roles/read_index.rs`, `roles/lease.rs`), pre-vote (§9.6, `roles/pre_candidate.rs`,
 //! `rpc/pre_vote.rs`), and parallel disk writes of the leader and its followers (§10.2.1). Two
 //! features are in neither, but in other libraries: entries that are committed only when they are
 //! stored in several zones (`zones.rs`), and quiescence (`roles/quiesce.rs`).
@@ -91,15 +95,12 @@
 //! ```
 #![cfg_attr(not(test), no_std)]
 #![forbid(unsafe_code)]
-#![expect(
-    clippy::inline_always,
-    reason = "the frequent steps must be one function, even if the compiler finds it too large"
-)]
 
 extern crate alloc;
 
 pub mod change;
 mod commit;
+mod context;
 mod display;
 pub mod effect;
 mod former_names;
@@ -119,15 +120,10 @@ pub mod restart;
 mod roles;
 mod rpc;
 pub mod runs;
+mod server_state;
+mod status;
 #[cfg(test)]
 mod testing;
-/// The former name of [`log_terms`].
-#[deprecated(note = "renamed to `log_terms`")]
-pub mod trail {
-    #[allow(deprecated)]
-    pub use crate::former_names::Trail;
-    pub use crate::log_terms::*;
-}
 pub mod types;
 mod witnesses;
 mod zones;
@@ -136,8 +132,7 @@ pub use change::{Change, ChangeRefusal};
 pub use effect::{
     Effect, Effects, Persist, ReadRefusal, Refusal, Role, Source, TransferOutcome, TransferRefusal,
 };
-#[allow(deprecated)]
-pub use former_names::{Run, Trail};
+pub use former_names::*;
 pub use input::{Input, SnapshotOutcome};
 pub use log_terms::{LogTerms, MembershipEntry};
 pub use membership::Membership;

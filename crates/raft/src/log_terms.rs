@@ -52,7 +52,6 @@ impl LogTerms {
     }
 
     /// The last entry, or the base if there are no entries after it.
-    #[inline]
     pub fn last(&self) -> Position {
         self.last
     }
@@ -73,7 +72,6 @@ impl LogTerms {
     }
 
     /// The term of the entry at `index`. Known for the base and the entries after it.
-    #[inline(always)]
     pub fn term_at(&self, index: Index) -> Option<Term> {
         match self.run_at(index) {
             Some(run) => Some(run.term),
@@ -82,28 +80,18 @@ impl LogTerms {
     }
 
     /// The position at `index`. Known for the base and the entries after it.
-    #[inline]
     pub fn position_at(&self, index: Index) -> Option<Position> {
         self.term_at(index).map(|term| Position { term, index })
     }
 
     /// Whether the log contains this entry, or has it as its base. Returns false for entries
     /// before the base, because their terms are not known.
-    #[inline(always)]
     pub fn contains(&self, position: Position) -> bool {
         self.term_at(position.index) == Some(position.term)
     }
 
     /// The entries `first ..= last`, without those up to the base.
-    #[inline]
     pub fn runs_between(&self, first: Index, last: Index) -> Runs {
-        // Usually, all of them are in the last range.
-        if let Some(newest) = self.runs.last()
-            && newest.first <= first
-            && first <= last.min(newest.last)
-        {
-            return Runs::from(TermRange { first, last: last.min(newest.last), ..*newest });
-        }
         let from = self.runs.partition_point(|run| run.last < first);
         self.runs[from..]
             .iter()
@@ -114,7 +102,6 @@ impl LogTerms {
 
     /// The last position at or below `index` whose term is at most `term`, but not below the
     /// base. With it, leaders and followers skip whole terms when their logs disagree (§5.3).
-    #[cold]
     pub fn last_at_most(&self, term: Term, index: Index) -> Position {
         let until = self.runs.partition_point(|run| run.term <= term && run.first <= index);
         match until.checked_sub(1) {
@@ -129,19 +116,7 @@ impl LogTerms {
     /// The first entry of `runs` that this log does not contain, because it is past the end or
     /// in conflict. Entries up to the base count as contained, because a snapshot covers only
     /// committed entries.
-    #[inline]
     pub fn first_missing(&self, runs: &[TermRange]) -> Option<Index> {
-        // Usually, all entries are new.
-        let first = runs.first()?.first;
-        if first > self.last().index {
-            return Some(first);
-        }
-        self.first_missing_of_some(runs)
-    }
-
-    /// The same if the log overlaps with `runs`.
-    #[cold]
-    fn first_missing_of_some(&self, runs: &[TermRange]) -> Option<Index> {
         for run in runs {
             let mut next = run.first.max(self.first_index());
             while next <= run.last {
@@ -155,7 +130,6 @@ impl LogTerms {
     }
 
     /// Appends entries.
-    #[inline]
     pub fn append(&mut self, run: TermRange) {
         assert!(run.first <= run.last, "an empty term range");
         assert!(run.first == self.last.index.next(), "a gap in the log");
@@ -239,7 +213,6 @@ impl LogTerms {
     }
 
     /// The membership entries at `first ..= last`.
-    #[inline]
     pub fn memberships_between(&self, first: Index, last: Index) -> Memberships {
         if self.membership_index() < first {
             return Memberships::NONE;
@@ -248,17 +221,7 @@ impl LogTerms {
         self.memberships.iter().filter(between).cloned().collect()
     }
 
-    #[inline(always)]
     fn run_at(&self, index: Index) -> Option<&TermRange> {
-        // Usually, it is in the last range.
-        match self.runs.last() {
-            Some(last) if last.first <= index => (index <= last.last).then_some(last),
-            _ => self.older_run_at(index),
-        }
-    }
-
-    #[cold]
-    fn older_run_at(&self, index: Index) -> Option<&TermRange> {
         let at = self.runs.partition_point(|run| run.last < index);
         self.runs.get(at).filter(|run| run.covers(index))
     }

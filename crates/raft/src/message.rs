@@ -1,7 +1,6 @@
 //! Messages between members. The payloads of entries travel with [`Message::Append`], but the
 //! algorithm never sees them.
 
-use crate::input::SnapshotOutcome;
 use crate::membership::Membership;
 use crate::runs::{Memberships, Runs};
 use crate::types::{Index, NodeId, Position, ReadId, Round, Term};
@@ -168,4 +167,13 @@ pub enum DelegateReport {
     },
     /// The transfer has ended.
     Ended(SnapshotOutcome),
+}
+
+/// How a snapshot transfer ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum SnapshotOutcome {
+    /// The follower has durably received all chunks.
+    Delivered,
+    /// The transfer was interrupted. The algorithm decides when to retry.
+    Failed,
 }

@@ -9,11 +9,10 @@
 use crate::log_terms::LogTerms;
 use crate::message::Message;
 use crate::outbox::{Outbox, Promise, Waiting};
-use crate::progress::Progress;
+use crate::progress::{OUT_OF_SYNC, Progress};
 use crate::raft::Raft;
 use crate::roles::{Leader, RoleState};
 use crate::types::{Config, HardState, Index, NodeId, Round, Term, Ticket, Time};
-use crate::witnesses::OUT_OF_SYNC;
 use alloc::vec::Vec;
 use core::mem;
 
@@ -21,13 +20,13 @@ use core::mem;
 impl Raft {
     /// Whether this member may start an election.
     pub fn can_campaign(&self) -> bool {
-        self.may_campaign()
+        self.server.may_campaign()
     }
 
     /// Whether this member may vote. After the loss of its disk, it may not until it is
     /// re-admitted.
     pub fn can_vote(&self) -> bool {
-        self.may_vote()
+        self.server.may_vote()
     }
 
     /// The members that voted for this candidate, or granted it a pre-vote. Empty on other members.
@@ -48,25 +47,23 @@ impl Raft {
             RoleState::Candidate(candidacy) => candidacy.election_deadline,
             RoleState::Leader(_) => return None,
         };
-        self.may_campaign().then_some(deadline)
+        self.server.may_campaign().then_some(deadline)
     }
 
     /// With leases: until when this member supports no other candidate than its leader.
     pub fn promised_until(&self) -> Option<Time> {
-        self.lease_promise.map(|promise| promise.until)
+        self.server.lease_promise.map(|promise| promise.until)
     }
 
     /// When this leader sends its next heartbeat.
     pub fn heartbeat_due(&self) -> Option<Time> {
-        let RoleState::Leader(leader) = &self.role else { return None };
-        Some(leader.heartbeat_due)
+        Some(self.role.as_leader()?.heartbeat_due)
     }
 
     /// When this leader asks more followers to confirm its reads, because those that it
     /// asked have not answered.
     pub fn read_retry_due(&self) -> Option<Time> {
-        let RoleState::Leader(leader) = &self.role else { return None };
-        leader.reads.retry_at()
+        self.role.as_leader()?.reads.retry_at()
     }
 
     /// Removes differences that have no effect. Numbers the records in flight from 1, and
@@ -75,8 +72,8 @@ impl Raft {
     /// records in flight.
     pub fn normalize(&mut self, sent_once: bool) -> usize {
         let term = self.term();
-        self.outbox.forget_useless(term, sent_once);
-        self.outbox.renumber()
+        self.server.outbox.forget_useless(term, sent_once);
+        self.server.outbox.renumber()
     }
 
     /// All state that a deliberately wrong variant may change.
@@ -86,19 +83,19 @@ impl Raft {
             _ => None,
         };
         StateMut {
-            config: &mut self.config,
-            hard_state: &mut self.hard_state,
-            log: &mut self.log_terms,
-            last_applied: &mut self.last_applied,
-            replacement: &mut self.replacement,
-            outbox: OutboxMut(&mut self.outbox),
+            config: &mut self.server.config,
+            hard_state: &mut self.server.hard_state,
+            log: &mut self.server.log_terms,
+            last_applied: &mut self.server.last_applied,
+            replacement: &mut self.server.replacement,
+            outbox: OutboxMut(&mut self.server.outbox),
             leader,
         }
     }
 
     /// Discards this member's promise to support no other candidate.
     pub fn forget_lease_promise(&mut self) {
-        self.lease_promise = None;
+        self.server.lease_promise = None;
     }
 }
 

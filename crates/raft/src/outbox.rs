@@ -108,15 +108,10 @@ impl Outbox {
     }
 
     /// Appends entries.
-    #[inline]
     pub(crate) fn write_run(&mut self, run: TermRange, source: Source) {
-        match &mut self.draft {
-            Some(draft) => {
-                draft.runs.push(run);
-                draft.source = source;
-            }
-            None => self.draft = Some(Draft { runs: Runs::from(run), source, ..Draft::NOTHING }),
-        }
+        let draft = self.draft();
+        draft.runs.push(run);
+        draft.source = source;
     }
 
     /// Records that one of the appended entries is a membership.
@@ -140,31 +135,22 @@ impl Outbox {
     }
 
     /// Holds back a promise until everything that was written so far is durable.
-    #[inline]
     pub(crate) fn promise(&mut self, term: Term, promise: Promise) {
         self.promises.push_back(Waiting { term, promise });
         self.made += 1;
     }
 
-    /// Whether the current step writes a record.
-    pub(crate) fn has_draft(&self) -> bool {
-        self.draft.is_some()
-    }
-
-    /// Completes the record of the current step.
-    #[inline]
-    pub(crate) fn seal(&mut self, hard_state: HardState, last: Index) -> Persist {
+    /// Completes the record of the current step, if the step writes one.
+    pub(crate) fn seal(&mut self, hard_state: HardState, last: Index) -> Option<Persist> {
+        let Draft { truncate_from, runs, memberships, source } = self.draft.take()?;
         let ticket = self.next_ticket;
         self.next_ticket = Ticket(ticket.0 + 1);
         self.pending.push_back(Pending { ticket, last, promises: 0 });
-        let Draft { truncate_from, runs, memberships, source } =
-            self.draft.take().expect("`has_draft` was checked");
-        Persist { ticket, hard_state, truncate_from, runs, memberships, source }
+        Some(Persist { ticket, hard_state, truncate_from, runs, memberships, source })
     }
 
     /// Makes the promises of the current step wait for the newest record in flight. If there is
     /// none, they are due at once.
-    #[inline]
     pub(crate) fn hold_promises(&mut self) {
         assert!(self.draft.is_none(), "the record must be sealed before its promises are held");
         // Rule ST.1: update term, vote and log on stable storage before responding to RPCs.
@@ -177,7 +163,6 @@ impl Outbox {
 
     /// All records up to and including `ticket` are durable, so the promises that waited for
     /// them are due.
-    #[inline]
     pub(crate) fn complete(&mut self, ticket: Ticket) {
         assert!(ticket < self.next_ticket, "a ticket was completed that was never issued");
         while self.pending.front().is_some_and(|pending| pending.ticket <= ticket) {
@@ -188,14 +173,8 @@ impl Outbox {
         }
     }
 
-    /// Whether a promise is due.
-    pub(crate) fn is_due(&self) -> bool {
-        self.due > 0
-    }
-
     /// Removes and returns the oldest promise that is due.
     #[must_use]
-    #[inline]
     pub(crate) fn take_due(&mut self) -> Option<Waiting> {
         self.due = self.due.checked_sub(1)?;
         self.promises.pop_front()
@@ -215,7 +194,6 @@ impl Outbox {
         }
     }
 
-    #[inline]
     fn draft(&mut self) -> &mut Draft {
         self.draft.get_or_insert(Draft::NOTHING)
     }

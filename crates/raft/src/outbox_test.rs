@@ -15,7 +15,7 @@ fn ack(last: u64) -> Promise {
 fn append(outbox: &mut Outbox, first: u64, last: u64) -> Ticket {
     outbox.write_run(TermRange::new(1, first, last), Source::Append { from: LEADER });
     outbox.promise(Term(1), ack(last));
-    let persist = outbox.seal(HardState::default(), Index(last));
+    let persist = outbox.seal(HardState::default(), Index(last)).unwrap();
     outbox.hold_promises();
     persist.ticket
 }
@@ -27,11 +27,11 @@ fn take_all_due(outbox: &mut Outbox) -> Vec<Promise> {
 #[test]
 fn a_step_that_writes_nothing_has_no_record() {
     let mut outbox = Outbox::new(Index(0));
-    assert!(!outbox.has_draft());
+    assert!(outbox.seal(HardState::default(), Index(0)).is_none());
     outbox.promise(Term(1), ack(0));
-    assert!(!outbox.has_draft());
+    assert!(outbox.seal(HardState::default(), Index(0)).is_none());
     outbox.write_hard_state();
-    assert!(outbox.has_draft());
+    assert!(outbox.seal(HardState::default(), Index(0)).is_some());
 }
 
 #[test]
@@ -77,7 +77,7 @@ fn a_truncation_limits_the_durable_index() {
     let first = append(&mut outbox, 4, 6);
     outbox.write_truncation(Index(3));
     outbox.write_run(TermRange::new(2, 3, 3), Source::Append { from: LEADER });
-    let second = outbox.seal(HardState::default(), Index(3));
+    let second = outbox.seal(HardState::default(), Index(3)).unwrap();
     assert_eq!(second.truncate_from, Some(Index(3)));
     assert_eq!(outbox.durable_index(), Index(2));
     // The first record is durable, but its entries were truncated.
@@ -93,7 +93,7 @@ fn a_snapshot_counts_only_once_its_record_is_durable() {
     let append = append(&mut outbox, 4, 6);
     let source = Source::Snapshot { last: Position::new(1, 5), membership: Box::default() };
     outbox.write_snapshot(source, None, Index(2));
-    let snapshot = outbox.seal(HardState::default(), Index(6));
+    let snapshot = outbox.seal(HardState::default(), Index(6)).unwrap();
     assert_eq!(outbox.durable_index(), Index(2));
     outbox.complete(append);
     assert_eq!(outbox.durable_index(), Index(2));

@@ -4,6 +4,9 @@
 use crate::types::{Index, NodeId, Position, Round, Time};
 use alloc::collections::VecDeque;
 
+/// Exceeds every limit on missed heartbeats (`witnesses.rs`).
+pub(crate) const OUT_OF_SYNC: u32 = u32::MAX;
+
 /// The state of a follower, as known to the leader.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Progress {
@@ -102,13 +105,11 @@ impl Window {
         self.messages.len()
     }
 
-    #[inline]
     pub(crate) fn add(&mut self, last: Index, bytes: u64) {
         self.messages.push_back((last, bytes));
         self.bytes += bytes;
     }
 
-    #[inline]
     fn acknowledge(&mut self, through: Index) {
         while let Some(&(last, bytes)) = self.messages.front() {
             if last > through {
@@ -174,7 +175,6 @@ impl Progress {
     }
 
     /// The follower's log matches the leader's up to `last`, and is durable up to there.
-    #[inline]
     pub(crate) fn stored(&mut self, last: Index) {
         // Rule SL.5: if an append succeeds, update match_index and next_index for the follower.
         self.match_index = self.match_index.max(last);
@@ -241,18 +241,7 @@ impl Progress {
         self.need_snapshot(round);
     }
 
-    /// Whether there is nothing to send to the follower now. It has been sent the log up to
-    /// `last` (or the host is about to send it), the commit index, and all rounds that are due.
-    #[inline]
-    pub(crate) fn has_all(&self, last: Index, leader_commit: Index) -> bool {
-        (self.next_index > last || self.permission != Permission::None)
-            && self.commit_sent >= leader_commit
-            && self.round_sent >= self.round_due
-            && !matches!(self.flow, Flow::Snapshot(_))
-    }
-
     /// The number of bytes that may be sent now. `None` if nothing may be sent.
-    #[inline]
     pub(crate) fn bytes_free(&self, inflight_bytes_max: u64, messages_max: usize) -> Option<u64> {
         if self.permission != Permission::None {
             return None;

@@ -14,7 +14,7 @@ impl Raft {
     /// returned. Times that are more than two election timeouts in the past become equal,
     /// because they have no effect any more.
     pub fn rebase(&mut self, now: Time) -> Time {
-        let present = Time(2 * self.config.election_timeout_us);
+        let present = Time(2 * self.server.config.election_timeout_us);
         let shift = |time: &mut Time| {
             *time = if *time >= now {
                 present.after(time.since(now))
@@ -22,7 +22,7 @@ impl Raft {
                 Time(present.since(Time(now.since(*time))))
             };
         };
-        if let Some(promise) = &mut self.lease_promise {
+        if let Some(promise) = &mut self.server.lease_promise {
             shift(&mut promise.until);
         }
         match &mut self.role {
@@ -47,7 +47,7 @@ impl Raft {
                     shift(sent_at);
                 }
                 shift(&mut leader.heartbeat_due);
-                if self.config.quiesce_after_us.is_some() {
+                if self.server.config.quiesce_after_us.is_some() {
                     shift(&mut leader.quiescence.since);
                 }
                 leader.reads.times().for_each(shift);

@@ -5,7 +5,8 @@ use crate::membership::Membership;
 use crate::outbox::Outbox;
 use crate::raft::Raft;
 use crate::roles::{Follower, RoleState};
-use crate::types::{Config, HardState, Index, Moment, Term};
+use crate::server_state::{LeasePromise, ServerState};
+use crate::types::{Config, HardState, Index, Moment, Term, Time};
 use alloc::collections::{BTreeMap, BTreeSet};
 use core::fmt;
 
@@ -127,10 +128,9 @@ impl Raft {
         } else {
             config.draw_first_deadline(moment, lease_promise.is_some())
         };
-        Ok(Self {
+        let server = ServerState {
             outbox: Outbox::new(last.index),
             last_applied: base.index,
-            role: RoleState::Follower(Follower::without_leader(election_deadline)),
             log_terms,
             hard_state,
             replacement,
@@ -141,6 +141,27 @@ impl Raft {
             zones: BTreeMap::new(),
             lease_promise,
             config,
-        })
+        };
+        Ok(Self { server, role: RoleState::Follower(Follower::without_leader(election_deadline)) })
+    }
+
+    /// Restores a promise that this member may have made just before it stopped.
+    /// `prior_promise_us` is the [`Config::prior_promise_us`] of that time. The promise is kept
+    /// even if the configuration has changed since. Must be called before the first step.
+    pub fn restore_lease_promise(&mut self, prior_promise_us: u64, now: Time) {
+        let server = &mut self.server;
+        // A member without a stored term may have made a promise, too: it answers a leader
+        // before the term is durable.
+        if prior_promise_us == 0
+            || server
+                .log_terms
+                .is_only_possible_leader(server.config.id, server.hard_state.commit_index)
+        {
+            return;
+        }
+        server.prior_promise_us = prior_promise_us;
+        let until = now.after(prior_promise_us);
+        let made = server.lease_promise.map_or(until, |promise| promise.until.max(until));
+        server.lease_promise = Some(LeasePromise { to: None, until: made });
     }
 }

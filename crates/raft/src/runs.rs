@@ -1,6 +1,7 @@
 //! Ranges of log entries by term, and the memberships among them, as used in records and
 //! messages.
 
+#[doc(hidden)]
 #[allow(deprecated)]
 pub use crate::former_names::Run;
 use crate::log_terms::MembershipEntry;
@@ -68,7 +69,6 @@ impl Runs {
     pub const NONE: Self = Self { few: Few::None };
 
     /// Appends a range. Merges it with the last one if both have the same term.
-    #[inline]
     pub fn push(&mut self, run: TermRange) {
         match &mut self.few {
             Few::None => self.few = Few::One(run),
@@ -227,7 +227,6 @@ pub(crate) fn push_run(runs: &mut Vec<TermRange>, run: TermRange) {
 }
 
 /// The part of `runs` from `index` on.
-#[inline]
 pub(crate) fn runs_from(runs: &[TermRange], index: Index) -> impl Iterator<Item = TermRange> {
     runs.iter()
         .filter(move |run| run.last >= index)

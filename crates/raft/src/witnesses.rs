@@ -12,72 +12,49 @@
 //! committed entries again. The time is counted in heartbeats, not by the clock: after a
 //! suspension of the leader's process, the clock would show that all followers are late.
 
-use crate::progress::{Flow, Progress};
-use crate::raft::Raft;
-use crate::roles::{Leader, RoleState};
+use crate::progress::{Flow, OUT_OF_SYNC, Progress};
+use crate::roles::Leader;
+use crate::server_state::ServerState;
 use crate::types::{Config, Index, NodeId};
 
-/// Exceeds every limit on missed heartbeats.
-pub(crate) const OUT_OF_SYNC: u32 = u32::MAX;
-
-impl Raft {
+impl Leader {
     /// The last entry that this leader may send to witnesses.
-    pub(crate) fn last_for_witnesses(&self) -> Index {
-        let (last, membership) = (self.log_terms.last().index, self.log_terms.membership());
-        let RoleState::Leader(leader) = &self.role else { return last };
+    pub(crate) fn last_for_witnesses(&self, server: &ServerState) -> Index {
+        let (last, membership) = (server.log_terms.last().index, server.log_terms.membership());
         if membership.witnesses.is_empty() {
             return last;
         }
-        let stored = |id| self.stored_by(leader, id);
+        let stored = |id| self.stored_by(server, id);
         let data_members = || membership.every_voter().filter(|&id| !membership.is_witness(id));
         // A leader that is being removed may be the only one that stores an entry. The
         // members that stay must be able to go on without it.
         let staying = data_members().filter(|id| membership.voters.contains(id));
         let by_one = staying.map(stored).max().unwrap_or_default();
         // Rule WI.1: a witness is sent an entry only once all data members in sync have stored it.
-        let by_all = data_members().filter(|&id| self.is_in_sync(leader, id)).map(stored).min();
+        let by_all = data_members().filter(|&id| self.is_in_sync(server, id)).map(stored).min();
         by_all.map_or(by_one, |index| index.min(by_one))
     }
 
-    fn is_in_sync(&self, leader: &Leader, id: NodeId) -> bool {
-        if id == self.config.id {
-            return !self.disk_stalled;
+    fn is_in_sync(&self, server: &ServerState, id: NodeId) -> bool {
+        if id == server.config.id {
+            return !server.disk_stalled;
         }
-        leader.followers.get(id).is_some_and(|progress| {
+        self.followers.get(id).is_some_and(|progress| {
             // Rule WI.2: a data member that stores nothing new for half an election timeout is out
             // of sync.
-            progress.heartbeats_missed < self.config.heartbeats_missed_max()
-                && progress.next_index > self.hard_state.commit_index
+            progress.heartbeats_missed < server.config.heartbeats_missed_max()
+                && progress.next_index > server.hard_state.commit_index
                 && !matches!(progress.flow, Flow::Snapshot(_))
         })
     }
+}
 
-    /// The connection to `peer` was lost. If this member is elected, it does not wait for
-    /// `peer`.
+impl ServerState {
+    /// The connection to `peer` was lost, or it sends no more heartbeats. If this member is
+    /// elected, it does not wait for `peer`.
     pub(crate) fn mark_unreachable(&mut self, peer: NodeId) {
-        if self.log_terms.membership().witnesses.is_empty() {
-            return;
-        }
-        self.unreachable.insert(peer);
-        if let RoleState::Leader(leader) = &mut self.role
-            && let Some(progress) = leader.followers.get_mut(peer)
-        {
-            progress.heartbeats_missed = OUT_OF_SYNC;
-        }
-    }
-
-    /// The election timeout has passed without a message from the leader.
-    pub(crate) fn mark_leader_unreachable(&mut self) {
-        if let Some(leader) = self.leader() {
-            self.mark_unreachable(leader);
-        }
-    }
-
-    /// A message arrived from `peer`.
-    #[inline]
-    pub(crate) fn mark_reachable(&mut self, peer: NodeId) {
-        if !self.unreachable.is_empty() {
-            self.unreachable.remove(&peer);
+        if !self.log_terms.membership().witnesses.is_empty() {
+            self.unreachable.insert(peer);
         }
     }
 }
@@ -92,7 +69,6 @@ impl Config {
 
 impl Progress {
     /// The follower has stored the leader's log, which ends at `end`, up to `last`.
-    #[inline]
     pub(crate) fn note_stored(&mut self, last: Index, end: Index) {
         // A follower that only acknowledges old entries again, although it was sent new ones,
         // may have a full disk.

@@ -6,20 +6,14 @@
 //! disaster can destroy. This only delays the commitment of an entry, so it does not affect any
 //! rule of the paper.
 
-use crate::raft::{Context, Raft};
 use crate::roles::Leader;
-use crate::types::{Index, NodeId, Zone};
+use crate::server_state::ServerState;
+use crate::types::{Index, Zone};
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::iter;
 
-impl Raft {
-    /// `peer` has reported its zone, or that it lost its disk.
-    pub(crate) fn located(&mut self, context: &mut Context<'_>, peer: NodeId, zone: Option<Zone>) {
-        self.zones.insert(peer, zone);
-        self.advance_commit_index(context);
-    }
-
+impl Leader {
     /// The highest index that voters have stored in the configured number of zones, or in all
     /// of their zones if there are fewer. So after the permanent loss of a zone, the operator
     /// can remove its members, and the group continues.
@@ -28,16 +22,16 @@ impl Raft {
     /// disk and are not re-admitted yet do not count, and are not waited for. A voter that has
     /// not reported its zone may be in any zone. It counts as a separate zone in which nothing
     /// is stored.
-    pub(crate) fn index_in_zones(&self, leader: &Leader) -> Index {
-        let membership = self.log_terms.membership();
+    pub(crate) fn index_in_zones(&self, server: &ServerState) -> Index {
+        let membership = server.log_terms.membership();
         let mut zones: BTreeMap<Zone, Index> = BTreeMap::new();
         let mut unknown = 0;
         for &id in membership.voters.iter().filter(|&&id| !membership.is_witness(id)) {
-            let own = (id == self.config.id).then_some(Some(self.config.zone));
-            match own.or_else(|| self.zones.get(&id).copied()) {
+            let own = (id == server.config.id).then_some(Some(server.config.zone));
+            match own.or_else(|| server.zones.get(&id).copied()) {
                 Some(Some(zone)) => {
                     let index = zones.entry(zone).or_default();
-                    *index = self.stored_by(leader, id).max(*index);
+                    *index = self.stored_by(server, id).max(*index);
                 }
                 Some(None) => {}
                 None => unknown += 1,
@@ -47,7 +41,7 @@ impl Raft {
         let mut indexes: Vec<Index> = zones.into_values().chain(unreported).collect();
         indexes.sort_unstable();
         // Rule CZ.1: an entry is committed only once it is stored in enough zones.
-        let enough = self.config.commit_zones_min.min(indexes.len());
+        let enough = server.config.commit_zones_min.min(indexes.len());
         indexes.get(indexes.len() - enough).copied().unwrap_or_default()
     }
 }

@@ -2,31 +2,48 @@
 //! of snapshot transfers, their retries, and how much of the log is kept for followers that lag
 //! behind.
 
+use crate::context::Context;
 use crate::effect::Effect;
-use crate::input::SnapshotOutcome;
 use crate::log_terms::LogTerms;
-use crate::message::{DelegateReport, Message};
+use crate::message::{DelegateReport, Message, SnapshotOutcome};
 use crate::note::Note;
 use crate::progress::{Delivery, Flow, Progress};
-use crate::raft::{Context, Raft};
 use crate::roles::{Leader, RoleState};
-use crate::types::{Config, Index, NodeId, Position, Term, Time};
+use crate::server_state::ServerState;
+use crate::types::{Config, Index, NodeId, Position, Time};
 use alloc::vec::Vec;
 
-impl Raft {
+impl RoleState {
+    /// A snapshot covers the log up to `through`, so these entries can be compacted.
+    pub(crate) fn compacted(&mut self, server: &mut ServerState, through: Position) {
+        if through.index <= server.log_terms.base().index {
+            return;
+        }
+        // Rule SN.1: a snapshot covers only applied entries.
+        assert!(through.index <= server.last_applied, "a snapshot of entries that are not applied");
+        server.log_terms.compact(through);
+        let Self::Leader(leader) = self else { return };
+        for (_, progress) in leader.followers.iter_mut() {
+            let sending = matches!(progress.flow, Flow::Snapshot(_));
+            // Rule SN.2: a follower that needs compacted entries is sent a snapshot.
+            if !sending && progress.next_index.previous() < through.index {
+                progress.need_snapshot(leader.round);
+            }
+        }
+    }
+}
+
+impl Leader {
     /// Begins the snapshot transfers that are due. Asks another member that has the necessary
     /// entries to send the snapshot or, if there is none, the host of this member.
-    pub(crate) fn start_snapshots(&mut self, context: &mut Context<'_>) {
-        let Self { role: RoleState::Leader(leader), log_terms, config, hard_state, .. } = self
-        else {
-            return;
-        };
+    pub(crate) fn start_snapshots(&mut self, server: &ServerState, context: &mut Context<'_>) {
+        let ServerState { config, hard_state, log_terms, .. } = server;
         let (me, term, least) = (config.id, hard_state.current_term, log_terms.base().index);
-        let due = leader.followers.iter().filter(|(_, progress)| progress.awaits_snapshot());
+        let due = self.followers.iter().filter(|(_, progress)| progress.awaits_snapshot());
         let due: Vec<NodeId> = due.map(|(id, _)| id).collect();
         for to in due {
-            let sender = leader.choose_sender(to, log_terms, config, context.now());
-            let Some(progress) = leader.followers.get_mut(to) else { continue };
+            let sender = self.choose_sender(to, log_terms, config, context.now());
+            let Some(progress) = self.followers.get_mut(to) else { continue };
             if progress.snapshot_sender != Some(sender) {
                 // The snapshots of two members may differ in their bytes, even at the same
                 // position.
@@ -48,51 +65,66 @@ impl Raft {
         }
     }
 
-    /// A follower has received a part of a snapshot from `sender`. The leader remembers how
-    /// much, so that an interrupted transfer can be resumed.
-    pub(crate) fn snapshot_progress(
+    /// `sender`, which may be this leader itself, reports the progress or the result of its
+    /// snapshot transfer to `to`.
+    pub(crate) fn on_snapshot_report(
         &mut self,
-        context: &mut Context<'_>,
+        server: &ServerState,
         sender: NodeId,
-        (to, term): (NodeId, Term),
-        (snapshot, received): (Position, u64),
+        to: NodeId,
+        report: DelegateReport,
+        now: Time,
     ) {
-        if let RoleState::Follower(_) = self.role {
-            let report = DelegateReport::Progress { snapshot, received };
-            self.report_delegated(context, (to, term), report);
+        let Some(progress) = self.followers.get_mut(to) else { return };
+        if !progress.is_sent_by(sender) {
             return;
         }
-        let RoleState::Leader(leader) = &mut self.role else { return };
-        let Some(progress) = leader.followers.get_mut(to) else { return };
-        if term != self.hard_state.current_term || !progress.is_sent_by(sender) {
-            return;
-        }
-        if progress.partial.is_none_or(|(of, bytes)| of != snapshot || bytes < received) {
-            progress.partial = Some((snapshot, received));
-            let moved_at = context.now();
-            progress.flow = Flow::Snapshot(Delivery::UnderWay { moved_at, moved: true });
+        let me = server.config.id;
+        match report {
+            // The leader remembers how much has arrived, so that a transfer can be resumed.
+            DelegateReport::Progress { snapshot, received } => {
+                if progress.partial.is_none_or(|(of, bytes)| of != snapshot || bytes < received) {
+                    progress.partial = Some((snapshot, received));
+                    progress.flow =
+                        Flow::Snapshot(Delivery::UnderWay { moved_at: now, moved: true });
+                }
+            }
+            DelegateReport::Ended(SnapshotOutcome::Delivered) => {
+                // The acknowledgement of the follower is in flight. If it is lost, a heartbeat
+                // reveals this. If the follower needs another snapshot then, the leader sends
+                // it.
+                progress.probe_from(server.log_terms.base().index.max(progress.match_index).next());
+                progress.pause();
+                progress.snapshot_sender = Some(me);
+            }
+            DelegateReport::Ended(SnapshotOutcome::Failed) => {
+                progress.snapshot_failed(me, self.round)
+            }
         }
     }
 
     /// Aborts the snapshot transfers that make no progress, and those whose sender does not
     /// answer or is no longer a member. They are retried as soon as the follower answers, and
     /// resumed if possible.
-    pub(crate) fn stop_stalled_snapshots(&mut self, context: &mut Context<'_>) {
-        let (me, now, term) = (self.config.id, context.now(), self.hard_state.current_term);
-        let RoleState::Leader(leader) = &mut self.role else { return };
+    pub(crate) fn stop_stalled_snapshots(
+        &mut self,
+        server: &ServerState,
+        context: &mut Context<'_>,
+    ) {
+        let (me, now, term) = (server.config.id, context.now(), server.hard_state.current_term);
         let is_stalled = |progress: &Progress| {
             let Flow::Snapshot(Delivery::UnderWay { moved_at, .. }) = progress.flow else {
                 return false;
             };
-            let gone = |sender| sender != me && !leader.hears(sender, &self.config, now);
-            now.since(moved_at) >= self.config.snapshot_stall_us
+            let gone = |sender| sender != me && !self.hears(sender, &server.config, now);
+            now.since(moved_at) >= server.config.snapshot_stall_us
                 || progress.snapshot_sender.is_some_and(gone)
         };
-        let stalled = leader.followers.iter().filter(|(_, progress)| is_stalled(progress));
+        let stalled = self.followers.iter().filter(|(_, progress)| is_stalled(progress));
         let stalled: Vec<NodeId> = stalled.map(|(id, _)| id).collect();
         for to in stalled {
-            let round = leader.round;
-            let Some(progress) = leader.followers.get_mut(to) else { continue };
+            let round = self.round;
+            let Some(progress) = self.followers.get_mut(to) else { continue };
             context.note(|| Note::SnapshotStalled { follower: to });
             progress.need_snapshot(round);
             match progress.snapshot_sender {
@@ -105,89 +137,31 @@ impl Raft {
         }
     }
 
-    /// The first entry that followers may still need from the log of this leader. Only
-    /// followers that answer are considered, and at most the last `catch_up_entries_max`
-    /// entries. Earlier entries need not be kept once a snapshot covers them. On members that
-    /// do not lead, one past the end of the log.
-    pub fn log_needed_from(&self, now: Time) -> Index {
-        let last = self.log_terms.last().index;
-        let RoleState::Leader(leader) = &self.role else { return last.next() };
-        let answers =
-            leader.followers.iter().filter(|(id, _)| leader.hears(*id, &self.config, now));
+    /// See [`Raft::log_needed_from`](crate::Raft::log_needed_from).
+    pub(crate) fn log_needed_from(&self, server: &ServerState, now: Time) -> Index {
+        let last = server.log_terms.last().index;
+        let answers = self.followers.iter().filter(|(id, _)| self.hears(*id, &server.config, now));
         let needs = answers.map(|(_, progress)| match (&progress.flow, progress.partial) {
             // After the snapshot, the follower needs the entries that follow it.
             (Flow::Snapshot(_), Some((snapshot, _))) => snapshot.index.next(),
-            (Flow::Snapshot(_), None) => self.log_terms.base().index.next(),
+            (Flow::Snapshot(_), None) => server.log_terms.base().index.next(),
             _ => progress.match_index.next(),
         });
         let needed = needs.min().unwrap_or(last.next());
-        needed.max(Index(last.0.saturating_sub(self.config.catch_up_entries_max)).next())
-    }
-
-    /// The snapshot transfer by `sender` has ended.
-    pub(crate) fn snapshot_sent(
-        &mut self,
-        context: &mut Context<'_>,
-        sender: NodeId,
-        (to, term): (NodeId, Term),
-        outcome: SnapshotOutcome,
-    ) {
-        if let RoleState::Follower(_) = self.role {
-            self.report_delegated(context, (to, term), DelegateReport::Ended(outcome));
-            return;
-        }
-        let me = self.config.id;
-        let RoleState::Leader(leader) = &mut self.role else { return };
-        let round = leader.round;
-        let Some(progress) = leader.followers.get_mut(to) else { return };
-        if term != self.hard_state.current_term || !progress.is_sent_by(sender) {
-            return;
-        }
-        match outcome {
-            SnapshotOutcome::Delivered => {
-                // The acknowledgement of the follower is in flight. If it is lost, a heartbeat
-                // reveals this. If the follower needs another snapshot then, the leader sends
-                // it.
-                progress.probe_from(self.log_terms.base().index.max(progress.match_index).next());
-                progress.pause();
-                progress.snapshot_sender = Some(me);
-            }
-            SnapshotOutcome::Failed => progress.snapshot_failed(me, round),
-        }
+        needed.max(Index(last.0.saturating_sub(server.config.catch_up_entries_max)).next())
     }
 
     /// The connection to `peer` was lost, and with it the snapshot transfers that `peer`
     /// carried out on this leader's behalf.
-    pub(crate) fn delegate_lost(&mut self, peer: NodeId) {
-        let RoleState::Leader(leader) = &mut self.role else { return };
-        let (me, round) = (self.config.id, leader.round);
+    pub(crate) fn delegate_lost(&mut self, server: &ServerState, peer: NodeId) {
+        let (me, round) = (server.config.id, self.round);
         for (_, progress) in
-            leader.followers.iter_mut().filter(|(_, progress)| progress.is_sent_by(peer))
+            self.followers.iter_mut().filter(|(_, progress)| progress.is_sent_by(peer))
         {
             progress.snapshot_failed(me, round);
         }
     }
 
-    /// A snapshot covers the log up to `through`, so these entries can be compacted.
-    pub(crate) fn compacted(&mut self, through: Position) {
-        if through.index <= self.log_terms.base().index {
-            return;
-        }
-        // Rule SN.1: a snapshot covers only applied entries.
-        assert!(through.index <= self.last_applied, "a snapshot of entries that are not applied");
-        self.log_terms.compact(through);
-        let RoleState::Leader(leader) = &mut self.role else { return };
-        for (_, progress) in leader.followers.iter_mut() {
-            let sending = matches!(progress.flow, Flow::Snapshot(_));
-            // Rule SN.2: a follower that needs compacted entries is sent a snapshot.
-            if !sending && progress.next_index.previous() < through.index {
-                progress.need_snapshot(leader.round);
-            }
-        }
-    }
-}
-
-impl Leader {
     /// Chooses the member that sends `to` a snapshot. If a member has already begun to, it
     /// continues. Otherwise, it is a member that has stored the entries that the snapshot must
     /// cover, keeps up with the log, and sends no other snapshot. Learners are preferred,

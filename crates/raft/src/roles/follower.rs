@@ -2,8 +2,8 @@
 //! election if they hear from neither. `Raft::wake` implements the latter, because it checks
 //! the deadlines.
 
+use crate::context::Context;
 use crate::effect::{Effect, ReadRefusal};
-use crate::raft::Context;
 use crate::types::{NodeId, ReadId, Round, Term, Time};
 use alloc::collections::VecDeque;
 
@@ -54,11 +54,6 @@ impl Follower {
             reads: VecDeque::new(),
             delegation: None,
         }
-    }
-
-    /// A follower of `leader`, from which a message has just arrived.
-    pub(crate) fn of(leader: NodeId, now: Time, election_deadline: Time) -> Self {
-        Self { leader: Some(leader), heard_at: now, ..Self::without_leader(election_deadline) }
     }
 
     /// Refuses the reads whose response is overdue.

@@ -41,7 +41,7 @@ impl Followers {
     }
 
     /// Removes the followers that are not in `members`, or for which `stays` returns false.
-    /// Then adds the members that are missing, with the progress that `known` returns.
+    /// Then adds the members that are missing, with the progress that `progress` returns.
     pub(crate) fn update_members(
         &mut self,
         members: impl Iterator<Item = NodeId> + Clone,

@@ -1,17 +1,21 @@
 //! Leaders (Figure 2, Rules for Servers). `replicate.rs` sends the entries, and `commit.rs`
 //! commits them.
 
+use crate::context::Context;
 use crate::effect::{Effect, Refusal, Source};
 use crate::note::Note;
-use crate::progress::Progress;
-use crate::raft::{Context, Raft};
+use crate::progress::{OUT_OF_SYNC, Progress};
+use crate::roles::read_index::ReadQueue;
 use crate::roles::{Followers, Quiescence, RoleState, Transfer};
-use crate::rpc::read_index::ReadQueue;
 use crate::runs::TermRange;
+use crate::server_state::ServerState;
 use crate::types::{Index, NodeId, Position, Round, Time};
-use crate::witnesses::OUT_OF_SYNC;
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
+
+/// The leader must become a follower. Its methods cannot change the role, because they borrow its
+/// state. They return this value instead, and `Raft::step` changes the role.
+pub(crate) struct StepDown;
 
 /// State of a leader.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -41,7 +45,148 @@ pub(crate) struct Leader {
     pub(crate) to_promote: Vec<NodeId>,
 }
 
+impl RoleState {
+    /// Becomes the leader, and appends a no-op entry. Only entries of its own term tell a
+    /// leader what is committed (§8), and reads wait for that.
+    pub(crate) fn become_leader(&mut self, server: &mut ServerState, context: &mut Context<'_>) {
+        let now = context.now();
+        let term = server.hard_state.current_term;
+        let last = server.log_terms.last().index;
+        let followers = server
+            .log_terms
+            .membership()
+            .iter()
+            .filter(|&id| id != server.config.id)
+            .map(|id| {
+                let heartbeats_missed =
+                    if server.unreachable.contains(&id) { OUT_OF_SYNC } else { 0 };
+                (id, Progress { heartbeats_missed, ..Progress::new(last, now) })
+            })
+            .collect();
+        let mut leader = Leader {
+            term_start: last.next(),
+            followers,
+            round: Round(0),
+            heartbeats: VecDeque::new(),
+            heartbeat_due: now,
+            transfer: None,
+            lease_from: Round(0),
+            lease_forfeited: false,
+            reads: ReadQueue::default(),
+            quiescence: Quiescence::new(now),
+            to_promote: Vec::new(),
+        };
+        context.note(|| Note::Elected { term });
+        server.append_own(1, Source::Noop);
+        // Rule SL.1: upon election, send a heartbeat to each server.
+        leader.heartbeat(server, context);
+        self.change_to(context, Self::Leader(leader));
+    }
+}
+
 impl Leader {
+    /// Checks all deadlines.
+    pub(crate) fn wake(
+        &mut self,
+        server: &ServerState,
+        context: &mut Context<'_>,
+    ) -> Result<(), StepDown> {
+        self.reads.refuse_expired(context);
+        self.check_transfer_deadline(server, context)?;
+        if context.now() >= self.heartbeat_due && !self.quiescence.is_quiesced {
+            self.check_quorum(server, context)?;
+            self.heartbeat(server, context);
+        }
+        Ok(())
+    }
+
+    /// Steps down if no quorum has answered for an election timeout.
+    fn check_quorum(
+        &self,
+        server: &ServerState,
+        context: &mut Context<'_>,
+    ) -> Result<(), StepDown> {
+        let now = context.now();
+        let timeout = server.config.election_timeout_us;
+        let heard_quorum = server.log_terms.membership().is_quorum(|id| {
+            let progress = self.followers.get(id);
+            progress.is_none_or(|progress| now.since(progress.heard_at) < timeout)
+        });
+        // Rule CQ.1: a leader that has not heard from a quorum for an election timeout steps down.
+        if server.config.check_quorum && !heard_quorum {
+            context.note(|| Note::QuorumLost { term: server.hard_state.current_term });
+            return Err(StepDown);
+        }
+        Ok(())
+    }
+
+    /// Opens a round for all followers, unless the cluster can quiesce.
+    fn heartbeat(&mut self, server: &ServerState, context: &mut Context<'_>) {
+        let (now, timeout) = (context.now(), server.config.election_timeout_us);
+        self.stop_stalled_snapshots(server, context);
+        if server.disk_stalled {
+            self.transfer_to_best_follower(server, context);
+        }
+        if self.try_quiesce(server, context) {
+            return;
+        }
+        // Rule SL.2: repeat heartbeats during idle periods to prevent election timeouts.
+        let round = self.open_round();
+        let has_witnesses = !server.log_terms.membership().witnesses.is_empty();
+        for (_, progress) in self.followers.iter_mut() {
+            progress.round_due = round;
+            progress.heartbeats_missed =
+                progress.heartbeats_missed.saturating_add(u32::from(has_witnesses));
+        }
+        self.heartbeats.push_back((round, now));
+        self.heartbeats.retain(|&(_, sent)| now.since(sent) < timeout);
+        self.heartbeat_due = now.after(server.config.heartbeat_interval_us);
+    }
+
+    /// Appends entries for clients.
+    pub(crate) fn propose(
+        &mut self,
+        server: &mut ServerState,
+        context: &mut Context<'_>,
+        count: u64,
+    ) {
+        // Rule LT.1: during a transfer, the leader accepts no commands.
+        if let Some(transfer) = &self.transfer {
+            // Otherwise the transfer target might never catch up (thesis §3.10).
+            let reason = Refusal::Transferring { to: transfer.to };
+            context.effect(Effect::Refuse { reason });
+            return;
+        }
+        // Rule SL.3: if a command is received from a client, append an entry to the local log.
+        // The host responds after the entry is applied.
+        let first = server.append_own(count, Source::Proposal);
+        context.effect(Effect::Accept { first, count });
+    }
+
+    /// Sends what has become due in this step.
+    pub(crate) fn finish_step(
+        &mut self,
+        server: &ServerState,
+        context: &mut Context<'_>,
+    ) -> Result<(), StepDown> {
+        self.send_timeout_now(server, context)?;
+        self.confirm_reads(server, context);
+        self.replicate(server, context);
+        Ok(())
+    }
+
+    /// The connection to `peer` was lost.
+    pub(crate) fn disconnected(&mut self, server: &ServerState, peer: NodeId, now: Time) {
+        if let Some(progress) = self.followers.get_mut(peer) {
+            if !server.log_terms.membership().witnesses.is_empty() {
+                progress.heartbeats_missed = OUT_OF_SYNC;
+            }
+            progress.pause();
+            self.reads.retry_now(now);
+        }
+        self.delegate_lost(server, peer);
+    }
+
     /// Opens a round. The followers whose response it needs are sent a message with its number.
     /// Other followers may be sent one, too.
     pub(crate) fn open_round(&mut self) -> Round {
@@ -65,103 +210,9 @@ impl Leader {
     }
 }
 
-impl Raft {
-    /// Becomes the leader, and appends a no-op entry. Only entries of its own term tell a
-    /// leader what is committed (§8), and reads wait for that.
-    pub(crate) fn become_leader(&mut self, context: &mut Context<'_>) {
-        let now = context.now();
-        let term = self.hard_state.current_term;
-        let last = self.log_terms.last().index;
-        let followers = self
-            .log_terms
-            .membership()
-            .iter()
-            .filter(|&id| id != self.config.id)
-            .map(|id| {
-                let heartbeats_missed =
-                    if self.unreachable.contains(&id) { OUT_OF_SYNC } else { 0 };
-                (id, Progress { heartbeats_missed, ..Progress::new(last, now) })
-            })
-            .collect();
-        let leader = Leader {
-            term_start: last.next(),
-            followers,
-            round: Round(0),
-            heartbeats: VecDeque::new(),
-            heartbeat_due: now,
-            transfer: None,
-            lease_from: Round(0),
-            lease_forfeited: false,
-            reads: ReadQueue::default(),
-            quiescence: Quiescence::new(now),
-            to_promote: Vec::new(),
-        };
-        self.change_role(context, RoleState::Leader(leader));
-        context.note(|| Note::Elected { term });
-        self.append_own(1, Source::Noop);
-        // Rule SL.1: upon election, send a heartbeat to each server.
-        self.heartbeat(context);
-    }
-
-    /// Called when a heartbeat is due. Opens a round, unless no quorum has answered for an
-    /// election timeout.
-    pub(crate) fn heartbeat(&mut self, context: &mut Context<'_>) {
-        let RoleState::Leader(leader) = &mut self.role else { return };
-        let now = context.now();
-        let timeout = self.config.election_timeout_us;
-        let heard_quorum = self.log_terms.membership().is_quorum(|id| {
-            let progress = leader.followers.get(id);
-            progress.is_none_or(|progress| now.since(progress.heard_at) < timeout)
-        });
-        // Rule CQ.1: a leader that has not heard from a quorum for an election timeout steps down.
-        if self.config.check_quorum && !heard_quorum {
-            context.note(|| Note::QuorumLost { term: self.hard_state.current_term });
-            self.step_down(context);
-            return;
-        }
-        self.stop_stalled_snapshots(context);
-        if self.disk_stalled {
-            self.transfer_to_best_follower(context);
-        }
-        if self.try_quiesce(context) {
-            return;
-        }
-        let RoleState::Leader(leader) = &mut self.role else { return };
-        // Rule SL.2: repeat heartbeats during idle periods to prevent election timeouts.
-        let round = leader.open_round();
-        let has_witnesses = !self.log_terms.membership().witnesses.is_empty();
-        for (_, progress) in leader.followers.iter_mut() {
-            progress.round_due = round;
-            progress.heartbeats_missed =
-                progress.heartbeats_missed.saturating_add(u32::from(has_witnesses));
-        }
-        leader.heartbeats.push_back((round, now));
-        leader.heartbeats.retain(|&(_, sent)| now.since(sent) < timeout);
-        leader.heartbeat_due = now.after(self.config.heartbeat_interval_us);
-    }
-
-    /// Appends entries for clients.
-    pub(crate) fn propose(&mut self, context: &mut Context<'_>, count: u64) {
-        assert!(count > 0, "a proposal without entries");
-        // Rule LT.1: during a transfer, the leader accepts no commands.
-        if let RoleState::Leader(Leader { transfer: Some(transfer), .. }) = &self.role {
-            // Otherwise the transfer target might never catch up (thesis §3.10).
-            let reason = Refusal::Transferring { to: transfer.to };
-            context.effect(Effect::Refuse { reason });
-        } else if matches!(self.role, RoleState::Leader(_)) {
-            // Rule SL.3: if a command is received from a client, append an entry to the local log.
-            // The host responds after the entry is applied.
-            let first = self.append_own(count, Source::Proposal);
-            context.effect_with(|| Effect::Accept { first, count });
-        } else {
-            let reason = Refusal::NotLeader { leader: self.leader() };
-            context.effect(Effect::Refuse { reason });
-        }
-    }
-
+impl ServerState {
     /// Appends `count` entries of the current term, and returns the position of the first.
-    #[inline]
-    pub(crate) fn append_own(&mut self, count: u64, source: Source) -> Position {
+    pub(super) fn append_own(&mut self, count: u64, source: Source) -> Position {
         let first = self.log_terms.last().index.next();
         let term = self.hard_state.current_term;
         let run = TermRange { term, first, last: Index(first.0 + count - 1) };

@@ -2,63 +2,58 @@
 //! §6 of the paper, thesis §4.
 
 use crate::change::{Change, ChangeRefusal};
+use crate::context::Context;
 use crate::effect::{Effect, Source};
 use crate::log_terms::MembershipEntry;
 use crate::membership::Membership;
 use crate::note::Note;
-use crate::progress::{Flow, Progress};
-use crate::raft::{Context, Raft};
-use crate::roles::{Leader, RoleState};
+use crate::progress::{Flow, OUT_OF_SYNC, Progress};
+use crate::roles::{Leader, StepDown};
+use crate::server_state::ServerState;
 use crate::types::{Config, NodeId, Position, Promotion, Round, Time};
-use crate::witnesses::OUT_OF_SYNC;
 use alloc::boxed::Box;
-use alloc::vec::Vec;
 
-impl Raft {
+impl Leader {
     /// Handles the operator's request to change the membership.
     pub(crate) fn change_membership(
         &mut self,
+        server: &mut ServerState,
         context: &mut Context<'_>,
         changes: &[Change],
         forced: bool,
     ) {
-        match self.check_change(context.now(), changes, forced) {
+        match self.check_change(server, context.now(), changes, forced) {
             Ok(membership) => {
-                let at = self.append_membership(context, membership.clone());
+                let at = self.append_membership(server, context, membership.clone());
                 let membership = Box::new(membership);
                 context.effect(Effect::AcceptChange { at, membership });
             }
-            Err(reason) => {
-                context.note(|| Note::ChangeRefused { reason });
-                context.effect(Effect::RefuseChange { reason });
-            }
+            Err(reason) => refuse_change(context, reason),
         }
     }
 
     /// Returns the membership after the changes, or why they are not possible now.
     fn check_change(
         &self,
+        server: &ServerState,
         now: Time,
         changes: &[Change],
         forced: bool,
     ) -> Result<Membership, ChangeRefusal> {
-        let RoleState::Leader(leader) = &self.role else {
-            return Err(ChangeRefusal::NotLeader { leader: self.leader() });
-        };
-        if let Some(transfer) = &leader.transfer {
+        if let Some(transfer) = &self.transfer {
             return Err(ChangeRefusal::Transferring { to: transfer.to });
         }
-        let commit_index = self.hard_state.commit_index;
+        let commit_index = server.hard_state.commit_index;
         // An entry of the leader's own term must be committed first. Otherwise two leaders
         // could each make a change that the other does not know of, and the majorities of the
         // two memberships might not overlap (the correction to thesis §4.1).
-        if commit_index < leader.term_start {
+        if commit_index < self.term_start {
             // Rule MC.3: no change before an entry of the leader's term is committed.
             return Err(ChangeRefusal::TermNotCommitted);
         }
         // Only one change at a time: only the majorities of successive memberships are certain
         // to overlap.
-        let (at, in_force) = (self.log_terms.membership_index(), self.log_terms.membership());
+        let (at, in_force) = (server.log_terms.membership_index(), server.log_terms.membership());
         // Rule MC.2: no change before the previous one is committed.
         if at > commit_index || in_force.is_joint() {
             return Err(ChangeRefusal::ChangeOpen { at });
@@ -67,12 +62,12 @@ impl Raft {
         for change in changes {
             if let Change::Promote(id) = *change
                 && !forced
-                && !leader.is_ready(id, self, now)
+                && !self.is_ready(server, id, now)
             {
                 return Err(ChangeRefusal::NotCaughtUp(id));
             }
         }
-        let reachable = |id| id == self.config.id || leader.hears(id, &self.config, now);
+        let reachable = |id| id == server.config.id || self.hears(id, &server.config, now);
         if !forced && !target.is_quorum(reachable) {
             return Err(ChangeRefusal::QuorumUnreachable);
         }
@@ -81,83 +76,148 @@ impl Raft {
 
     /// Appends a membership. It is in effect at once, committed or not, because a leader cannot
     /// know when other members begin to use it.
-    fn append_membership(&mut self, context: &mut Context<'_>, membership: Membership) -> Position {
-        let at = self.append_own(1, Source::Membership);
+    fn append_membership(
+        &mut self,
+        server: &mut ServerState,
+        context: &mut Context<'_>,
+        membership: Membership,
+    ) -> Position {
+        let at = server.append_own(1, Source::Membership);
         let entry = MembershipEntry { index: at.index, membership };
-        let before = self.log_terms.membership().clone();
+        let before = server.log_terms.membership().clone();
         // Rule MC.1: a membership is in effect as soon as it is in the log, committed or not.
-        self.log_terms.append_membership(entry.clone());
-        self.outbox.write_membership(entry);
-        if let RoleState::Leader(leader) = &mut self.role {
-            let now = self.log_terms.membership();
-            leader.update_followers(self.config.id, &before, now, at, context.now());
-        }
-        self.membership_changed(context);
+        server.log_terms.append_membership(entry.clone());
+        server.outbox.write_membership(entry);
+        self.update_followers(server, &before, at, context.now());
+        server.membership_changed(context);
         at
-    }
-
-    /// Reports that another membership is in effect.
-    pub(crate) fn membership_changed(&mut self, context: &mut Context<'_>) {
-        let membership = self.log_terms.membership();
-        let (at, is_joint) = (self.log_terms.membership_index(), membership.is_joint());
-        context.note(|| Note::MembershipInForce { at, is_joint });
-        context.effect(Effect::MembershipChanged { membership: Box::new(membership.clone()) });
     }
 
     /// Once the current membership is committed, the leader leaves it if it is joint, and steps
     /// down if it is no longer a voter in it.
-    #[inline]
-    pub(crate) fn follow_up_membership(&mut self, context: &mut Context<'_>) {
-        let RoleState::Leader(leader) = &self.role else { return };
-        let commit_index = self.hard_state.commit_index;
-        let (at, in_force) = (self.log_terms.membership_index(), self.log_terms.membership());
-        if commit_index < leader.term_start || commit_index < at {
-            return;
+    pub(crate) fn follow_up_membership(
+        &mut self,
+        server: &mut ServerState,
+        context: &mut Context<'_>,
+    ) -> Result<(), StepDown> {
+        let commit_index = server.hard_state.commit_index;
+        let (at, in_force) = (server.log_terms.membership_index(), server.log_terms.membership());
+        if commit_index < self.term_start || commit_index < at {
+            return Ok(());
         }
         if in_force.is_joint() {
             // Rule MC.7: once C_old,new is committed, the leader appends C_new. Both sets have
             // agreed to C_old,new, so C_new alone may decide now (§6).
             let left = in_force.left();
-            self.append_membership(context, left);
-        } else if !in_force.voters.contains(&self.config.id) {
+            self.append_membership(server, context, left);
+        } else if !in_force.voters.contains(&server.config.id) {
             // Rule MC.4: a removed leader steps down once the membership without it is committed
             // (§6). Until then, it leads a group to which it no longer belongs, and does not count
             // itself.
-            context.note(|| Note::LeaderRemoved { term: self.hard_state.current_term });
-            self.step_down_removed(context);
+            context.note(|| Note::LeaderRemoved { term: server.hard_state.current_term });
+            self.name_successor(server, context);
+            return Err(StepDown);
         }
-    }
-
-    /// The host wants these learners to be promoted as soon as they have caught up.
-    pub(crate) fn promote_when_ready(&mut self, context: &mut Context<'_>, learners: Vec<NodeId>) {
-        if let RoleState::Leader(leader) = &mut self.role {
-            leader.to_promote = learners;
-            self.promote_learners(context);
-        }
+        Ok(())
     }
 
     /// Promotes a learner that has caught up, if the host or the configuration asks for it.
-    pub(crate) fn promote_learners(&mut self, context: &mut Context<'_>) {
-        let RoleState::Leader(leader) = &self.role else { return };
-        let Membership { learners, returning: voters_to_restore, .. } = self.log_terms.membership();
-        if learners.is_empty() {
-            return;
-        }
+    pub(crate) fn promote_learners(&mut self, server: &mut ServerState, context: &mut Context<'_>) {
+        let Membership { learners, returning: voters_to_restore, .. } =
+            server.log_terms.membership();
         let now = context.now();
-        let is_automatic = |id: NodeId| match self.config.promotion {
+        let is_automatic = |id: NodeId| match server.config.promotion {
             Promotion::ByHand => false,
             Promotion::Readmitted => voters_to_restore.contains(&id),
             Promotion::All => true,
         };
         let ready = learners.iter().copied().find(|&id| {
-            is_automatic(id) && leader.has_stored(id, self, now)
-                || leader.to_promote.contains(&id) && leader.is_ready(id, self, now)
+            is_automatic(id) && self.has_stored(server, id, now)
+                || self.to_promote.contains(&id) && self.is_ready(server, id, now)
         });
         if let Some(id) = ready
-            && let Ok(membership) = self.check_change(now, &[Change::Promote(id)], false)
+            && let Ok(membership) = self.check_change(server, now, &[Change::Promote(id)], false)
         {
-            self.append_membership(context, membership);
+            self.append_membership(server, context, membership);
         }
+    }
+
+    /// Whether `id` has answered within an election timeout.
+    pub(crate) fn hears(&self, id: NodeId, config: &Config, now: Time) -> bool {
+        self.followers.get(id).is_some_and(|progress| {
+            progress.round_heard > Round(0)
+                && now.since(progress.heard_at) < config.election_timeout_us
+        })
+    }
+
+    /// Whether the operator or the host may promote a learner. A learner that was a voter before it
+    /// lost its disk must first have stored all committed entries again. If it became a voter
+    /// earlier (and its disk is full, for example), the loss of one more disk could leave a
+    /// majority without data.
+    fn is_ready(&self, server: &ServerState, id: NodeId, now: Time) -> bool {
+        if server.log_terms.membership().returning.contains(&id) {
+            self.has_stored(server, id, now)
+        } else {
+            self.has_caught_up(server, id, now)
+        }
+    }
+
+    /// Whether `id` is up and has been sent all committed entries. It then lacks no more than
+    /// its window can hold, so entries need not wait for it when it is a voter.
+    fn has_caught_up(&self, server: &ServerState, id: NodeId, now: Time) -> bool {
+        let progress = self.followers.get(id);
+        self.hears(id, &server.config, now)
+            && progress.is_some_and(|progress| {
+                matches!(progress.flow, Flow::Replicate(_))
+                    && progress.next_index > server.hard_state.commit_index
+            })
+    }
+
+    /// Whether `id` is up and has stored all committed entries. Automatic promotions use this
+    /// stricter condition: no operator waits for them, so the learner can as well catch up
+    /// completely first.
+    fn has_stored(&self, server: &ServerState, id: NodeId, now: Time) -> bool {
+        let progress = self.followers.get(id);
+        self.hears(id, &server.config, now)
+            && progress.is_some_and(|progress| {
+                matches!(progress.flow, Flow::Replicate(_))
+                    && progress.match_index >= server.hard_state.commit_index
+            })
+    }
+
+    /// Adds new members to the followers, and removes those that are gone. Resets what is known
+    /// about a member that lost its disk.
+    fn update_followers(
+        &mut self,
+        server: &ServerState,
+        before: &Membership,
+        at: Position,
+        now: Time,
+    ) {
+        let (me, after) = (server.config.id, server.log_terms.membership());
+        let same_disk = |id| before.readmitted.get(&id) == after.readmitted.get(&id);
+        // The membership entry that adds the member is the first entry that it is sent.
+        let last = at.index.previous();
+        let others = after.iter().filter(|&id| id != me);
+        let heartbeats_missed = OUT_OF_SYNC;
+        let progress = || Progress { heartbeats_missed, ..Progress::new(last, now) };
+        self.followers.update_members(others, same_disk, progress);
+    }
+}
+
+/// Answers a request to change the membership with a refusal.
+pub(crate) fn refuse_change(context: &mut Context<'_>, reason: ChangeRefusal) {
+    context.note(|| Note::ChangeRefused { reason });
+    context.effect(Effect::RefuseChange { reason });
+}
+
+impl ServerState {
+    /// Reports that another membership is in effect.
+    pub(crate) fn membership_changed(&self, context: &mut Context<'_>) {
+        let membership = self.log_terms.membership();
+        let (at, is_joint) = (self.log_terms.membership_index(), membership.is_joint());
+        context.note(|| Note::MembershipInForce { at, is_joint });
+        context.effect(Effect::MembershipChanged { membership: Box::new(membership.clone()) });
     }
 
     /// Whether this member may start an election.
@@ -191,69 +251,5 @@ impl Raft {
         let open = at > self.hard_state.commit_index;
         condition(self.log_terms.membership())
             || open && condition(self.log_terms.membership_at(at.previous()))
-    }
-}
-
-impl Leader {
-    /// Whether `id` has answered within an election timeout.
-    pub(crate) fn hears(&self, id: NodeId, config: &Config, now: Time) -> bool {
-        self.followers.get(id).is_some_and(|progress| {
-            progress.round_heard > Round(0)
-                && now.since(progress.heard_at) < config.election_timeout_us
-        })
-    }
-
-    /// Whether the operator or the host may promote a learner. A learner that was a voter before it
-    /// lost its disk must first have stored all committed entries again. If it became a voter
-    /// earlier (and its disk is full, for example), the loss of one more disk could leave a
-    /// majority without data.
-    fn is_ready(&self, id: NodeId, raft: &Raft, now: Time) -> bool {
-        if raft.log_terms.membership().returning.contains(&id) {
-            self.has_stored(id, raft, now)
-        } else {
-            self.has_caught_up(id, raft, now)
-        }
-    }
-
-    /// Whether `id` is up and has been sent all committed entries. It then lacks no more than
-    /// its window can hold, so entries need not wait for it when it is a voter.
-    fn has_caught_up(&self, id: NodeId, raft: &Raft, now: Time) -> bool {
-        let progress = self.followers.get(id);
-        self.hears(id, &raft.config, now)
-            && progress.is_some_and(|progress| {
-                matches!(progress.flow, Flow::Replicate(_))
-                    && progress.next_index > raft.hard_state.commit_index
-            })
-    }
-
-    /// Whether `id` is up and has stored all committed entries. Automatic promotions use this
-    /// stricter condition: no operator waits for them, so the learner can as well catch up
-    /// completely first.
-    fn has_stored(&self, id: NodeId, raft: &Raft, now: Time) -> bool {
-        let progress = self.followers.get(id);
-        self.hears(id, &raft.config, now)
-            && progress.is_some_and(|progress| {
-                matches!(progress.flow, Flow::Replicate(_))
-                    && progress.match_index >= raft.hard_state.commit_index
-            })
-    }
-
-    /// Adds new members to the followers, and removes those that are gone. Resets what is known
-    /// about a member that lost its disk.
-    fn update_followers(
-        &mut self,
-        me: NodeId,
-        before: &Membership,
-        after: &Membership,
-        at: Position,
-        now: Time,
-    ) {
-        let same_disk = |id| before.readmitted.get(&id) == after.readmitted.get(&id);
-        // The membership entry that adds the member is the first entry that it is sent.
-        let last = at.index.previous();
-        let others = after.iter().filter(|&id| id != me);
-        let heartbeats_missed = OUT_OF_SYNC;
-        let progress = || Progress { heartbeats_missed, ..Progress::new(last, now) };
-        self.followers.update_members(others, same_disk, progress);
     }
 }

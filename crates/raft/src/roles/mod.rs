@@ -8,30 +8,33 @@ mod early_election;
 mod follower;
 mod followers;
 mod leader;
+mod lease;
 mod membership;
 mod pre_candidate;
 mod quiesce;
+mod read_index;
 mod replicate;
 mod transfer;
 
 pub(crate) use candidate::Candidate;
 pub(crate) use follower::{Delegation, Follower, ForwardedRead};
 pub(crate) use followers::Followers;
-pub(crate) use leader::Leader;
+pub(crate) use leader::{Leader, StepDown};
+pub(crate) use membership::refuse_change;
 pub(crate) use pre_candidate::PreCandidate;
 pub(crate) use quiesce::Quiescence;
-pub(crate) use transfer::Transfer;
+pub(crate) use replicate::AppendRejected;
+pub(crate) use transfer::{Transfer, refuse_transfer};
 
-use crate::effect::{Effect, TransferOutcome};
+use crate::context::Context;
+use crate::effect::{Effect, Role, TransferOutcome};
 use crate::note::Note;
-use crate::raft::{Context, Raft};
+use crate::server_state::ServerState;
 use crate::types::{Config, Moment, NodeId, Term, Time};
 use core::mem;
 
-/// The role of a member, with its state. Every step reads the role many times, which the
-/// explicit tag makes cheap.
+/// The role of a member, with its state.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-#[repr(u8)]
 pub(crate) enum RoleState {
     Follower(Follower),
     PreCandidate(PreCandidate),
@@ -39,55 +42,136 @@ pub(crate) enum RoleState {
     Leader(Leader),
 }
 
-impl Raft {
+impl RoleState {
+    /// The role without its state.
+    pub(crate) fn kind(&self) -> Role {
+        match self {
+            Self::Follower(_) => Role::Follower,
+            Self::PreCandidate(_) => Role::PreCandidate,
+            Self::Candidate(_) => Role::Candidate,
+            Self::Leader(_) => Role::Leader,
+        }
+    }
+
+    /// The leader of the current term, if known.
+    pub(crate) fn known_leader(&self, server: &ServerState) -> Option<NodeId> {
+        match self {
+            Self::Follower(follower) => follower.leader,
+            Self::PreCandidate(_) | Self::Candidate(_) => None,
+            Self::Leader(_) => Some(server.config.id),
+        }
+    }
+
+    /// The state of the leader, if this member leads.
+    pub(crate) fn as_leader(&self) -> Option<&Leader> {
+        match self {
+            Self::Leader(leader) => Some(leader),
+            _ => None,
+        }
+    }
+
     /// Changes the role, or resets its state. Refuses the reads that the old role had accepted,
     /// because they can no longer be confirmed.
-    pub(crate) fn change_role(&mut self, context: &mut Context<'_>, role: RoleState) {
-        context.record_previous(self.leader_view());
-        match mem::replace(&mut self.role, role) {
-            RoleState::Follower(follower) => follower.end(context),
-            RoleState::Leader(leader) => {
+    pub(crate) fn change_to(&mut self, context: &mut Context<'_>, role: RoleState) {
+        match mem::replace(self, role) {
+            Self::Follower(follower) => follower.end(context),
+            Self::Leader(leader) => {
                 leader.reads.refuse(context);
                 if let Some(Transfer { to, .. }) = leader.transfer {
                     let outcome = TransferOutcome::SteppedDown;
                     context.effect(Effect::TransferEnded { to, outcome });
                 }
             }
-            RoleState::PreCandidate(_) | RoleState::Candidate(_) => {}
+            Self::PreCandidate(_) | Self::Candidate(_) => {}
         }
     }
 
     /// Enters a later term, as a follower without a known leader.
-    pub(crate) fn adopt_term(&mut self, context: &mut Context<'_>, term: Term) {
-        assert!(term > self.hard_state.current_term, "current_term must increase");
-        context.note(|| Note::TermAdopted { from: self.hard_state.current_term, to: term });
-        context.record_previous(self.leader_view());
-        self.hard_state.current_term = term;
-        self.hard_state.voted_for = None;
-        self.outbox.write_hard_state();
+    pub(crate) fn adopt_term(
+        &mut self,
+        server: &mut ServerState,
+        context: &mut Context<'_>,
+        term: Term,
+    ) {
+        assert!(term > server.hard_state.current_term, "current_term must increase");
+        context.note(|| Note::TermAdopted { from: server.hard_state.current_term, to: term });
+        server.hard_state.current_term = term;
+        server.hard_state.voted_for = None;
+        server.outbox.write_hard_state();
         // Only messages of the current leader and a granted vote postpone the election. A later
         // term alone does not.
-        let election_deadline = match &self.role {
-            RoleState::Follower(follower) if !follower.is_quiesced => follower.election_deadline,
-            _ => self.config.draw_election_deadline(context.moment),
+        let election_deadline = match self {
+            Self::Follower(follower) if !follower.is_quiesced => follower.election_deadline,
+            _ => server.config.draw_election_deadline(context.moment),
         };
-        self.change_role(context, RoleState::Follower(Follower::without_leader(election_deadline)));
+        self.change_to(context, Self::Follower(Follower::without_leader(election_deadline)));
+    }
+
+    /// Stops being a leader or a candidate, in the same term.
+    pub(crate) fn step_down(&mut self, server: &ServerState, context: &mut Context<'_>) {
+        let election_deadline = server.config.draw_election_deadline(context.moment);
+        self.change_to(context, Self::Follower(Follower::without_leader(election_deadline)));
+    }
+
+    /// Follows `leader`, which leads the current term. Returns `None` if this term is known to
+    /// have another leader, which only a faulty peer can cause.
+    pub(crate) fn follow(
+        &mut self,
+        server: &mut ServerState,
+        context: &mut Context<'_>,
+        leader: NodeId,
+    ) -> Option<&mut Follower> {
+        if !self.accepts_leader(server, context, leader) {
+            return None;
+        }
+        let election_deadline = server.config.draw_election_deadline(context.moment);
+        // Rule SC.6: if an AppendEntries is received from the new leader, convert to follower.
+        if self.known_leader(server).is_none() {
+            context.note(|| Note::Following { leader, term: server.hard_state.current_term });
+            self.change_to(context, Self::Follower(Follower::without_leader(election_deadline)));
+        }
+        let Self::Follower(follower) = self else { return None };
+        follower.leader = Some(leader);
+        follower.heard_at = context.now();
+        follower.election_deadline = election_deadline;
+        follower.is_quiesced = false;
+        server.promise_lease(leader, context.now());
+        Some(follower)
+    }
+
+    /// Whether `leader` may be the leader of the current term, as far as this member knows.
+    pub(crate) fn accepts_leader(
+        &self,
+        server: &ServerState,
+        context: &mut Context<'_>,
+        leader: NodeId,
+    ) -> bool {
+        let accepts = match self {
+            Self::Follower(follower) => follower.leader.is_none_or(|known| known == leader),
+            Self::PreCandidate(_) | Self::Candidate(_) => true,
+            Self::Leader(_) => false,
+        };
+        if !accepts {
+            let term = server.hard_state.current_term;
+            context.note(|| Note::SecondLeader { term, from: leader });
+        }
+        accepts
     }
 
     /// Starts an election, with a pre-vote first if this is configured.
-    pub(crate) fn campaign(&mut self, context: &mut Context<'_>) {
-        if matches!(self.role, RoleState::Leader(_)) || !self.may_campaign() {
+    pub(crate) fn campaign(&mut self, server: &mut ServerState, context: &mut Context<'_>) {
+        if matches!(self, Self::Leader(_)) || !server.may_campaign() {
             return;
         }
-        if let Some(until) = self.abstains_until(self.config.id, context.now()) {
+        if let Some(until) = server.abstains_until(server.config.id, context.now()) {
             self.postpone_election(context, until);
             return;
         }
         // Rule PV.1: a candidate increments its term only if a majority would vote for it.
-        if self.config.pre_vote {
-            self.start_pre_vote(context);
+        if server.config.pre_vote {
+            self.start_pre_vote(server, context);
         } else {
-            self.start_election(context, false);
+            self.start_election(server, context, false);
         }
     }
 
@@ -95,56 +179,60 @@ impl Raft {
     /// promise.
     fn postpone_election(&mut self, context: &mut Context<'_>, until: Time) {
         context.note(|| Note::ElectionPostponed);
-        match &mut self.role {
-            RoleState::Follower(follower) => follower.election_deadline = until,
-            RoleState::PreCandidate(candidacy) => candidacy.election_deadline = until,
-            RoleState::Candidate(candidacy) => candidacy.election_deadline = until,
-            RoleState::Leader(_) => {}
+        match self {
+            Self::Follower(follower) => follower.election_deadline = until,
+            Self::PreCandidate(candidacy) => candidacy.election_deadline = until,
+            Self::Candidate(candidacy) => candidacy.election_deadline = until,
+            Self::Leader(_) => {}
         }
     }
 
     /// Whether this member has heard from a leader within the minimum election timeout, so that
     /// it must refuse its vote to others (thesis §4.2.3). A leader hears from itself. If the
     /// known leader itself is the `requester`, it no longer leads, and may get the vote.
-    pub(crate) fn hears_leader_other_than(&self, requester: NodeId, now: Time) -> bool {
-        self.config.check_quorum
-            && match &self.role {
-                RoleState::Follower(follower) => {
+    pub(crate) fn hears_leader_other_than(
+        &self,
+        server: &ServerState,
+        requester: NodeId,
+        now: Time,
+    ) -> bool {
+        server.config.check_quorum
+            && match self {
+                Self::Follower(follower) => {
                     // Rule MC.5: a server with a current leader ignores vote requests.
                     follower.leader.is_some_and(|leader| leader != requester)
                         && (follower.is_quiesced
-                            || now.since(follower.heard_at) < self.config.election_timeout_us)
+                            || now.since(follower.heard_at) < server.config.election_timeout_us)
                 }
-                RoleState::Leader(_) => true,
-                RoleState::PreCandidate(_) | RoleState::Candidate(_) => false,
+                Self::Leader(_) => true,
+                Self::PreCandidate(_) | Self::Candidate(_) => false,
             }
     }
 
     /// The connection to `peer` was lost, usually because its process ended.
-    pub(crate) fn disconnected(&mut self, context: &mut Context<'_>, peer: NodeId) {
-        self.mark_unreachable(peer);
-        match &mut self.role {
-            RoleState::Follower(follower) if follower.leader == Some(peer) => {
+    pub(crate) fn disconnected(
+        &mut self,
+        server: &mut ServerState,
+        context: &mut Context<'_>,
+        peer: NodeId,
+    ) {
+        server.mark_unreachable(peer);
+        match self {
+            Self::Follower(follower) if follower.leader == Some(peer) => {
                 let mut election_deadline = follower.election_deadline;
                 // With both settings on, a false alarm is harmless: no member increases its
                 // term before a quorum has lost the leader as well.
-                if self.config.pre_vote && self.config.check_quorum {
-                    let early = self.config.draw_short_deadline(context.moment);
+                if server.config.pre_vote && server.config.check_quorum {
+                    let early = server.config.draw_short_deadline(context.moment);
                     election_deadline = election_deadline.min(early);
                 }
                 context.note(|| Note::LeaderLost { leader: peer });
-                self.change_role(
+                self.change_to(
                     context,
-                    RoleState::Follower(Follower::without_leader(election_deadline)),
+                    Self::Follower(Follower::without_leader(election_deadline)),
                 );
             }
-            RoleState::Leader(leader) => {
-                if let Some(progress) = leader.followers.get_mut(peer) {
-                    progress.pause();
-                    leader.reads.retry_now(context.now());
-                }
-                self.delegate_lost(peer);
-            }
+            Self::Leader(leader) => leader.disconnected(server, peer, context.now()),
             _ => {}
         }
     }
@@ -153,15 +241,11 @@ impl Raft {
 impl Config {
     /// When to start an election if no message arrives from now on. The time is random, so that
     /// two members rarely start one at the same time (§5.2).
-    #[inline(always)]
     pub(crate) fn draw_election_deadline(&self, moment: Moment) -> Time {
         let jitter = moment.random % self.election_jitter_us.saturating_add(1);
         // Members of a higher rank wait until those of a lower rank have had their chance.
         let span = self.election_jitter_us.saturating_add(self.heartbeat_interval_us);
-        let rank_delay = match self.election_rank {
-            0 => 0,
-            rank => span.saturating_mul(u64::from(rank)),
-        };
+        let rank_delay = span.saturating_mul(u64::from(self.election_rank));
         moment.now.after(self.abstention_us()).after(jitter).after(rank_delay)
     }
 

@@ -1,10 +1,11 @@
 //! Pre-candidates, beyond Figure 2: thesis §9.6. A member that could not win an election does
 //! not increase its term. So it does not disrupt the group when it returns.
 
+use crate::context::Context;
 use crate::message::Message;
 use crate::note::Note;
-use crate::raft::{Context, Raft};
 use crate::roles::RoleState;
+use crate::server_state::ServerState;
 use crate::types::{NodeId, Time};
 use alloc::collections::BTreeSet;
 
@@ -19,32 +20,41 @@ pub(crate) struct PreCandidate {
     pub(crate) tries: u8,
 }
 
-impl Raft {
+impl RoleState {
     /// Asks all voters. Changes neither the term nor the vote, and writes nothing.
-    pub(crate) fn start_pre_vote(&mut self, context: &mut Context<'_>) {
-        let tries = match &self.role {
-            RoleState::PreCandidate(before) => before.tries.saturating_add(1),
+    pub(crate) fn start_pre_vote(&mut self, server: &mut ServerState, context: &mut Context<'_>) {
+        let tries = match self {
+            Self::PreCandidate(before) => before.tries.saturating_add(1),
             _ => 0,
         };
-        let election_deadline = self.config.draw_next_deadline(context.moment, tries);
-        let pre_votes = BTreeSet::new();
-        let candidacy = PreCandidate { pre_votes, election_deadline, tries };
-        self.change_role(context, RoleState::PreCandidate(candidacy));
-        let term = self.hard_state.current_term.next();
-        let last_log = self.log_terms.last();
+        let election_deadline = server.config.draw_next_deadline(context.moment, tries);
+        let mut candidacy = PreCandidate { pre_votes: BTreeSet::new(), election_deadline, tries };
+        let is_only_voter = candidacy.count_pre_vote(server, server.config.id);
+        self.change_to(context, Self::PreCandidate(candidacy));
+        let (term, last_log) = (server.hard_state.current_term.next(), server.log_terms.last());
         context.note(|| Note::PreVoteStarted { term, last_log });
+        server.send_pre_votes(context);
+        if is_only_voter {
+            self.start_election(server, context, false);
+        }
+    }
+}
+
+impl PreCandidate {
+    /// `from` would vote for this member. Returns whether a quorum would.
+    #[must_use]
+    pub(crate) fn count_pre_vote(&mut self, server: &ServerState, from: NodeId) -> bool {
+        self.pre_votes.insert(from);
+        server.log_terms.membership().is_quorum(|id| self.pre_votes.contains(&id))
+    }
+}
+
+impl ServerState {
+    /// Asks the other voters whether they would vote for this member in the next term.
+    pub(super) fn send_pre_votes(&self, context: &mut Context<'_>) {
+        let (term, last_log) = (self.hard_state.current_term.next(), self.log_terms.last());
         for to in self.log_terms.membership().every_voter().filter(|&id| id != self.config.id) {
             context.send(to, Message::PreVote { term, last_log });
-        }
-        self.count_pre_vote(context, self.config.id);
-    }
-
-    /// `from` would vote for this member.
-    pub(crate) fn count_pre_vote(&mut self, context: &mut Context<'_>, from: NodeId) {
-        let RoleState::PreCandidate(candidacy) = &mut self.role else { return };
-        candidacy.pre_votes.insert(from);
-        if self.log_terms.membership().is_quorum(|id| candidacy.pre_votes.contains(&id)) {
-            self.start_election(context, false);
         }
     }
 }

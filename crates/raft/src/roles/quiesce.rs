@@ -10,12 +10,13 @@
 //!
 //! [`Input::Disconnected`]: crate::Input::Disconnected
 
+use crate::context::Context;
 use crate::message::Message;
 use crate::note::Note;
 use crate::progress::Flow;
-use crate::raft::{Context, Raft};
 use crate::roles::{Follower, Leader, RoleState};
-use crate::types::{Index, Moment, NodeId, Round, Term, Time};
+use crate::server_state::ServerState;
+use crate::types::{Config, Index, Moment, NodeId, Time};
 
 /// Whether the group of a leader is idle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -34,110 +35,38 @@ impl Quiescence {
     }
 }
 
-impl Raft {
+impl Leader {
     /// Called when a heartbeat is due. Quiesces the group instead if there was no request for
     /// the configured time, and all members are up to date. Returns whether the group is
     /// quiesced now.
-    pub(crate) fn try_quiesce(&mut self, context: &mut Context<'_>) -> bool {
-        let (Some(after), RoleState::Leader(leader)) = (self.config.quiesce_after_us, &self.role)
-        else {
-            return false;
-        };
-        let (now, last) = (context.now(), self.log_terms.last().index);
+    pub(crate) fn try_quiesce(&mut self, server: &ServerState, context: &mut Context<'_>) -> bool {
+        let Some(after) = server.config.quiesce_after_us else { return false };
+        let (now, last) = (context.now(), server.log_terms.last().index);
         // Rule QU.1: a group quiesces only if all members are up to date and have answered
         // recently.
-        let is_idle = self.hard_state.commit_index == last
-            && self.outbox.durable_index() == last
-            && !self.log_terms.membership().is_joint()
-            && !self.disk_stalled
-            && leader.is_idle(last);
-        let RoleState::Leader(leader) = &mut self.role else { return false };
-        if !is_idle || leader.quiescence.last != last {
-            leader.quiescence = Quiescence { last, ..Quiescence::new(now) };
+        let is_idle = server.hard_state.commit_index == last
+            && server.outbox.durable_index() == last
+            && !server.log_terms.membership().is_joint()
+            && !server.disk_stalled
+            && self.is_idle(last);
+        if !is_idle || self.quiescence.last != last {
+            self.quiescence = Quiescence { last, ..Quiescence::new(now) };
             return false;
         }
-        if now.since(leader.quiescence.since) < after {
+        if now.since(self.quiescence.since) < after {
             return false;
         }
-        leader.quiescence.is_quiesced = true;
+        self.quiescence.is_quiesced = true;
         // A quiesced leader gets no responses, so earlier ones no longer count towards a lease.
-        leader.lease_from = Round(leader.round.0 + 1);
+        self.drop_lease();
         context.note(|| Note::Quiesced);
-        let term = self.hard_state.current_term;
-        for (to, _) in leader.followers.iter() {
+        let term = server.hard_state.current_term;
+        for (to, _) in self.followers.iter() {
             context.send(to, Message::Quiesce { term });
         }
         true
     }
 
-    /// Ends the quiescence, because of a request or another event. A leader sends heartbeats at
-    /// once. A follower expects them again, and starts an election if none arrive.
-    #[inline]
-    pub(crate) fn wake_up(&mut self, moment: Moment) {
-        match &mut self.role {
-            RoleState::Leader(leader) if leader.quiescence.is_quiesced => {
-                leader.quiescence = Quiescence::new(moment.now);
-                leader.heartbeat_due = moment.now;
-                // Followers had nothing to answer until now. From now on, they have an election
-                // timeout to do so.
-                leader
-                    .followers
-                    .iter_mut()
-                    .for_each(|(_, progress)| progress.heard_at = moment.now);
-            }
-            RoleState::Follower(follower) if follower.is_quiesced => {
-                follower.is_quiesced = false;
-                follower.heard_at = moment.now;
-                follower.election_deadline = self.config.draw_election_deadline(moment);
-            }
-            _ => {}
-        }
-    }
-
-    /// Whether this member must notify the voters when it misses heartbeats. They may all
-    /// believe that the group is quiesced, and this member cannot start an election itself.
-    pub(crate) fn may_notify_voters(&self) -> bool {
-        self.config.quiesce_after_us.is_some()
-            && !self.may_campaign()
-            && matches!(&self.role, RoleState::Follower(Follower { leader: Some(_), .. }))
-            && self.log_terms.membership().contains(self.config.id)
-    }
-
-    /// The expected heartbeats did not arrive. Sends a `PreVote` to all voters: in a quiesced
-    /// group, a voter that receives one expects heartbeats again. The responses are ignored.
-    pub(crate) fn notify_voters(&mut self, context: &mut Context<'_>) {
-        if !self.may_notify_voters() {
-            return;
-        }
-        let (me, term, last_log) =
-            (self.config.id, self.hard_state.current_term.next(), self.log_terms.last());
-        for to in self.log_terms.membership().every_voter().filter(|&to| to != me) {
-            context.send(to, Message::PreVote { term, last_log });
-        }
-        if let RoleState::Follower(follower) = &mut self.role {
-            follower.election_deadline = self.config.draw_election_deadline(context.moment);
-        }
-    }
-
-    /// Whether this member is the leader of a quiesced group. It sends no heartbeats until the
-    /// next request.
-    pub fn is_quiesced(&self) -> bool {
-        matches!(&self.role, RoleState::Leader(leader) if leader.quiescence.is_quiesced)
-    }
-
-    /// The leader has quiesced the group. It does not repeat this message.
-    pub(crate) fn on_quiesce(&mut self, from: NodeId, term: Term) {
-        if let RoleState::Follower(follower) = &mut self.role
-            && term == self.hard_state.current_term
-            && follower.leader == Some(from)
-        {
-            // Rule QU.2: a quiesced leader does not cause election timeouts.
-            follower.is_quiesced = true;
-        }
-    }
-}
-
-impl Leader {
     /// Whether all followers are up to date and have answered the last heartbeat, and no read or
     /// transfer is in progress.
     fn is_idle(&self, last: Index) -> bool {
@@ -152,5 +81,58 @@ impl Leader {
                     && progress.commit_sent == last
                     && progress.round_heard >= beat
             })
+    }
+}
+
+impl RoleState {
+    /// Ends the quiescence, because of a request or another event. A leader sends heartbeats at
+    /// once. A follower expects them again, and starts an election if none arrive.
+    pub(crate) fn wake_up(&mut self, config: &Config, moment: Moment) {
+        match self {
+            Self::Leader(leader) if leader.quiescence.is_quiesced => {
+                leader.quiescence = Quiescence::new(moment.now);
+                leader.heartbeat_due = moment.now;
+                // Followers had nothing to answer until now. From now on, they have an election
+                // timeout to do so.
+                leader
+                    .followers
+                    .iter_mut()
+                    .for_each(|(_, progress)| progress.heard_at = moment.now);
+            }
+            Self::Follower(follower) if follower.is_quiesced => {
+                follower.is_quiesced = false;
+                follower.heard_at = moment.now;
+                follower.election_deadline = config.draw_election_deadline(moment);
+            }
+            _ => {}
+        }
+    }
+}
+
+impl Follower {
+    /// The leader has quiesced the group. It does not repeat this message.
+    pub(crate) fn on_quiesce(&mut self, from: NodeId) {
+        if self.leader == Some(from) {
+            // Rule QU.2: a quiesced leader does not cause election timeouts.
+            self.is_quiesced = true;
+        }
+    }
+
+    /// Whether this member must notify the voters when it misses heartbeats. They may all
+    /// believe that the group is quiesced, and this member cannot start an election itself.
+    pub(crate) fn may_notify_voters(&self, server: &ServerState) -> bool {
+        server.config.quiesce_after_us.is_some()
+            && !server.may_campaign()
+            && self.leader.is_some()
+            && server.log_terms.membership().contains(server.config.id)
+    }
+
+    /// The expected heartbeats did not arrive. Sends a `PreVote` to all voters: in a quiesced
+    /// group, a voter that receives one expects heartbeats again. The responses are ignored.
+    pub(crate) fn notify_voters(&mut self, server: &ServerState, context: &mut Context<'_>) {
+        if self.may_notify_voters(server) {
+            server.send_pre_votes(context);
+            self.election_deadline = server.config.draw_election_deadline(context.moment);
+        }
     }
 }

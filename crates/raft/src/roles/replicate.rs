@@ -5,45 +5,35 @@
 //! message rejects the next heartbeat. A follower whose acknowledgement was lost acknowledges
 //! again. So no other timer is needed to recover from lost messages.
 
+use crate::context::Context;
 use crate::effect::Effect;
 use crate::message::Message;
 use crate::note::Note;
 use crate::progress::{Flow, Permission};
-use crate::raft::{Context, Raft};
-use crate::roles::RoleState;
+use crate::roles::{Leader, StepDown};
 use crate::runs::{Memberships, Runs};
-use crate::types::{Index, NodeId, Position, Round, Term};
+use crate::server_state::ServerState;
+use crate::types::{Index, NodeId, Position, Round};
 
-impl Raft {
+/// The results of an AppendEntries RPC that failed. See [`Message::AppendRejected`].
+pub(crate) struct AppendRejected {
+    pub(crate) round: Round,
+    pub(crate) prev_log: Position,
+    pub(crate) hint: Position,
+}
+
+impl Leader {
     /// Sends each follower what is due: a snapshot, entries, or an empty append with a new
     /// round or a new commit index. At most one of them.
-    #[inline]
-    pub(crate) fn replicate(&mut self, context: &mut Context<'_>) {
-        if let RoleState::Leader(leader) = &self.role {
-            let (last, leader_commit) = (self.log_terms.last().index, self.hard_state.commit_index);
-            if !leader.followers.iter().all(|(_, progress)| progress.has_all(last, leader_commit)) {
-                self.send_due_messages(context);
-            }
-        }
-    }
-
-    fn send_due_messages(&mut self, context: &mut Context<'_>) {
-        let for_witnesses = self.last_for_witnesses();
-        let Self { role: RoleState::Leader(leader), log_terms, config, hard_state, .. } = self
-        else {
-            return;
-        };
+    pub(crate) fn replicate(&mut self, server: &ServerState, context: &mut Context<'_>) {
+        let for_witnesses = self.last_for_witnesses(server);
+        let ServerState { config, hard_state, log_terms, .. } = server;
         let (term, leader_commit) = (hard_state.current_term, hard_state.commit_index);
         // Rule PW.1: the leader sends entries before they are durable on its own disk.
-        let (round, last) = (leader.round, log_terms.last().index);
-        let mut snapshots_due = false;
-        for (to, progress) in leader.followers.iter_mut() {
-            if progress.has_all(last, leader_commit) {
-                continue;
-            }
-            snapshots_due |= progress.awaits_snapshot();
-            let is_witness = for_witnesses < last && log_terms.membership().is_witness(to);
-            let last = if is_witness { for_witnesses } else { last };
+        let (round, last) = (self.round, log_terms.last().index);
+        for (to, progress) in self.followers.iter_mut() {
+            let witness = log_terms.membership().is_witness(to);
+            let last = if witness { for_witnesses.min(last) } else { last };
             // Rule SL.4: if the last log index is at least next_index, send the entries from
             // next_index on.
             let free = if last >= progress.next_index {
@@ -65,18 +55,15 @@ impl Raft {
                     .expect("a follower that needs compacted entries gets a snapshot"),
             };
             let Some(free) = free else {
-                context.effect_with(|| {
-                    let (runs, memberships) = (Runs::NONE, Memberships::NONE);
-                    let message =
-                        Message::Append { term, prev_log, runs, memberships, leader_commit, round };
-                    Effect::Send { to, message }
-                });
+                let (runs, memberships) = (Runs::NONE, Memberships::NONE);
+                let message =
+                    Message::Append { term, prev_log, runs, memberships, leader_commit, round };
+                context.send(to, message);
                 continue;
             };
             progress.permission = Permission::Valid;
             let bytes_max = free.min(config.message_bytes_max);
-            let witness = log_terms.membership().is_witness(to);
-            context.effect_with(|| Effect::SendEntries {
+            context.effect(Effect::SendEntries {
                 to,
                 term,
                 prev: prev_log,
@@ -87,62 +74,44 @@ impl Raft {
                 witness,
             });
         }
-        if snapshots_due {
-            self.start_snapshots(context);
-        }
-    }
-
-    /// A follower has received a round of this term.
-    pub(crate) fn on_append_heard(&mut self, from: NodeId, term: Term, round: Round) {
-        if let RoleState::Leader(leader) = &mut self.role
-            && term == self.hard_state.current_term
-        {
-            leader.heard(from, round);
-        }
+        self.start_snapshots(server, context);
     }
 
     /// A follower's log matches this leader's up to `last`, and is durable up to there.
-    #[inline]
     pub(crate) fn on_append_stored(
         &mut self,
+        server: &mut ServerState,
         context: &mut Context<'_>,
         from: NodeId,
-        term: Term,
         last: Index,
-    ) {
-        let Self { role: RoleState::Leader(leader), log_terms, hard_state, .. } = self else {
-            return;
-        };
-        if term != hard_state.current_term || last > log_terms.last().index {
-            return;
+    ) -> Result<(), StepDown> {
+        let log_terms = &server.log_terms;
+        if last > log_terms.last().index {
+            return Ok(());
         }
-        let Some(progress) = leader.followers.get_mut(from) else { return };
+        let Some(progress) = self.followers.get_mut(from) else { return Ok(()) };
         if matches!(progress.flow, Flow::Snapshot(_)) && last >= log_terms.base().index {
             progress.probe_from(last.next());
         }
         progress.note_stored(last, log_terms.last().index);
         progress.stored(last);
-        self.advance_commit_index(context);
-        self.promote_learners(context);
+        self.advance_commit_index(server, context)?;
+        self.promote_learners(server, context);
+        Ok(())
     }
 
     /// A follower's log does not contain the `prev_log` of an append.
     pub(crate) fn on_append_rejected(
         &mut self,
+        server: &ServerState,
         context: &mut Context<'_>,
         from: NodeId,
-        (term, round): (Term, Round),
-        prev_log: Position,
-        hint: Position,
+        reply: &AppendRejected,
     ) {
-        let Self { role: RoleState::Leader(leader), log_terms, hard_state, .. } = self else {
-            return;
-        };
-        if term != hard_state.current_term {
-            return;
-        }
-        leader.heard(from, round);
-        let Some(progress) = leader.followers.get_mut(from) else { return };
+        let AppendRejected { round, prev_log, hint } = *reply;
+        let log_terms = &server.log_terms;
+        self.heard(from, round);
+        let Some(progress) = self.followers.get_mut(from) else { return };
         // Outdated rejections are ignored. Acknowledged entries remain acknowledged. A probe is
         // answered only once, so a later rejection answers a message that was sent before the
         // probe.
@@ -168,13 +137,15 @@ impl Raft {
     }
 
     /// The host has sent entries, as permitted. Returns whether there may be more to send.
-    pub(crate) fn sent(&mut self, to: NodeId, term: Term, last: Index, bytes: u64) -> bool {
-        let end = self.log_terms.last().index;
-        let RoleState::Leader(leader) = &mut self.role else { return false };
-        if term != self.hard_state.current_term {
-            return false;
-        }
-        let Some(progress) = leader.followers.get_mut(to) else { return false };
+    pub(crate) fn sent(
+        &mut self,
+        server: &ServerState,
+        to: NodeId,
+        last: Index,
+        bytes: u64,
+    ) -> bool {
+        let end = server.log_terms.last().index;
+        let Some(progress) = self.followers.get_mut(to) else { return false };
         let is_valid = progress.permission == Permission::Valid;
         progress.permission = Permission::None;
         if !is_valid {
@@ -193,16 +164,12 @@ impl Raft {
             }
             Flow::Snapshot(_) => unreachable!("the change to a snapshot voids the permission"),
         }
-        last < end || progress.commit_sent < self.hard_state.commit_index
+        last < end || progress.commit_sent < server.hard_state.commit_index
     }
 
     /// The host could not send the entries, because they are compacted, or are about to be.
-    pub(crate) fn unreadable(&mut self, to: NodeId, term: Term) {
-        let RoleState::Leader(leader) = &mut self.role else { return };
-        if term != self.hard_state.current_term {
-            return;
-        }
-        let Some(progress) = leader.followers.get_mut(to) else { return };
+    pub(crate) fn unreadable(&mut self, to: NodeId) {
+        let Some(progress) = self.followers.get_mut(to) else { return };
         let is_valid = progress.permission == Permission::Valid;
         progress.permission = Permission::None;
         if is_valid {

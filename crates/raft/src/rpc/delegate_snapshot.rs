@@ -8,29 +8,37 @@
 //! an election. So a snapshot that is sent in a term was also chosen in that term, and the
 //! entries that it covers were committed by then (see `rpc/install_snapshot.rs`).
 
+use crate::context::Context;
 use crate::effect::Effect;
-use crate::input::SnapshotOutcome;
-use crate::message::{DelegateReport, Message};
+use crate::message::{DelegateReport, Message, SnapshotOutcome};
 use crate::note::Note;
-use crate::raft::{Context, Raft};
-use crate::roles::{Delegation, RoleState};
+use crate::raft::Raft;
+use crate::roles::{Delegation, Follower, RoleState};
 use crate::types::{Index, NodeId, Position, Term};
+
+/// The arguments of the RPC. See [`Message::DelegateSnapshot`].
+pub(super) struct DelegateSnapshot {
+    pub(super) term: Term,
+    pub(super) to: NodeId,
+    pub(super) least: Index,
+    pub(super) resume: (Position, u64),
+}
 
 impl Raft {
     /// The leader asks this member to send a snapshot to `to`. A later term has already been
     /// adopted.
-    pub(crate) fn on_delegate_snapshot(
+    pub(super) fn on_delegate_snapshot(
         &mut self,
         context: &mut Context<'_>,
         leader: NodeId,
-        (to, least): (NodeId, Index),
-        term: Term,
-        resume: (Position, u64),
+        request: &DelegateSnapshot,
     ) {
-        let current_term = self.hard_state.current_term;
-        let is_other = to != leader && to != self.config.id;
-        let is_witness = self.log_terms.membership().is_witness(self.config.id);
-        match &mut self.role {
+        let Self { server, role } = self;
+        let DelegateSnapshot { term, to, least, resume } = *request;
+        let current_term = server.hard_state.current_term;
+        let is_other = to != leader && to != server.config.id;
+        let is_witness = server.log_terms.membership().is_witness(server.config.id);
+        match role {
             RoleState::Follower(follower)
                 if term == current_term
                     && follower.leader == Some(leader)
@@ -54,21 +62,22 @@ impl Raft {
             }
         }
     }
+}
 
+impl Follower {
     /// The leader cancels the snapshot transfer to `to`.
-    pub(crate) fn on_recall_snapshot(
+    pub(super) fn on_recall_snapshot(
         &mut self,
         context: &mut Context<'_>,
         leader: NodeId,
         term: Term,
         to: NodeId,
     ) {
-        let RoleState::Follower(follower) = &mut self.role else { return };
-        if follower.leader != Some(leader) {
+        if self.leader != Some(leader) {
             return;
         }
         let recalled = Delegation { to, term };
-        if follower.delegation.take_if(|delegation| *delegation == recalled).is_some() {
+        if self.delegation.take_if(|delegation| *delegation == recalled).is_some() {
             context.effect(Effect::StopSnapshot { to, term });
         }
     }
@@ -78,38 +87,17 @@ impl Raft {
     pub(crate) fn report_delegated(
         &mut self,
         context: &mut Context<'_>,
-        (to, term): (NodeId, Term),
+        term: Term,
+        to: NodeId,
         report: DelegateReport,
     ) {
-        let RoleState::Follower(follower) = &mut self.role else { return };
-        let Some(leader) = follower.leader else { return };
-        if follower.delegation != Some(Delegation { to, term }) {
+        let Some(leader) = self.leader else { return };
+        if self.delegation != Some(Delegation { to, term }) {
             return;
         }
         if let DelegateReport::Ended(_) = report {
-            follower.delegation = None;
+            self.delegation = None;
         }
         context.send(leader, Message::DelegateReport { term, to, report });
-    }
-
-    /// A follower reports the progress or the result of a snapshot transfer on this leader's
-    /// behalf.
-    pub(crate) fn on_delegate_report(
-        &mut self,
-        context: &mut Context<'_>,
-        sender: NodeId,
-        (to, term): (NodeId, Term),
-        report: DelegateReport,
-    ) {
-        // On a follower, the functions below expect reports of its own host, not of a peer.
-        let RoleState::Leader(_) = self.role else { return };
-        match report {
-            DelegateReport::Progress { snapshot, received } => {
-                self.snapshot_progress(context, sender, (to, term), (snapshot, received));
-            }
-            DelegateReport::Ended(outcome) => {
-                self.snapshot_sent(context, sender, (to, term), outcome);
-            }
-        }
     }
 }

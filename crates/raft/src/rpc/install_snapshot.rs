@@ -2,14 +2,22 @@
 //! snapshot durable beside the log, and then passes on the message. The algorithm then writes one
 //! record, which changes log, membership and term at once.
 
+use crate::context::Context;
 use crate::effect::Source;
 use crate::membership::Membership;
-use crate::message::Message;
 use crate::note::Note;
 use crate::outbox::Promise;
-use crate::raft::{Context, Raft};
-use crate::types::{Index, NodeId, Position, Round, Term};
+use crate::raft::Raft;
+use crate::types::{NodeId, Position, Round, Term};
 use alloc::boxed::Box;
+
+/// The arguments of the RPC. See [`Message::InstallSnapshot`](crate::Message::InstallSnapshot).
+pub(super) struct InstallSnapshot<'a> {
+    pub(super) term: Term,
+    pub(super) leader: NodeId,
+    pub(super) last: Position,
+    pub(super) membership: &'a Membership,
+}
 
 impl Raft {
     /// Receiver implementation. A later term has already been adopted.
@@ -23,67 +31,62 @@ impl Raft {
     /// its log contains all of them: `from` was in this term when it sent the snapshot, and the
     /// leader of this term has all entries that were committed in this term or an earlier one
     /// (leader completeness).
-    pub(crate) fn on_install_snapshot(
+    pub(super) fn on_install_snapshot(
         &mut self,
         context: &mut Context<'_>,
-        (from, leader): (NodeId, NodeId),
-        (term, last): (Term, Position),
-        membership: &Membership,
+        from: NodeId,
+        request: &InstallSnapshot<'_>,
     ) {
+        let Self { server, role } = self;
+        let InstallSnapshot { term, leader, last, membership } = *request;
         // Rule IS.1: reply immediately if term < current_term.
-        if term < self.hard_state.current_term {
-            self.reject_append(context, from, Round(0), last, Position::ZERO);
+        if term < server.hard_state.current_term {
+            server.reject_append(context, from, Round(0), last, Position::ZERO);
             return;
         }
         let is_accepted = if from == leader {
-            self.follow(context, leader)
+            role.follow(server, context, leader).is_some()
         } else {
-            self.accepts_leader(context, leader)
+            role.accepts_leader(server, context, leader)
         };
         if !is_accepted {
             return;
         }
         // The host implements IS.2 and IS.3 (write chunks at their offsets), IS.4 (wait for
         // more chunks until the last one) and IS.5 (keep only the newest snapshot).
-        let commit_index = self.hard_state.commit_index;
+        let commit_index = server.hard_state.commit_index;
         // Rule SN.3: a snapshot of committed entries is not installed.
         if last.index <= commit_index {
             // The snapshot contains nothing new, and installing it would remove later entries.
             context.note(|| Note::SnapshotCovered { last, commit_index });
-            self.promise_stored(leader, commit_index);
+            server.promise_stored(leader, commit_index);
             return;
         }
         let mut is_new_membership = false;
-        let discarded_from = if self.log_terms.contains(last) {
+        let discarded_from = if server.log_terms.contains(last) {
             // Rule IS.6: if the log contains the last entry that the snapshot covers, retain the
             // entries that follow it.
-            self.log_terms.compact(last);
+            server.log_terms.compact(last);
             None
         } else {
             // Rule IS.7: discard the entire log.
-            let first = self.log_terms.first_index();
-            is_new_membership = self.log_terms.membership() != membership;
-            let discarded_from = (!self.log_terms.is_empty()).then_some(first);
-            self.log_terms.reset(last, membership.clone());
+            let first = server.log_terms.first_index();
+            is_new_membership = server.log_terms.membership() != membership;
+            let discarded_from = (!server.log_terms.is_empty()).then_some(first);
+            server.log_terms.reset(last, membership.clone());
             discarded_from
         };
         context.note(|| Note::SnapshotInstalled { last, retained: discarded_from.is_none() });
         let source = Source::Snapshot { last, membership: Box::new(membership.clone()) };
-        self.outbox.write_snapshot(source, discarded_from, commit_index);
+        server.outbox.write_snapshot(source, discarded_from, commit_index);
         if is_new_membership {
-            self.membership_changed(context);
+            server.membership_changed(context);
         }
-        self.commit_through(context, last.index);
+        server.commit_through(context, last.index);
         // Rule IS.8: reset the state machine with the snapshot's contents, once the log that begins
         // after it is durable.
-        self.outbox.promise(term, Promise::Restore { snapshot: last });
-        self.last_applied = last.index;
-        self.promise_stored(leader, last.index);
-    }
-
-    fn promise_stored(&mut self, leader: NodeId, last: Index) {
-        let term = self.hard_state.current_term;
-        let message = Message::AppendStored { term, last };
-        self.outbox.promise(term, Promise::Message { to: leader, message });
+        server.outbox.promise(term, Promise::Restore { snapshot: last });
+        server.last_applied = last.index;
+        server.promise_stored(leader, last.index);
     }
 }

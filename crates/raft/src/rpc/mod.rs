@@ -4,27 +4,38 @@
 mod append_entries;
 mod delegate_snapshot;
 mod install_snapshot;
-pub(crate) mod lease;
 mod pre_vote;
-pub(crate) mod read_index;
 mod request_vote;
 
+use append_entries::AppendEntries;
+use delegate_snapshot::DelegateSnapshot;
+use install_snapshot::InstallSnapshot;
+use request_vote::RequestVote;
+
+use crate::context::Context;
 use crate::log_terms::MembershipEntry;
 use crate::message::{DelegateReport, Message};
 use crate::note::Note;
-use crate::raft::{Context, Raft};
-use crate::roles::{Follower, RoleState};
+use crate::raft::Raft;
+use crate::roles::RoleState::{Candidate, Follower, Leader, PreCandidate};
+use crate::roles::{AppendRejected, StepDown};
 use crate::runs::TermRange;
-use crate::types::{Index, NodeId, Position, Term, Time};
+use crate::types::{Index, NodeId, Position, Term};
 
 impl Raft {
     /// Processes a message.
-    pub(crate) fn receive(&mut self, context: &mut Context<'_>, from: NodeId, message: &Message) {
-        if from == self.config.id || !is_well_formed(message) {
+    pub(crate) fn receive(
+        &mut self,
+        context: &mut Context<'_>,
+        from: NodeId,
+        message: &Message,
+    ) -> Result<(), StepDown> {
+        let Self { server, role } = self;
+        if from == server.config.id || !is_well_formed(message) {
             context.note(|| Note::Malformed { from });
-            return;
+            return Ok(());
         }
-        self.mark_reachable(from);
+        server.unreachable.remove(&from);
         // While this member hears from a leader, it refuses vote requests and ignores their
         // terms. So a member that was disconnected does not disrupt the group (§4.2.3 of the
         // thesis).
@@ -33,126 +44,126 @@ impl Raft {
             Message::RequestVote { transfer: false, .. } | Message::PreVote { .. }
         );
         if asks_for_vote
-            && (self.hears_leader_other_than(from, context.now())
-                || self.abstains_until(from, context.now()).is_some())
+            && (role.hears_leader_other_than(server, from, context.now())
+                || server.abstains_until(from, context.now()).is_some())
         {
             // The sender does not know that the group is quiesced.
-            self.wake_up(context.moment);
+            role.wake_up(&server.config, context.moment);
             self.refuse_vote_for_leader(context, from, message);
-            return;
+            return Ok(());
+        }
+        if matches!(message, Message::Read { .. }) {
+            role.wake_up(&server.config, context.moment);
         }
         // Rule SA.2: if a request or response contains a term > current_term, set current_term to
         // that term and convert to follower.
         if let Some(term) = term_claimed(message)
-            && term > self.hard_state.current_term
+            && term > server.hard_state.current_term
         {
-            self.adopt_term(context, term);
+            role.adopt_term(server, context, term);
         }
-        // Rule SF.1: respond to RPCs from candidates and leaders.
-        match *message {
-            Message::PreVote { term, last_log } => self.on_pre_vote(context, from, term, last_log),
-            Message::PreVoteReply { term, granted } => {
-                self.on_pre_vote_reply(context, from, term, granted);
-            }
-            Message::RequestVote { term, last_log, .. } => {
-                self.on_request_vote(context, from, term, last_log);
-            }
-            Message::VoteReply { term, vote_granted } => {
-                self.on_vote_reply(context, from, term, vote_granted);
-            }
-            Message::Append { term, prev_log, ref runs, ref memberships, leader_commit, round } => {
-                let entries = (&**runs, &**memberships);
-                self.on_append(context, from, (term, round), prev_log, entries, leader_commit);
-            }
-            Message::AppendHeard { term, round } => self.on_append_heard(from, term, round),
-            Message::AppendStored { term, last } => {
-                self.on_append_stored(context, from, term, last);
-            }
-            Message::AppendRejected { term, round, prev_log, hint } => {
-                self.on_append_rejected(context, from, (term, round), prev_log, hint);
-            }
-            Message::InstallSnapshot { term, leader, last, ref membership } => {
-                self.on_install_snapshot(context, (from, leader), (term, last), membership);
-            }
-            Message::DelegateSnapshot { term, to, least, resume } => {
-                self.on_delegate_snapshot(context, from, (to, least), term, resume);
-            }
-            Message::RecallSnapshot { term, to } => {
-                self.on_recall_snapshot(context, from, term, to);
-            }
-            Message::DelegateReport { term, to, report } => {
-                self.on_delegate_report(context, from, (to, term), report);
-            }
-            Message::TimeoutNow { term } => self.on_timeout_now(context, from, term),
-            Message::Quiesce { term } => self.on_quiesce(from, term),
-            Message::Read { id } => {
-                self.wake_up(context.moment);
-                self.on_read(context, from, id);
-            }
-            Message::ReadReply { id, index } => self.on_read_reply(context, id, index),
-        }
+        self.dispatch(context, from, message)
     }
 
-    /// Follows `from`, which leads the current term. Returns false if this term is known to
-    /// have another leader, which only a faulty peer can cause.
-    #[inline(always)]
-    fn follow(&mut self, context: &mut Context<'_>, from: NodeId) -> bool {
-        let election_deadline = self.config.draw_election_deadline(context.moment);
-        if let RoleState::Follower(follower) = &mut self.role
-            && follower.leader == Some(from)
-        {
-            follower.heard_at = context.now();
-            follower.election_deadline = election_deadline;
-            follower.is_quiesced = false;
-            self.promise_lease(from, context.now());
-            return true;
-        }
-        self.follow_new_leader(context, from, election_deadline)
-    }
-
-    /// The same if `from` is not the known leader.
-    #[cold]
-    fn follow_new_leader(
+    /// Passes a message to its handler in the current role. A later term has already been adopted.
+    fn dispatch(
         &mut self,
         context: &mut Context<'_>,
         from: NodeId,
-        election_deadline: Time,
-    ) -> bool {
-        match &mut self.role {
-            RoleState::Follower(Follower { leader: Some(_), .. }) | RoleState::Leader(_) => {
-                context.note(|| Note::SecondLeader { term: self.hard_state.current_term, from });
-                false
+        message: &Message,
+    ) -> Result<(), StepDown> {
+        let (server, now) = (&mut self.server, context.now());
+        let current_term = server.hard_state.current_term;
+        let is_current = term_claimed(message) == Some(current_term);
+        // Rule SF.1: respond to RPCs from candidates and leaders.
+        match (&mut self.role, message) {
+            (_, &Message::RequestVote { term, last_log, .. }) => {
+                self.on_request_vote(context, from, &RequestVote { term, last_log });
             }
-            // Rule SC.6: if an AppendEntries is received from the new leader, convert to follower.
-            RoleState::Follower(_) | RoleState::PreCandidate(_) | RoleState::Candidate(_) => {
-                context
-                    .note(|| Note::Following { leader: from, term: self.hard_state.current_term });
-                let follower = Follower::of(from, context.now(), election_deadline);
-                self.change_role(context, RoleState::Follower(follower));
-                self.promise_lease(from, context.now());
-                true
+            (_, &Message::PreVote { term, last_log }) => {
+                server.on_pre_vote(context, from, &RequestVote { term, last_log });
             }
-        }
-    }
+            (
+                _,
+                &Message::Append {
+                    term,
+                    prev_log,
+                    ref runs,
+                    ref memberships,
+                    leader_commit,
+                    round,
+                },
+            ) => {
+                let request =
+                    AppendEntries { term, prev_log, runs, memberships, leader_commit, round };
+                self.on_append(context, from, &request);
+            }
+            (_, &Message::InstallSnapshot { term, leader, last, ref membership }) => {
+                let request = InstallSnapshot { term, leader, last, membership };
+                self.on_install_snapshot(context, from, &request);
+            }
+            (_, &Message::DelegateSnapshot { term, to, least, resume }) => {
+                let request = DelegateSnapshot { term, to, least, resume };
+                self.on_delegate_snapshot(context, from, &request);
+            }
 
-    /// Whether `leader` may be the leader of the current term, as far as this member knows.
-    fn accepts_leader(&self, context: &mut Context<'_>, leader: NodeId) -> bool {
-        let accepts = match &self.role {
-            RoleState::Follower(follower) => follower.leader.is_none_or(|known| known == leader),
-            RoleState::PreCandidate(_) | RoleState::Candidate(_) => true,
-            RoleState::Leader(_) => false,
-        };
-        if !accepts {
-            let term = self.hard_state.current_term;
-            context.note(|| Note::SecondLeader { term, from: leader });
+            (Follower(_) | PreCandidate(_), Message::TimeoutNow { .. }) if is_current => {
+                self.role.on_timeout_now(server, context, from);
+            }
+            (Follower(follower), Message::Quiesce { .. }) if is_current => {
+                follower.on_quiesce(from)
+            }
+            (Follower(follower), &Message::RecallSnapshot { term, to }) => {
+                follower.on_recall_snapshot(context, from, term, to);
+            }
+            (Follower(follower), &Message::ReadReply { id, index }) => {
+                follower.on_read_reply(context, id, index);
+            }
+
+            (PreCandidate(candidacy), &Message::PreVoteReply { term, granted: true }) => {
+                if term == current_term.next() && candidacy.count_pre_vote(server, from) {
+                    self.role.start_election(server, context, false);
+                }
+            }
+            (Candidate(candidacy), &Message::VoteReply { vote_granted, .. }) if is_current => {
+                if !vote_granted {
+                    candidacy.count_refusal(server, context, from);
+                } else if candidacy.count_vote(server, from) {
+                    self.role.become_leader(server, context);
+                }
+            }
+
+            (Leader(leader), &Message::AppendHeard { round, .. }) if is_current => {
+                leader.heard(from, round);
+            }
+            (Leader(leader), &Message::AppendStored { last, .. }) if is_current => {
+                leader.on_append_stored(server, context, from, last)?;
+            }
+            (Leader(leader), &Message::AppendRejected { round, prev_log, hint, .. })
+                if is_current =>
+            {
+                let reply = AppendRejected { round, prev_log, hint };
+                leader.on_append_rejected(server, context, from, &reply);
+            }
+            (Leader(leader), &Message::DelegateReport { to, report, .. }) if is_current => {
+                leader.on_snapshot_report(server, from, to, report, now);
+            }
+            (Leader(leader), &Message::Read { id }) => {
+                leader.on_read(&server.config, from, id, now)
+            }
+            (_, &Message::Read { id }) => {
+                context.send(from, Message::ReadReply { id, index: None })
+            }
+
+            // The message is of an earlier term, or for another role.
+            _ => {}
         }
-        accepts
+        Ok(())
     }
 }
 
 /// The current term of the sender, according to this message. The term of a pre-vote does not
 /// count, because no member has entered it yet.
-#[inline]
 fn term_claimed(message: &Message) -> Option<Term> {
     match *message {
         Message::RequestVote { term, .. }
@@ -181,7 +192,6 @@ const PLAUSIBLE_MAX: u64 = 1 << 62;
 
 /// Whether a correct member could have sent this message at any time. Peers are authenticated
 /// but not trusted.
-#[inline]
 fn is_well_formed(message: &Message) -> bool {
     let position = |at: &Position| at.term.0 < PLAUSIBLE_MAX && at.index.0 < PLAUSIBLE_MAX;
     let term = |term: &Term| term.0 < PLAUSIBLE_MAX;
@@ -227,7 +237,6 @@ fn is_well_formed(message: &Message) -> bool {
 }
 
 /// Whether `runs` can follow `prev` in the log of a member whose current term is `term`.
-#[inline]
 fn entries_are_valid(prev: Position, runs: &[TermRange], term: Term) -> bool {
     let mut last = prev;
     for run in runs {
@@ -241,11 +250,7 @@ fn entries_are_valid(prev: Position, runs: &[TermRange], term: Term) -> bool {
 }
 
 /// Whether the memberships are in order, belong to entries of `runs`, and have voters.
-#[inline]
 fn memberships_are_valid(runs: &[TermRange], memberships: &[MembershipEntry]) -> bool {
-    if memberships.is_empty() {
-        return true;
-    }
     let covered = |index| runs.iter().any(|run| run.covers(index));
     memberships.iter().all(|entry| covered(entry.index) && !entry.membership.voters.is_empty())
         && memberships.is_sorted_by(|one, next| one.index < next.index)

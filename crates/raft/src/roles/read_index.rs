@@ -6,11 +6,12 @@
 //! round share the next one. A round asks only as many followers as a quorum needs. It asks the
 //! others only if these do not answer soon.
 
+use crate::context::Context;
 use crate::effect::{Effect, ReadRefusal};
 use crate::membership::Membership;
 use crate::message::Message;
-use crate::raft::{Context, Raft};
-use crate::roles::{ForwardedRead, Leader, RoleState};
+use crate::roles::{Follower, ForwardedRead, Leader, RoleState};
+use crate::server_state::ServerState;
 use crate::types::{Config, Index, NodeId, ReadId, Round, Time};
 use alloc::vec::Vec;
 use core::cmp::Reverse;
@@ -123,20 +124,25 @@ impl ReadQueue {
     }
 }
 
-impl Raft {
+impl RoleState {
     /// Processes a read of the host.
-    pub(crate) fn read(&mut self, context: &mut Context<'_>, id: ReadId, deadline: Time) {
-        match &mut self.role {
-            RoleState::Leader(leader) => {
+    pub(crate) fn read(
+        &mut self,
+        config: &Config,
+        context: &mut Context<'_>,
+        id: ReadId,
+        deadline: Time,
+    ) {
+        match self {
+            Self::Leader(leader) => {
                 // With a lease, the read is answered before the next heartbeat could notice it.
                 leader.quiescence.since = context.now();
                 leader.reads.waiting.push(Read { id, requester: None, deadline });
             }
-            RoleState::Follower(follower) if follower.leader.is_some() => {
-                let deadline = deadline.min(context.now().after(self.config.election_timeout_us));
-                follower.reads.push_back(ForwardedRead { id, deadline });
-                let leader = follower.leader.expect("the guard checked it");
-                context.send(leader, Message::Read { id });
+            Self::Follower(Follower { leader: Some(leader), reads, .. }) => {
+                let deadline = deadline.min(context.now().after(config.election_timeout_us));
+                reads.push_back(ForwardedRead { id, deadline });
+                context.send(*leader, Message::Read { id });
             }
             _ => {
                 let reason = ReadRefusal::NoLeader;
@@ -144,19 +150,9 @@ impl Raft {
             }
         }
     }
+}
 
-    /// Processes a read that a follower forwarded.
-    pub(crate) fn on_read(&mut self, context: &mut Context<'_>, from: NodeId, id: ReadId) {
-        match &mut self.role {
-            RoleState::Leader(leader) => {
-                // By its own clock, the follower waits no longer than this.
-                let deadline = context.now().after(self.config.election_timeout_us);
-                leader.reads.waiting.push(Read { id, requester: Some(from), deadline });
-            }
-            _ => context.send(from, Message::ReadReply { id, index: None }),
-        }
-    }
-
+impl Follower {
     /// Processes the leader's response. Ignores it if the read has timed out.
     pub(crate) fn on_read_reply(
         &mut self,
@@ -164,59 +160,54 @@ impl Raft {
         id: ReadId,
         index: Option<Index>,
     ) {
-        let RoleState::Follower(follower) = &mut self.role else { return };
-        let Some(at) = follower.reads.iter().position(|read| read.id == id) else { return };
-        follower.reads.remove(at);
+        let Some(at) = self.reads.iter().position(|read| read.id == id) else { return };
+        self.reads.remove(at);
         match index {
             Some(index) => context.effect(Effect::ReadReady { id, index }),
             None => context.effect(Effect::ReadRefused { id, reason: ReadRefusal::NoLeader }),
         }
     }
+}
 
-    /// Answers the confirmed reads, and opens the next round if reads wait for it.
-    #[inline]
-    pub(crate) fn serve_reads(&mut self, context: &mut Context<'_>) {
-        if let RoleState::Leader(leader) = &self.role
-            && !leader.reads.is_empty()
-        {
-            self.confirm_reads(context);
-        }
+impl Leader {
+    /// Processes a read that a follower forwarded.
+    pub(crate) fn on_read(&mut self, config: &Config, from: NodeId, id: ReadId, now: Time) {
+        // By its own clock, the follower waits no longer than this.
+        let deadline = now.after(config.election_timeout_us);
+        self.reads.waiting.push(Read { id, requester: Some(from), deadline });
     }
 
-    fn confirm_reads(&mut self, context: &mut Context<'_>) {
-        let RoleState::Leader(leader) = &self.role else { return };
-        let holds_lease =
-            !leader.reads.waiting.is_empty() && self.holds_lease(leader, context.now());
-        let RoleState::Leader(leader) = &mut self.role else { return };
+    /// Answers the confirmed reads, and opens the next round if reads wait for it.
+    pub(crate) fn confirm_reads(&mut self, server: &ServerState, context: &mut Context<'_>) {
         // Before an entry of its own term is committed, a leader may not know all entries that
         // were committed before (§8).
-        let commit_index = self.hard_state.commit_index;
+        let commit_index = server.hard_state.commit_index;
         // Rule RI.1: no read before an entry of the leader's term is committed.
-        if commit_index < leader.term_start {
+        if commit_index < self.term_start {
             return;
         }
-        if holds_lease {
-            for read in leader.reads.waiting.drain(..) {
+        if !self.reads.waiting.is_empty() && self.holds_lease(server, context.now()) {
+            for read in self.reads.waiting.drain(..) {
                 read.ready(context, commit_index);
             }
         }
-        let (me, membership) = (self.config.id, self.log_terms.membership());
+        let (me, membership) = (server.config.id, server.log_terms.membership());
         loop {
-            if leader.reads.confirming.is_none() && !leader.reads.waiting.is_empty() {
-                let round = leader.open_round();
-                leader.choose_quorum(me, membership);
-                leader.reads.confirming = Some(Batch {
+            if self.reads.confirming.is_none() && !self.reads.waiting.is_empty() {
+                let round = self.open_round();
+                self.choose_quorum(me, membership);
+                self.reads.confirming = Some(Batch {
                     round,
                     read_index: commit_index,
-                    retry_at: Some(context.now().after(self.config.read_retry_us())),
-                    reads: mem::take(&mut leader.reads.waiting),
+                    retry_at: Some(context.now().after(server.config.read_retry_us())),
+                    reads: mem::take(&mut self.reads.waiting),
                 });
             }
             // Rule RI.2: a quorum must acknowledge a round that began after the read arrived.
-            let confirmed = leader.reads.confirming.take_if(|batch| {
+            let confirmed = self.reads.confirming.take_if(|batch| {
                 membership.is_quorum(|id| {
                     // This member need not ask itself whether it still leads.
-                    let progress = leader.followers.get(id);
+                    let progress = self.followers.get(id);
                     id == me || progress.is_some_and(|progress| progress.round_heard >= batch.round)
                 })
             });
@@ -225,16 +216,14 @@ impl Raft {
                 read.ready(context, batch.read_index);
             }
         }
-        if let Some(batch) = &mut leader.reads.confirming
+        if let Some(batch) = &mut self.reads.confirming
             && batch.retry_at.take_if(|at| *at <= context.now()).is_some()
         {
             let round = batch.round;
-            leader.retry_round(round, membership);
+            self.retry_round(round, membership);
         }
     }
-}
 
-impl Leader {
     /// Chooses the voters that are asked in the round just opened. Adds one voter after the
     /// other, until they are a quorum together with this member. Prefers the voters whose last
     /// missed round is the oldest and, among those, the ones that answered last.

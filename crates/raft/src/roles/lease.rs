@@ -17,19 +17,11 @@
 //!   member tells the others how long its promise lasts. A member whose promise is shorter than
 //!   the election timeout of the leader, or that makes none, does not count.
 
+use crate::context::Context;
 use crate::note::Note;
-use crate::raft::{Context, Raft};
-use crate::roles::{Leader, RoleState};
+use crate::roles::Leader;
+use crate::server_state::{LeasePromise, ServerState};
 use crate::types::{Config, Moment, NodeId, Round, Time};
-
-/// The promise of a voter to support no other candidate for a while.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct LeasePromise {
-    /// The leader that received the promise. `None` after a restart, when it is not known.
-    pub(crate) to: Option<NodeId>,
-    /// When the promise ends, by this member's clock.
-    pub(crate) until: Time,
-}
 
 impl Config {
     /// How long after a round was sent its responses count towards a lease. `None` without
@@ -41,7 +33,6 @@ impl Config {
 
     /// How long a voter supports no other candidate after it heard from a leader. On any clock
     /// within the drift bound, this time is at least an election timeout.
-    #[inline]
     pub(crate) fn abstention_us(&self) -> u64 {
         // Rule RI.4: a promise ends late by the maximum clock drift.
         self.election_timeout_us.saturating_add(self.drift_us())
@@ -58,13 +49,17 @@ impl Config {
 
     /// The same time by this member's own clock, which may drift. The host must remember it for
     /// the next start of this member ([`Raft::restore_lease_promise`]).
+    ///
+    /// [`Raft::restore_lease_promise`]: crate::Raft::restore_lease_promise
     pub fn prior_promise_us(&self) -> u64 {
         self.lease_drift_ppm.map_or(0, |_| self.abstention_us())
     }
 
     /// By how much a clock may be off after an election timeout.
     fn drift_us(&self) -> u64 {
-        self.lease_drift_ppm.map_or(0, |ppm| drift_after(self.election_timeout_us, ppm))
+        let ppm = u128::from(self.lease_drift_ppm.unwrap_or(0));
+        let drift = (u128::from(self.election_timeout_us) * ppm).div_ceil(1_000_000);
+        u64::try_from(drift).unwrap_or(u64::MAX)
     }
 
     /// The promise of a restarted voter, which may have made one to an unknown leader just
@@ -75,46 +70,18 @@ impl Config {
     }
 }
 
-/// By how much a clock that drifts by up to `ppm` millionths may be off after `span_us`.
-#[inline(never)]
-fn drift_after(span_us: u64, ppm: u32) -> u64 {
-    let drift = (u128::from(span_us) * u128::from(ppm)).div_ceil(1_000_000);
-    u64::try_from(drift).unwrap_or(u64::MAX)
-}
-
-impl Raft {
-    /// Restores a promise that this member may have made just before it stopped.
-    /// `prior_promise_us` is the [`Config::prior_promise_us`] of that time. The promise is kept
-    /// even if the configuration has changed since. Must be called before the first step.
-    pub fn restore_lease_promise(&mut self, prior_promise_us: u64, now: Time) {
-        // A member without a stored term may have made a promise, too: it answers a leader
-        // before the term is durable.
-        if prior_promise_us == 0
-            || self.log_terms.is_only_possible_leader(self.config.id, self.hard_state.commit_index)
-        {
-            return;
-        }
-        self.prior_promise_us = prior_promise_us;
-        let until = now.after(prior_promise_us);
-        let made = self.lease_promise.map_or(until, |promise| promise.until.max(until));
-        self.lease_promise = Some(LeasePromise { to: None, until: made });
-    }
-
-    /// `peer` has reported how long it supports no other candidate after it hears from this
-    /// leader.
-    pub(crate) fn promised_by(&mut self, peer: NodeId, promise_us: u64) {
+impl ServerState {
+    /// `peer` has reported how long it supports no other candidate after it hears from a leader.
+    /// Returns whether its promise is sufficient now, and was not before.
+    pub(crate) fn promised_by(&mut self, peer: NodeId, promise_us: u64) -> bool {
         if promise_us < self.config.election_timeout_us {
             self.peers_without_promise.insert(peer);
-        } else if self.peers_without_promise.remove(&peer)
-            && let RoleState::Leader(leader) = &mut self.role
-        {
-            // Its earlier responses were sent without this promise.
-            leader.lease_from = Round(leader.round.0 + 1);
+            return false;
         }
+        self.peers_without_promise.remove(&peer)
     }
 
     /// `leader` was heard from, so this member supports no other candidate for a while.
-    #[inline]
     pub(crate) fn promise_lease(&mut self, leader: NodeId, now: Time) {
         if self.config.lease_drift_ppm.is_some() {
             let mut until = now.after(self.config.abstention_us());
@@ -136,46 +103,45 @@ impl Raft {
         (promise.to != Some(candidate) && now < promise.until).then_some(promise.until)
     }
 
-    /// Whether this leader may answer reads without asking other members.
-    pub(crate) fn holds_lease(&self, leader: &Leader, now: Time) -> bool {
-        let Some(lease_us) = self.config.lease_us() else { return false };
-        let heard = |id| {
-            leader.followers.get(id).is_some_and(|progress| {
-                // Rule RI.5: only voters with a sufficiently long promise count towards a lease.
-                !self.peers_without_promise.contains(&id)
-                    && progress.round_heard > Round(0)
-                    && progress.round_heard >= leader.lease_from
-                    && now.since(progress.heard_at) < lease_us
-            })
-        };
-        !leader.lease_forfeited
-            && leader.transfer.is_none()
-            && self.log_terms.membership().is_quorum(|id| id == self.config.id || heard(id))
-    }
-
-    /// Whether this member leads and may, at `now` by its own clock, answer reads without
-    /// asking other members. This is for checks. To read, call [`step`](Self::step) with
-    /// [`Input::Read`](crate::Input::Read).
-    pub fn has_lease(&self, now: Time) -> bool {
-        match &self.role {
-            RoleState::Leader(leader) => self.holds_lease(leader, now),
-            _ => false,
-        }
-    }
-
-    /// The process was suspended for a while, and it is not known what its clock did meanwhile.
-    /// If the clock stood still, responses from before must not count towards a lease. If it
-    /// jumped ahead, the promise of this member must begin again.
-    pub(crate) fn paused(&mut self, context: &mut Context<'_>) {
+    /// The process was suspended for a while. Its clock may have jumped ahead, so the promise of
+    /// this member begins again.
+    pub(crate) fn renew_lease_promise(&mut self, context: &mut Context<'_>) {
         if let Some(promise) = &mut self.lease_promise {
             let promise_us = self.config.abstention_us().max(self.prior_promise_us);
             promise.until = context.now().after(promise_us);
             context.note(|| Note::LeasePromiseRenewed);
         }
-        if let RoleState::Leader(leader) = &mut self.role {
-            leader.lease_from = Round(leader.round.0 + 1);
-            leader.heartbeat_due = context.now();
-            context.note(|| Note::LeaseDropped);
-        }
+    }
+}
+
+impl Leader {
+    /// Whether this leader may answer reads without asking other members.
+    pub(crate) fn holds_lease(&self, server: &ServerState, now: Time) -> bool {
+        let Some(lease_us) = server.config.lease_us() else { return false };
+        let heard = |id| {
+            self.followers.get(id).is_some_and(|progress| {
+                // Rule RI.5: only voters with a sufficiently long promise count towards a lease.
+                !server.peers_without_promise.contains(&id)
+                    && progress.round_heard > Round(0)
+                    && progress.round_heard >= self.lease_from
+                    && now.since(progress.heard_at) < lease_us
+            })
+        };
+        !self.lease_forfeited
+            && self.transfer.is_none()
+            && server.log_terms.membership().is_quorum(|id| id == server.config.id || heard(id))
+    }
+
+    /// The responses to the rounds so far no longer count towards a lease.
+    pub(crate) fn drop_lease(&mut self) {
+        self.lease_from = Round(self.round.0 + 1);
+    }
+
+    /// The process was suspended for a while. Its clock may have stood still, so responses from
+    /// before must not count towards a lease.
+    pub(crate) fn paused(&mut self, context: &mut Context<'_>) {
+        self.drop_lease();
+        self.heartbeat_due = context.now();
+        context.note(|| Note::LeaseDropped);
     }
 }
