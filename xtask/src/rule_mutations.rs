@@ -117,9 +117,13 @@ pub(crate) fn run(workspace: &Workspace, only: &[&str]) -> Result<Findings, Fail
     let copy = Copy::new(workspace)?;
     println!("{:6} {:62} {:10} mutated", "rule", "test", "unmutated");
     let (mut detected, mut tried) = (0, 0);
+    // The unmutated tests run first, because they can share one build.
+    let mut chosen = Vec::new();
     for rule in paper.rules.iter().filter(|it| only.is_empty() || only.contains(&it.id.as_str())) {
         let Some(test) = NamedTest::of(&paper, rule) else { continue };
-        let unmutated = copy.test(&test)?;
+        chosen.push((rule, copy.test(&test)?, test));
+    }
+    for (rule, unmutated, test) in chosen {
         let mut row = format!("{:6} {:62} {:10}", rule.id, rule.test, unmutated.word());
         if unmutated != Verdict::Passed {
             findings.push(format!("rule {}: `{}` must pass unmutated", rule.id, rule.test));
@@ -247,6 +251,8 @@ impl Copy {
             .env("CARGO_TARGET_DIR", &self.target)
             .env("CARGO_PROFILE_TEST_OPT_LEVEL", opt_level)
             .env("CARGO_PROFILE_DEV_OPT_LEVEL", opt_level)
+            .env("CARGO_PROFILE_DEV_DEBUG", "false")
+            .env("CARGO_INCREMENTAL", "1")
             // A mutation may leave code unused.
             .env("RUSTFLAGS", "-Awarnings")
             .stderr(Stdio::inherit())
