@@ -1,6 +1,6 @@
-//! The actions of a search: the events that lead from one state of a group to the next.
+//! The actions of a search: the events that lead from one state of a cluster to the next.
 
-/// An event in a group. Members are numbered from 0. Messages and permissions are identified by
+/// An event in a cluster. Members are numbered from 0. Messages and permissions are identified by
 /// their position in the state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Action {

@@ -20,13 +20,14 @@ mod steps;
 
 use crate::action::Action;
 use crate::bounds::Bounds;
-use crate::cache::Outcome;
-use crate::fingerprint::ByFingerprint;
+use crate::cache::StepOutcome;
+use crate::envelope::{Envelope, member_index};
+use crate::fingerprint::{ByFingerprint, Shared};
 use crate::history::History;
 use crate::invariants;
-use crate::member::Member;
+use crate::member::HostedMember;
 use crate::search::{Counterexample, Limits, Report, Step};
-use crate::state::{Envelope, Shared, State, member_index};
+use crate::state::State;
 use crate::symmetry::Symmetry;
 use crate::violation::{Check, Violation, catch};
 use maximal::{Added, Extent, MaximalStates};
@@ -45,7 +46,7 @@ pub(crate) const MEMBERS_MAX: usize = 4;
 ///
 /// # Panics
 ///
-/// If the group has more than four members.
+/// If the cluster has more than four members.
 pub fn search_deep(start: &State, limits: Limits<'_>) -> Report {
     let start = start.clone().with_crashes_ruled_out();
     let mut search = DeepSearch::new(&start);
@@ -71,7 +72,7 @@ struct DeepSearch<'a> {
     symmetry: Symmetry,
     report: Report,
 
-    members: Interned<Member>,
+    members: Interned<HostedMember>,
     traits: Vec<Traits>,
     /// The actions of each member that concern no other member.
     own: Vec<Box<[Action]>>,
@@ -96,7 +97,7 @@ struct DeepSearch<'a> {
     steps: ByFingerprint<u32>,
     outcomes: Vec<PackedOutcome>,
     sent: Vec<u32>,
-    recorded: Vec<Rc<Outcome>>,
+    recorded: Vec<Rc<StepOutcome>>,
     situations: Vec<&'static str>,
     history_after: ByFingerprint<u32>,
     inbox_with: ByFingerprint<u32>,
@@ -114,7 +115,7 @@ struct DeepSearch<'a> {
 impl<'a> DeepSearch<'a> {
     fn new(start: &'a State) -> Self {
         assert!(start.members.len() <= MEMBERS_MAX, "a deep search has at most 4 members");
-        let has_new_disk = |member: &Shared<Member>| member.value.disk.replacement.is_some();
+        let has_new_disk = |member: &Shared<HostedMember>| member.value.disk.replacement.is_some();
         let mut symmetry = Symmetry::of(start);
         let report = Report { symmetry: symmetry.size(), ..Report::default() };
         let mut histories = Interned::default();

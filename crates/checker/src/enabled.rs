@@ -2,10 +2,12 @@
 
 use crate::action::Action;
 use crate::bounds::Bounds;
-use crate::member::Member;
+use crate::envelope::{Envelope, member_index, node_id};
+use crate::member::HostedMember;
+use crate::mutation::Mutation;
 use crate::rules::Rules;
-use crate::state::{Envelope, State, member_index};
-use driftless_raft::Role;
+use crate::state::State;
+use driftless_raft::{Change, Position, Role, Ticket};
 
 impl State {
     /// The actions that are possible within the bounds, in a fixed order.
@@ -50,11 +52,11 @@ impl Rules {
         &self,
         id: usize,
         size: usize,
-        member: &Member,
+        member: &HostedMember,
         budget: &Bounds,
     ) -> Vec<Action> {
         let mut actions = Vec::new();
-        let Member { raft, disk, writes, snapshot_stored, snapshot_begun, .. } = member;
+        let HostedMember { raft, disk, writes, snapshot_stored, snapshot_begun, .. } = member;
         let leads = raft.role() == Role::Leader;
         let has_room = budget.log_max == 0 || raft.last().index.0 < budget.log_max;
         let is_due =
@@ -107,5 +109,63 @@ impl Rules {
         actions.push(Action::LoseDisk(id));
         actions.retain(|&action| budget.allows(action));
         actions
+    }
+}
+
+impl Rules {
+    /// Whether all disks in a membership change exist already.
+    pub(crate) fn names_known_disks<'a>(
+        &self,
+        change: usize,
+        member: impl Fn(usize) -> &'a HostedMember,
+    ) -> bool {
+        self.changes[change].iter().all(|change| match change {
+            Change::Readmit { id, incarnation } => {
+                member(member_index(*id)).disk.replacement == Some(*incarnation)
+            }
+            _ => true,
+        })
+    }
+
+    /// Whether sender and receiver accept the link between them: the node's handshake
+    /// refuses a member with a new disk until the membership names that disk.
+    pub(crate) fn accepts_link<'a>(
+        &self,
+        envelope: &Envelope,
+        member: impl Fn(usize) -> &'a HostedMember,
+    ) -> bool {
+        if self.mutation == Some(Mutation::VotesWithoutMemory) {
+            return true;
+        }
+        let (from, to) = (member_index(envelope.from), member_index(envelope.to));
+        let knows = |knower: usize, other: usize| {
+            let disk = member(other).disk.replacement;
+            let known = member(knower).raft.membership().readmitted.get(&node_id(other));
+            disk.is_none() || known == disk.as_ref()
+        };
+        // A member with a new disk learns from the other end that it is accepted.
+        let accepts =
+            |one: usize, other: usize| member(one).disk.replacement.is_some() || knows(one, other);
+        accepts(to, from) && accepts(from, to)
+    }
+
+    /// The last entry that a member may remove from its log, because its durable snapshot covers
+    /// it.
+    pub(crate) fn compactable(&self, member: &HostedMember) -> Option<Position> {
+        let HostedMember { raft, disk, snapshot_stored, snapshot_begun, .. } = member;
+        let early = snapshot_begun.filter(|_| self.mutation == Some(Mutation::PurgesEarly));
+        let covered = early.unwrap_or(*snapshot_stored);
+        let is_new = covered > disk.trail.base() && disk.trail.contains(covered);
+        (is_new && covered.index <= raft.last_applied()).then_some(covered)
+    }
+
+    /// The ticket of a member's newest write, if [`Mutation::CompletesOutOfOrder`] reports it
+    /// as durable before the older ones.
+    pub(crate) fn completed_early(&self, member: &HostedMember) -> Option<Ticket> {
+        let HostedMember { raft, writes, .. } = member;
+        let is_early = self.mutation == Some(Mutation::CompletesOutOfOrder)
+            && writes.len() > 1
+            && !raft.is_durable();
+        writes.back().filter(|_| is_early).map(|newest| newest.ticket)
     }
 }

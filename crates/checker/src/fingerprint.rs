@@ -1,8 +1,29 @@
 //! 64-bit fingerprints, and the collections that use them as keys.
 
 use std::collections;
-use std::hash::{BuildHasherDefault, Hasher};
+use std::hash::{BuildHasherDefault, DefaultHasher, Hash, Hasher};
 use std::mem;
+use std::sync::Arc;
+
+/// A part that many states share, with its hash.
+#[derive(Clone, Debug)]
+pub(crate) struct Shared<T> {
+    pub(crate) value: Arc<T>,
+    pub(crate) hash: u64,
+}
+
+impl<T: Hash> Shared<T> {
+    pub(crate) fn new(value: T) -> Self {
+        let hash = hash_of(&value);
+        Self { value: Arc::new(value), hash }
+    }
+}
+
+pub(crate) fn hash_of(value: &impl Hash) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    value.hash(&mut hasher);
+    hasher.finish()
+}
 
 /// A map from fingerprints. It is never iterated, so its order does not matter.
 #[expect(clippy::disallowed_types, reason = "it is never iterated")]

@@ -2,10 +2,11 @@
 //! four bytes for each member, each message and the history. Each distinct part is stored once.
 
 use crate::bounds::Bounds;
-use crate::fingerprint::ByFingerprint;
+use crate::envelope::Envelope;
+use crate::fingerprint::{ByFingerprint, Shared};
 use crate::history::History;
-use crate::member::Member;
-use crate::state::{Envelope, Shared, State};
+use crate::member::HostedMember;
+use crate::state::State;
 
 /// The distinct parts of one kind.
 struct Interned<T> {
@@ -31,7 +32,7 @@ impl<T: Clone> Interned<T> {
 /// The states at one depth of a search.
 #[derive(Default)]
 pub(crate) struct Frontier {
-    members: Interned<Member>,
+    members: Interned<HostedMember>,
     network: Interned<Envelope>,
     histories: Interned<History>,
     bounds: Vec<Bounds>,

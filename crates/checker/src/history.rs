@@ -20,7 +20,7 @@ pub(crate) struct History {
     promised: BTreeMap<NodeId, (Term, Option<NodeId>)>,
     /// The terms of the initial entries.
     first_terms: BTreeSet<Term>,
-    /// The first membership of the group, and those that were appended.
+    /// The first membership of the cluster, and those that were appended.
     pub(crate) memberships: BTreeMap<Position, Membership>,
     /// The number of entries that were committed when each read was requested.
     reads: BTreeMap<ReadId, usize>,

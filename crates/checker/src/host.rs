@@ -1,12 +1,14 @@
 //! The host of a member. It executes the effects of a step on the disk and on the network.
 
 use crate::action::Action;
-use crate::cache::{LocalStep, Observation, Outcome};
-use crate::coverage::situations as at;
+use crate::cache::{LocalStep, Observation, StepOutcome};
+use crate::envelope::{Envelope, member_index, node_id};
+use crate::fingerprint::Shared;
 use crate::history::{Promise, holds};
-use crate::member::{Member, Permit};
+use crate::member::{HostedMember, Permit};
 use crate::mutation::{self, Mutation};
-use crate::state::{Envelope, Shared, State, member_index, node_id};
+use crate::situations as at;
+use crate::state::State;
 use crate::violation::{Check, Violation, ensure};
 use driftless_raft::{
     Effect, Effects, Index, Input, MembershipEntry, Message, Moment, NodeId, Persist, Role,
@@ -26,7 +28,7 @@ struct StepResults {
 
 impl State {
     /// Computes a step of one member. The algorithm itself runs here.
-    pub(crate) fn compute(&self, id: usize, step: LocalStep) -> Result<Outcome, Violation> {
+    pub(crate) fn compute(&self, id: usize, step: LocalStep) -> Result<StepOutcome, Violation> {
         let mut member = (*self.members[id].value).clone();
         let mut results = StepResults::default();
         let input = match step {
@@ -73,7 +75,7 @@ impl State {
             sent.extend(self.post(id, to, message, &mut results.situations));
         }
         let StepResults { observations, situations, .. } = results;
-        Ok(Outcome { member: Shared::new(member), observations, sent, situations })
+        Ok(StepOutcome { member: Shared::new(member), observations, sent, situations })
     }
 
     /// Sends a message, if it can arrive.
@@ -104,7 +106,7 @@ impl State {
     fn begin(
         &self,
         id: usize,
-        member: &mut Member,
+        member: &mut HostedMember,
         action: Action,
         results: &mut StepResults,
     ) -> Result<Option<Input>, Violation> {
@@ -176,7 +178,7 @@ impl State {
     fn crash(
         &self,
         id: usize,
-        member: &mut Member,
+        member: &mut HostedMember,
         writes: usize,
         results: &mut StepResults,
     ) -> Check {
@@ -187,7 +189,7 @@ impl State {
             results.situations.push(at::WRITE_LOST);
         }
         let (disk, snapshot_stored) = (member.disk.clone(), member.snapshot_stored);
-        *member = Member::new(self.rules.start(id, &disk), disk);
+        *member = HostedMember::new(self.rules.start(id, &disk), disk);
         member.snapshot_stored = snapshot_stored;
         self.rules.enforce(is_compacted_to_snapshot(member))?;
         // Without a mutation, every promise was on disk when it was made.
@@ -198,7 +200,12 @@ impl State {
         Ok(())
     }
 
-    fn carry_out(&self, member: &mut Member, effect: Effect, results: &mut StepResults) -> Check {
+    fn carry_out(
+        &self,
+        member: &mut HostedMember,
+        effect: Effect,
+        results: &mut StepResults,
+    ) -> Check {
         match effect {
             Effect::Persist(persist) => self.write(member, persist, results),
             Effect::Send { to, message } => results.sent.push((to, message)),
@@ -214,7 +221,7 @@ impl State {
             Effect::SendSnapshot { to, term, leader, least, .. } => {
                 results.situations.push("a snapshot is sent");
                 if self.rules.mutation != Some(Mutation::NeverSendsSnapshot) {
-                    self.send_snapshot(member, (to, term, leader), least, results);
+                    self.send_snapshot(member, to, term, leader, least, results);
                 }
             }
             Effect::Accept { .. } => results.situations.push(at::PROPOSED),
@@ -246,7 +253,7 @@ impl State {
         Ok(())
     }
 
-    fn write(&self, member: &mut Member, mut persist: Persist, results: &mut StepResults) {
+    fn write(&self, member: &mut HostedMember, mut persist: Persist, results: &mut StepResults) {
         self.narrate(|| format!("S{} writes {persist}", member.raft.id()));
         let appended = |entry: &MembershipEntry| {
             let position = member.raft.log_terms().position_at(entry.index);
@@ -272,8 +279,10 @@ impl State {
 
     fn send_snapshot(
         &self,
-        member: &Member,
-        (to, term, leader): (NodeId, Term, NodeId),
+        member: &HostedMember,
+        to: NodeId,
+        term: Term,
+        leader: NodeId,
         least: Index,
         results: &mut StepResults,
     ) {
@@ -303,7 +312,12 @@ impl State {
 
 /// Uses a permission to send entries, if they are still in the log. Each message carries one
 /// entry, so that entries can arrive in any order.
-fn send_entries(member: &mut Member, to: NodeId, at: usize, results: &mut StepResults) -> Input {
+fn send_entries(
+    member: &mut HostedMember,
+    to: NodeId,
+    at: usize,
+    results: &mut StepResults,
+) -> Input {
     let permits = member.permits.get_mut(&to).expect("the algorithm gave a permission");
     let Permit { term, prev, leader_commit, round } = permits.remove(at);
     if permits.is_empty() {
@@ -321,7 +335,7 @@ fn send_entries(member: &mut Member, to: NodeId, at: usize, results: &mut StepRe
     Input::Sent { to, term, last, bytes: 1 }
 }
 
-fn is_applicable(member: &Member, through: Index) -> Check {
+fn is_applicable(member: &HostedMember, through: Index) -> Check {
     let applied = member.raft.log_terms().position_at(through);
     ensure!(
         applied.is_some_and(|applied| holds(&member.disk.trail, applied)),
@@ -332,8 +346,8 @@ fn is_applicable(member: &Member, through: Index) -> Check {
     Ok(())
 }
 
-fn is_compacted_to_snapshot(member: &Member) -> Check {
-    let Member { raft, disk, snapshot_stored, .. } = member;
+fn is_compacted_to_snapshot(member: &HostedMember) -> Check {
+    let HostedMember { raft, disk, snapshot_stored, .. } = member;
     ensure!(
         disk.trail.base() <= *snapshot_stored,
         CompactedIsInSnapshot,

@@ -1,14 +1,14 @@
 //! Messages that can no longer have an effect. A search treats them as lost. This leaves out only
 //! states that differ from others in nothing but such messages.
 
-use crate::member::Member;
-use crate::state::Envelope;
+use crate::envelope::Envelope;
+use crate::member::HostedMember;
 use driftless_raft::progress::{Delivery, Flow, Progress};
 use driftless_raft::{Message, NodeId, Raft, Role, Term};
 
 /// Whether the receiver ignores this message, now and after any crash, or could only reject it
 /// because its term has passed.
-pub(crate) fn is_ignored(envelope: &Envelope, receiver: &Member) -> bool {
+pub(crate) fn is_ignored(envelope: &Envelope, receiver: &HostedMember) -> bool {
     let raft = &receiver.raft;
     // The state that the receiver cannot lose: the state on its disk, or all of it if it cannot
     // crash any more.

@@ -1,5 +1,5 @@
-//! A model checker for the Raft algorithm: it visits every state that a small group can reach, and
-//! checks the invariants.
+//! A model checker for the Raft algorithm: it visits every state that a small cluster can reach,
+//! and checks the invariants.
 //!
 //! It runs the algorithm's own code, [`driftless_raft`], not a model of it. Messages arrive in any
 //! order or never, writes become durable late, and members crash at any moment. The search is
@@ -54,6 +54,7 @@ mod cache;
 mod coverage;
 mod deep;
 mod enabled;
+mod envelope;
 mod fingerprint;
 mod frontier;
 mod history;
@@ -67,21 +68,24 @@ mod rules;
 mod scenes;
 mod search;
 mod setup;
+pub mod situations;
 mod state;
 mod story;
 #[cfg(test)]
 mod suites;
 mod symmetry;
+mod transition;
 mod violation;
 
 pub use action::Action;
 pub use bounds::Bounds;
-pub use coverage::{Coverage, situations};
+pub use coverage::Coverage;
 pub use deep::search_deep;
+pub use envelope::Envelope;
 pub use mutation::{Mutation, step};
 pub use replay::{ReplayError, replay};
 pub use rules::{ClockStep, Rules};
 pub use search::{Counterexample, Limits, Report, Step, search};
 pub use setup::{disk, empty_disk};
-pub use state::{Envelope, NEW_DISK, State};
+pub use state::{NEW_DISK, State};
 pub use violation::{Invariant, Violation};

@@ -1,7 +1,7 @@
 //! A member, its disk and the writes in flight to it.
 
-use crate::coverage::situations::{INSTALLED, TRUNCATED};
 use crate::rules::Rules;
+use crate::situations::{INSTALLED, TRUNCATED};
 use crate::violation::{Violation, ensure};
 use driftless_raft::{
     HardState, Index, NodeId, Persist, Position, Raft, Restored, Role, Round, Source, Term, Ticket,
@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 /// A member and its disk.
 #[derive(Clone, Debug, Hash)]
-pub(crate) struct Member {
+pub(crate) struct HostedMember {
     pub(crate) raft: Raft,
     pub(crate) disk: Restored,
     /// Records in flight, oldest first.
@@ -37,7 +37,7 @@ pub(crate) struct Permit {
     pub(crate) round: Round,
 }
 
-impl Member {
+impl HostedMember {
     pub(crate) fn new(raft: Raft, disk: Restored) -> Self {
         let snapshot_stored = disk.trail.base();
         Self {

@@ -3,41 +3,33 @@
 use crate::action::Action;
 use crate::bounds::Bounds;
 use crate::coverage::Coverage;
+use crate::envelope::{Envelope, member_index, node_id};
+use crate::fingerprint::Shared;
 use crate::invariants;
 use crate::rules::Rules;
 use crate::setup::{disk, empty_disk};
-use crate::state::{Envelope, Shared, State, member_index, node_id};
+use crate::state::State;
 use crate::story::sent;
 use crate::violation::{Violation, catch};
 use driftless_raft::{
     Change, Index, Input, Membership, MembershipEntry, NodeId, Restored, TermRange,
 };
 use std::collections::BTreeMap;
-use std::fmt;
 
 /// Why a replay ended before the end of the story.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ReplayError {
     /// An invariant does not hold.
+    #[error("{0}")]
     Violation(Violation),
     /// This line is not possible here: the members have behaved differently.
+    #[error("the run differs from the story at: {0}")]
     Impossible(String),
     /// This line does not have the format of a search.
+    #[error("not a line of a counterexample: {0}")]
     Malformed(String),
 }
-
-impl fmt::Display for ReplayError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Violation(violation) => violation.fmt(f),
-            Self::Impossible(line) => write!(f, "the run differs from the story at: {line}"),
-            Self::Malformed(line) => write!(f, "not a line of a counterexample: {line}"),
-        }
-    }
-}
-
-impl std::error::Error for ReplayError {}
 
 impl From<Violation> for ReplayError {
     fn from(violation: Violation) -> Self {

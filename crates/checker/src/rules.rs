@@ -2,11 +2,10 @@
 //! environment, and the mutation of the algorithm.
 
 use crate::bounds::Bounds;
-use crate::member::Member;
+use crate::envelope::node_id;
 use crate::mutation::Mutation;
-use crate::state::{Envelope, member_index, node_id};
 use crate::violation::{Check, Invariant};
-use driftless_raft::{Change, Config, Moment, Position, Raft, Restored, Ticket, Time};
+use driftless_raft::{Change, Config, Moment, Raft, Restored, Time};
 
 /// The clocks in one step of real time: by how much each member's clock advances, and which
 /// member was suspended meanwhile, if one was.
@@ -51,12 +50,12 @@ pub struct Rules {
     pub late_sends: bool,
     /// Whether a member may apply entries later than the algorithm permits it to.
     pub late_applies: bool,
-    /// Whether to check the entries that witnesses store. Only for groups with at most two data
+    /// Whether to check the entries that witnesses store. Only for clusters with at most two data
     /// members: in larger ones, an entry that only one of them stores may be truncated later.
     pub witness_in_sync: bool,
 }
 
-/// The election timeout of a group that has clocks, in microseconds.
+/// The election timeout of a cluster that has clocks, in microseconds.
 const ELECTION_TIMEOUT_US: u64 = 4;
 
 impl Rules {
@@ -112,61 +111,5 @@ impl Rules {
     /// irrelevant to the algorithm could be relevant to the mutation.
     pub(crate) fn is_crash_free(&self, remaining: &Bounds) -> bool {
         remaining.crashes == 0 && remaining.lost_disks == 0 && self.mutation.is_none()
-    }
-
-    /// Whether all disks in a membership change exist already.
-    pub(crate) fn names_known_disks<'a>(
-        &self,
-        change: usize,
-        member: impl Fn(usize) -> &'a Member,
-    ) -> bool {
-        self.changes[change].iter().all(|change| match change {
-            Change::Readmit { id, incarnation } => {
-                member(member_index(*id)).disk.replacement == Some(*incarnation)
-            }
-            _ => true,
-        })
-    }
-
-    /// Whether sender and receiver accept the link between them: the node's handshake
-    /// refuses a member with a new disk until the membership names that disk.
-    pub(crate) fn accepts_link<'a>(
-        &self,
-        envelope: &Envelope,
-        member: impl Fn(usize) -> &'a Member,
-    ) -> bool {
-        if self.mutation == Some(Mutation::VotesWithoutMemory) {
-            return true;
-        }
-        let (from, to) = (member_index(envelope.from), member_index(envelope.to));
-        let knows = |knower: usize, other: usize| {
-            let disk = member(other).disk.replacement;
-            let known = member(knower).raft.membership().readmitted.get(&node_id(other));
-            disk.is_none() || known == disk.as_ref()
-        };
-        // A member with a new disk learns from the other end that it is accepted.
-        let accepts =
-            |one: usize, other: usize| member(one).disk.replacement.is_some() || knows(one, other);
-        accepts(to, from) && accepts(from, to)
-    }
-
-    /// The last entry that a member may remove from its log, because its durable snapshot covers
-    /// it.
-    pub(crate) fn compactable(&self, member: &Member) -> Option<Position> {
-        let Member { raft, disk, snapshot_stored, snapshot_begun, .. } = member;
-        let early = snapshot_begun.filter(|_| self.mutation == Some(Mutation::PurgesEarly));
-        let covered = early.unwrap_or(*snapshot_stored);
-        let is_new = covered > disk.trail.base() && disk.trail.contains(covered);
-        (is_new && covered.index <= raft.last_applied()).then_some(covered)
-    }
-
-    /// The ticket of a member's newest write, if [`Mutation::CompletesOutOfOrder`] reports it
-    /// as durable before the older ones.
-    pub(crate) fn completed_early(&self, member: &Member) -> Option<Ticket> {
-        let Member { raft, writes, .. } = member;
-        let is_early = self.mutation == Some(Mutation::CompletesOutOfOrder)
-            && writes.len() > 1
-            && !raft.is_durable();
-        writes.back().filter(|_| is_early).map(|newest| newest.ticket)
     }
 }

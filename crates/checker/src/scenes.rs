@@ -13,7 +13,7 @@ use crate::state::State;
 use membership::{remove, with_changes};
 
 impl Mutation {
-    /// A small group with this mutation, in which a search finds what it violates. The two
+    /// A small cluster with this mutation, in which a search finds what it violates. The two
     /// mutations with number 36 violate nothing there: no snapshot is ever installed.
     pub fn scene(self) -> State {
         let elections = |term_max, elections| Bounds { term_max, elections, ..Bounds::NOTHING };

@@ -1,12 +1,14 @@
-//! Initial states: a group with given disks, and the actions before the search.
+//! Initial states: a cluster with given disks, and the actions before the search.
 
 use crate::action::Action;
 use crate::bounds::Bounds;
+use crate::envelope::{Envelope, node_id};
+use crate::fingerprint::Shared;
 use crate::history::History;
-use crate::member::Member;
+use crate::member::HostedMember;
 use crate::mutation::Mutation;
 use crate::rules::Rules;
-use crate::state::{Envelope, Shared, State, node_id};
+use crate::state::State;
 use crate::story;
 use driftless_raft::{LogTerms, Membership, Message, NodeId, Restored, Term, TermRange};
 use std::rc::Rc;
@@ -23,13 +25,13 @@ pub fn disk(membership: &Membership, term: u64, vote: Option<u64>, log: &[TermRa
     disk
 }
 
-/// The disk of a process that does not belong to a group yet.
+/// The disk of a process that does not belong to a cluster yet.
 pub fn empty_disk() -> Restored {
     Restored { trail: LogTerms::of(Membership::default()), ..Restored::default() }
 }
 
 impl State {
-    /// A group of members with these disks, in which no entry is known to be committed.
+    /// A cluster of members with these disks, in which no entry is known to be committed.
     pub fn new(disks: Vec<Restored>, bounds: Bounds, rules: Rules) -> Self {
         let mut history = History::default();
         let mut members = Vec::new();
@@ -37,7 +39,7 @@ impl State {
         for (id, disk) in disks.into_iter().enumerate() {
             history.start(node_id(id), &disk);
             let raft = rules.start(id, &disk);
-            members.push(Shared::new(Member::new(raft, disk)));
+            members.push(Shared::new(HostedMember::new(raft, disk)));
         }
         Self {
             members,
@@ -50,13 +52,13 @@ impl State {
         }
     }
 
-    /// A group of `voters`, and `others` that may be added to it. S1 leads term 1, and all
+    /// A cluster of `voters`, and `others` that may be added to it. S1 leads term 1, and all
     /// voters know that its first entry is committed.
     pub fn with_leader(voters: usize, others: usize, bounds: Bounds, rules: Rules) -> Self {
         Self::with_leader_by(voters, others, bounds, rules, Self::settled)
     }
 
-    /// The same group, in which all voters voted for S1. So its followers are equal, and a
+    /// The same cluster, in which all voters voted for S1. So its followers are equal, and a
     /// search can treat them as interchangeable.
     pub fn with_leader_by_all(voters: usize, others: usize, bounds: Bounds, rules: Rules) -> Self {
         Self::with_leader_by(voters, others, bounds, rules, |state| {

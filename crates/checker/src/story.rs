@@ -3,9 +3,10 @@
 
 use crate::action::Action;
 use crate::cache::Cache;
+use crate::envelope::{Envelope, node_id};
 use crate::rules::Rules;
 use crate::search::{Counterexample, Step};
-use crate::state::{Envelope, NEW_DISK, State, node_id};
+use crate::state::{NEW_DISK, State};
 use driftless_raft::{Change, Effects, Index, Restored};
 use std::cell::RefCell;
 use std::fmt::Write as _;

@@ -7,9 +7,9 @@
 //! fingerprint of a part is that of its `Debug` text with the names replaced, so that no field can
 //! be forgotten. Each distinct part is read once.
 
-use crate::fingerprint::{ByFingerprint, mix};
+use crate::fingerprint::{ByFingerprint, Shared, hash_of, mix};
 use crate::rules::Rules;
-use crate::state::{Shared, State, hash_of};
+use crate::state::State;
 use driftless_raft::NodeId;
 use std::fmt::{Debug, Write as _};
 use std::hash::Hash;

@@ -1,6 +1,5 @@
 //! The properties that a search checks, and how it reports that one does not hold.
 
-use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 /// A property that holds in every state and every step of the algorithm.
@@ -59,21 +58,14 @@ impl Invariant {
 }
 
 /// An invariant that does not hold.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{invariant:?}: {details}")]
 pub struct Violation {
     /// The invariant.
     pub invariant: Invariant,
     /// The members and entries concerned.
     pub details: String,
 }
-
-impl fmt::Display for Violation {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:?}: {}", self.invariant, self.details)
-    }
-}
-
-impl std::error::Error for Violation {}
 
 /// The result of a check.
 pub(crate) type Check = Result<(), Violation>;

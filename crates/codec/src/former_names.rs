@@ -5,17 +5,21 @@ use crate::peer_address::PeerAddress;
 use crate::repair_reply::RepairReply;
 
 /// The former name of [`PeerAddress`].
+#[doc(hidden)]
 #[deprecated(note = "renamed to `PeerAddress`")]
 pub type Contact = PeerAddress;
 
 /// The former name of [`RepairReply`].
+#[doc(hidden)]
 #[deprecated(note = "renamed to `RepairReply`")]
 pub type Given = RepairReply;
 
 /// The former name of [`BootHistory`].
+#[doc(hidden)]
 #[deprecated(note = "renamed to `BootHistory`")]
 pub type Lives = BootHistory;
 
 /// The former name of [`DiskOrigin`].
+#[doc(hidden)]
 #[deprecated(note = "renamed to `DiskOrigin`")]
 pub type Standing = DiskOrigin;

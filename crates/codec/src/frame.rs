@@ -14,6 +14,7 @@
 //! for it.
 
 pub use crate::append::AppendHead;
+#[doc(hidden)]
 #[allow(deprecated)]
 pub use crate::former_names::{Given, Lives, Standing};
 pub use crate::hello::{BootHistory, DiskId, DiskOrigin, Hello, HelloRefusal, HelloReply, Setup};
@@ -28,7 +29,6 @@ use driftless_raft::{
     Change, ChangeRefusal, Index, Membership, Message, NodeId, Position, Round, Term,
 };
 use std::collections::BTreeMap;
-use std::fmt;
 
 /// The frame format of this program.
 pub const FRAME_VERSION: u8 = 1;
@@ -42,39 +42,27 @@ pub const FRAME_BYTES_MAX: usize = 1 << 29;
 pub const FIRST_FRAME_BYTES_MAX: usize = 16 << 20;
 
 /// Why bytes are not a valid frame.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum FrameError {
     /// The claimed length is below the header's or above [`FRAME_BYTES_MAX`].
+    #[error(
+        "a frame of {0} bytes (allowed: {HEADER_BYTES} to {FRAME_BYTES_MAX}); is this a peer's \
+         port?"
+    )]
     Length(usize),
     /// The checksum does not match: the frame was damaged, or the data is not a frame.
+    #[error("a frame's checksum does not match")]
     Checksum,
     /// The frame has another format version.
+    #[error(
+        "a frame has format version {0}, this program uses {FRAME_VERSION}: run matching versions"
+    )]
     Version(u8),
     /// The body is invalid for its kind.
+    #[error("a frame's body is invalid: {0}")]
     Body(DecodeError),
 }
-
-impl fmt::Display for FrameError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Length(length) => write!(
-                f,
-                "a frame of {length} bytes (allowed: {HEADER_BYTES} to {FRAME_BYTES_MAX}); is \
-                 this a peer's port?"
-            ),
-            Self::Checksum => f.write_str("a frame's checksum does not match"),
-            Self::Version(version) => write!(
-                f,
-                "a frame has format version {version}, this program uses {FRAME_VERSION}: run \
-                 matching versions"
-            ),
-            Self::Body(error) => write!(f, "a frame's body is invalid: {error}"),
-        }
-    }
-}
-
-impl std::error::Error for FrameError {}
 
 impl From<DecodeError> for FrameError {
     fn from(error: DecodeError) -> Self {

@@ -306,11 +306,11 @@ impl Parts {
     }
 
     pub(crate) fn finish(mut self, kind: u8, group: GroupId) -> Vec<Bytes> {
-        let versions = (self.frame_version, self.announced);
+        let (frame_version, announced) = (self.frame_version, self.announced);
         if self.done.is_empty() {
             let mut frame = self.open;
             let length = frame.len();
-            write_header(&mut frame[..HEADER_BYTES], length, kind, versions, group);
+            write_header(&mut frame[..HEADER_BYTES], length, kind, frame_version, announced, group);
             let checksum = crc32c::crc32c(&frame[8..]);
             frame[4..8].copy_from_slice(&checksum.to_le_bytes());
             return vec![frame.freeze()];
@@ -321,7 +321,7 @@ impl Parts {
         let length = self.done.iter().map(Bytes::len).sum();
         // The first buffer contains the header and is not shared yet.
         let mut head = BytesMut::from(&self.done[0][..]);
-        write_header(&mut head[..HEADER_BYTES], length, kind, versions, group);
+        write_header(&mut head[..HEADER_BYTES], length, kind, frame_version, announced, group);
         let checksum = self.done[1..]
             .iter()
             .fold(crc32c::crc32c(&head[8..]), |sum, part| crc32c::crc32c_append(sum, part));
@@ -335,7 +335,8 @@ fn write_header(
     header: &mut [u8],
     length: usize,
     kind: u8,
-    (frame_version, announced): (u8, Version),
+    frame_version: u8,
+    announced: Version,
     group: GroupId,
 ) {
     assert!(length <= FRAME_BYTES_MAX, "a frame of {length} bytes: the caller must split it");

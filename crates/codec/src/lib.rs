@@ -26,8 +26,7 @@ pub use bytes::Bytes;
 pub use driftless_raft as raft;
 pub use entries::Entries;
 pub use entry::{Entry, EntryKind};
-#[allow(deprecated)]
-pub use former_names::Contact;
+pub use former_names::*;
 pub use founders::Founders;
 pub use founding::Founding;
 pub use frame::PeerFrame;

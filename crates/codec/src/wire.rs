@@ -4,18 +4,19 @@ use crate::membership::{membership_words, read_membership};
 use crate::peer_address::ADDRESS_BYTES_MAX;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use driftless_raft::{Index, Membership, Position, Term};
-use std::fmt;
 
 /// Why bytes could not be decoded.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum DecodeError {
     /// The data ends within `what`.
+    #[error("the data ends within {what}")]
     Short {
         /// The field.
         what: &'static str,
     },
     /// `what` has an invalid value.
+    #[error("{value} is not valid for {what}")]
     Invalid {
         /// The field.
         what: &'static str,
@@ -23,25 +24,12 @@ pub enum DecodeError {
         value: u64,
     },
     /// There is data after the end.
+    #[error("there are {bytes} additional bytes after the end")]
     Trailing {
         /// The number of additional bytes.
         bytes: usize,
     },
 }
-
-impl fmt::Display for DecodeError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Short { what } => write!(f, "the data ends within {what}"),
-            Self::Invalid { what, value } => write!(f, "{value} is not valid for {what}"),
-            Self::Trailing { bytes } => {
-                write!(f, "there are {bytes} additional bytes after the end")
-            }
-        }
-    }
-}
-
-impl std::error::Error for DecodeError {}
 
 /// Smaller payloads are copied instead of keeping the read buffer of a link, which is four
 /// times as large.

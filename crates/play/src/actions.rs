@@ -2,7 +2,7 @@
 //! why.
 
 use crate::client::Ask;
-use crate::event::{Event, Loss, Refused};
+use crate::event::{Loss, Refused, StepEvent};
 use crate::host::{Payload, Trigger};
 use crate::machine::Operation;
 use crate::mutations;
@@ -42,7 +42,7 @@ impl World {
             Ok(consequences) => (None, consequences),
             Err(refused) => (Some(refused), Vec::new()),
         };
-        let event = Event::Action { action: number, text, request, refused };
+        let event = StepEvent::Action { action: number, text, request, refused };
         let step = self.record(action.server().map(NodeId), event, None, None);
         for consequence in consequences {
             self.follow(consequence, step);

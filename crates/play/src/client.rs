@@ -1,11 +1,10 @@
 //! The client: its requests, and what it does when a server does not lead.
 
-use crate::event::{Breach, Event, Property};
+use crate::event::{Breach, Property, StepEvent};
 use crate::machine::Operation;
 use crate::network::{Body, Packet};
-use crate::recorder::object;
 use crate::run::RunTime;
-use crate::view;
+use crate::view::{self, object};
 use crate::world::{Due, World};
 use driftless_raft::{NodeId, Position};
 use serde_json::{Value, json};
@@ -137,7 +136,7 @@ impl World {
                 self.answered(*number, value.clone(), *seen, server, cause);
             }
             Body::Redirect { request, leader } => {
-                let event = Event::Redirected { request: *request, leader: *leader };
+                let event = StepEvent::Redirected { request: *request, leader: *leader };
                 let cause = self.record(None, event, None, Some(cause));
                 match leader.filter(|leader| Some(*leader) != server) {
                     Some(leader) => {
@@ -183,7 +182,7 @@ impl World {
         }
         self.observe_request(number);
         let cause =
-            self.record(None, Event::Answered { request: number, value }, None, Some(cause));
+            self.record(None, StepEvent::Answered { request: number, value }, None, Some(cause));
         self.record_breaches(cause);
     }
 

@@ -1,7 +1,6 @@
 //! A decision of the algorithm, with its reason and the rule behind it.
 
-use crate::recorder::{Recorder, object};
-use crate::view::{position, servers};
+use crate::view::{object, position, servers};
 use driftless_raft::{
     ChangeRefusal, Index, NodeId, Note, Position, Raft, Role, Term, TransferRefusal, VoteRefusal,
 };
@@ -68,23 +67,6 @@ pub(crate) fn explain(
         _ => None,
     };
     notes.into_iter().map(|note| Decision { counted: counted(&note), note }).collect()
-}
-
-/// A later term was adopted, and other decisions of the same input follow.
-pub(crate) fn see_new_term(recorder: &mut Recorder, id: NodeId, term: Term) {
-    let key = id.0.to_string();
-    let fields = [
-        ("term", json!(term.0)),
-        ("role", json!("follower")),
-        ("vote", Value::Null),
-        ("leader", Value::Null),
-        ("votes", Value::Null),
-        ("followers", Value::Null),
-        ("leaseUntil", Value::Null),
-    ];
-    for (field, value) in fields {
-        recorder.see(&["servers", &key, field], value);
-    }
 }
 
 /// See `Decision` in `page/src/engine.ts`.

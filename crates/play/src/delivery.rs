@@ -1,7 +1,7 @@
 //! How messages travel, and what servers do with the requests of the client.
 
 use crate::client::Ask;
-use crate::event::{Event, Letter, Loss};
+use crate::event::{Letter, Loss, StepEvent};
 use crate::host::{Payload, Trigger};
 use crate::machine::Command;
 use crate::network::{Body, End, Packet};
@@ -41,7 +41,7 @@ impl World {
             Body::Raft { message, .. } => rule_of_sending(message),
             _ => None,
         };
-        let event = Event::Sent(Letter::new(message, packet));
+        let event = StepEvent::Sent(Letter::new(message, packet));
         self.record(from, event, rule, Some(cause));
         if is_doomed || self.network.is_cut(from, to) {
             self.after(latency / 2, Due::Loss(message));
@@ -98,7 +98,7 @@ impl World {
             return;
         }
         self.remove_packet(message);
-        let event = Some(Event::Delivered(Letter::new(message, &packet)));
+        let event = Some(StepEvent::Delivered(Letter::new(message, &packet)));
         let cause = cause.or(Some(packet.sent_in));
         match (&*packet.body, from) {
             (Body::Raft { message, commands, snapshot }, Some(sender)) => {
@@ -156,7 +156,7 @@ impl World {
     pub(crate) fn lose(&mut self, message: u64, loss: Loss, cause: Option<usize>) {
         let Some(packet) = self.network.packets.get(&message).cloned() else { return };
         self.remove_packet(message);
-        let event = Event::Lost(Letter::new(message, &packet), loss);
+        let event = StepEvent::Lost(Letter::new(message, &packet), loss);
         let step = self.record(packet.to, event, None, cause.or(Some(packet.sent_in)));
         if packet.is_snapshot() {
             self.report_snapshot(&packet, SnapshotOutcome::Failed);

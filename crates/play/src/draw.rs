@@ -156,7 +156,7 @@ fn draw_change(dice: &mut Dice, servers: u64) -> MembershipChange {
 
 #[cfg(test)]
 mod tests {
-    use crate::event::Event;
+    use crate::event::StepEvent;
     use crate::recorder::{Step, merge};
     use crate::rules::RULES;
     use crate::run::Run;
@@ -184,7 +184,8 @@ mod tests {
                 assert!(step.cause.is_none_or(|cause| cause < number), "seed {seed}: {number}");
                 let is_known = |id| RULES.iter().any(|rule| rule.id == id);
                 assert!(step.rule.is_none_or(is_known), "seed {seed}: {:?}", step.rule);
-                let is_wrong = matches!(step.event, Event::Broken(_) | Event::Stopped { .. });
+                let is_wrong =
+                    matches!(step.event, StepEvent::Broken(_) | StepEvent::Stopped { .. });
                 assert!(breaks_rules || !is_wrong, "seed {seed}: {}", step.event);
             }
             assert!(steps.is_sorted_by_key(|step| step.at), "seed {seed}");

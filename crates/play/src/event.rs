@@ -2,15 +2,14 @@
 
 use crate::decision::Decision;
 use crate::network::{Body, End, Packet};
-use crate::recorder::object;
-use crate::view;
+use crate::view::{self, object};
 use driftless_raft::{NodeId, Persist, Position, Source};
 use serde_json::{Value, json};
 use std::fmt;
 use std::rc::Rc;
 
 /// See `Event` in `page/src/engine.ts`.
-pub(crate) enum Event {
+pub(crate) enum StepEvent {
     Action {
         /// Its place in the run, and what the visitor does.
         action: usize,
@@ -161,7 +160,7 @@ impl Loss {
     }
 }
 
-impl Event {
+impl StepEvent {
     pub(crate) fn to_json(&self) -> Value {
         match self {
             Self::Action { action, request, refused, .. } => object([
@@ -223,7 +222,7 @@ fn writing(write: u64, record: &Persist) -> Value {
 }
 
 /// A line of the text of a run, after the server.
-impl fmt::Display for Event {
+impl fmt::Display for StepEvent {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Action { text, refused: None, .. } => write!(f, "> {text}"),

@@ -1,6 +1,6 @@
 //! Lets the model checker find a run in which a broken rule loses data.
 
-use crate::event::Event;
+use crate::event::StepEvent;
 use crate::guard::Stop;
 use crate::story;
 use driftless_checker::{Action, Bounds, Invariant, Limits, Mutation, Rules, State, search};
@@ -18,7 +18,7 @@ pub(crate) fn explore(mutation: Mutation, stops: &[Stop]) -> Result<Value, Strin
     let run = story::to_run(&counterexample.story(), mutation, stops)?;
     let world = run.evaluate(stops)?;
     let broken = world.recorder.steps.iter().find_map(|step| match &step.event {
-        Event::Broken(breach) => Some(breach.property.name()),
+        StepEvent::Broken(breach) => Some(breach.property.name()),
         _ => None,
     });
     let property = broken.ok_or_else(|| {

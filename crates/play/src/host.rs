@@ -1,10 +1,11 @@
 //! The host of the algorithm: passes inputs to it, records its decisions, and carries out its effects.
 
-use crate::decision::{Before, Decision, explain, see_new_term};
-use crate::event::{Event, Loss};
+use crate::decision::{Before, Decision, explain};
+use crate::event::{Loss, StepEvent};
 use crate::machine::{Command, Machine};
 use crate::network::{Body, Snapshot};
 use crate::random::random;
+use crate::recorder::see_new_term;
 use crate::server::{Process, Server, Timeout, Write};
 use crate::world::{Due, World};
 use driftless_checker::step;
@@ -29,7 +30,7 @@ pub(crate) struct Payload {
 /// Why an input happens: the step to record for it, and the step that caused it.
 #[derive(Default)]
 pub(crate) struct Trigger {
-    pub(crate) event: Option<Event>,
+    pub(crate) event: Option<StepEvent>,
     pub(crate) rule: Option<&'static str>,
     pub(crate) cause: Option<usize>,
 }
@@ -125,7 +126,7 @@ impl World {
             server.process = None;
         }
         self.observe(id, true);
-        self.record(Some(id), Event::Stopped { reason }, None, cause);
+        self.record(Some(id), StepEvent::Stopped { reason }, None, cause);
     }
 
     /// Records the step of an input, and one for each decision. The state of the server changes with
@@ -154,7 +155,7 @@ impl World {
             }
             let is_election = matches!(decision.note, Note::Elected { .. });
             let rule = decision.rule(before.role);
-            let step = self.record(Some(id), Event::Decided(decision), rule, origin);
+            let step = self.record(Some(id), StepEvent::Decided(decision), rule, origin);
             cause = Some(step);
             if is_election && let Some(server) = self.servers.get_mut(&id) {
                 server.process.iter_mut().for_each(|process| process.elected_in = cause);
@@ -211,14 +212,14 @@ impl World {
                 (
                     input,
                     Trigger {
-                        event: Some(Event::Timeout),
+                        event: Some(StepEvent::Timeout),
                         rule: Some(rule),
                         cause: timeout.begun_in,
                     },
                 )
             }
             _ if raft.heartbeat_due().is_some_and(|due| due <= local) => {
-                let event = Some(Event::Heartbeat);
+                let event = Some(StepEvent::Heartbeat);
                 (Input::Wake, Trigger { event, rule: Some("SL.2"), cause: process.elected_in })
             }
             _ => (Input::Wake, Trigger::default()),
@@ -244,11 +245,10 @@ impl World {
                 ..
             } => {
                 let last = last_max.min(Index(prev.index.0 + bytes_max.max(1)));
-                let header = (term, prev, leader_commit, round);
-                self.send_entries(id, to, header, last, cause);
+                self.send_entries(id, to, term, prev, leader_commit, round, last, cause);
             }
             Effect::SendSnapshot { to, term, leader, least, .. } => {
-                self.send_snapshot(id, (to, term, leader), least, cause);
+                self.send_snapshot(id, to, term, leader, least, cause);
             }
             Effect::StopSnapshot { to, .. } => {
                 for message in self.network.find(|packet| {
@@ -334,7 +334,7 @@ impl World {
             Source::Noop => None,
         };
         self.observe(id, true);
-        let event = Event::Writing { write: number, record: Box::new(record) };
+        let event = StepEvent::Writing { write: number, record: Box::new(record) };
         self.record(Some(id), event, rule, Some(cause));
         if let Some(due) = due {
             self.at(due, Due::Durable(id, number));
@@ -358,7 +358,7 @@ impl World {
             return;
         }
         let Some(write) = process.writes.pop_front() else { return };
-        let event = Some(Event::Durable { write: write.number });
+        let event = Some(StepEvent::Durable { write: write.number });
         let cause = cause.or(Some(write.begun_in));
         let trigger = Trigger { event, rule: Some("ST.1"), cause };
         let (disk, guard) = (&mut server.disk, &mut self.guard);
@@ -373,11 +373,15 @@ impl World {
     }
 
     /// Sends entries up to `last`, as the algorithm permits.
+    #[expect(clippy::too_many_arguments, reason = "the fields of `Effect::SendEntries`")]
     fn send_entries(
         &mut self,
         id: NodeId,
         to: NodeId,
-        (term, prev_log, leader_commit, round): (Term, Position, Index, driftless_raft::Round),
+        term: Term,
+        prev_log: Position,
+        leader_commit: Index,
+        round: driftless_raft::Round,
         last: Index,
         cause: usize,
     ) {
@@ -408,7 +412,9 @@ impl World {
     fn send_snapshot(
         &mut self,
         id: NodeId,
-        (to, term, leader): (NodeId, Term, NodeId),
+        to: NodeId,
+        term: Term,
+        leader: NodeId,
         least: Index,
         cause: usize,
     ) {
@@ -453,7 +459,7 @@ impl World {
             }
         }
         self.observe(id, false);
-        let event = Event::Applied { first, last: through.0 };
+        let event = StepEvent::Applied { first, last: through.0 };
         let cause = self.record(Some(id), event, Some("SA.1"), Some(cause));
         for (request, value, seen) in answers {
             self.reply(id, request, value, seen, cause);
@@ -482,7 +488,7 @@ impl World {
             _ => return,
         }
         self.observe(id, true);
-        self.record(Some(id), Event::Restored { last }, Some("IS.8"), Some(cause));
+        self.record(Some(id), StepEvent::Restored { last }, Some("IS.8"), Some(cause));
     }
 
     fn save_snapshot_if_due(&mut self, id: NodeId) {
@@ -522,7 +528,7 @@ impl World {
         }
         log.compact(last);
         server.disk.snapshot = Some(snapshot);
-        let event = Some(Event::Compacted { last });
+        let event = Some(StepEvent::Compacted { last });
         let trigger = Trigger { event, rule: Some("SN.1"), cause };
         self.input(id, Input::Compacted { through: last }, &Payload::default(), trigger);
     }

@@ -49,9 +49,10 @@ pub use run::Run;
 pub use server_view::{DiskView, ProcessView, ServerView};
 pub use text::Narration;
 
-use recorder::{Recorder, Step, object};
+use recorder::{Recorder, Step};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
+use view::object;
 use world::World;
 
 /// Calls a function of the engine by its name, as `page/src/engine.ts` does. Input and answer are JSON.

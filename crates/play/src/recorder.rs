@@ -1,7 +1,9 @@
 //! Records the steps of a run, and how each changes the state, as JSON merge patches (RFC 7396).
 
-use crate::event::Event;
+use crate::event::StepEvent;
 use crate::run::RunTime;
+use crate::view::object;
+use driftless_raft::{NodeId, Term};
 use serde_json::{Map, Value, json};
 use std::mem;
 
@@ -9,7 +11,7 @@ use std::mem;
 pub(crate) struct Step {
     pub(crate) at: RunTime,
     pub(crate) server: Option<u64>,
-    pub(crate) event: Event,
+    pub(crate) event: StepEvent,
     pub(crate) rule: Option<&'static str>,
     /// The number of the step that caused it.
     pub(crate) cause: Option<usize>,
@@ -97,7 +99,7 @@ impl Recorder {
         &mut self,
         at: RunTime,
         server: Option<u64>,
-        event: Event,
+        event: StepEvent,
         rule: Option<&'static str>,
         cause: Option<usize>,
     ) -> usize {
@@ -123,10 +125,21 @@ impl Recorder {
     }
 }
 
-/// An object with these fields. Those that are null are absent.
-pub(crate) fn object<const FIELDS: usize>(fields: [(&str, Value); FIELDS]) -> Value {
-    let present = fields.into_iter().filter(|(_, value)| !value.is_null());
-    Value::Object(present.map(|(name, value)| (name.to_owned(), value)).collect())
+/// A later term was adopted, and other decisions of the same input follow.
+pub(crate) fn see_new_term(recorder: &mut Recorder, id: NodeId, term: Term) {
+    let key = id.0.to_string();
+    let fields = [
+        ("term", json!(term.0)),
+        ("role", json!("follower")),
+        ("vote", Value::Null),
+        ("leader", Value::Null),
+        ("votes", Value::Null),
+        ("followers", Value::Null),
+        ("leaseUntil", Value::Null),
+    ];
+    for (field, value) in fields {
+        recorder.see(&["servers", &key, field], value);
+    }
 }
 
 /// The number of values in this one. Long texts count for more.
@@ -234,7 +247,7 @@ impl Recorder {
 #[cfg(test)]
 mod tests {
     use super::{Recorder, merge};
-    use crate::event::Event;
+    use crate::event::StepEvent;
     use serde_json::{Value, json};
 
     #[test]
@@ -250,7 +263,7 @@ mod tests {
         let mut restored = recorder.start.clone();
         for state in states {
             recorder.see(&["servers", "1"], state.clone());
-            recorder.record(0, None, Event::Heartbeat, None, None);
+            recorder.record(0, None, StepEvent::Heartbeat, None, None);
             merge(&mut restored, &recorder.steps.last().unwrap().patch);
             assert_eq!(restored["servers"].get("1").unwrap_or(&Value::Null), &state);
             assert_eq!(recorder.seen(&["servers", "1"]), &state);

@@ -3,13 +3,13 @@
 //!
 //! A recording keeps only the last steps. A page cannot show a run of minutes, and a failure is at the end.
 
-use crate::decision::{Before, explain, see_new_term};
+use crate::decision::{Before, explain};
 use crate::delivery::rule_of_sending;
-use crate::event::Event;
-use crate::recorder::{Recorder, Step, object};
+use crate::event::StepEvent;
+use crate::recorder::{Recorder, Step, see_new_term};
 use crate::run::RunTime;
 use crate::server_view::ServerView;
-use crate::view;
+use crate::view::{self, object};
 use driftless_raft::{
     HardState, Index, LogTerms, Membership, MembershipEntry, Message, NodeId, Note, Position, Role,
     TermRange, Time,
@@ -181,7 +181,7 @@ impl Recording {
             }
             let is_election = matches!(decision.note, Note::Elected { .. });
             let rule = decision.rule(before.role);
-            let step = self.record(at, Some(id), Event::Decided(decision), rule, origin);
+            let step = self.record(at, Some(id), StepEvent::Decided(decision), rule, origin);
             cause = Some(step);
             if is_election && let Some(seen) = self.servers.get_mut(&id) {
                 seen.elected_in = cause;
@@ -216,7 +216,7 @@ impl Recording {
         role: Role,
         trigger: Trigger,
         now: Time,
-    ) -> (Option<Event>, Option<&'static str>, Option<usize>, NodeId) {
+    ) -> (Option<StepEvent>, Option<&'static str>, Option<usize>, NodeId) {
         let Some(seen) = self.servers.get_mut(&id) else { return (None, None, None, id) };
         let is_past = |deadline: Option<Time>| deadline.is_some_and(|deadline| deadline <= now);
         match trigger {
@@ -225,20 +225,20 @@ impl Recording {
                     return (None, None, seen.last_step, id);
                 };
                 self.recorder.see(&["messages", &number.to_string()], Value::Null);
-                let event = Event::Recorded(json!({ "type": "delivered", "message": number }));
+                let event = StepEvent::Recorded(json!({ "type": "delivered", "message": number }));
                 let rule = sent.is_stored.then_some("SL.5");
                 (Some(event), rule, Some(sent.step), sent.from)
             }
             Trigger::Clock if role != Role::Leader && is_past(seen.election_deadline) => {
                 let rule = if role == Role::Follower { "SF.2" } else { "SC.7" };
-                (Some(Event::Timeout), Some(rule), seen.timeout_begun_in, id)
+                (Some(StepEvent::Timeout), Some(rule), seen.timeout_begun_in, id)
             }
             Trigger::Clock if role == Role::Leader && is_past(seen.heartbeat_due) => {
-                (Some(Event::Heartbeat), Some("SL.2"), seen.elected_in, id)
+                (Some(StepEvent::Heartbeat), Some("SL.2"), seen.elected_in, id)
             }
             Trigger::Durable(write) => {
                 let begun_in = seen.writes.remove(&write);
-                (Some(Event::Durable { write }), Some("ST.1"), begun_in, id)
+                (Some(StepEvent::Durable { write }), Some("ST.1"), begun_in, id)
             }
             Trigger::Request(request) => {
                 let mut requests = self.requests.values();
@@ -265,8 +265,8 @@ impl Recording {
         }
         let (event, rule) = match log.position_at(applied) {
             // The first of these entries are only in a snapshot.
-            Some(last) if log.base().index > before => (Event::Restored { last }, "IS.8"),
-            _ => (Event::Applied { first: before.next().0, last: applied.0 }, "SA.1"),
+            Some(last) if log.base().index > before => (StepEvent::Restored { last }, "IS.8"),
+            _ => (StepEvent::Applied { first: before.next().0, last: applied.0 }, "SA.1"),
         };
         self.record(at, Some(id), event, Some(rule), cause);
     }
@@ -322,7 +322,7 @@ impl Recording {
             ("body", body),
         ]);
         self.recorder.see(&["messages", &number.to_string()], message);
-        let event = Event::Recorded(json!({ "type": "sent", "message": number }));
+        let event = StepEvent::Recorded(json!({ "type": "sent", "message": number }));
         let cause = self.servers.get(&from).and_then(|seen| seen.last_step);
         let step = self.record(at, Some(from), event, rule, cause);
         self.messages.insert(number, Sent { from, to, step, is_stored });
@@ -336,7 +336,7 @@ impl Recording {
         let is_down = self.recorder.seen(&["servers", &key, "status"]) == "crashed";
         let reason = if is_down { "down" } else { "disconnected" };
         let event = json!({ "type": "lost", "message": number, "reason": reason });
-        self.record(at, Some(to), Event::Recorded(event), None, Some(step));
+        self.record(at, Some(to), StepEvent::Recorded(event), None, Some(step));
     }
 
     /// From now on, these links are cut, and no others. Messages wait until their link works again.
@@ -355,7 +355,7 @@ impl Recording {
     /// Something happened around the servers. `kind` is `fault`, `repair` or `phase`.
     pub fn event(&mut self, at: u64, kind: &str, text: &str) {
         let event = json!({ "type": "simulated", "kind": kind, "text": text });
-        self.record(at, None, Event::Recorded(event), None, None);
+        self.record(at, None, StepEvent::Recorded(event), None, None);
     }
 
     /// A client sent a request to a server.
@@ -372,7 +372,7 @@ impl Recording {
             self.recorder.see(&["requests", &last.to_string()], Value::Null);
         }
         let event = json!({ "type": "asked", "request": request });
-        let step = self.record(at, Some(server), Event::Recorded(event), None, None);
+        let step = self.record(at, Some(server), StepEvent::Recorded(event), None, None);
         self.requests.insert(client, (request, step));
     }
 
@@ -387,7 +387,7 @@ impl Recording {
         let server = self.recorder.seen(&["requests", &key, "server"]).as_u64().map(NodeId);
         let cause = server.and_then(|id| self.servers.get(&id)?.last_step);
         let event = json!({ "type": "replied", "request": request });
-        self.record(at, server, Event::Recorded(event), None, cause);
+        self.record(at, server, StepEvent::Recorded(event), None, cause);
     }
 
     /// A property does not hold any more.
@@ -396,7 +396,7 @@ impl Recording {
         self.recorder.see(&["broken", property], breach.clone());
         let event = json!({ "type": "broken", "breach": breach });
         let cause = (self.forgotten + self.recorder.steps.len()).checked_sub(1);
-        self.record(at, None, Event::Recorded(event), None, cause);
+        self.record(at, None, StepEvent::Recorded(event), None, cause);
     }
 
     /// The recording as JSON: `Recording` in `page/src/recording.ts`, which also contains the fields in
@@ -426,7 +426,7 @@ impl Recording {
         &mut self,
         at: RunTime,
         server: Option<NodeId>,
-        event: Event,
+        event: StepEvent,
         rule: Option<&'static str>,
         cause: Option<usize>,
     ) -> usize {
@@ -535,9 +535,9 @@ fn withheld(at: Position) -> Value {
     json!({ "term": at.term.0, "type": "withheld" })
 }
 
-fn writing(write: &Write) -> Event {
+fn writing(write: &Write) -> StepEvent {
     let entries = write.entries.map(|(first, last)| json!({ "first": first.0, "last": last.0 }));
-    Event::Recorded(object([
+    StepEvent::Recorded(object([
         ("type", json!("writing")),
         ("write", json!(write.number)),
         ("term", json!(write.hard_state.current_term.0)),

@@ -10,6 +10,7 @@ use crate::server::Server;
 use crate::world::World;
 use driftless_raft::{Index, NodeId, Position, Role, Term};
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 
 /// What the properties depend on, and no server knows.
 #[derive(Default)]
@@ -53,7 +54,7 @@ impl World {
         }
         if raft.commit_index() > before.commit_index {
             let new = before.commit_index.next()..=raft.commit_index();
-            breaches.extend(self.safety.commit(server, term, (new.start().0, new.end().0)));
+            breaches.extend(self.safety.commit(server, term, new.start().0..=new.end().0));
             for leader in self.servers.values().filter(|other| other.id != id) {
                 let later = leader.raft().filter(|raft| raft.role() == Role::Leader);
                 if let Some(later) = later {
@@ -75,9 +76,14 @@ impl Safety {
     }
 
     /// A server takes these entries for committed. All servers must agree on them.
-    fn commit(&mut self, server: &Server, term: Term, (first, last): (u64, u64)) -> Option<Breach> {
+    fn commit(
+        &mut self,
+        server: &Server,
+        term: Term,
+        indexes: RangeInclusive<u64>,
+    ) -> Option<Breach> {
         let mut found = None;
-        for index in (first..=last).map(Index) {
+        for index in indexes.map(Index) {
             let position = server.log().position_at(index);
             let Some(position) = position.filter(|_| index > server.log().base().index) else {
                 continue;

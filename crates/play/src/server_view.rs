@@ -1,8 +1,7 @@
 //! The state of a server as the page shows it: `Server` in `page/src/engine.ts`, without the entries of
 //! its log.
 
-use crate::recorder::object;
-use crate::view;
+use crate::view::{self, object};
 use driftless_raft::progress::Flow;
 use driftless_raft::{HardState, Index, LogTerms, Position, Progress, Raft, Role, Time};
 use serde_json::{Value, json};

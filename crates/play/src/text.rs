@@ -1,6 +1,6 @@
 //! Runs as text, for a terminal and for tests.
 
-use crate::event::Event;
+use crate::event::StepEvent;
 use crate::guard::Stop;
 use crate::recorder::Step;
 use crate::run::Run;
@@ -24,7 +24,7 @@ impl Run {
     pub fn narrate(&self) -> Result<Narration, String> {
         let world = self.evaluate(&[])?;
         let steps = &world.recorder.steps;
-        let is_safe = !steps.iter().any(|step| matches!(step.event, Event::Broken(_)));
+        let is_safe = !steps.iter().any(|step| matches!(step.event, StepEvent::Broken(_)));
         let mut lines: Vec<String> = steps.iter().map(describe).collect();
         lines.push(String::new());
         lines.extend(world.describe());
@@ -38,7 +38,8 @@ impl Run {
         let world = run.evaluate(stops)?;
         let run = serde_json::to_string(&run).map_err(|error| error.to_string())?;
         let mut text = format!("# A moment of the page \"Watch Raft decide\".\n> {run}\n");
-        let is_decision = |step: &&Step| matches!(step.event, Event::Decided(_) | Event::Broken(_));
+        let is_decision =
+            |step: &&Step| matches!(step.event, StepEvent::Decided(_) | StepEvent::Broken(_));
         let last = world.recorder.steps.iter().rfind(is_decision).map(describe);
         for line in last.into_iter().chain(world.describe()) {
             let _ = writeln!(text, "  {}", line.trim_start());

@@ -2,10 +2,15 @@
 
 use crate::machine::{Command, Operation};
 use crate::network::{Body, End, Packet};
-use crate::recorder::object;
 use driftless_raft::{Membership, MembershipEntry, Message, NodeId, Position, Term, TermRange};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
+
+/// An object with these fields. Those that are null are absent.
+pub(crate) fn object<const FIELDS: usize>(fields: [(&str, Value); FIELDS]) -> Value {
+    let present = fields.into_iter().filter(|(_, value)| !value.is_null());
+    Value::Object(present.map(|(name, value)| (name.to_owned(), value)).collect())
+}
 
 pub(crate) fn position(position: Position) -> Value {
     json!({ "term": position.term.0, "index": position.index.0 })

@@ -2,7 +2,7 @@
 
 use crate::client::Client;
 use crate::clock::Clock;
-use crate::event::{Breach, Event};
+use crate::event::{Breach, StepEvent};
 use crate::guard::{Guard, Stop};
 use crate::host::{Payload, Trigger};
 use crate::machine::{Command, Operation};
@@ -168,7 +168,7 @@ impl World {
     pub(crate) fn record(
         &mut self,
         server: Option<NodeId>,
-        event: Event,
+        event: StepEvent,
         rule: Option<&'static str>,
         cause: Option<usize>,
     ) -> usize {
@@ -182,7 +182,7 @@ impl World {
             if self.recorder.seen(&path).is_null() {
                 self.recorder.see(&path, breach.to_json());
                 let server = breach.servers.first().copied();
-                self.record(server, Event::Broken(breach), None, Some(cause));
+                self.record(server, StepEvent::Broken(breach), None, Some(cause));
             }
         }
     }

@@ -4,11 +4,11 @@ use crate::change::ChangeRefusal;
 use crate::membership::Membership;
 use crate::message::Message;
 use crate::note::Note;
+pub use crate::note::TransferRefusal;
 use crate::runs::{Memberships, Runs};
 use crate::types::{HardState, Index, NodeId, Position, ReadId, Round, Term, Ticket};
 use alloc::boxed::Box;
 use alloc::vec::Vec;
-use core::fmt;
 
 /// The effects of a step, in order.
 ///
@@ -256,46 +256,6 @@ pub enum Refusal {
         /// The transfer target.
         to: NodeId,
     },
-}
-
-/// Why a transfer of leadership was refused.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-#[non_exhaustive]
-pub enum TransferRefusal {
-    /// This member is not the leader.
-    NotLeader {
-        /// The leader, if known.
-        leader: Option<NodeId>,
-    },
-    /// Another transfer is in progress.
-    InProgress {
-        /// The target of that transfer.
-        to: NodeId,
-    },
-    /// The target is the leader itself, a witness, or not a voter.
-    CannotLead(NodeId),
-    /// The target did not answer within an election timeout.
-    Unreachable(NodeId),
-    /// The target still needs a snapshot or many committed entries. The leader could accept no
-    /// commands until the target has them.
-    Behind(NodeId),
-}
-
-impl fmt::Display for TransferRefusal {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::NotLeader { leader: Some(leader) } => {
-                write!(f, "not the leader; the leader is member {leader}")
-            }
-            Self::NotLeader { leader: None } => write!(f, "not the leader, and no leader is known"),
-            Self::InProgress { to } => {
-                write!(f, "a transfer to member {to} is already in progress")
-            }
-            Self::CannotLead(id) => write!(f, "member {id} cannot become the leader"),
-            Self::Unreachable(id) => write!(f, "member {id} does not respond"),
-            Self::Behind(id) => write!(f, "member {id} has not caught up"),
-        }
-    }
 }
 
 /// How a transfer of leadership ended.

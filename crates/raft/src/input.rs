@@ -145,7 +145,7 @@ pub enum Input {
         peer: NodeId,
     },
     /// The host has forwarded a client's request to the leader, or handles one itself as the
-    /// leader. If the group was quiesced
+    /// leader. If the cluster was quiesced
     /// ([`Config::quiesce_after_us`](crate::Config::quiesce_after_us)), this member expects or
     /// sends heartbeats again.
     Forwarded,

@@ -1,6 +1,7 @@
 //! The log without its payloads: the terms and indexes of all entries, and the memberships.
 
 use crate::membership::Membership;
+pub use crate::runs::MembershipEntry;
 use crate::runs::{Memberships, Runs, TermRange, push_run};
 use crate::types::{Index, NodeId, Position, Term};
 use alloc::vec::Vec;
@@ -8,15 +9,6 @@ use alloc::vec::Vec;
 #[cfg(test)]
 #[path = "log_terms_test.rs"]
 mod tests;
-
-/// A log entry that contains a membership.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct MembershipEntry {
-    /// The index of the entry.
-    pub index: Index,
-    /// The membership.
-    pub membership: Membership,
-}
 
 /// The terms of the log entries, as ranges of indexes, after a base that a snapshot covers.
 ///
@@ -41,7 +33,7 @@ impl LogTerms {
         Self { base, last: base, base_membership: membership, runs, memberships }
     }
 
-    /// The empty log of a new group with this membership.
+    /// The empty log of a new cluster with this membership.
     pub fn of(membership: Membership) -> Self {
         Self::new(Position::ZERO, membership)
     }

@@ -10,7 +10,7 @@ use alloc::vec::Vec;
 #[path = "membership_test.rs"]
 mod tests;
 
-/// The members of a group, and the role of each.
+/// The members of a cluster, and the role of each.
 ///
 /// All code that needs a quorum calls this type. No other code counts majorities.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -100,7 +100,7 @@ impl Membership {
 
 /// The highest index that a majority of `set` has stored: the middle one of the sorted indexes.
 fn majority_index(set: &[NodeId], held: &impl Fn(NodeId) -> Index) -> Index {
-    // Most groups have three voters.
+    // Most clusters have three voters.
     if let &[one, two, three] = set {
         let (one, two, three) = (held(one), held(two), held(three));
         return one.min(two).max(one.max(two).min(three));

@@ -6,7 +6,7 @@ use crate::runs::{Memberships, Runs};
 use crate::types::{Index, NodeId, Position, ReadId, Round, Term};
 use alloc::boxed::Box;
 
-/// A message between two members of a group.
+/// A message between two members of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Message {
     /// PreVote RPC (thesis §9.6): asks whether the receiver would vote for the sender in
@@ -134,7 +134,7 @@ pub enum Message {
         /// The leader's term.
         term: Term,
     },
-    /// Announces that the group is idle: the leader sends no more heartbeats until the next
+    /// Announces that the cluster is idle: the leader sends no more heartbeats until the next
     /// request (`roles/quiesce.rs`).
     Quiesce {
         /// The leader's term.

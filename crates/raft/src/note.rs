@@ -4,7 +4,6 @@
 //! [`Effects::notes`]: crate::Effects
 
 use crate::change::ChangeRefusal;
-use crate::effect::TransferRefusal;
 use crate::types::{Index, NodeId, Position, Term};
 use core::fmt;
 
@@ -180,7 +179,7 @@ pub enum Note {
         #[doc(alias = "transfer_target")]
         heir: NodeId,
     },
-    /// The group is idle, so the leader quiesced it.
+    /// The cluster is idle, so the leader quiesced it.
     Quiesced,
     /// The member stopped being a leader or a candidate.
     Resigned {
@@ -423,6 +422,46 @@ impl fmt::Display for VoteRefusal {
                 write!(f, "member {leader} is my current leader")
             }
             Self::LeaderHeard { leader: None } => write!(f, "I am the leader"),
+        }
+    }
+}
+
+/// Why a transfer of leadership was refused.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum TransferRefusal {
+    /// This member is not the leader.
+    NotLeader {
+        /// The leader, if known.
+        leader: Option<NodeId>,
+    },
+    /// Another transfer is in progress.
+    InProgress {
+        /// The target of that transfer.
+        to: NodeId,
+    },
+    /// The target is the leader itself, a witness, or not a voter.
+    CannotLead(NodeId),
+    /// The target did not answer within an election timeout.
+    Unreachable(NodeId),
+    /// The target still needs a snapshot or many committed entries. The leader could accept no
+    /// commands until the target has them.
+    Behind(NodeId),
+}
+
+impl fmt::Display for TransferRefusal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::NotLeader { leader: Some(leader) } => {
+                write!(f, "not the leader; the leader is member {leader}")
+            }
+            Self::NotLeader { leader: None } => write!(f, "not the leader, and no leader is known"),
+            Self::InProgress { to } => {
+                write!(f, "a transfer to member {to} is already in progress")
+            }
+            Self::CannotLead(id) => write!(f, "member {id} cannot become the leader"),
+            Self::Unreachable(id) => write!(f, "member {id} does not respond"),
+            Self::Behind(id) => write!(f, "member {id} has not caught up"),
         }
     }
 }

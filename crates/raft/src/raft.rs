@@ -1,4 +1,4 @@
-//! A member of a group: the state of Figure 2, and the only entry point to it.
+//! A member of a cluster: the state of Figure 2, and the only entry point to it.
 
 use crate::change::ChangeRefusal;
 use crate::context::Context;
@@ -11,7 +11,7 @@ use crate::roles::{StepDown, refuse_change, refuse_transfer};
 use crate::server_state::ServerState;
 use crate::types::{Moment, NodeId, Term};
 
-/// A member of a Raft group.
+/// A member of a Raft cluster.
 ///
 /// Pass every [`Input`] to [`step`](Self::step), and execute the [`Effect`]s in order. Call it
 /// with [`Input::Wake`] when [`deadline`](Self::deadline) has passed. Members are

@@ -25,7 +25,7 @@ pub struct Restored {
 }
 
 impl Restored {
-    /// The initial state of a member in a new group with this membership.
+    /// The initial state of a member in a new cluster with this membership.
     pub fn of(membership: Membership) -> Self {
         Self { trail: LogTerms::of(membership), ..Self::default() }
     }

@@ -4,7 +4,7 @@
 #[doc(hidden)]
 #[allow(deprecated)]
 pub use crate::former_names::Run;
-use crate::log_terms::MembershipEntry;
+use crate::membership::Membership;
 use crate::types::{Index, Position, Term};
 use alloc::boxed::Box;
 use alloc::vec::{self, Vec};
@@ -143,6 +143,15 @@ impl fmt::Debug for Runs {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         (**self).fmt(f)
     }
+}
+
+/// A log entry that contains a membership.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct MembershipEntry {
+    /// The index of the entry.
+    pub index: Index,
+    /// The membership.
+    pub membership: Membership,
 }
 
 /// The memberships among a range of entries, in the order of the log. There is rarely one, so

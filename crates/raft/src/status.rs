@@ -123,7 +123,7 @@ impl Raft {
         needed.unwrap_or(self.last().index.next())
     }
 
-    /// Whether this member is the leader of a quiesced group. It sends no heartbeats until the
+    /// Whether this member is the leader of a quiesced cluster. It sends no heartbeats until the
     /// next request.
     pub fn is_quiesced(&self) -> bool {
         self.role.as_leader().is_some_and(|leader| leader.quiescence.is_quiesced)

@@ -194,7 +194,7 @@ pub struct Config {
     /// The number of zones in which an entry must be stored, in addition to a quorum, before
     /// the leader considers it committed (`zones.rs`). 1: a quorum is enough, in any zone.
     pub commit_zones_min: usize,
-    /// After this time without a request, the leader quiesces the group: there are no
+    /// After this time without a request, the leader quiesces the cluster: there are no
     /// heartbeats, and no elections because of their absence, until the next request or until a
     /// connection is lost (`roles/quiesce.rs`). The host must detect every lost connection at
     /// both ends, and pre-vote and check-quorum must be on. `None`: never.

@@ -16,7 +16,7 @@ use core::iter;
 impl Leader {
     /// The highest index that voters have stored in the configured number of zones, or in all
     /// of their zones if there are fewer. So after the permanent loss of a zone, the operator
-    /// can remove its members, and the group continues.
+    /// can remove its members, and the cluster continues.
     ///
     /// Learners, witnesses (which store no data), outgoing voters, and members that lost their
     /// disk and are not re-admitted yet do not count, and are not waited for. A voter that has

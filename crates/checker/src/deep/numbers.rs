@@ -1,7 +1,6 @@
 //! Assigns a number to each distinct part of a state.
 
-use crate::fingerprint::{ByFingerprint, both, mix};
-use crate::state::Shared;
+use crate::fingerprint::{ByFingerprint, Shared, both, mix};
 use crate::symmetry::Symmetry;
 use std::fmt::Debug;
 use std::hash::Hash;

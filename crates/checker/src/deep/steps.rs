@@ -5,7 +5,8 @@ use super::packed::{CLOCKS, DELIVER, NONE, OWN, PackedOutcome, PackedState, Pack
 use super::{DeepSearch, MEMBERS_MAX};
 use crate::action::Action;
 use crate::cache::LocalStep;
-use crate::state::{Envelope, Shared, member_index};
+use crate::envelope::{Envelope, member_index};
+use crate::fingerprint::Shared;
 use crate::violation::{Check, Violation, catch};
 use driftless_raft::{Input, ReadId, Time};
 use std::rc::Rc;
@@ -65,7 +66,7 @@ impl DeepSearch<'_> {
     pub(super) fn trim_history(&mut self, reached: &mut PackedState) {
         let members = reached.members[..self.size].iter();
         let electable = members.map(|&member| self.traits[member as usize].electable_from);
-        let until = electable.min().expect("a group has members");
+        let until = electable.min().expect("a cluster has members");
         let history = &self.histories.parts[reached.history as usize].value;
         if history.remembers_leaders_before(until) {
             let key = pair(reached.history, !(until.0 as u32));

@@ -2,9 +2,10 @@
 
 use crate::action::Action;
 use crate::bounds::Bounds;
+use crate::envelope::node_id;
 use crate::rules::Rules;
 use crate::setup::{disk, empty_disk};
-use crate::state::{State, node_id};
+use crate::state::State;
 use driftless_raft::{Change, Index, Membership, MembershipEntry, NodeId, TermRange};
 
 pub(crate) fn add(id: u64) -> Change {
@@ -19,7 +20,7 @@ pub(crate) fn changes(changes: &[&[Change]]) -> Vec<Vec<Change>> {
     changes.iter().map(|changes| changes.to_vec()).collect()
 }
 
-/// S1 leads a group of `voters`, and `others` may be added to it. The operator may request the
+/// S1 leads a cluster of `voters`, and `others` may be added to it. The operator may request the
 /// changes in `wanted`.
 pub(crate) fn with_changes(
     voters: usize,

@@ -2,8 +2,10 @@
 
 use crate::action::Action;
 use crate::bounds::Bounds;
+use crate::envelope::{Envelope, node_id};
+use crate::fingerprint::Shared;
 use crate::rules::Rules;
-use crate::state::{Envelope, Shared, State, node_id};
+use crate::state::State;
 use driftless_raft::{Change, Message, NodeId};
 
 /// A heartbeat, after which the leader sends the follower the missing entries.

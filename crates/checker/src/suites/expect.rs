@@ -3,6 +3,9 @@
 use crate::{Limits, Report, State, search, search_deep};
 use std::cell::Cell;
 
+/// A name, and the first state.
+pub(crate) type Scene = (&'static str, State);
+
 /// For searches that run with the tests.
 pub(crate) const STATES_MAX: usize = 3_000_000;
 /// For `cargo xtask check --deep`: about ten gibibytes, and an hour.

@@ -1,7 +1,6 @@
 //! Suite E: pre-vote, check-quorum, leadership transfer and election ranks together.
 
-use super::expect::{holds, holds_deep};
-use super::wider::Scene;
+use super::expect::{Scene, holds, holds_deep};
 use crate::situations::{
     COMMITTED, RANKED_FIRST, RANKED_LATER, TRANSFERRED, TWO_LEADERS, WRITE_LOST,
 };

@@ -1,7 +1,6 @@
 //! Suite F: a member loses its disk, and is re-admitted with a new one.
 
-use super::expect::{holds, holds_deep};
-use super::wider::Scene;
+use super::expect::{Scene, holds, holds_deep};
 use crate::scenes::lost_disks::{readmission, replaceable};
 use crate::scenes::membership::with_changes;
 use crate::situations::{CHANGED, PROPOSED, READMITTED, SECOND_TERM, TWO_LEADERS, WRITE_LOST};

@@ -1,8 +1,7 @@
 //! Suite B: membership changes, joint ones included; learners, witnesses, and leaders that are
 //! removed.
 
-use super::expect::{holds, holds_deep};
-use super::wider::Scene;
+use super::expect::{Scene, holds, holds_deep};
 use crate::scenes::membership::{
     add, after_change, changes, learner_joins, remove, with_changes, with_witness,
     with_witness_in_sync,

@@ -12,7 +12,7 @@
 use super::mutations::print_row;
 use super::random::Random;
 use crate::disk;
-use crate::state::node_id;
+use crate::envelope::node_id;
 use driftless_raft::{
     Config, Effect, Effects, Input, Membership, Memberships, Message, Moment, NodeId, Raft,
     Restored, Role, Term, TermRange, Time,
@@ -213,7 +213,7 @@ fn failure(
     None
 }
 
-/// The disks of a group that S1 has led. The members for which `lags` returns true lack entries.
+/// The disks of a cluster that S1 has led. The members for which `lags` returns true lack entries.
 fn disks(size: usize, lags: impl Fn(usize) -> bool) -> Vec<Restored> {
     let membership = Membership::of((0..size).map(node_id));
     let log = |id: usize| TermRange::new(1, 1, if lags(id) { 1 } else { 3 });

@@ -1,7 +1,6 @@
 //! Suite D: reads, by a quorum round and by a lease with clocks that drift.
 
-use super::expect::{holds, holds_deep};
-use super::wider::Scene;
+use super::expect::{Scene, holds, holds_deep};
 use crate::scenes::reads::{BOUNDS, by_lease, by_quorum, leader_suspended};
 use crate::situations::{LEASED, READ, TRANSFERRED, TWO_LEADERS, WRITE_LOST};
 use crate::{Bounds, Rules};

@@ -1,7 +1,6 @@
 //! Suite A: elections and replication.
 
-use super::expect::{holds, holds_deep};
-use super::wider::Scene;
+use super::expect::{Scene, holds, holds_deep};
 use crate::scenes::replication::{diverged_logs, empty_disks, figure_8};
 use crate::situations::{
     COMMITTED, COMMITTED_EARLY, COMMITTED_OLD, PROPOSED, REJECTED, TRUNCATED, TWO_LEADERS,

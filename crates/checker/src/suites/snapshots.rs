@@ -1,8 +1,7 @@
 //! Suite C: snapshots. Logs are compacted, snapshots replace other logs or arrive late, and
 //! followers send them on the leader's behalf.
 
-use super::expect::{holds, holds_deep};
-use super::wider::Scene;
+use super::expect::{Scene, holds, holds_deep};
 use crate::scenes::snapshots::{
     BEFORE, BOUNDS, arrives_late, both_compacted, compacted, delegated_with_lease, delegating,
     voter_behind_with_learner,

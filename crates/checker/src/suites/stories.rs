@@ -25,7 +25,7 @@ pub(crate) fn scenes() -> Vec<State> {
     mutations.into_iter().map(Mutation::scene).chain([removed_leader()]).collect()
 }
 
-/// A leader that is removed counts itself, in a group whose other members are equal.
+/// A leader that is removed counts itself, in a cluster whose other members are equal.
 fn removed_leader() -> State {
     let mutation = Some(Mutation::CountsRemovedLeader);
     let rules = Rules { changes: changes(&[&[remove(1)]]), mutation, ..Rules::default() };

@@ -7,6 +7,7 @@
 
 use super::random::Random;
 use crate::coverage::Coverage;
+use crate::envelope::{member_index, node_id};
 use crate::invariants;
 use crate::search::{Counterexample, Step};
 use crate::situations::{
@@ -14,7 +15,6 @@ use crate::situations::{
     JOINT_LEFT, LEADER_REMOVED, LEASED, PROPOSED, READ, READMITTED, REJECTED, TRANSFERRED,
     TRUNCATED, TWO_LEADERS, WRITE_LOST,
 };
-use crate::state::{member_index, node_id};
 use crate::violation::{Check, catch};
 use crate::{Action, Bounds, ClockStep, NEW_DISK, Rules, State};
 use driftless_raft::{Change, Input, Message, Role, SnapshotOutcome};

@@ -2,9 +2,9 @@
 //! of `cargo xtask check --deep`, and stop at the limit of time or memory.
 #![expect(clippy::disallowed_types, reason = "the tests limit how long a search takes")]
 
-use super::expect::{holds_so_far, progress};
+use super::expect::{Scene, holds_so_far, progress};
 use super::{leadership, lost_disks, membership, reads, replication, snapshots};
-use crate::{Limits, State, search_deep};
+use crate::{Limits, search_deep};
 use std::env;
 use std::time::{Duration, Instant};
 
@@ -13,9 +13,6 @@ const BYTES_MAX: usize = 10 << 30;
 
 /// The environment variable with the time for all scenes, in seconds. The default is an hour.
 const SECONDS: &str = "WIDER_SECONDS";
-
-/// A name, and the first state.
-pub(crate) type Scene = (&'static str, State);
 
 #[test]
 #[ignore = "deep: cargo xtask check --deep"]

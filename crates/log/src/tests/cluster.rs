@@ -26,9 +26,9 @@ fn addresses_are_read_from_the_log() {
     let disk = MemoryDisk::new();
     let mut log = create(&disk);
     let founding = Founding::by(&members()).completed(7);
-    let addresses =
+    let published =
         vec![peer_address(1, "a:1"), peer_address(2, "b:1"), founding.to_peer_address()];
-    let founders = Founders { membership: members(), contacts: addresses };
+    let founders = Founders { membership: members(), contacts: published };
     log.append(&[entry_record(1, EntryKind::Founders, founders.encode())]).unwrap();
     let known = open(&disk).identity.cluster;
     assert_eq!(addresses(&known), [(1, "a:1"), (2, "b:1")]);

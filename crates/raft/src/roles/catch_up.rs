@@ -98,7 +98,7 @@ impl Leader {
                 progress.snapshot_sender = Some(me);
             }
             DelegateReport::Ended(SnapshotOutcome::Failed) => {
-                progress.snapshot_failed(me, self.round)
+                progress.snapshot_failed(me, self.round);
             }
         }
     }

@@ -16,9 +16,9 @@ pub(crate) struct Follower {
     pub(crate) heard_at: Time,
     /// The newest round of `leader` that this member answered.
     pub(crate) round_heard: Round,
-    /// When to start an election, unless the group is quiesced.
+    /// When to start an election, unless the cluster is quiesced.
     pub(crate) election_deadline: Time,
-    /// Whether the leader has quiesced the group.
+    /// Whether the leader has quiesced the cluster.
     pub(crate) is_quiesced: bool,
     /// Reads that were forwarded to `leader`, oldest first.
     pub(crate) reads: VecDeque<ForwardedRead>,

@@ -39,7 +39,7 @@ pub(crate) struct Leader {
     pub(crate) lease_forfeited: bool,
     /// Reads that wait until a quorum confirms that this member is still the leader.
     pub(crate) reads: ReadQueue,
-    /// Whether the group is idle, and since when.
+    /// Whether the cluster is idle, and since when.
     pub(crate) quiescence: Quiescence,
     /// The learners that the host wants to be promoted as soon as they have caught up.
     pub(crate) to_promote: Vec<NodeId>,

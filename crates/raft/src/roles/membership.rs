@@ -112,8 +112,8 @@ impl Leader {
             self.append_membership(server, context, left);
         } else if !in_force.voters.contains(&server.config.id) {
             // Rule MC.4: a removed leader steps down once the membership without it is committed
-            // (§6). Until then, it leads a group to which it no longer belongs, and does not count
-            // itself.
+            // (§6). Until then, it leads a cluster to which it no longer belongs, and does not
+            // count itself.
             context.note(|| Note::LeaderRemoved { term: server.hard_state.current_term });
             self.name_successor(server, context);
             return Err(StepDown);
@@ -230,7 +230,7 @@ impl ServerState {
 
     /// Whether this member still knows all its earlier votes and acknowledgements. A member
     /// whose disk replaces a lost one does not: it may have voted, or stored entries that a
-    /// leader counted. So it does not vote until the group has re-admitted it with this very
+    /// leader counted. So it does not vote until the cluster has re-admitted it with this very
     /// disk, first as a learner, which is committed without its help, and then as a voter.
     pub(crate) fn may_vote(&self) -> bool {
         let me = self.config.id;

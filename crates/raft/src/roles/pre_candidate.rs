@@ -1,5 +1,5 @@
 //! Pre-candidates, beyond Figure 2: thesis §9.6. A member that could not win an election does
-//! not increase its term. So it does not disrupt the group when it returns.
+//! not increase its term. So it does not disrupt the cluster when it returns.
 
 use crate::context::Context;
 use crate::message::Message;

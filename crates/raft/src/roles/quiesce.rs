@@ -1,6 +1,6 @@
-//! Quiescence, beyond Figure 2 and the thesis; dragonboat has it as quiesce. When a group has
+//! Quiescence, beyond Figure 2 and the thesis; dragonboat has it as quiesce. When a cluster has
 //! been idle for a while, its leader announces this and then sends no more heartbeats, and the
-//! followers expect none. So an idle group costs nothing.
+//! followers expect none. So an idle cluster costs nothing.
 //!
 //! Meanwhile, the host must detect failures without heartbeats: it must notice lost connections,
 //! and report them at both ends ([`Input::Disconnected`]). Every request and every other event at
@@ -18,14 +18,14 @@ use crate::roles::{Follower, Leader, RoleState};
 use crate::server_state::ServerState;
 use crate::types::{Config, Index, Moment, NodeId, Time};
 
-/// Whether the group of a leader is idle.
+/// Whether the cluster of a leader is idle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Quiescence {
-    /// The end of the log when the group was last active.
+    /// The end of the log when the cluster was last active.
     last: Index,
-    /// When the group was last active.
+    /// When the cluster was last active.
     pub(crate) since: Time,
-    /// Whether the group is quiesced.
+    /// Whether the cluster is quiesced.
     pub(crate) is_quiesced: bool,
 }
 
@@ -36,13 +36,13 @@ impl Quiescence {
 }
 
 impl Leader {
-    /// Called when a heartbeat is due. Quiesces the group instead if there was no request for
-    /// the configured time, and all members are up to date. Returns whether the group is
+    /// Called when a heartbeat is due. Quiesces the cluster instead if there was no request for
+    /// the configured time, and all members are up to date. Returns whether the cluster is
     /// quiesced now.
     pub(crate) fn try_quiesce(&mut self, server: &ServerState, context: &mut Context<'_>) -> bool {
         let Some(after) = server.config.quiesce_after_us else { return false };
         let (now, last) = (context.now(), server.log_terms.last().index);
-        // Rule QU.1: a group quiesces only if all members are up to date and have answered
+        // Rule QU.1: a cluster quiesces only if all members are up to date and have answered
         // recently.
         let is_idle = server.hard_state.commit_index == last
             && server.outbox.durable_index() == last
@@ -110,7 +110,7 @@ impl RoleState {
 }
 
 impl Follower {
-    /// The leader has quiesced the group. It does not repeat this message.
+    /// The leader has quiesced the cluster. It does not repeat this message.
     pub(crate) fn on_quiesce(&mut self, from: NodeId) {
         if self.leader == Some(from) {
             // Rule QU.2: a quiesced leader does not cause election timeouts.
@@ -119,7 +119,7 @@ impl Follower {
     }
 
     /// Whether this member must notify the voters when it misses heartbeats. They may all
-    /// believe that the group is quiesced, and this member cannot start an election itself.
+    /// believe that the cluster is quiesced, and this member cannot start an election itself.
     pub(crate) fn may_notify_voters(&self, server: &ServerState) -> bool {
         server.config.quiesce_after_us.is_some()
             && !server.may_campaign()
@@ -128,7 +128,7 @@ impl Follower {
     }
 
     /// The expected heartbeats did not arrive. Sends a `PreVote` to all voters: in a quiesced
-    /// group, a voter that receives one expects heartbeats again. The responses are ignored.
+    /// cluster, a voter that receives one expects heartbeats again. The responses are ignored.
     pub(crate) fn notify_voters(&mut self, server: &ServerState, context: &mut Context<'_>) {
         if self.may_notify_voters(server) {
             server.send_pre_votes(context);

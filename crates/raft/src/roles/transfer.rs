@@ -83,7 +83,7 @@ impl Leader {
     }
 
     /// Tells the target to start an election as soon as it has the whole log. Before that, it
-    /// could not win (§5.4.1), and the group would only lose time.
+    /// could not win (§5.4.1), and the cluster would only lose time.
     pub(crate) fn send_timeout_now(
         &mut self,
         server: &ServerState,
@@ -152,7 +152,7 @@ impl Leader {
     }
 
     /// This leader is no longer a voter, and is about to step down. Tells the voter with the
-    /// longest log to start an election, so that the group need not wait for an election timeout.
+    /// longest log to start an election, so that the cluster need not wait for an election timeout.
     pub(crate) fn name_successor(&self, server: &ServerState, context: &mut Context<'_>) {
         if let Some(to) = self.transfer_target(server, context.now()) {
             context.send(to, Message::TimeoutNow { term: server.hard_state.current_term });

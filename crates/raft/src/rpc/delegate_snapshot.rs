@@ -1,5 +1,5 @@
 //! Snapshots that a follower sends on the leader's behalf, beyond Figures 2 and 13. The whole
-//! group waits for its leader, and a snapshot is the largest thing that a leader sends. This
+//! cluster waits for its leader, and a snapshot is the largest thing that a leader sends. This
 //! file is the side of the follower. `roles/catch_up.rs` chooses the follower, and processes
 //! its reports.
 //!

@@ -37,7 +37,7 @@ impl Raft {
         }
         server.unreachable.remove(&from);
         // While this member hears from a leader, it refuses vote requests and ignores their
-        // terms. So a member that was disconnected does not disrupt the group (§4.2.3 of the
+        // terms. So a member that was disconnected does not disrupt the cluster (§4.2.3 of the
         // thesis).
         let asks_for_vote = matches!(
             message,
@@ -47,7 +47,7 @@ impl Raft {
             && (role.hears_leader_other_than(server, from, context.now())
                 || server.abstains_until(from, context.now()).is_some())
         {
-            // The sender does not know that the group is quiesced.
+            // The sender does not know that the cluster is quiesced.
             role.wake_up(&server.config, context.moment);
             self.refuse_vote_for_leader(context, from, message);
             return Ok(());
@@ -111,7 +111,7 @@ impl Raft {
                 self.role.on_timeout_now(server, context, from);
             }
             (Follower(follower), Message::Quiesce { .. }) if is_current => {
-                follower.on_quiesce(from)
+                follower.on_quiesce(from);
             }
             (Follower(follower), &Message::RecallSnapshot { term, to }) => {
                 follower.on_recall_snapshot(context, from, term, to);
@@ -120,8 +120,11 @@ impl Raft {
                 follower.on_read_reply(context, id, index);
             }
 
-            (PreCandidate(candidacy), &Message::PreVoteReply { term, granted: true }) => {
-                if term == current_term.next() && candidacy.count_pre_vote(server, from) {
+            (PreCandidate(candidacy), &Message::PreVoteReply { term, granted: true })
+                if term == current_term.next() =>
+            {
+                let has_quorum = candidacy.count_pre_vote(server, from);
+                if has_quorum {
                     self.role.start_election(server, context, false);
                 }
             }
@@ -149,10 +152,10 @@ impl Raft {
                 leader.on_snapshot_report(server, from, to, report, now);
             }
             (Leader(leader), &Message::Read { id }) => {
-                leader.on_read(&server.config, from, id, now)
+                leader.on_read(&server.config, from, id, now);
             }
             (_, &Message::Read { id }) => {
-                context.send(from, Message::ReadReply { id, index: None })
+                context.send(from, Message::ReadReply { id, index: None });
             }
 
             // The message is of an earlier term, or for another role.
@@ -186,7 +189,7 @@ fn term_claimed(message: &Message) -> Option<Term> {
     }
 }
 
-/// Terms and indexes of a correct group remain below this value, and arithmetic with them
+/// Terms and indexes of a correct cluster remain below this value, and arithmetic with them
 /// cannot overflow.
 const PLAUSIBLE_MAX: u64 = 1 << 62;
 

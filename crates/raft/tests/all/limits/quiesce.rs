@@ -24,7 +24,7 @@ fn elected_leader() -> Member {
 }
 
 /// Responses of `heard` to the last heartbeat, and then the next one. Returns the followers that
-/// are told that the group is quiesced.
+/// are told that the cluster is quiesced.
 fn beat(me: &mut Member, round: u64, heard: &[NodeId]) -> Vec<NodeId> {
     for &follower in heard {
         me.hear(follower, heard_by(1, round));
@@ -97,7 +97,7 @@ fn requests_and_lost_connections_wake_up_the_leader() {
     }
 }
 
-/// Writing a large snapshot takes longer than it takes a group to quiesce.
+/// Writing a large snapshot takes longer than it takes a cluster to quiesce.
 #[test]
 fn a_local_snapshot_does_not_end_quiescence() {
     let mut me = quiesced();

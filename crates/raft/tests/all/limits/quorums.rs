@@ -266,7 +266,7 @@ fn votes_and_campaigns(is_voter: bool, readmitted: Option<u64>) -> [bool; 2] {
 #[test]
 fn a_member_with_a_new_disk_votes_only_after_readmission() {
     assert_eq!(votes_and_campaigns(true, Some(5)), [true; 2]);
-    // The group has not re-admitted the member, or only with another disk.
+    // The cluster has not re-admitted the member, or only with another disk.
     assert_eq!(votes_and_campaigns(true, None), [false; 2]);
     assert_eq!(votes_and_campaigns(true, Some(4)), [false; 2]);
     // The member is re-admitted as a learner.

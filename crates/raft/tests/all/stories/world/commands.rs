@@ -52,7 +52,7 @@
 //! | `readmit` | voters that lost their disk are promoted automatically |
 //! | `lease` | with leases, and a clock drift of 10 % |
 //! | `ranked` | S3 has the first election rank, then S2 |
-//! | `quiesce` | idle groups quiesce after 250 ms |
+//! | `quiesce` | idle clusters quiesce after 250 ms |
 //! | `zones` | S1 and S2 are in one zone, the others in another, and entries are stored in both |
 
 use super::World;
