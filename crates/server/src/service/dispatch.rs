@@ -1,5 +1,8 @@
 //! Passes each call to the service that implements its RPC, if this kind of member supports it and
 //! the user may make it.
+//!
+//! The matches on [`Unary`] and [`Streaming`] have no default, so a new call in the schema does not
+//! compile without a handler here.
 
 use super::auth::{Requirement, is_checked_again, requirement, unimplemented};
 use super::call::{Call, Requests, Responses, decode};
@@ -10,6 +13,7 @@ use crate::grpc::{AuthToken, Method, encode};
 use crate::pb;
 use crate::status::Status;
 use bytes::Bytes;
+use driftless_api::method::{Streaming, Unary};
 use driftless_kv::Reader;
 use std::sync::Arc;
 
@@ -58,112 +62,67 @@ impl<B: Backend> Services<B> {
         call: Call,
         token: Option<&AuthToken>,
     ) -> Result<Bytes, Status> {
-        let kv = &self.shared().kv;
-        match method {
-            Method::Range => kv.range(store, message, call).await,
-            Method::Put => kv.put(store, message, call).await.map(|m| encode(&m)),
-            // The future of each call is as large as the largest one that is not boxed.
-            Method::Txn => Box::pin(kv.txn(store, message, call)).await,
-            _ => Box::pin(self.answer_other(store, method, message, call, token)).await,
-        }
-    }
-
-    /// Handles the less frequent calls.
-    async fn answer_other(
-        &self,
-        store: &Reader,
-        method: Method,
-        message: Bytes,
-        call: Call,
-        token: Option<&AuthToken>,
-    ) -> Result<Bytes, Status> {
         let MemberServices { auth, kv, leases, cluster, maintenance, health, .. } = self.shared();
-        match method {
-            Method::DeleteRange => kv.delete_range(store, message, call).await.map(|m| encode(&m)),
-            Method::Compact => kv.compact(store, decode(message)?, call).await.map(|m| encode(&m)),
-            Method::LeaseGrant => Box::pin(leases.lease_grant(store, decode(message)?, call))
-                .await
-                .map(|m| encode(&m)),
-            Method::LeaseRevoke => Box::pin(leases.lease_revoke(store, decode(message)?, call))
-                .await
-                .map(|m| encode(&m)),
-            Method::LeaseTimeToLive => {
-                Box::pin(leases.lease_time_to_live(store, decode(message)?, call))
-                    .await
-                    .map(|m| encode(&m))
+        // This future is as large as the largest one that is not boxed, so only the two most frequent
+        // calls are not.
+        match Unary::of(method).ok_or_else(|| unimplemented(method))? {
+            Unary::Range => kv.range(store, message, call).await,
+            Unary::Put => kv.put(store, message, call).await.map(|m| encode(&m)),
+            Unary::Txn => Box::pin(kv.txn(store, message, call)).await,
+            Unary::DeleteRange => framed(kv.delete_range(store, message, call)).await,
+            Unary::Compact => framed(kv.compact(store, decode(message)?, call)).await,
+            Unary::LeaseGrant => framed(leases.lease_grant(store, decode(message)?, call)).await,
+            Unary::LeaseRevoke => framed(leases.lease_revoke(store, decode(message)?, call)).await,
+            Unary::LeaseTimeToLive => {
+                framed(leases.lease_time_to_live(store, decode(message)?, call)).await
             }
-            Method::LeaseLeases => {
-                Box::pin(leases.lease_leases(store, call)).await.map(|m| encode(&m))
+            Unary::LeaseLeases => framed(leases.lease_leases(store, call)).await,
+            Unary::MemberList => framed(cluster.member_list(decode(message)?, call)).await,
+            Unary::MemberAdd => framed(cluster.member_add(store, decode(message)?, call)).await,
+            Unary::MemberRemove => {
+                framed(cluster.member_remove(store, decode(message)?, call)).await
             }
-            Method::MemberList => {
-                cluster.member_list(decode(message)?, call).await.map(|m| encode(&m))
+            Unary::MemberUpdate => {
+                framed(cluster.member_update(store, decode(message)?, call)).await
             }
-            Method::MemberAdd => {
-                cluster.member_add(store, decode(message)?, call).await.map(|m| encode(&m))
+            Unary::MemberPromote => {
+                framed(cluster.member_promote(store, decode(message)?, call)).await
             }
-            Method::MemberRemove => {
-                cluster.member_remove(store, decode(message)?, call).await.map(|m| encode(&m))
-            }
-            Method::MemberUpdate => {
-                cluster.member_update(store, decode(message)?, call).await.map(|m| encode(&m))
-            }
-            Method::MemberPromote => {
-                cluster.member_promote(store, decode(message)?, call).await.map(|m| encode(&m))
-            }
-            Method::MoveLeader => {
-                cluster.move_leader(decode(message)?, call).await.map(|m| encode(&m))
-            }
-            Method::Status => Ok(encode(&maintenance.member_status())),
-            Method::Alarm => maintenance.alarm(decode(message)?).map(|m| encode(&m)),
-            Method::Defragment => maintenance.defragment(call).await.map(|m| encode(&m)),
-            Method::Hash => maintenance.hash().await.map(|m| encode(&m)),
-            Method::HashKv => maintenance.hash_kv(decode(message)?).await.map(|m| encode(&m)),
-            Method::Downgrade => {
-                Box::pin(maintenance.downgrade(decode(message)?, call)).await.map(|m| encode(&m))
-            }
-            Method::Load => Ok(encode(&maintenance.heaviest_load())),
-            Method::Standby => Box::pin(maintenance.standby(store, decode(message)?, call))
-                .await
-                .map(|m| encode(&m)),
-            Method::Lock => {
-                Box::pin(self.locks(token).lock(decode(message)?, call)).await.map(|m| encode(&m))
-            }
-            Method::Unlock => {
-                Box::pin(self.locks(token).unlock(decode(message)?, call)).await.map(|m| encode(&m))
-            }
-            Method::Campaign => Box::pin(self.locks(token).campaign(decode(message)?, call))
-                .await
-                .map(|m| encode(&m)),
-            Method::Proclaim => Box::pin(self.locks(token).proclaim(decode(message)?, call))
-                .await
-                .map(|m| encode(&m)),
-            Method::Leader => {
-                Box::pin(self.locks(token).leader(decode(message)?, call)).await.map(|m| encode(&m))
-            }
-            Method::Resign => {
-                Box::pin(self.locks(token).resign(decode(message)?, call)).await.map(|m| encode(&m))
-            }
-            Method::AuthEnable
-            | Method::AuthDisable
-            | Method::AuthStatus
-            | Method::Authenticate
-            | Method::UserAdd
-            | Method::UserGet
-            | Method::UserList
-            | Method::UserDelete
-            | Method::UserChangePassword
-            | Method::UserGrantRole
-            | Method::UserRevokeRole
-            | Method::RoleAdd
-            | Method::RoleGet
-            | Method::RoleList
-            | Method::RoleDelete
-            | Method::RoleGrantPermission
-            | Method::RoleRevokePermission => {
+            Unary::MoveLeader => framed(cluster.move_leader(decode(message)?, call)).await,
+            Unary::Status => Ok(encode(&maintenance.member_status())),
+            Unary::Alarm => Ok(encode(&maintenance.alarm(decode(message)?)?)),
+            Unary::Defragment => framed(maintenance.defragment(call)).await,
+            Unary::Hash => framed(maintenance.hash()).await,
+            Unary::HashKv => framed(maintenance.hash_kv(decode(message)?)).await,
+            Unary::Downgrade => framed(maintenance.downgrade(decode(message)?, call)).await,
+            Unary::Load => Ok(encode(&maintenance.heaviest_load())),
+            Unary::Standby => framed(maintenance.standby(store, decode(message)?, call)).await,
+            Unary::Lock => framed(self.locks(token).lock(decode(message)?, call)).await,
+            Unary::Unlock => framed(self.locks(token).unlock(decode(message)?, call)).await,
+            Unary::Campaign => framed(self.locks(token).campaign(decode(message)?, call)).await,
+            Unary::Proclaim => framed(self.locks(token).proclaim(decode(message)?, call)).await,
+            Unary::Leader => framed(self.locks(token).leader(decode(message)?, call)).await,
+            Unary::Resign => framed(self.locks(token).resign(decode(message)?, call)).await,
+            Unary::AuthEnable
+            | Unary::AuthDisable
+            | Unary::AuthStatus
+            | Unary::Authenticate
+            | Unary::UserAdd
+            | Unary::UserGet
+            | Unary::UserList
+            | Unary::UserDelete
+            | Unary::UserChangePassword
+            | Unary::UserGrantRole
+            | Unary::UserRevokeRole
+            | Unary::RoleAdd
+            | Unary::RoleGet
+            | Unary::RoleList
+            | Unary::RoleDelete
+            | Unary::RoleGrantPermission
+            | Unary::RoleRevokePermission => {
                 Box::pin(auth.answer_auth(store, method, message, call)).await
             }
-            Method::HealthCheck => health.health_check(&decode(message)?).map(|m| encode(&m)),
-            other => Err(unimplemented(other)),
+            Unary::HealthCheck => Ok(encode(&health.health_check(&decode(message)?)?)),
         }
     }
 
@@ -203,19 +162,20 @@ impl<B: Backend> Services<B> {
     ) -> Result<(), Status> {
         let MemberServices { kv, watches, leases, maintenance, health, .. } = self.shared();
         let credentials = self.credentials(token);
-        match method {
+        match Streaming::of(method).ok_or_else(|| unimplemented(method))? {
             // A watch is served while it waits for a leader, like one that is already open.
-            Method::Watch => watches.watch(requests, responses, call, credentials).await,
-            Method::RangeStream => kv.range_stream(store, requests, responses, call).await,
-            Method::Snapshot => {
+            Streaming::Watch => watches.watch(requests, responses, call, credentials).await,
+            Streaming::RangeStream => kv.range_stream(store, requests, responses, call).await,
+            Streaming::Snapshot => {
                 Box::pin(maintenance.snapshot(store, requests, responses, call)).await
             }
-            Method::LeaseKeepAlive => {
+            Streaming::LeaseKeepAlive => {
                 leases.lease_keep_alive(requests, responses, call, credentials).await
             }
-            Method::HealthWatch => health.health_watch(requests, responses).await,
-            Method::Observe => Box::pin(self.locks(token).observe(requests, responses, call)).await,
-            other => Err(unimplemented(other)),
+            Streaming::HealthWatch => health.health_watch(requests, responses).await,
+            Streaming::Observe => {
+                Box::pin(self.locks(token).observe(requests, responses, call)).await
+            }
         }
     }
 
@@ -238,6 +198,13 @@ impl<B: Backend> Services<B> {
         }
         Ok(())
     }
+}
+
+/// Boxes the future of a handler, and encodes its response.
+fn framed<'a, M: prost::Message>(
+    handler: impl Future<Output = Result<M, Status>> + Send + 'a,
+) -> Boxed<'a, Bytes> {
+    Box::pin(async move { Ok(encode(&handler.await?)) })
 }
 
 /// Calls on behalf of a client. They pass the same checks as its own.
