@@ -8,10 +8,11 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 /// Why a member did not start, or stopped.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ServeError {
     /// Listening on a URL failed.
+    #[error(fmt = listen_error)]
     Listen {
         /// The option with the URL.
         option: &'static str,
@@ -21,6 +22,7 @@ pub enum ServeError {
         error: io::Error,
     },
     /// Listening on a Unix socket failed.
+    #[error("--{option}: cannot listen on the Unix socket {path}: {error}")]
     ListenUnix {
         /// The option with the path.
         option: &'static str,
@@ -30,6 +32,7 @@ pub enum ServeError {
         error: io::Error,
     },
     /// The access log could not be opened.
+    #[error("--access-log: cannot write to {path}: {error}")]
     AccessLog {
         /// Its path.
         path: PathBuf,
@@ -37,65 +40,21 @@ pub enum ServeError {
         error: io::Error,
     },
     /// An option is invalid.
+    #[error("{0}")]
     Config(ConfigError),
     /// The identity of this member could not be determined.
+    #[error("{0}")]
     Origin(OriginError),
     /// The node did not start.
+    #[error(fmt = start_error)]
     Start(StartError),
     /// The node stopped.
+    #[error("{0}{hint}", hint = recovery_hint(.0))]
     Node(NodeFailure),
     /// A system call failed.
+    #[error("system error: {0}")]
     System(io::Error),
 }
-
-impl fmt::Display for ServeError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Listen { option, url, error } => match error.kind() {
-                io::ErrorKind::AddrInUse => write!(
-                    f,
-                    "--{option}: {url} is in use: stop the program that listens there, \
-                     or choose another port"
-                ),
-                io::ErrorKind::AddrNotAvailable => write!(
-                    f,
-                    "--{option}: {url} is not an address of this machine: choose one that is, \
-                     or 0.0.0.0 for all of them"
-                ),
-                io::ErrorKind::PermissionDenied => write!(
-                    f,
-                    "--{option}: listening on {url} is not permitted: choose a port above 1023"
-                ),
-                _ => write!(f, "--{option}: cannot listen on {url}: {error}"),
-            },
-            Self::ListenUnix { option, path, error } => {
-                write!(f, "--{option}: cannot listen on the Unix socket {path}: {error}")
-            }
-            Self::AccessLog { path, error } => {
-                write!(f, "--access-log: cannot write to {}: {error}", path.display())
-            }
-            Self::Config(error) => error.fmt(f),
-            Self::Origin(error) => error.fmt(f),
-            Self::Start(error) => start_error(error, f),
-            Self::Node(failure) => {
-                failure.fmt(f)?;
-                match failure {
-                    NodeFailure::Stopped(
-                        StopReason::UnknownIncarnation { .. } | StopReason::OlderDisk { .. },
-                    ) => f.write_str(
-                        " (to recover this member, start it with an empty --data-dir and \
-                         --replace-lost-disk; the leader needs --readmit-lost-disks; see \
-                         docs/operators/recovery.md)",
-                    ),
-                    _ => Ok(()),
-                }
-            }
-            Self::System(error) => write!(f, "system error: {error}"),
-        }
-    }
-}
-
-impl std::error::Error for ServeError {}
 
 impl ServeError {
     /// The error for a data directory in which the member cannot start.
@@ -162,6 +121,42 @@ impl From<OriginError> for ServeError {
     }
 }
 
+fn listen_error(
+    option: &str,
+    url: &Url,
+    error: &io::Error,
+    f: &mut fmt::Formatter<'_>,
+) -> fmt::Result {
+    match error.kind() {
+        io::ErrorKind::AddrInUse => write!(
+            f,
+            "--{option}: {url} is in use: stop the program that listens there, or choose another \
+             port"
+        ),
+        io::ErrorKind::AddrNotAvailable => write!(
+            f,
+            "--{option}: {url} is not an address of this machine: choose one that is, or 0.0.0.0 \
+             for all of them"
+        ),
+        io::ErrorKind::PermissionDenied => {
+            write!(f, "--{option}: listening on {url} is not permitted: choose a port above 1023")
+        }
+        _ => write!(f, "--{option}: cannot listen on {url}: {error}"),
+    }
+}
+
+fn recovery_hint(failure: &NodeFailure) -> &'static str {
+    match failure {
+        NodeFailure::Stopped(
+            StopReason::UnknownIncarnation { .. } | StopReason::OlderDisk { .. },
+        ) => {
+            " (to recover this member, start it with an empty --data-dir and --replace-lost-disk; \
+             the leader needs --readmit-lost-disks; see docs/operators/recovery.md)"
+        }
+        _ => "",
+    }
+}
+
 /// Adds the option that solves the problem, if there is one.
 fn start_error(error: &StartError, f: &mut fmt::Formatter<'_>) -> fmt::Result {
     match error {
@@ -176,15 +171,21 @@ fn start_error(error: &StartError, f: &mut fmt::Formatter<'_>) -> fmt::Result {
 }
 
 /// Why the identity could not be determined.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum OriginError {
     /// No other member answered.
+    #[error(fmt = no_answer)]
     NoAnswer {
         /// The error of the last one.
         error: LookupError,
     },
     /// The members that answered know no member with this one's URLs.
+    #[error(
+        "cluster {cluster_id:x} has no member with the peer URL {peer_urls}: first run \
+         `driftless member add {name} --peer-urls {peer_urls}` there (or the same with \
+         etcdctl), then start this member again"
+    )]
     NotAdded {
         /// This member's name.
         name: String,
@@ -194,6 +195,13 @@ pub enum OriginError {
         cluster_id: u64,
     },
     /// The options describe a new cluster, but this member belongs to a running one.
+    #[error(
+        "the members in --initial-cluster already run, as cluster {cluster_id:x}, in \
+         which {peer_urls} is member {member:x}. To bootstrap that cluster with them, use \
+         their --initial-cluster-token and --initial-cluster-id. To join them later, start \
+         this member with --initial-cluster-state existing. To replace them by a new \
+         cluster, stop them first"
+    )]
     Exists {
         /// Its peer URLs.
         peer_urls: String,
@@ -203,28 +211,49 @@ pub enum OriginError {
         cluster_id: u64,
     },
     /// The data directory belongs to etcd.
+    #[error(
+        "the data directory {directory} belongs to etcd (there is {directory}/member): choose another \
+         --data-dir. To keep the data, stop etcd and run `driftless import {directory} \
+         --data-dir NEW_DIR`"
+    )]
     EtcdData {
         /// The directory.
         directory: PathBuf,
     },
     /// The folder `member` contains data of etcd and of Driftless.
+    #[error(
+        "{directory}/member contains data of Driftless (driftless) and of etcd (snap, wal): move \
+         the one that is outdated out of {directory}"
+    )]
     MixedData {
         /// The data directory.
         directory: PathBuf,
     },
     /// The files are where an earlier release has put them, and the folder `member` was deleted,
     /// replaced, or written by etcd.
+    #[error(
+        "{directory}/member was deleted, replaced or written by etcd, but an earlier release has \
+         put the files of this member into {directory} itself. To wipe or restore the member, move \
+         everything except `member` out of {directory}. To keep its data, move {directory}/member and \
+         {directory}/upgraded away"
+    )]
     MemberFolderChanged {
         /// The data directory.
         directory: PathBuf,
     },
     /// The folder `member` is there without the files of an earlier release that belong to it.
+    #[error(
+        "{directory}/member belongs to a member whose files were in {directory} itself, and they are \
+         missing: restore the whole directory, or delete {directory}/member to start without data"
+    )]
     FilesMissing {
         /// The data directory.
         directory: PathBuf,
     },
     /// From the first release. Not returned any more, because a member with data ignores these
     /// options.
+    #[error("the data directory {directory} belongs to member {found:x}, not {expected:x}")]
+    #[doc(hidden)]
     AnotherMember {
         /// The directory.
         directory: PathBuf,
@@ -236,6 +265,8 @@ pub enum OriginError {
         expected: u64,
     },
     /// From the first release. Not returned any more.
+    #[error("the data directory {directory} belongs to {found}, not {name}")]
+    #[doc(hidden)]
     AnotherName {
         /// The directory.
         directory: PathBuf,
@@ -245,6 +276,8 @@ pub enum OriginError {
         found: String,
     },
     /// From the first release. Not returned any more.
+    #[error("the data directory {directory} belongs to cluster {found:x}, not {expected:x}")]
+    #[doc(hidden)]
     AnotherCluster {
         /// The directory.
         directory: PathBuf,
@@ -255,82 +288,20 @@ pub enum OriginError {
     },
 }
 
-impl fmt::Display for OriginError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::NoAnswer { error: LookupError::NoAddress } => f.write_str(
-                "with --initial-cluster-state existing, --initial-cluster must contain running \
-                 members, but it contains only this one. To start a new cluster, omit \
-                 --initial-cluster-state",
-            ),
-            Self::NoAnswer { error } => write!(
-                f,
-                "cannot join the existing cluster (--initial-cluster-state), because no other \
-                 member in --initial-cluster answers: {error}"
-            ),
-            Self::NotAdded { name, peer_urls, cluster_id } => write!(
-                f,
-                "cluster {cluster_id:x} has no member with the peer URL {peer_urls}: first run \
-                 `driftless member add {name} --peer-urls {peer_urls}` there (or the same with \
-                 etcdctl), then start this member again"
-            ),
-            Self::Exists { peer_urls, member, cluster_id } => write!(
-                f,
-                "the members in --initial-cluster already run, as cluster {cluster_id:x}, in \
-                 which {peer_urls} is member {member:x}. To found that cluster with them, use \
-                 their --initial-cluster-token and --initial-cluster-id. To join them later, start \
-                 this member with --initial-cluster-state existing. To replace them by a new \
-                 cluster, stop them first"
-            ),
-            Self::EtcdData { directory } => write!(
-                f,
-                "the data directory {0} belongs to etcd (there is {0}/member): choose another \
-                 --data-dir. To keep the data, stop etcd and run `driftless import {0} \
-                 --data-dir NEW_DIR`",
-                directory.display()
-            ),
-            Self::MixedData { directory } => write!(
-                f,
-                "{0}/member contains data of Driftless (driftless) and of etcd (snap, wal): move \
-                 the one that is outdated out of {0}",
-                directory.display()
-            ),
-            Self::MemberFolderChanged { directory } => write!(
-                f,
-                "{0}/member was deleted, replaced or written by etcd, but an earlier release has \
-                 put the files of this member into {0} itself. To wipe or restore the member, move \
-                 everything except `member` out of {0}. To keep its data, move {0}/member and \
-                 {0}/upgraded away",
-                directory.display()
-            ),
-            Self::FilesMissing { directory } => write!(
-                f,
-                "{0}/member belongs to a member whose files were in {0} itself, and they are \
-                 missing: restore the whole directory, or delete {0}/member to start without data",
-                directory.display()
-            ),
-            Self::AnotherMember { directory, found, expected, .. } => write!(
-                f,
-                "the data directory {} belongs to member {found:x}, not {expected:x}",
-                directory.display()
-            ),
-            Self::AnotherCluster { directory, found, expected } => write!(
-                f,
-                "the data directory {} belongs to cluster {found:x}, not {expected:x}",
-                directory.display()
-            ),
-            Self::AnotherName { directory, name, found } => {
-                write!(
-                    f,
-                    "the data directory {} belongs to {found}, not {name}",
-                    directory.display()
-                )
-            }
-        }
+fn no_answer(error: &LookupError, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    match error {
+        LookupError::NoAddress => f.write_str(
+            "with --initial-cluster-state existing, --initial-cluster must contain running \
+             members, but it contains only this one. To start a new cluster, omit \
+             --initial-cluster-state",
+        ),
+        error => write!(
+            f,
+            "cannot join the existing cluster (--initial-cluster-state), because no other \
+             member in --initial-cluster answers: {error}"
+        ),
     }
 }
-
-impl std::error::Error for OriginError {}
 
 #[cfg(test)]
 mod tests {

@@ -48,8 +48,8 @@ pub(crate) async fn origin(
         let directory = config.data_dir.clone();
         ServeError::Start(driftless::StartError::Data { directory, error })
     })?;
-    if let Some(owner) = owner {
-        return Ok(restarted(config, owner));
+    if let Some((cluster_id, node_id)) = owner {
+        return Ok(restarted(config, cluster_id, node_id));
     }
     let Bootstrap { cluster, existing, .. } =
         config.initial.bootstrap(&config.name).map_err(ServeError::Config)?;
@@ -66,7 +66,7 @@ pub(crate) async fn origin(
 /// For a member with data. The data directory also contains the addresses of its peers, except
 /// if it is from the first release, or all members have moved. So the addresses in the options are
 /// tried as well.
-fn restarted(config: &MemberConfig, (cluster_id, node_id): (ClusterId, NodeId)) -> Origin {
+fn restarted(config: &MemberConfig, cluster_id: ClusterId, node_id: NodeId) -> Origin {
     let (mut addresses, mut unassigned) = (BTreeMap::new(), Vec::new());
     match config.initial.bootstrap(&config.name) {
         Ok(Bootstrap { cluster, .. }) if cluster.id == cluster_id.0 => {
@@ -99,12 +99,12 @@ pub(crate) fn advertised_peer_urls(config: &MemberConfig) -> Option<String> {
     Some(joined(&cluster.member(&config.name)?.peer_urls))
 }
 
-/// For a founding member, unless the other members already run and report that it was added to
+/// For an initial member, unless the other members already run and report that it was added to
 /// their cluster.
 async fn bootstrapping(config: &Options<'_>) -> Result<Origin, OriginError> {
     let start_mode =
         if config.replace_lost_disk { StartMode::ReplaceDisk } else { StartMode::Bootstrap };
-    let origin = founder(config, start_mode);
+    let origin = initial_member(config, start_mode);
     match find_running_cluster(config).await {
         Some(Found { cluster_id, member: Some(member), .. })
             if cluster_id.0 != origin.identity.cluster_id =>
@@ -116,8 +116,8 @@ async fn bootstrapping(config: &Options<'_>) -> Result<Origin, OriginError> {
     }
 }
 
-/// A founding member, from `--initial-cluster`.
-fn founder(config: &Options<'_>, start_mode: StartMode) -> Origin {
+/// An initial member, from `--initial-cluster`.
+fn initial_member(config: &Options<'_>, start_mode: StartMode) -> Origin {
     let cluster = &config.initial_cluster;
     let own = cluster.member(&config.name).expect("checked when the options were parsed");
     let members = cluster.members.iter().map(|member| pb::Member {

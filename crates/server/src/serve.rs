@@ -117,13 +117,14 @@ pub async fn serve(
             listen("listen-metrics-urls", &config.listen_metrics_urls, clients_tls, &mut binder)?,
         )
     };
-    let ids = (ClusterId(identity.cluster_id), NodeId(identity.member_id));
-    let options = NodeOptions { witness: is_witness, ..node_options(&config, ids.1) };
+    let (cluster_id, node_id) = (ClusterId(identity.cluster_id), NodeId(identity.member_id));
+    let options = NodeOptions { witness: is_witness, ..node_options(&config, node_id) };
     data_dir.claim().map_err(unusable)?;
     let (store, files) = (Store::new(), data_dir.files());
     let evictor = config.value_cache_bytes.map(|bytes| Evictor::start(&store, &files, bytes));
     let _evictor = evictor.transpose().map_err(ServeError::System)?;
-    let builder = Builder::new(ids.1, ids.0, files, store).tls(tls.peers.clone()).options(options);
+    let builder =
+        Builder::new(node_id, cluster_id, files, store).tls(tls.peers.clone()).options(options);
     let builder = builder.unassigned_addresses(unassigned);
     let node = start_node(&config, builder, start_mode, addresses).map_err(ServeError::Start)?;
     let runtimes = client_threads.runtimes();
@@ -169,9 +170,16 @@ pub async fn serve(
             let _ = serves.send(());
             let options = async {
                 if start_mode.is_none()
-                    && !publish_new_address(services.backend(), &config, ids, &tls.peers).await
+                    && !publish_new_address(
+                        services.backend(),
+                        &config,
+                        cluster_id,
+                        node_id,
+                        &tls.peers,
+                    )
+                    .await
                     && let Some(ignored) =
-                        ignored_options(&config, ids.1.0, &services.member().members())
+                        ignored_options(&config, node_id.0, &services.member().members())
                 {
                     log::info!("{ignored}");
                 }

@@ -19,7 +19,8 @@ const PROBES: u32 = 5;
 pub(super) async fn publish_new_address<B: Backend>(
     backend: &B,
     config: &MemberConfig,
-    (cluster_id, own): (ClusterId, NodeId),
+    cluster_id: ClusterId,
+    own: NodeId,
     tls: &Tls,
 ) -> bool {
     let listed = || backend.members().members.get(&own)?.address.clone();

@@ -41,7 +41,7 @@ pub(super) async fn publish<B: Backend>(backend: B, mut attributes: MemberAttrib
                 if !std::mem::replace(&mut is_ready, true) {
                     log::info!("ready to serve client requests");
                 }
-                // The leader may have published the name of a founder that started late.
+                // The leader may have published the name of an initial member that started late.
                 let is_member = || backend.members().members.contains_key(&NodeId(attributes.id));
                 while backend.reader().members().contains(&attributes) || !is_member() {
                     sleep(RECHECK_INTERVAL).await;

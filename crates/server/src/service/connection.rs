@@ -8,7 +8,7 @@ use super::lease::Leases;
 use super::limits::Limits;
 use super::maintenance::Maintenance;
 use super::member::{Identity, LocalMember};
-use super::watch::{Hub, Watches};
+use super::watch::{Watches, start_hub};
 use crate::backend::{Backend, LeaderRequestHandler};
 use crate::grpc::{AuthToken, Method};
 use crate::metrics::{CallTimer, Client, ClientMeter, Metrics};
@@ -71,7 +71,7 @@ impl<B> Services<B> {
 impl<B: Backend> Services<B> {
     /// Creates the services of a member.
     pub fn new(backend: B, identity: Identity, limits: Limits, metrics: Arc<Metrics>) -> Self {
-        let hub = Hub::new(&backend, &metrics);
+        let hub = start_hub(&backend, &metrics);
         let member = Arc::new(LocalMember::new(backend, identity, limits, metrics));
         let auth = Arc::new(Auth::new(Arc::clone(&member)));
         let shared = MemberServices {

@@ -21,6 +21,7 @@ pub struct Limits {
     pub election_timeout: Duration,
     /// How long a call that requires a leader waits for one, and how long an open stream waits
     /// for a new one.
+    #[doc(alias = "leader_wait_timeout")]
     pub leader_patience: Duration,
     /// The quota of the store in bytes; 0: none.
     pub quota_bytes: u64,

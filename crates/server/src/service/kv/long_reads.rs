@@ -18,7 +18,7 @@ use tokio::time::{Instant, timeout_at};
 const RESPONSES_KIB: usize = 512 << 10;
 
 /// How long a read waits for its turn if the client has set no deadline.
-const PATIENCE: Duration = Duration::from_secs(60);
+const QUEUE_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(super) struct LongReads {
     running: Arc<Semaphore>,
@@ -41,7 +41,7 @@ impl LongReads {
         read: impl FnOnce() -> Result<Bytes, Status> + Send + 'static,
     ) -> Result<Bytes, Status> {
         let late = |_| call.refusal(RequestError::TimedOut);
-        let deadline = call.client_deadline.unwrap_or_else(|| Instant::now() + PATIENCE);
+        let deadline = call.client_deadline.unwrap_or_else(|| Instant::now() + QUEUE_TIMEOUT);
         let turn = Arc::clone(&self.running).acquire_owned();
         let turn = timeout_at(deadline, turn).await.map_err(late)?;
         // The read continues if the client stops waiting, so it owns its permit.
@@ -74,8 +74,8 @@ mod tests {
     use crate::service::limits::Limits;
     use std::time::Duration;
 
-    fn call(patience: Duration) -> Call {
-        let metadata = CallMetadata { timeout: Some(patience), ..CallMetadata::default() };
+    fn call(timeout: Duration) -> Call {
+        let metadata = CallMetadata { timeout: Some(timeout), ..CallMetadata::default() };
         Call::new(&metadata, &Limits::default())
     }
 

@@ -198,8 +198,8 @@ impl<B: Backend> Kv<B> {
             // The barrier waits for all that exist, according to the leader. Without one, the read
             // fails as in etcd.
             let now = Instant::now();
-            let patience = (call.deadline.saturating_duration_since(now) / 2).min(CATCH_UP_MAX);
-            let _ = self.member.backend().read_barrier(now + patience).await;
+            let timeout = (call.deadline.saturating_duration_since(now) / 2).min(CATCH_UP_MAX);
+            let _ = self.member.backend().read_barrier(now + timeout).await;
         }
         Ok(())
     }

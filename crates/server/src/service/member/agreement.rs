@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep};
 
 /// How long a request waits for the agreement. The members of a new cluster agree as soon as all are
 /// connected, and its first clients may be faster.
-const PATIENCE: Duration = Duration::from_secs(3);
+const AGREEMENT_TIMEOUT: Duration = Duration::from_secs(3);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 impl<B: Backend> LocalMember<B> {
@@ -27,7 +27,7 @@ impl<B: Backend> LocalMember<B> {
         }
         // A restarted member does not know the agreement before it has applied its log.
         self.read_barrier(call).await?;
-        let end = call.deadline.min(Instant::now() + PATIENCE);
+        let end = call.deadline.min(Instant::now() + AGREEMENT_TIMEOUT);
         while !is_agreed() {
             if Instant::now() >= end {
                 return Err(refusal);

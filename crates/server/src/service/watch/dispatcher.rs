@@ -2,7 +2,9 @@
 //! It holds no lock while it waits for an evicted value.
 
 use super::event::SharedRevision;
-use super::hub::{HubShared, Match};
+use super::hub::{Hub, HubShared, Match};
+use crate::backend::Backend;
+use crate::metrics::Metrics;
 use crate::service::call::load;
 use crate::status::Status;
 use driftless_kv::{Events, Unloaded};
@@ -10,8 +12,7 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 
-/// The approximate number of events that are read at once.
-pub(super) const CHUNK_REVISIONS: usize = 1024;
+/// The approximate size of the events that are read at once.
 const CHUNK_BYTES: usize = 512 << 10;
 
 /// The approximate number of events that are added to queues before their streams are woken.
@@ -22,8 +23,15 @@ const DELIVERIES_PER_TURN: usize = 2 << 10;
 /// further and further behind.
 const DISPATCH_TIME_MAX: Duration = Duration::from_millis(20);
 
+/// Creates a hub, and spawns its dispatcher on the current runtime.
+pub(crate) fn start_hub(backend: &impl Backend, metrics: &Arc<Metrics>) -> Hub {
+    let hub = Hub::new(backend, metrics);
+    tokio::spawn(run(Arc::downgrade(&hub.shared), Arc::clone(&hub.shared.new_entries)));
+    hub
+}
+
 /// Runs until the hub is dropped or the runtime stops.
-pub(super) async fn run(hub: Weak<HubShared>, new_entries: Arc<Notify>) {
+async fn run(hub: Weak<HubShared>, new_entries: Arc<Notify>) {
     let mut matches = Vec::new();
     loop {
         new_entries.notified().await;

@@ -5,7 +5,6 @@
 //! the hub. It then reads the history by itself from the first missing revision
 //! (`stream/history.rs`), so no event is lost.
 
-use super::dispatcher::{self, CHUNK_REVISIONS};
 use super::event::{Range, SharedRevision};
 use super::index::Index;
 use super::wakes::{ClientThread, Wakes};
@@ -19,6 +18,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering::SeqCst};
 use tokio::sync::Notify;
+
+/// The approximate number of events that are read at once.
+pub(super) const CHUNK_REVISIONS: usize = 1024;
 
 /// The limits of a stream's queue.
 const QUEUE_EVENTS_MAX: usize = 4096;
@@ -73,13 +75,13 @@ pub(super) struct Lagging {
 
 #[derive(Clone)]
 pub(crate) struct Hub {
-    shared: Arc<HubShared>,
+    pub(super) shared: Arc<HubShared>,
 }
 
 pub(super) struct HubShared {
     pub(super) reader: Reader,
     pub(super) metrics: Arc<Metrics>,
-    new_entries: Arc<Notify>,
+    pub(super) new_entries: Arc<Notify>,
     /// Lower revisions do not wake the dispatcher. Without watchers, most writes then cost no wake-up.
     wakes_from: Arc<AtomicI64>,
     /// Notified after each batch of the dispatcher.
@@ -160,7 +162,6 @@ impl Hub {
             dispatched: Notify::new(),
             state: Mutex::new(state),
         });
-        tokio::spawn(dispatcher::run(Arc::downgrade(&shared), Arc::clone(&shared.new_entries)));
         Self { shared }
     }
 

@@ -12,6 +12,7 @@ mod output;
 mod stream;
 mod wakes;
 
+pub(crate) use dispatcher::start_hub;
 pub(crate) use hub::Hub;
 
 use super::auth::{Auth, Credentials};

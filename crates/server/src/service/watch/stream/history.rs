@@ -4,8 +4,8 @@ use super::{BATCH_BYTES, Batch, WatchStream, Watcher};
 use crate::backend::Backend;
 use crate::pb;
 use crate::service::call::load;
-use crate::service::watch::dispatcher::CHUNK_REVISIONS;
 use crate::service::watch::event::SharedRevision;
+use crate::service::watch::hub::CHUNK_REVISIONS;
 use crate::status::Status;
 
 impl<B: Backend> WatchStream<'_, B> {
