@@ -1,6 +1,7 @@
 //! Names of earlier releases. They keep compiling, and rustdoc does not show them.
 
-use crate::{Backend, Services};
+use crate::backend::Backend;
+use crate::service::Services;
 
 impl<B: Backend> Services<B> {
     /// Now [`Self::reclaim_compacted`].

@@ -3,12 +3,12 @@
 
 use crate::config::{Bootstrap, InitialCluster, InitialMember, MemberConfig, Url};
 use crate::error::{OriginError, ServeError};
-use crate::pb;
 use crate::service::{Identity, urls_of};
 use driftless::StartMode;
 use driftless::{
     ClusterId, Found, LookupError, MemberKind, NodeId, Tls, lookup_with_tls, owner_of,
 };
+use driftless_api as pb;
 use driftless_member::data_dir::DataDir;
 use std::collections::BTreeMap;
 use std::time::Duration;

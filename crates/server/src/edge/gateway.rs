@@ -6,7 +6,7 @@
 use super::access::HttpAccess;
 use super::body::Pieces;
 use super::calls::{self, LONG_BYTES, keep_until_sent, split_frames};
-use super::listen::ConnectionLimits;
+use super::limits::ConnectionLimits;
 use super::page::{JSON, Page};
 use crate::backend::Backend;
 use crate::gateway::{Documents, Message, Route, find_route, to_json, to_protobuf};

@@ -3,7 +3,7 @@
 use super::access::Target;
 use super::body::Pieces;
 use super::gateway::{self, GatewayRequest, Part};
-use super::listen::ConnectionLimits;
+use super::limits::ConnectionLimits;
 use super::memory::{HTTP1_BYTES, idle_bytes};
 use super::operator;
 use super::page::{JSON, Page};

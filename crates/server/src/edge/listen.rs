@@ -1,8 +1,8 @@
 //! Accepts connections, and serves them with their version of HTTP.
 
-use super::access::HttpAccess;
 use super::http1::respond;
 use super::http2;
+use super::limits::ConnectionLimits;
 use super::memory::{CONNECTION_BYTES, HTTP1_BYTES};
 use super::opening::{Opened, open};
 use super::runtimes::{FastPath, Runtimes};
@@ -24,50 +24,6 @@ use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
-
-/// Limits for client connections.
-#[derive(Clone, Debug)]
-pub struct ConnectionLimits {
-    /// Concurrent connections of all listeners; others wait to be accepted.
-    pub connections_max: usize,
-    /// Concurrent streams of an HTTP/2 connection; `u32::MAX` is no limit.
-    pub streams_max: u32,
-    /// The size of the headers of a request, in bytes.
-    pub header_bytes_max: u32,
-    /// How long a client may take for its first bytes, including the TLS handshake. With HTTP/2, this
-    /// is also the timeout for its preface and settings, and for each header block. In JSON, 64 KiB of
-    /// a request must arrive within this time.
-    pub first_word: Duration,
-    /// How long a client may accept no data while some wait for it.
-    pub write_timeout: Duration,
-    /// An HTTP/2 client that is silent for this long gets a ping ...
-    pub ping_interval: Duration,
-    /// ... and must answer it within this time.
-    pub ping_timeout: Duration,
-    /// Serve only health, version and metrics.
-    pub operator_only: bool,
-    /// The rules for requests that are not gRPC.
-    pub http: Arc<HttpAccess>,
-    /// How long calls may continue after the server has started to stop.
-    pub grace: Duration,
-}
-
-impl Default for ConnectionLimits {
-    fn default() -> Self {
-        Self {
-            connections_max: 10_000,
-            streams_max: u32::MAX,
-            header_bytes_max: 16 << 10,
-            first_word: Duration::from_secs(10),
-            write_timeout: Duration::from_secs(60),
-            ping_interval: Duration::from_secs(30),
-            ping_timeout: Duration::from_secs(20),
-            operator_only: false,
-            http: Arc::default(),
-            grace: Duration::from_secs(2),
-        }
-    }
-}
 
 /// How long an HTTP/1.1 connection may be idle: longer than the interval of monitoring systems.
 const HTTP1_PAUSE_MAX: Duration = Duration::from_secs(3600);

@@ -9,6 +9,7 @@ mod calls;
 mod gateway;
 mod http1;
 mod http2;
+mod limits;
 mod listen;
 mod memory;
 mod opening;
@@ -20,8 +21,9 @@ mod wire;
 mod work;
 
 pub use access::HttpAccess;
+pub use limits::ConnectionLimits;
+pub use listen::serve_connections;
 pub(crate) use listen::serve_connections_on;
-pub use listen::{ConnectionLimits, serve_connections};
 pub(crate) use runtimes::{FastPath, Runtimes};
 pub use socket::{ClientPort, Encryption, Listener, UnixSocket};
 pub use wire::Wire;

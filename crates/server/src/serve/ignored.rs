@@ -1,7 +1,7 @@
 //! Detects options that a member with data ignores.
 
 use crate::config::{MemberConfig, Url};
-use crate::pb;
+use driftless_api as pb;
 use std::collections::BTreeSet;
 
 /// The log message about the name and the `--initial-*` options of member `own`, which has

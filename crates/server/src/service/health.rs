@@ -2,10 +2,10 @@
 
 use crate::backend::Backend;
 use crate::grpc::encode;
-use crate::pb::{self, ServingStatus};
 use crate::service::call::{Requests, Responses, only_request, wait_until_true};
 use crate::service::member::LocalMember;
 use crate::status::{Code, Status};
+use driftless_api::{self as pb, ServingStatus};
 use std::sync::Arc;
 
 /// The known service names. The empty one is the server as a whole.

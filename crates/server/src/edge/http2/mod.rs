@@ -6,10 +6,10 @@ mod head;
 mod session;
 mod slot;
 
-use super::ConnectionLimits;
 use super::runtimes::FastPath;
 use super::socket::Socket;
 use crate::backend::Backend;
+use crate::edge::limits::ConnectionLimits;
 use crate::edge::work::answer;
 use crate::service::Services;
 use crate::service::auth::Account;

@@ -8,7 +8,6 @@
 mod reconfig_check;
 
 use crate::backend::Backend;
-use crate::pb;
 use crate::service::call::Call;
 use crate::service::member::LocalMember;
 use crate::service::member::check_root;
@@ -16,6 +15,7 @@ use crate::status::Status;
 use bytes::Bytes;
 use driftless::raft::{Change, ChangeRefusal, Term};
 use driftless::{MemberChange, MemberKind, Members, NodeId, RequestError};
+use driftless_api as pb;
 use driftless_kv::Reader;
 use driftless_kv::{Command, MemberAttributes, MemberIntent};
 use driftless_member::{Url, member_id};

@@ -5,8 +5,8 @@
 //! published their names), and how long it has been connected to them. Since 3.6.11, etcd also
 //! adds members while a minority is down. This check is that of 3.4 and most of 3.5.
 
-use crate::pb;
 use crate::status::Status;
+use driftless_api as pb;
 use std::time::Duration;
 
 /// etcd's `HealthInterval`: a shorter connection does not count as healthy.

@@ -6,7 +6,6 @@ mod range_stream;
 use crate::backend::Backend;
 use crate::convert;
 use crate::grpc::{RangeFrame, encode};
-use crate::pb;
 use crate::service::call::{Call, decode, off_thread};
 use crate::service::member::LocalMember;
 use crate::service::member::check_root;
@@ -15,6 +14,7 @@ use crate::service::member::mismatched;
 use crate::status::{Code, Status};
 use crate::yielding::yield_to_consensus;
 use bytes::Bytes;
+use driftless_api as pb;
 use driftless_kv::Reader;
 use driftless_kv::{
     Command, PointResponse, RangeRequest, RangeResponse, RequestOp, Response, TxnRequest,

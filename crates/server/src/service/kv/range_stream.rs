@@ -4,9 +4,9 @@ use super::Kv;
 use crate::backend::Backend;
 use crate::convert;
 use crate::grpc::encode;
-use crate::pb;
 use crate::service::call::{Call, Requests, Responses, load, only_request};
 use crate::status::{Code, Status};
+use driftless_api as pb;
 use driftless_kv::Reader;
 use driftless_kv::{KeyValue, RangePart, RangeParts};
 

@@ -3,10 +3,10 @@
 use super::inner::Locks;
 use super::inner::{by_creation, created_at, op, without_code};
 use crate::grpc::{Method, encode};
-use crate::pb::{self, request_op::Request};
 use crate::service::call::{Call, Requests, Responses, only_request, wait_until_true};
 use crate::status::{Code, Status};
 use bytes::Bytes;
+use driftless_api::{self as pb, request_op::Request};
 
 // The texts are those of etcd, except that etcd does not detect an expired candidate.
 const EXPIRED: Status = Status::new(Code::Unknown, "election: session is expired");

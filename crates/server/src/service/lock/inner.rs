@@ -3,10 +3,10 @@
 //! They take the same way as calls of the clients themselves, so the same checks apply to them.
 
 use crate::grpc::{Method, PREFIX_BYTES};
-use crate::pb::{self, watch_request::RequestUnion};
 use crate::service::call::{Call, Requests, Responses, decode};
 use crate::status::{Code, Status};
 use bytes::Bytes;
+use driftless_api::{self as pb, watch_request::RequestUnion};
 use driftless_http2::grpc::{Encoding, MessageBuffer, MessageFormat};
 use prost::Message;
 use std::pin::Pin;

@@ -7,10 +7,10 @@ mod queue;
 pub(super) use inner::{Boxed, InnerCalls, Locks, WatchRequests};
 
 use crate::grpc::Method;
-use crate::pb;
 use crate::service::call::Call;
 use crate::status::{Code, Status};
 use bytes::Bytes;
+use driftless_api as pb;
 use inner::without_code;
 
 /// The text is etcd's.

@@ -12,10 +12,10 @@
 use super::inner::Locks;
 use super::inner::{by_creation, created_at, op};
 use crate::grpc::Method;
-use crate::pb::{self, request_op::Request, response_op::Response};
 use crate::service::call::{Call, wait_until_true};
 use crate::status::{Code, Status};
 use bytes::Bytes;
+use driftless_api::{self as pb, request_op::Request, response_op::Response};
 use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::time::{Instant, sleep, timeout, timeout_at};

@@ -5,13 +5,13 @@ mod standby;
 
 use crate::backend::Backend;
 use crate::metrics::{Label, Load};
-use crate::pb;
 use crate::service::call::{Call, off_thread};
 use crate::service::member::LocalMember;
 use crate::service::watch::Hub;
 use crate::status::{Code, Status};
 use crate::version::{ETCD_CLUSTER_VERSION, ETCD_VERSION};
 use bytes::Bytes;
+use driftless_api as pb;
 use standby::STANDBY_NOTE;
 use std::sync::Arc;
 use std::time::{Duration, Instant};

@@ -7,12 +7,12 @@ use super::Maintenance;
 use crate::backend::Backend;
 use crate::backup::{ClusterData, SnapshotPlan};
 use crate::grpc::encode;
-use crate::pb;
 use crate::service::call::{Call, Requests, Responses, off_thread, only_request};
 use crate::service::tokens::new_token_key;
 use crate::status::Status;
 use crate::version::ETCD_CLUSTER_VERSION;
 use bytes::Bytes;
+use driftless_api as pb;
 use driftless_kv::Reader;
 use std::ops::ControlFlow;
 

@@ -4,12 +4,12 @@
 
 use super::Maintenance;
 use crate::backend::Backend;
-use crate::pb;
 use crate::service::call::Call;
 use crate::service::member::check_root;
 use crate::service::member::mismatched;
 use crate::service::tokens::new_token_key;
 use crate::status::{Code, Status};
+use driftless_api as pb;
 use driftless_kv::Reader;
 use driftless_kv::standby::{StandbyCommand, StandbyStatus};
 use driftless_kv::{Command, Response};

@@ -2,9 +2,9 @@
 
 use super::LocalMember;
 use crate::backend::Backend;
-use crate::pb;
 use bytes::Bytes;
 use driftless::{MemberKind, NodeId};
+use driftless_api as pb;
 use std::sync::atomic::Ordering;
 
 impl<B: Backend> LocalMember<B> {

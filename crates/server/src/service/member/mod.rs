@@ -15,7 +15,7 @@ use super::call::Call;
 use super::limits::Limits;
 use crate::backend::Backend;
 use crate::metrics::Metrics;
-use crate::pb;
+use driftless_api as pb;
 use readiness::Readiness;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -7,8 +7,8 @@
 use super::LocalMember;
 use crate::backend::Backend;
 use crate::metrics::{MemberCondition, OutOfSpace};
-use crate::pb;
 use crate::status::Status;
+use driftless_api as pb;
 use std::collections::BTreeSet;
 
 /// The name of an active alarm in etcd's messages and metrics.

@@ -1,10 +1,10 @@
 //! Watch events. Each is encoded once and shared by all watchers.
 
 use crate::convert;
-use crate::pb;
 use crate::service::call::load;
 use crate::status::Status;
 use bytes::{BufMut, Bytes, BytesMut};
+use driftless_api as pb;
 use driftless_kv::{Event, EventKind, KeyValue, Reader, RevisionEvents};
 use prost::Message;
 use std::sync::OnceLock;

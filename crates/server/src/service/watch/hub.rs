@@ -133,7 +133,7 @@ struct Watcher {
 impl Hub {
     /// Creates a hub for a member's store. It runs as a task of the current runtime until its
     /// last clone is dropped.
-    pub(crate) fn new<B: Backend>(backend: &B, metrics: &Arc<Metrics>) -> Self {
+    pub(super) fn new<B: Backend>(backend: &B, metrics: &Arc<Metrics>) -> Self {
         let reader = backend.reader().clone();
         let new_entries = Arc::new(Notify::new());
         let notifier = Arc::clone(&new_entries);

@@ -4,10 +4,10 @@
 //! are ready at the same time share a buffer, and are passed on together.
 
 use crate::grpc::put_frame;
-use crate::pb;
 use crate::service::call::{Responses, wait_until_true};
 use crate::status::{Code, Status};
 use bytes::{Bytes, BytesMut};
+use driftless_api as pb;
 use tokio::sync::watch;
 
 /// A buffer of this size is passed on before more responses are added.

@@ -15,7 +15,7 @@ pub(super) use memory::Memory;
 use super::head::CallHead;
 use super::slot::{Slot, Wakeable};
 use crate::backend::Backend;
-use crate::edge::ConnectionLimits;
+use crate::edge::limits::ConnectionLimits;
 use crate::edge::work::{Answer, Work};
 use crate::service::Services;
 use driftless_http2::{Connection, ConnectionError, Event, Limits, WindowBudget, WokenCalls};

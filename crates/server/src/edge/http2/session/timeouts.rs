@@ -1,9 +1,9 @@
 //! The timeouts of a connection, which share one timer.
 
 use super::{SessionEnd, TIMER};
-use crate::edge::ConnectionLimits;
 use crate::edge::http2::head::CallHead;
 use crate::edge::http2::slot::Wakeable;
+use crate::edge::limits::ConnectionLimits;
 use driftless_http2::{Connection, WokenCalls};
 use std::pin::Pin;
 use std::sync::Arc;

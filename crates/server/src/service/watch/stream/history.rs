@@ -2,11 +2,11 @@
 
 use super::{BATCH_BYTES, Batch, WatchStream, Watcher};
 use crate::backend::Backend;
-use crate::pb;
 use crate::service::call::load;
 use crate::service::watch::event::SharedRevision;
 use crate::service::watch::hub::CHUNK_REVISIONS;
 use crate::status::Status;
+use driftless_api as pb;
 
 impl<B: Backend> WatchStream<'_, B> {
     /// Reads a part of the history for the watchers that lag most. Returns whether any still

@@ -2,8 +2,8 @@
 
 use super::{NO_WATCHER, WatchStream, Watcher};
 use crate::backend::Backend;
-use crate::pb;
 use crate::status::Status;
+use driftless_api as pb;
 
 impl<B: Backend> WatchStream<'_, B> {
     /// Answers a progress request, if no watcher lags.
