@@ -1,17 +1,22 @@
 //! Errors in the configuration. The messages say how to correct them.
 
-use std::fmt;
+const SEE_HELP: &str = "`driftless serve --help` lists the options";
 
 /// An error in the configuration.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ConfigError {
     /// An argument that does not begin with a dash.
+    #[error("`{argument}` is not an option: options begin with --")]
     NotAFlag {
         /// The argument.
         argument: String,
     },
     /// An option that does not exist.
+    #[error(
+        "unknown option --{name}; {}",
+        nearest.map_or(SEE_HELP.to_owned(), |name| format!("did you mean --{name}?"))
+    )]
     UnknownFlag {
         /// The given name.
         name: String,
@@ -19,11 +24,13 @@ pub enum ConfigError {
         nearest: Option<&'static str>,
     },
     /// An option at the end of the command line without its value.
+    #[error("--{name} needs a value")]
     NoValue {
         /// The option.
         name: &'static str,
     },
     /// An invalid value.
+    #[error("invalid value `{value}` for --{name}: it must be {expected}")]
     BadValue {
         /// The option.
         name: &'static str,
@@ -33,6 +40,7 @@ pub enum ConfigError {
         expected: &'static str,
     },
     /// An invalid or unsupported URL.
+    #[error("--{name}: invalid URL `{url}`: {why}")]
     BadUrl {
         /// The option.
         name: &'static str,
@@ -42,6 +50,7 @@ pub enum ConfigError {
         why: &'static str,
     },
     /// An unsupported option that would be unsafe to ignore.
+    #[error("--{name} cannot be used: {why}. To start without this feature, remove the option")]
     NotSupported {
         /// The option.
         name: &'static str,
@@ -49,6 +58,7 @@ pub enum ConfigError {
         why: &'static str,
     },
     /// A file with certificates that cannot be used.
+    #[error("--{name}: {path} cannot be used: {why}")]
     BadTlsFile {
         /// The option.
         name: &'static str,
@@ -58,8 +68,10 @@ pub enum ConfigError {
         why: String,
     },
     /// Options that contradict each other.
+    #[error("{0}")]
     Contradiction(String),
     /// A configuration file that cannot be read or parsed.
+    #[error("the configuration file {path} cannot be used: {why}")]
     BadFile {
         /// The file.
         path: String,
@@ -68,6 +80,10 @@ pub enum ConfigError {
     },
     /// An unknown key in a configuration file. Not returned any more, because unknown keys are
     /// ignored.
+    #[error("the configuration file {path}: unknown option `{key}`; {}", nearest.map_or(
+        format!("{SEE_HELP}; omit the leading dashes"),
+        |name| format!("did you mean `{name}`?"),
+    ))]
     UnknownKey {
         /// The file.
         path: String,
@@ -77,6 +93,7 @@ pub enum ConfigError {
         nearest: Option<&'static str>,
     },
     /// An error in the options of a configuration file.
+    #[error("the configuration file {path}: {error}")]
     InFile {
         /// The file.
         path: String,
@@ -84,53 +101,6 @@ pub enum ConfigError {
         error: Box<ConfigError>,
     },
 }
-
-impl fmt::Display for ConfigError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::NotAFlag { argument } => {
-                write!(f, "`{argument}` is not an option: options begin with --")
-            }
-            Self::UnknownFlag { name, nearest: Some(nearest) } => {
-                write!(f, "unknown option --{name}; did you mean --{nearest}?")
-            }
-            Self::UnknownFlag { name, nearest: None } => {
-                write!(f, "unknown option --{name}; `driftless serve --help` lists the options")
-            }
-            Self::NoValue { name } => write!(f, "--{name} needs a value"),
-            Self::BadValue { name, value, expected } => {
-                write!(f, "invalid value `{value}` for --{name}: it must be {expected}")
-            }
-            Self::BadUrl { name, url, why } => write!(f, "--{name}: invalid URL `{url}`: {why}"),
-            Self::NotSupported { name, why } => {
-                write!(
-                    f,
-                    "--{name} cannot be used: {why}. To start without this feature, remove the \
-                     option"
-                )
-            }
-            Self::BadTlsFile { name, path, why } => {
-                write!(f, "--{name}: {path} cannot be used: {why}")
-            }
-            Self::Contradiction(what) => f.write_str(what),
-            Self::BadFile { path, why } => {
-                write!(f, "the configuration file {path} cannot be used: {why}")
-            }
-            Self::UnknownKey { path, key, nearest } => {
-                write!(f, "the configuration file {path}: unknown option `{key}`; ")?;
-                match nearest {
-                    Some(nearest) => write!(f, "did you mean `{nearest}`?"),
-                    None => f.write_str(
-                        "`driftless serve --help` lists the options; omit the leading dashes",
-                    ),
-                }
-            }
-            Self::InFile { path, error } => write!(f, "the configuration file {path}: {error}"),
-        }
-    }
-}
-
-impl std::error::Error for ConfigError {}
 
 impl ConfigError {
     /// Adds the configuration file to the error, if the options are from one.

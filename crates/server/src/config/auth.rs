@@ -2,26 +2,25 @@
 
 use super::ConfigError;
 use super::given::Given;
-use super::values::{is_on, number, parse_duration};
+use super::options::{self, AUTH_TOKEN};
+use super::values::parse_duration;
 use crate::service::auth::{Algorithm, KeyError};
 use crate::service::{AuthOptions, JwtKeys, ParentToken, TokenType};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-const OPTION: &str = "auth-token";
 const TYPE: &str = "simple, or jwt with its options, such as \
                     jwt,sign-method=RS256,priv-key=FILE,pub-key=FILE,ttl=10m";
 const METHOD: &str = "jwt with a sign-method: HS256, HS384, HS512, RS256, RS384, RS512, PS256, PS384, \
                       PS512, ES256, ES384, ES512 or EdDSA";
 
-/// The default lifetime of both types, as in etcd.
-const TTL: Duration = Duration::from_secs(300);
+/// The default lifetime of a JWT, as in etcd.
+const JWT_TTL: Duration = Duration::from_secs(300);
 
-/// The costs that bcrypt supports, and etcd's default.
+/// The costs that bcrypt supports.
 const COST_MIN: u32 = 4;
 const COST_MAX: u32 = 31;
-const COST_DEFAULT: u32 = 10;
 /// With a higher cost, a single authentication takes more than a second.
 const COST_ADVISED: u32 = 14;
 
@@ -61,12 +60,7 @@ pub enum TokenConfig {
 
 impl Default for AuthConfig {
     fn default() -> Self {
-        Self {
-            tokens: TokenConfig::Simple { ttl: TTL },
-            bcrypt_cost: COST_DEFAULT,
-            certificate_users: false,
-            parent_token: ParentToken::default(),
-        }
+        Self::from_given(&Given::default(), &mut Vec::new()).expect("the defaults are valid")
     }
 }
 
@@ -75,12 +69,12 @@ impl AuthConfig {
         given: &Given,
         warnings: &mut Vec<String>,
     ) -> Result<Self, ConfigError> {
-        let mut bcrypt_cost = number(given, "bcrypt-cost", "a number from 4 to 31")?;
+        let mut bcrypt_cost = given.get(&options::BCRYPT_COST)?;
         if !(COST_MIN..=COST_MAX).contains(&bcrypt_cost) {
+            bcrypt_cost = Self::default().bcrypt_cost;
             warnings.push(format!(
-                "--bcrypt-cost must be from {COST_MIN} to {COST_MAX}: {COST_DEFAULT} is used"
+                "--bcrypt-cost must be from {COST_MIN} to {COST_MAX}: {bcrypt_cost} is used"
             ));
-            bcrypt_cost = COST_DEFAULT;
         } else if bcrypt_cost > COST_ADVISED {
             warnings.push(format!(
                 "--bcrypt-cost is {bcrypt_cost}: with more than {COST_ADVISED}, clients wait for seconds \
@@ -90,7 +84,7 @@ impl AuthConfig {
         Ok(Self {
             tokens: tokens(given, warnings)?,
             bcrypt_cost,
-            certificate_users: is_on(given, "client-cert-auth")?,
+            certificate_users: given.get(&options::CLIENT_CERT_AUTH)?,
             parent_token: ParentToken::default(),
         })
     }
@@ -127,20 +121,18 @@ impl AuthConfig {
 }
 
 fn tokens(given: &Given, warnings: &mut Vec<String>) -> Result<TokenConfig, ConfigError> {
-    let value = given.value(OPTION);
-    let bad = |expected| ConfigError::BadValue { name: OPTION, value: value.to_owned(), expected };
+    let value = given.get(&AUTH_TOKEN)?;
+    let bad = |expected| AUTH_TOKEN.invalid(&value, expected);
     let mut parts = value.split(',').map(str::trim);
     match parts.next() {
         Some("simple") => {
-            let seconds = number(given, "auth-token-ttl", "a number of seconds")?;
-            // As in etcd, 0 means the default.
-            let ttl = if seconds == 0 { TTL } else { Duration::from_secs(seconds) };
+            let ttl = Duration::from_secs(given.get(&options::AUTH_TOKEN_TTL)?);
             return Ok(TokenConfig::Simple { ttl });
         }
         Some("jwt") => {}
         _ => return Err(bad(TYPE)),
     }
-    let (mut sign_method, mut private_key, mut public_key, mut ttl) = (None, None, None, TTL);
+    let (mut sign_method, mut private_key, mut public_key, mut ttl) = (None, None, None, JWT_TTL);
     for part in parts {
         let (name, value) = part.split_once('=').ok_or_else(|| bad(TYPE))?;
         match name {
@@ -149,7 +141,7 @@ fn tokens(given: &Given, warnings: &mut Vec<String>) -> Result<TokenConfig, Conf
             "pub-key" => public_key = Some(PathBuf::from(value)),
             "ttl" => ttl = parse_duration(value).ok_or_else(|| bad(TYPE))?,
             _ => warnings
-                .push(format!("--{OPTION}: the option `{name}` is unknown and has no effect")),
+                .push(format!("--auth-token: the option `{name}` is unknown and has no effect")),
         }
     }
     let sign_method = sign_method.ok_or_else(|| bad(METHOD))?;
@@ -158,9 +150,7 @@ fn tokens(given: &Given, warnings: &mut Vec<String>) -> Result<TokenConfig, Conf
 }
 
 fn algorithm(name: &str) -> Result<Algorithm, ConfigError> {
-    let unknown =
-        || ConfigError::BadValue { name: OPTION, value: name.to_owned(), expected: METHOD };
-    Algorithm::find(name).ok_or_else(unknown)
+    Algorithm::find(name).ok_or_else(|| AUTH_TOKEN.invalid(name, METHOD))
 }
 
 fn read(path: &Path) -> Result<Vec<u8>, ConfigError> {
@@ -169,7 +159,7 @@ fn read(path: &Path) -> Result<Vec<u8>, ConfigError> {
 
 fn bad_file(path: Option<&Path>, why: &str) -> ConfigError {
     let path = path.map_or_else(String::new, |path| path.display().to_string());
-    ConfigError::BadTlsFile { name: OPTION, path, why: why.to_owned() }
+    ConfigError::BadTlsFile { name: AUTH_TOKEN.name, path, why: why.to_owned() }
 }
 
 fn missing_key(algorithm: Algorithm) -> String {
@@ -178,17 +168,18 @@ fn missing_key(algorithm: Algorithm) -> String {
     } else {
         "priv-key=FILE, or pub-key=FILE on members that only verify tokens"
     };
-    format!("--{OPTION}=jwt requires {needed}")
+    format!("--auth-token=jwt requires {needed}")
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::config::flag::Flag;
 
-    fn config(options: &[(&'static str, &str)]) -> (Result<AuthConfig, ConfigError>, Vec<String>) {
+    fn config(options: &[(&Flag, &str)]) -> (Result<AuthConfig, ConfigError>, Vec<String>) {
         let mut given = Given::default();
-        for (name, value) in options {
-            given.set(name, *value);
+        for (flag, value) in options {
+            given.set(flag, *value);
         }
         let mut warnings = Vec::new();
         (AuthConfig::from_given(&given, &mut warnings), warnings)
@@ -197,8 +188,11 @@ mod tests {
     #[test]
     fn the_defaults_are_those_of_etcd() {
         let (auth, warnings) = config(&[]);
-        assert_eq!((auth, warnings), (Ok(AuthConfig::default()), Vec::new()));
-        let (auth, warnings) = config(&[("auth-token-ttl", "60"), ("bcrypt-cost", "99")]);
+        let auth = auth.unwrap();
+        assert_eq!(auth.tokens, TokenConfig::Simple { ttl: Duration::from_secs(300) });
+        assert_eq!((auth.bcrypt_cost, auth.certificate_users, warnings.len()), (10, false, 0));
+        let (auth, warnings) =
+            config(&[(&options::AUTH_TOKEN_TTL, "60"), (&options::BCRYPT_COST, "99")]);
         let auth = auth.unwrap();
         assert_eq!(auth.tokens, TokenConfig::Simple { ttl: Duration::from_secs(60) });
         assert_eq!((auth.bcrypt_cost, warnings.len()), (10, 1));
@@ -209,7 +203,7 @@ mod tests {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(file.path(), "secret").unwrap();
         let path = file.path().display();
-        let option = |options: &str| config(&[(OPTION, options)]).0;
+        let option = |options: &str| config(&[(&AUTH_TOKEN, options)]).0;
         let auth = option(&format!("jwt,sign-method=HS256,priv-key={path},ttl=1h")).unwrap();
         let TokenConfig::Jwt { ttl, .. } = &auth.tokens else { panic!("{auth:?}") };
         assert_eq!(*ttl, Duration::from_secs(3600));

@@ -1,8 +1,7 @@
 //! Reads the command line, the environment variables and the configuration file.
 
 use super::given::{add_environment, from_arguments};
-use super::values::is_on;
-use super::{ConfigError, MemberConfig, file};
+use super::{ConfigError, MemberConfig, file, options};
 
 /// The action that a command line requests.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,18 +23,18 @@ impl CommandLine {
         environment: impl IntoIterator<Item = (String, String)>,
     ) -> Result<Self, ConfigError> {
         let mut given = from_arguments(arguments)?;
-        if is_on(&given, "help")? {
+        if given.get(&options::HELP)? {
             return Ok(Self::Help);
         }
-        if is_on(&given, "version")? {
+        if given.get(&options::VERSION)? {
             return Ok(Self::Version);
         }
         // This option is set by the program that starts the member, so it also has an effect
         // together with a configuration file.
-        let until_stdin_closes = given.remove("until-stdin-closes");
+        let until_stdin_closes = given.remove(&options::UNTIL_STDIN_CLOSES);
         let flags = given.iter().count();
         add_environment(&mut given, environment);
-        let path = given.text("config-file").map(str::to_owned);
+        let path = given.get(&options::CONFIG_FILE)?;
         let mut warnings = Vec::new();
         if let Some(path) = &path {
             if flags > 0 && given.iter().count() > 1 {
@@ -52,7 +51,7 @@ impl CommandLine {
             warnings.extend(ignored);
         }
         if let Some(value) = until_stdin_closes {
-            given.set("until-stdin-closes", value);
+            given.set(&options::UNTIL_STDIN_CLOSES, value);
         }
         match MemberConfig::from_given(&given, path.as_deref(), warnings) {
             Ok(config) => Ok(Self::Serve(Box::new(config))),

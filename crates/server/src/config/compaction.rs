@@ -3,11 +3,9 @@
 
 use super::ConfigError;
 use super::given::Given;
+use super::options::{AUTO_COMPACTION_MODE as MODE, AUTO_COMPACTION_RETENTION as RETENTION};
 use super::values::parse_duration;
 use std::time::Duration;
-
-const MODE: &str = "auto-compaction-mode";
-const RETENTION: &str = "auto-compaction-retention";
 
 /// The revisions that automatic compaction keeps. It compacts older ones.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -23,32 +21,26 @@ pub enum AutoCompaction {
 
 impl AutoCompaction {
     pub(super) fn from_given(given: &Given) -> Result<Self, ConfigError> {
-        let text = |name| given.text(name).unwrap_or_default();
-        let bad = |name, expected| {
-            Err(ConfigError::BadValue { name, value: text(name).to_owned(), expected })
-        };
-        let by_revision = match text(MODE).to_ascii_lowercase().as_str() {
-            "" | "periodic" => false,
+        let (mode, retention) = (given.get(&MODE)?, given.get(&RETENTION)?);
+        let by_revision = match mode.to_ascii_lowercase().as_str() {
+            "periodic" => false,
             "revision" => true,
-            _ => return bad(MODE, "`periodic` or `revision`"),
+            _ => return Err(MODE.invalid(&mode, "`periodic` or `revision`")),
         };
-        let retention = text(RETENTION);
-        if retention.is_empty() {
-            return Ok(Self::Off);
-        }
+        let bad = |expected| Err(RETENTION.invalid(&retention, expected));
         let number = retention.parse::<i64>().ok().filter(|number| *number >= 0);
         let duration = || parse_duration(&retention.to_ascii_lowercase());
         Ok(match (by_revision, number) {
             (_, Some(0)) => Self::Off,
             (true, Some(revisions)) => Self::Revision(revisions),
-            (true, None) => return bad(RETENTION, "a number of revisions, such as 1000"),
+            (true, None) => return bad("a number of revisions, such as 1000"),
             (false, Some(hours)) => {
                 Self::Periodic(Duration::from_secs(hours.cast_unsigned().saturating_mul(3600)))
             }
             (false, None) => match duration() {
                 Some(Duration::ZERO) => Self::Off,
                 Some(period) => Self::Periodic(period),
-                None => return bad(RETENTION, "a number of hours, or a duration such as 30m"),
+                None => return bad("a number of hours, or a duration such as 30m"),
             },
         })
     }
@@ -60,8 +52,8 @@ mod tests {
 
     fn parse(mode: &str, retention: &str) -> Result<AutoCompaction, ConfigError> {
         let mut given = Given::default();
-        given.set(MODE, mode);
-        given.set(RETENTION, retention);
+        given.set(&MODE, mode);
+        given.set(&RETENTION, retention);
         AutoCompaction::from_given(&given)
     }
 
@@ -87,7 +79,7 @@ mod tests {
             [("daily", "1", MODE), ("revision", "1h", RETENTION), ("periodic", "-1", RETENTION)]
         {
             let refused = parse(mode, retention).expect_err(retention).to_string();
-            assert!(refused.contains(&format!("for --{named}: it must be")), "{refused}");
+            assert!(refused.contains(&format!("for --{}: it must be", named.name)), "{refused}");
         }
     }
 }

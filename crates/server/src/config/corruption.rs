@@ -1,14 +1,15 @@
 //! etcd's options and feature gates for finding members that differ.
 
 use super::ConfigError;
+use super::flag::Setting;
 use super::given::Given;
-use super::values::{duration, is_on};
+use super::options::{self, FEATURE_GATES};
 use std::time::Duration;
 
 /// The feature gates that have an effect, and the options of etcd 3.5 with the same meaning.
-const GATES: [(&str, &str); 2] = [
-    ("InitialCorruptCheck", "initial-corrupt-check"),
-    ("CompactHashCheck", "compact-hash-check-enabled"),
+const GATES: [(&str, &Setting<bool>); 2] = [
+    ("InitialCorruptCheck", &options::INITIAL_CORRUPT_CHECK),
+    ("CompactHashCheck", &options::COMPACT_HASH_CHECK_ENABLED),
 ];
 
 /// When the members compare their states.
@@ -20,30 +21,21 @@ pub(crate) struct CorruptionCheck {
     pub(crate) interval: Duration,
 }
 
-impl Default for CorruptionCheck {
-    fn default() -> Self {
-        Self::from_given(&Given::default(), &mut Vec::new()).expect("the defaults are valid")
-    }
-}
-
 impl CorruptionCheck {
     pub(super) fn from_given(
         given: &Given,
         warnings: &mut Vec<String>,
     ) -> Result<Self, ConfigError> {
         let mut given = given.clone();
-        let (gates, mut others) = (given.value("feature-gates").to_owned(), Vec::new());
+        let (gates, mut others) = (given.get(&FEATURE_GATES)?.unwrap_or_default(), Vec::new());
         for gate in gates.split(',').map(str::trim).filter(|gate| !gate.is_empty()) {
-            let bad = || ConfigError::BadValue {
-                name: "feature-gates",
-                value: gate.to_owned(),
-                expected: "NAME=true or NAME=false, separated by commas",
-            };
+            let bad =
+                || FEATURE_GATES.invalid(gate, "NAME=true or NAME=false, separated by commas");
             let (name, value) = gate.split_once('=').ok_or_else(bad)?;
             match GATES.iter().find(|(known, _)| known.eq_ignore_ascii_case(name.trim())) {
                 Some((_, option)) => {
                     given.set(option, value);
-                    is_on(&given, option).map_err(|_| bad())?;
+                    given.get(option).map_err(|_| bad())?;
                 }
                 None => others.push(name.trim()),
             }
@@ -51,13 +43,12 @@ impl CorruptionCheck {
         if !others.is_empty() {
             warnings.push(format!("feature gates that have no effect here: {}", others.join(", ")));
         }
-        let every =
-            |name| duration(&given, name).map(|it| if it.is_zero() { Duration::MAX } else { it });
-        let mut interval = every("corrupt-check-time")?;
-        if is_on(&given, "compact-hash-check-enabled")? {
-            interval = interval.min(every("compact-hash-check-time")?);
+        let every = |time: Duration| if time.is_zero() { Duration::MAX } else { time };
+        let mut interval = every(given.get(&options::CORRUPT_CHECK_TIME)?);
+        if given.get(&options::COMPACT_HASH_CHECK_ENABLED)? {
+            interval = interval.min(every(given.get(&options::COMPACT_HASH_CHECK_TIME)?));
         }
-        Ok(Self { before_serving: is_on(&given, "initial-corrupt-check")?, interval })
+        Ok(Self { before_serving: given.get(&options::INITIAL_CORRUPT_CHECK)?, interval })
     }
 }
 
@@ -87,6 +78,8 @@ mod tests {
         ] {
             assert_eq!(check(arguments).unwrap(), expected, "{arguments}");
         }
+        let negative = check("--corrupt-check-time=-1s").unwrap_err().to_string();
+        assert!(negative.starts_with("invalid value `-1s` for --corrupt-check-time"), "{negative}");
         for gate in ["InitialCorruptCheck", "InitialCorruptCheck=maybe"] {
             let error = check(&format!("--feature-gates={gate}")).unwrap_err().to_string();
             assert!(error.contains("--feature-gates") && error.contains(gate), "{error}");

@@ -5,8 +5,9 @@
 //! `on` or `1.0`, and a switch `yes`.
 
 use super::ConfigError;
+use super::flag::{Flag, Kind};
 use super::given::Given;
-use super::options::{Flag, Kind, find, similar};
+use super::options::{self, find, similar};
 use super::values::parse_integer;
 use saphyr::{ScalarStyle, Yaml, YamlLoader};
 use saphyr_parser::Parser;
@@ -75,15 +76,16 @@ impl File<'_> {
             Yaml::Mapping(options) => {
                 for (key, value) in options {
                     let key = text_of(key).unwrap_or_default().to_ascii_lowercase();
+                    let prefixed = format!("{prefix}{key}");
                     // These options have different names in nested maps.
                     let name = match (prefix, key.as_str()) {
-                        ("peer-", "allowed-cn") => "peer-cert-allowed-cn".to_owned(),
-                        ("peer-", "allowed-hostname") => "peer-cert-allowed-hostname".to_owned(),
-                        ("", "allowed-hostname") => "client-cert-allowed-hostname".to_owned(),
-                        ("", "crl-file") => "client-crl-file".to_owned(),
-                        _ => format!("{prefix}{key}"),
+                        ("peer-", "allowed-cn") => options::PEER_CERT_ALLOWED_CN.name,
+                        ("peer-", "allowed-hostname") => options::PEER_CERT_ALLOWED_HOSTNAME.name,
+                        ("", "allowed-hostname") => options::CLIENT_CERT_ALLOWED_HOSTNAME.name,
+                        ("", "crl-file") => options::CLIENT_CRL_FILE.name,
+                        _ => &prefixed,
                     };
-                    self.add(&key, &name, value)?;
+                    self.add(&key, name, value)?;
                 }
                 Ok(())
             }
@@ -109,7 +111,7 @@ impl File<'_> {
             value => text_of(value).map(|text| as_given(flag, text)),
         };
         let text = text.ok_or_else(|| self.broken(format!("{key} must be one value or a list")))?;
-        self.given.set(flag.name, text);
+        self.given.set(flag, text);
         Ok(())
     }
 }

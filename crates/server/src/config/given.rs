@@ -1,7 +1,8 @@
 //! The options that were given, as text.
 
 use super::ConfigError;
-use super::options::{Kind, find, similar};
+use super::flag::{Flag, Kind, Setting, ValueType};
+use super::options::{HELP, VERSION, find, similar};
 use std::collections::BTreeMap;
 
 /// The given options with their unparsed values. They are from flags and environment variables, of
@@ -10,30 +11,33 @@ use std::collections::BTreeMap;
 pub(super) struct Given(BTreeMap<&'static str, String>);
 
 impl Given {
+    /// Parses the given value of an option, or its default.
+    pub(super) fn get<T: ValueType>(&self, option: &Setting<T>) -> Result<T::Value, ConfigError> {
+        T::parse(option, self.text(option).unwrap_or(option.default))
+    }
+
+    /// The given value, unparsed. An empty value counts as not given, because templates write empty
+    /// values for unset options.
+    pub(super) fn text(&self, flag: &Flag) -> Option<&str> {
+        self.0.get(flag.name).map(|text| text.trim()).filter(|text| !text.is_empty())
+    }
+
     /// Sets an option, and replaces an earlier value.
-    pub(super) fn set(&mut self, name: &'static str, value: impl Into<String>) {
-        self.0.insert(name, value.into());
+    pub(super) fn set(&mut self, flag: &Flag, value: impl Into<String>) {
+        self.0.insert(flag.name, value.into());
     }
 
     /// Removes an option, and returns its value.
-    pub(super) fn remove(&mut self, name: &str) -> Option<String> {
-        self.0.remove(name)
-    }
-
-    /// The given value. An empty value counts as not given, because templates write empty values
-    /// for unset options.
-    pub(super) fn text(&self, name: &str) -> Option<&str> {
-        self.0.get(name).map(|text| text.trim()).filter(|text| !text.is_empty())
-    }
-
-    /// The given value, or the default of the option.
-    pub(super) fn value(&self, name: &'static str) -> &str {
-        self.text(name).unwrap_or_else(|| find(name).map_or("", |flag| flag.default()))
+    pub(super) fn remove(&mut self, flag: &Flag) -> Option<String> {
+        self.0.remove(flag.name)
     }
 
     /// The options with a value, ordered by name.
-    pub(super) fn iter(&self) -> impl Iterator<Item = (&'static str, &str)> {
-        self.0.keys().filter_map(|name| Some((*name, self.text(name)?)))
+    pub(super) fn iter(&self) -> impl Iterator<Item = (&'static Flag, &str)> {
+        self.0
+            .keys()
+            .filter_map(|name| find(name))
+            .filter_map(|flag| Some((flag, self.text(flag)?)))
     }
 }
 
@@ -59,7 +63,7 @@ pub(super) fn from_arguments(
             Some((name, value)) => (name, Some(value.to_owned())),
             None => (rest, None),
         };
-        let name = if name == "h" { "help" } else { name };
+        let name = if name == "h" { HELP.name } else { name };
         let flag = find(name).ok_or_else(|| ConfigError::UnknownFlag {
             name: name.to_owned(),
             nearest: similar(name),
@@ -69,7 +73,7 @@ pub(super) fn from_arguments(
             None if flag.kind == Kind::Switch => "true".to_owned(),
             None => arguments.next().ok_or(ConfigError::NoValue { name: flag.name })?,
         };
-        given.set(flag.name, value);
+        given.set(flag, value);
     }
     Ok(given)
 }
@@ -85,13 +89,13 @@ pub(super) fn add_environment(
         let Some(name) = variable.strip_prefix("ETCD_") else { continue };
         let name = name.to_ascii_lowercase().replace('_', "-");
         // Container images of etcd set ETCD_VERSION to a version number.
-        let is_request = matches!(name.as_str(), "version" | "help");
+        let is_request = name == VERSION.name || name == HELP.name;
         if let Some(flag) = find(&name)
             && !is_request
             && !value.is_empty()
             && !given.0.contains_key(flag.name)
         {
-            given.set(flag.name, value);
+            given.set(flag, value);
         }
     }
 }

@@ -1,6 +1,7 @@
 //! Generates the text of `serve --help` from the table of options.
 
-use super::options::{FLAGS, Help, Section, Support};
+use super::flag::Flag;
+use super::options::sections;
 use std::fmt::Write;
 
 const INTRODUCTION: &str = "\
@@ -36,30 +37,26 @@ const WIDTH: usize = 100;
 /// The text of `serve --help`.
 pub(crate) fn help() -> String {
     let mut text = INTRODUCTION.to_owned();
-    for section in Section::ALL {
-        let _ = writeln!(text, "\n{}:", section.title());
-        for flag in FLAGS {
-            if let Support::Used(help) = flag.support
-                && help.section == Some(section)
-            {
-                describe(&mut text, flag.name, help);
-            }
+    for section in sections() {
+        let _ = writeln!(text, "\n{}:", section.title);
+        for flag in section.flags {
+            describe(&mut text, flag);
         }
     }
     text + END
 }
 
-fn describe(text: &mut String, name: &str, help: Help) {
-    let mut line = format!("  --{name} {}", help.value).trim_end().to_owned();
+fn describe(text: &mut String, flag: &Flag) {
+    let mut line = format!("  --{} {}", flag.name, flag.value).trim_end().to_owned();
     if line.len() >= INDENT {
         text.push_str(&line);
         text.push('\n');
         line.clear();
     }
-    let default = format!("[{}]", help.default);
-    let default = (!help.default.is_empty()).then_some(default.as_str());
+    let default = format!("[{}]", flag.default);
+    let default = (!flag.default.is_empty()).then_some(default.as_str());
     let mut is_first = true;
-    for word in help.text.split(' ').chain(default) {
+    for word in flag.help.split(' ').chain(default) {
         if !is_first && line.len() + 1 + word.len() > WIDTH {
             text.push_str(&line);
             text.push('\n');
@@ -85,17 +82,14 @@ mod tests {
     #[test]
     fn the_help_lists_each_option_on_its_own_line() {
         let text = help();
-        for flag in FLAGS {
-            let Support::Used(Help { section: Some(_), text: about, .. }) = flag.support else {
-                continue;
-            };
+        for flag in sections().flat_map(|section| section.flags) {
             let begin = format!("  --{}", flag.name);
             let is_named = |line: &str| {
                 line.strip_prefix(&begin)
                     .is_some_and(|rest| rest.is_empty() || rest.starts_with(' '))
             };
             assert_eq!(text.lines().filter(|line| is_named(line)).count(), 1, "{}", flag.name);
-            assert!(text.contains(about.split(' ').next().unwrap()));
+            assert!(text.contains(flag.help.split(' ').next().unwrap()));
         }
         assert!(text.lines().all(|line| line.len() <= WIDTH));
         assert!(text.contains("limit of a request [1572864]\n"));

@@ -3,11 +3,9 @@
 //! A member with data ignores these options, even if they are invalid. So they are stored as they
 //! were given, and checked only when they are needed.
 
+use super::flag::Support;
 use super::given::Given;
-use super::options::{Support, find};
-use super::{ConfigError, InitialCluster, Url};
-
-const DEFAULT_TOKEN: &str = "etcd-cluster";
+use super::{ConfigError, InitialCluster, Url, options};
 
 /// The `--initial-*` options as they were given, unchecked. `None` means that the option was not
 /// given or is empty.
@@ -46,17 +44,17 @@ pub struct Bootstrap {
 
 impl InitialOptions {
     pub(super) fn of(given: &Given, default_peer_url: String, file: Option<&str>) -> Self {
-        let text = |name| given.text(name).map(str::to_owned);
-        let unsupported = given.iter().find_map(|(name, _)| match find(name)?.support {
-            Support::RefusedWithoutData(why) => Some((name, why)),
+        let text = |flag| given.text(flag).map(str::to_owned);
+        let unsupported = given.iter().find_map(|(flag, _)| match flag.support {
+            Support::RefusedWithoutData(why) => Some((flag.name, why)),
             _ => None,
         });
         Self {
-            cluster: text("initial-cluster"),
-            state: text("initial-cluster-state"),
-            token: text("initial-cluster-token"),
-            cluster_id: text("initial-cluster-id"),
-            advertise_peer_urls: text("initial-advertise-peer-urls"),
+            cluster: text(&options::INITIAL_CLUSTER),
+            state: text(&options::INITIAL_CLUSTER_STATE),
+            token: text(&options::INITIAL_CLUSTER_TOKEN),
+            cluster_id: text(&options::INITIAL_CLUSTER_ID),
+            advertise_peer_urls: text(&options::INITIAL_ADVERTISE_PEER_URLS),
             default_peer_url,
             unsupported,
             file: file.map(str::to_owned),
@@ -81,30 +79,24 @@ impl InitialOptions {
         if let Some((name, why)) = self.unsupported {
             return Err(ConfigError::NotSupported { name, why });
         }
-        let token = self.token.as_deref().unwrap_or(DEFAULT_TOKEN);
+        let token = self.token.as_deref().unwrap_or(options::INITIAL_CLUSTER_TOKEN.default);
         let advertised = self.advertise_peer_urls.as_deref();
         let mut cluster = if let Some(members) = &self.cluster {
             InitialCluster::parse(members, token)?
         } else {
             let urls = advertised.unwrap_or(&self.default_peer_url);
-            let urls = Url::parse_list("initial-advertise-peer-urls", urls)?;
+            let urls = Url::parse_list(options::INITIAL_ADVERTISE_PEER_URLS.name, urls)?;
             InitialCluster::of_one(name, urls, token)
         };
         cluster.check_self(name, advertised)?;
         if let Some(text) = &self.cluster_id {
             cluster.id = cluster_id(text)?;
         }
-        let existing = match self.state.as_deref() {
-            None => false,
-            Some(state) if state.eq_ignore_ascii_case("new") => false,
-            Some(state) if state.eq_ignore_ascii_case("existing") => true,
-            Some(value) => {
-                return Err(ConfigError::BadValue {
-                    name: "initial-cluster-state",
-                    value: value.to_owned(),
-                    expected: "`new` or `existing`",
-                });
-            }
+        let state = self.state.as_deref().unwrap_or(options::INITIAL_CLUSTER_STATE.default);
+        let existing = match state.to_ascii_lowercase().as_str() {
+            "new" => false,
+            "existing" => true,
+            _ => return Err(options::INITIAL_CLUSTER_STATE.invalid(state, "`new` or `existing`")),
         };
         Ok(Bootstrap { cluster, existing })
     }
@@ -114,9 +106,6 @@ impl InitialOptions {
 fn cluster_id(text: &str) -> Result<u64, ConfigError> {
     let digits = text.strip_prefix("0x").unwrap_or(text);
     let id = u64::from_str_radix(digits, 16).ok().filter(|id| *id != 0);
-    id.ok_or_else(|| ConfigError::BadValue {
-        name: "initial-cluster-id",
-        value: text.to_owned(),
-        expected: "a hexadecimal number of up to 16 digits that is not 0",
-    })
+    let expected = "a hexadecimal number of up to 16 digits that is not 0";
+    id.ok_or_else(|| options::INITIAL_CLUSTER_ID.invalid(text, expected))
 }

@@ -2,7 +2,8 @@
 //!
 //! To update the page, run `DRIFTLESS_WRITE_MANUAL=1 cargo test -p driftless-server manual`.
 
-use super::options::{FLAGS, Help, Section, Support};
+use super::flag::{Flag, Support};
+use super::options::{all, sections};
 use std::fmt::Write as _;
 use std::path::Path;
 
@@ -20,25 +21,18 @@ This page is generated from the table of options in the source code.
 
 fn page() -> String {
     let mut page = INTRODUCTION.to_owned();
-    for section in Section::ALL {
-        let _ = write!(page, "\n## {}\n\n| option | default | |\n|---|---|---|\n", section.title());
-        for flag in FLAGS {
-            let Support::Used(Help { section: Some(own), value, default, text }) = flag.support
-            else {
-                continue;
-            };
-            if own == section {
-                let name = format!("--{} {value}", flag.name);
-                let default =
-                    if default.is_empty() { String::new() } else { format!("`{default}`") };
-                let _ = writeln!(page, "| `{}` | {default} | {text} |", name.trim_end());
-            }
+    for section in sections() {
+        let _ = write!(page, "\n## {}\n\n| option | default | |\n|---|---|---|\n", section.title);
+        for Flag { name, value, default, help, .. } in section.flags {
+            let name = format!("--{name} {value}");
+            let default = if default.is_empty() { String::new() } else { format!("`{default}`") };
+            let _ = writeln!(page, "| `{}` | {default} | {help} |", name.trim_end());
         }
     }
     page.push_str(
         "\n## Refused\n\nIt would be unsafe to ignore these.\n\n| option | |\n|---|---|\n",
     );
-    for flag in FLAGS {
+    for flag in all() {
         if let Support::Refused(_, why) | Support::RefusedWithoutData(why) = flag.support {
             let _ = writeln!(page, "| `--{}` | {why} |", flag.name);
         }
@@ -47,7 +41,7 @@ fn page() -> String {
         "\n## Without effect\n\nThese options of etcd are accepted, and the log names those that are \
          given.\n\n| option | it |\n|---|---|\n",
     );
-    for flag in FLAGS {
+    for flag in all() {
         if let Support::Ignored(why) = flag.support {
             let _ = writeln!(page, "| `--{}` | {why} |", flag.name);
         }

@@ -2,11 +2,13 @@
 
 use super::corruption::CorruptionCheck;
 use super::default_host::default_host;
+use super::flag::{Setting, Support};
 use super::given::Given;
-use super::options::{Support, find};
 use super::tls::{CLIENT_OPTIONS, PEER_OPTIONS, TlsConfig, check_urls};
-use super::values::{duration, is_on, millis, number, within};
-use super::{AllowList, AuthConfig, AutoCompaction, ConfigError, Endpoint, InitialOptions, Url};
+use super::values::switch;
+use super::{
+    AllowList, AuthConfig, AutoCompaction, ConfigError, Endpoint, InitialOptions, Url, options,
+};
 use log::LevelFilter;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -105,21 +107,8 @@ pub struct MemberConfig {
     pub warnings: Vec<String>,
 }
 
-/// A clock that drifts by more than a tenth is broken. (0 is refused too, because no clock is
-/// exact.)
-const DRIFT_PPM_MAX: u32 = 100_000;
-const DRIFT: &str = "a number of millionths from 1 to 100000, the maximum drift of a clock; omit the \
-                     option to disable leases";
-/// A member of a higher rank would hardly ever be elected.
-const RANK_MAX: u32 = 15;
-const RANK: &str = "a number from 0 (first candidate) to 15";
-/// One zone for each member of a large cluster.
-const ZONES_MAX: u32 = 7;
-const ZONES: &str = "a number of zones from 1 (any majority is sufficient) to 7";
 /// Larger requests delay others. etcd warns about them too.
 const REQUEST_BYTES_ADVISED: usize = 10 << 20;
-const CLIENT_THREADS_MAX: u32 = 256;
-const CLIENT_THREADS: &str = "a number of threads from 0 to 256";
 const PROGRESS_INTERVAL_MIN: Duration = Duration::from_millis(100);
 
 impl MemberConfig {
@@ -130,24 +119,17 @@ impl MemberConfig {
         mut warnings: Vec<String>,
     ) -> Result<Self, ConfigError> {
         warnings.extend(check_support(given)?);
-        let name = given.value("name").to_owned();
-        let data_dir = given.text("data-dir").map_or_else(|| format!("{name}.etcd"), str::to_owned);
+        let name = given.get(&options::NAME)?;
+        let data_dir =
+            given.text(&options::DATA_DIR).map_or_else(|| format!("{name}.etcd"), str::to_owned);
 
-        let endpoints = |name| Endpoint::parse_list(name, given.value(name));
-        let mut listen_client_urls = endpoints("listen-client-urls")?;
-        if given.text("listen-client-http-urls").is_some() {
-            listen_client_urls.extend(endpoints("listen-client-http-urls")?);
-        }
-        let listen_metrics_urls = match given.text("listen-metrics-urls") {
-            Some(_) => endpoints("listen-metrics-urls")?,
-            None => Vec::new(),
-        };
-        let advertise_client_urls = match given.text("advertise-client-urls") {
-            Some(_) => endpoints("advertise-client-urls")?,
-            None => listen_client_urls.clone(),
-        };
-        let listen_peer_urls =
-            Url::parse_list("listen-peer-urls", given.value("listen-peer-urls"))?;
+        let mut listen_client_urls = given.get(&options::LISTEN_CLIENT_URLS)?;
+        listen_client_urls
+            .extend(given.get(&options::LISTEN_CLIENT_HTTP_URLS)?.unwrap_or_default());
+        let listen_metrics_urls = given.get(&options::LISTEN_METRICS_URLS)?.unwrap_or_default();
+        let advertised = given.get(&options::ADVERTISE_CLIENT_URLS)?;
+        let advertise_client_urls = advertised.unwrap_or_else(|| listen_client_urls.clone());
+        let listen_peer_urls = given.get(&options::LISTEN_PEER_URLS)?;
         let client_tls = TlsConfig::from_given(given, &CLIENT_OPTIONS, &mut warnings)?;
         let peer_tls = TlsConfig::from_given(given, &PEER_OPTIONS, &mut warnings)?;
         // Metrics are often served without TLS on purpose.
@@ -159,8 +141,8 @@ impl MemberConfig {
         check_urls(peer_urls, &peer_tls, &PEER_OPTIONS, &mut warnings)?;
 
         let auth = AuthConfig::from_given(given, &mut warnings)?;
-        let heartbeat_interval = millis(given, "heartbeat-interval")?;
-        let election_timeout = millis(given, "election-timeout")?;
+        let heartbeat_interval = given.get(&options::HEARTBEAT_INTERVAL)?;
+        let election_timeout = given.get(&options::ELECTION_TIMEOUT)?;
         if heartbeat_interval.is_zero() || election_timeout < heartbeat_interval * 5 {
             return Err(ConfigError::Contradiction(format!(
                 "--election-timeout ({} ms) should be at least 5 times --heartbeat-interval ({} ms), \
@@ -170,117 +152,93 @@ impl MemberConfig {
             )));
         }
         if election_timeout > Duration::from_secs(50) {
-            return Err(ConfigError::BadValue {
-                name: "election-timeout",
-                value: election_timeout.as_millis().to_string(),
-                expected: "at most 50000 (ms)",
-            });
+            let given = election_timeout.as_millis().to_string();
+            return Err(options::ELECTION_TIMEOUT.invalid(&given, "at most 50000 (ms)"));
         }
-        let quiesce_after = millis(given, "quiesce-after")?;
-        let commit_zones = within(given, "commit-zones", 1..=ZONES_MAX, ZONES)?.unwrap_or(1);
-        let zone = given.text("zone");
+        let quiesce_after = given.get(&options::QUIESCE_AFTER)?;
+        let commit_zones = given.get(&options::COMMIT_ZONES)?;
+        let zone = given.get(&options::ZONE)?;
         if commit_zones > 1 && zone.is_none() {
             return Err(ConfigError::Contradiction(format!(
                 "--commit-zones={commit_zones} requires --zone=NAME, the failure domain of this \
                  member: use the same name for members that can fail together"
             )));
         }
-        // As in etcd, 0 means the default.
-        let positive = |name, expected| -> Result<Option<u64>, ConfigError> {
-            let Some(_) = given.text(name) else { return Ok(None) };
-            number::<u64>(given, name, expected).map(|number| (number > 0).then_some(number))
+        // Without the option, or with 0, the node chooses.
+        let entries = |option: &Setting<u64>| {
+            given
+                .get(option)
+                .map(|entries| given.text(option).and((entries > 0).then_some(entries)))
         };
-        let quota_backend_bytes =
-            match number::<i64>(given, "quota-backend-bytes", "a number of bytes")? {
-                0 => Some(2 << 30),
-                quota => u64::try_from(quota).ok(),
-            };
-        let max_request_bytes = positive("max-request-bytes", "a number of bytes")?
-            .map_or(crate::service::REQUEST_BYTES_MAX, |bytes| {
-                usize::try_from(bytes).unwrap_or(usize::MAX)
-            });
+        let size = |size: u64| usize::try_from(size).unwrap_or(usize::MAX);
+        let quota_backend_bytes = given.get(&options::QUOTA_BACKEND_BYTES)?.try_into().ok();
+        let max_request_bytes = size(given.get(&options::MAX_REQUEST_BYTES)?);
         if max_request_bytes > REQUEST_BYTES_ADVISED {
             warnings.push(format!(
                 "--max-request-bytes is {max_request_bytes}: requests of more than \
                  {REQUEST_BYTES_ADVISED} bytes delay those of other clients"
             ));
         }
-        let max_concurrent_streams = match number(
-            given,
-            "max-concurrent-streams",
-            "a number of streams, or 0 for no limit",
-        )? {
+        let max_concurrent_streams = match given.get(&options::MAX_CONCURRENT_STREAMS)? {
             0 => u32::MAX,
             streams => streams,
         };
-        let progress_notify_interval = match duration(given, "watch-progress-notify-interval")? {
-            Duration::ZERO => Duration::from_secs(600),
-            interval => interval.max(PROGRESS_INTERVAL_MIN),
-        };
+        let progress_notify_interval =
+            given.get(&options::WATCH_PROGRESS_NOTIFY_INTERVAL)?.max(PROGRESS_INTERVAL_MIN);
         let default_peer_url = default_peer_url(&listen_peer_urls);
-        let config = Self {
+        Ok(Self {
             name,
             data_dir: PathBuf::from(data_dir),
             listen_client_urls,
             advertise_client_urls: reachable(advertise_client_urls),
             listen_peer_urls,
             listen_metrics_urls,
-            enable_grpc_gateway: is_on(given, "enable-grpc-gateway")?,
-            cors: origins(given.value("cors"))?,
-            host_whitelist: AllowList::parse(given.value("host-whitelist")),
+            enable_grpc_gateway: given.get(&options::ENABLE_GRPC_GATEWAY)?,
+            cors: given.get(&options::CORS)?,
+            host_whitelist: given.get(&options::HOST_WHITELIST)?,
             client_tls,
             peer_tls,
             auth,
             initial: InitialOptions::of(given, default_peer_url, file),
-            strict_reconfig_check: is_on(given, "strict-reconfig-check")?,
-            max_learners: number(given, "max-learners", "a number of members")?,
-            readmit_lost_disks: is_on(given, "readmit-lost-disks")?,
-            replace_lost_disk: is_on(given, "replace-lost-disk")?,
+            strict_reconfig_check: given.get(&options::STRICT_RECONFIG_CHECK)?,
+            max_learners: given.get(&options::MAX_LEARNERS)?,
+            readmit_lost_disks: given.get(&options::READMIT_LOST_DISKS)?,
+            replace_lost_disk: given.get(&options::REPLACE_LOST_DISK)?,
             heartbeat_interval,
             election_timeout,
-            read_lease_drift_ppm: within(given, "read-lease-drift-ppm", 1..=DRIFT_PPM_MAX, DRIFT)?,
-            election_rank: within(given, "election-rank", 0..=RANK_MAX, RANK)?.unwrap_or(0),
+            read_lease_drift_ppm: given.get(&options::READ_LEASE_DRIFT_PPM)?,
+            election_rank: given.get(&options::ELECTION_RANK)?,
             quiesce_after: (!quiesce_after.is_zero()).then_some(quiesce_after),
-            zone: zone.map_or(0, driftless_member::zone),
+            zone: zone.as_deref().map_or(0, driftless_member::zone),
             commit_zones,
             quota_backend_bytes,
             auto_compaction: AutoCompaction::from_given(given)?,
             corruption_check: CorruptionCheck::from_given(given, &mut warnings)?,
-            snapshot_count: positive("snapshot-count", "a number of entries")?,
-            snapshot_catchup_entries: positive("snapshot-catchup-entries", "a number of entries")?,
+            snapshot_count: entries(&options::SNAPSHOT_COUNT)?,
+            snapshot_catchup_entries: entries(&options::SNAPSHOT_CATCHUP_ENTRIES)?,
             max_request_bytes,
-            value_cache_bytes: number::<i64>(given, "value-cache-bytes", "a number of bytes")?
-                .try_into()
-                .ok(),
-            client_threads: within(
-                given,
-                "client-threads",
-                0..=CLIENT_THREADS_MAX,
-                CLIENT_THREADS,
-            )?
-            .map_or_else(client_threads_by_cores, |count| count as usize),
-            max_txn_ops: positive("max-txn-ops", "a number of operations")?
-                .map_or(crate::convert::TXN_OPS_MAX, |operations| {
-                    usize::try_from(operations).unwrap_or(usize::MAX)
-                }),
+            value_cache_bytes: given.get(&options::VALUE_CACHE_BYTES)?.try_into().ok(),
+            client_threads: given
+                .get(&options::CLIENT_THREADS)?
+                .unwrap_or_else(client_threads_by_cores),
+            max_txn_ops: size(given.get(&options::MAX_TXN_OPS)?),
             max_concurrent_streams,
             progress_notify_interval,
-            keepalive_interval: duration(given, "grpc-keepalive-interval")?,
-            keepalive_timeout: duration(given, "grpc-keepalive-timeout")?,
-            pre_vote: is_on(given, "pre-vote")?,
-            log_level: log_level(given.value("log-level"))?,
-            access_log: given.text("access-log").map(PathBuf::from),
-            until_stdin_closes: is_on(given, "until-stdin-closes")?,
+            keepalive_interval: given.get(&options::GRPC_KEEPALIVE_INTERVAL)?,
+            keepalive_timeout: given.get(&options::GRPC_KEEPALIVE_TIMEOUT)?,
+            pre_vote: given.get(&options::PRE_VOTE)?,
+            log_level: given.get(&options::LOG_LEVEL)?,
+            access_log: given.get(&options::ACCESS_LOG)?,
+            until_stdin_closes: given.get(&options::UNTIL_STDIN_CLOSES)?,
             warnings,
-        };
-        Ok(config)
+        })
     }
 }
 
 /// The default of `--client-threads`: consensus uses one core, and all others serve clients. One or
 /// two cores are too few to reserve one. The number of cores takes the CPU affinity and the CPU limit
 /// of a container into account.
-pub(super) fn client_threads_by_cores() -> usize {
+fn client_threads_by_cores() -> usize {
     match std::thread::available_parallelism().map_or(1, std::num::NonZero::get) {
         1 | 2 => 0,
         cores => cores - 1,
@@ -291,19 +249,19 @@ pub(super) fn client_threads_by_cores() -> usize {
 /// an effect and the reasons.
 fn check_support(given: &Given) -> Result<Option<String>, ConfigError> {
     let mut reasons: Vec<(&str, Vec<String>)> = Vec::new();
-    for (name, value) in given.iter() {
-        match find(name).map(|flag| flag.support) {
-            Some(Support::Ignored(why)) => {
-                let name = format!("--{name}");
+    for (flag, value) in given.iter() {
+        match flag.support {
+            Support::Ignored(why) => {
+                let name = format!("--{}", flag.name);
                 match reasons.iter_mut().find(|(reason, _)| *reason == why) {
                     Some((_, names)) => names.push(name),
                     None => reasons.push((why, vec![name])),
                 }
             }
-            Some(Support::Refused(unless, why)) => {
-                let is_off = unless == "false" && matches!(is_on(given, name), Ok(false));
+            Support::Refused(unless, why) => {
+                let is_off = unless == "false" && switch(flag, value) == Ok(false);
                 if !is_off && !value.eq_ignore_ascii_case(unless) {
-                    return Err(ConfigError::NotSupported { name, why });
+                    return Err(ConfigError::NotSupported { name: flag.name, why });
                 }
             }
             _ => {}
@@ -334,45 +292,14 @@ fn reachable(urls: Vec<Endpoint>) -> Vec<Endpoint> {
     reachable
 }
 
-/// Parses `--cors`.
-fn origins(list: &str) -> Result<AllowList, ConfigError> {
-    let origins = AllowList::parse(list);
-    if let AllowList::Only(origins) = &origins
-        && let Some(invalid) = origins.iter().find(|origin| !origin.contains("://"))
-    {
-        return Err(ConfigError::BadValue {
-            name: "cors",
-            value: invalid.clone(),
-            expected: "*, or origins with their scheme, such as https://ui.example.com",
-        });
-    }
-    Ok(origins)
-}
-
 /// The peer URL of a member without `--initial-advertise-peer-urls`. This is etcd's default, unless
 /// the member listens on all addresses: then it is an address that other machines can reach. The
 /// scheme is that of the URL on which the member listens.
 fn default_peer_url(listen: &[Url]) -> String {
-    let default = find("initial-advertise-peer-urls").map_or("", |flag| flag.default());
+    let default = options::INITIAL_ADVERTISE_PEER_URLS.default;
     match listen.first() {
         Some(url) if url.is_unspecified() => url.with_host_name(&default_host()).to_string(),
         Some(url) if url.is_tls() => default.replacen("http:", "https:", 1),
         _ => default.to_owned(),
     }
-}
-
-fn log_level(text: &str) -> Result<LevelFilter, ConfigError> {
-    Ok(match text.to_ascii_lowercase().as_str() {
-        "debug" => LevelFilter::Debug,
-        "info" => LevelFilter::Info,
-        "warn" | "warning" => LevelFilter::Warn,
-        "error" | "dpanic" | "panic" | "fatal" => LevelFilter::Error,
-        _ => {
-            return Err(ConfigError::BadValue {
-                name: "log-level",
-                value: text.to_owned(),
-                expected: "debug, info, warn, error, panic or fatal",
-            });
-        }
-    })
 }

@@ -8,16 +8,17 @@ mod compaction;
 mod corruption;
 mod default_host;
 mod file;
+mod flag;
 mod given;
 mod help;
 mod initial;
 #[cfg(test)]
 mod manual;
 mod member;
-mod nearest;
 mod options;
 mod released;
 mod tls;
+mod unsupported;
 mod values;
 
 #[cfg(test)]
@@ -31,6 +32,7 @@ pub use driftless_member::{ConfigError, Endpoint, InitialCluster, InitialMember,
 pub(crate) use help::help;
 pub use initial::{Bootstrap, InitialOptions};
 pub use member::MemberConfig;
+#[doc(hidden)]
 pub use released::{Invocation, ServeConfig};
 pub use tls::TlsConfig;
 pub(crate) use tls::{CLIENT_OPTIONS, PEER_OPTIONS, TlsOptionNames};

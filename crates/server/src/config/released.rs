@@ -1,8 +1,8 @@
 //! The configuration types of the first release, for programs that were written for it.
 
+use super::given::Given;
 use super::{
-    AllowList, AuthConfig, AutoCompaction, CommandLine, ConfigError, Endpoint, InitialCluster,
-    InitialOptions, MemberConfig, TlsConfig, Url,
+    CommandLine, ConfigError, Endpoint, InitialCluster, InitialOptions, MemberConfig, Url, options,
 };
 use log::LevelFilter;
 use std::path::PathBuf;
@@ -109,7 +109,7 @@ impl Invocation {
 /// Converts one configuration to the other. The listed fields get the given values, and the common
 /// fields are copied.
 macro_rules! convert {
-    ($from:ident => $into:ident { $($field:ident: $value:expr,)* }) => {
+    ($from:ident => $into:ident { $($field:ident: $value:expr,)* $(..$rest:expr)? }) => {
         $into {
             $($field: $value,)*
             name: $from.name,
@@ -138,6 +138,7 @@ macro_rules! convert {
             log_level: $from.log_level,
             until_stdin_closes: $from.until_stdin_closes,
             warnings: $from.warnings,
+            $(..$rest)?
         }
     };
 }
@@ -148,20 +149,18 @@ impl TryFrom<MemberConfig> for ServeConfig {
     fn try_from(config: MemberConfig) -> Result<Self, ConfigError> {
         let bootstrap = config.initial.bootstrap(&config.name)?;
         let [listen_peer_url] = &config.listen_peer_urls[..] else {
-            return Err(ConfigError::BadValue {
-                name: "listen-peer-urls",
-                value: format!("{} URLs", config.listen_peer_urls.len()),
-                expected: "one URL in a ServeConfig; a MemberConfig supports several",
-            });
+            let given = format!("{} URLs", config.listen_peer_urls.len());
+            let expected = "one URL in a ServeConfig; a MemberConfig supports several";
+            return Err(options::LISTEN_PEER_URLS.invalid(&given, expected));
         };
         if listen_peer_url.is_tls() {
-            return Err(unsupported("listen-peer-urls", listen_peer_url));
+            return Err(unsupported(options::LISTEN_PEER_URLS.name, listen_peer_url));
         }
         Ok(convert!(config => Self {
-            listen_client_urls: tcp_alone("listen-client-urls", &config.listen_client_urls)?,
-            advertise_client_urls: tcp_alone("advertise-client-urls", &config.advertise_client_urls)?,
+            listen_client_urls: tcp_alone(options::LISTEN_CLIENT_URLS.name, &config.listen_client_urls)?,
+            advertise_client_urls: tcp_alone(options::ADVERTISE_CLIENT_URLS.name, &config.advertise_client_urls)?,
             listen_peer_url: listen_peer_url.clone(),
-            listen_metrics_urls: tcp_alone("listen-metrics-urls", &config.listen_metrics_urls)?,
+            listen_metrics_urls: tcp_alone(options::LISTEN_METRICS_URLS.name, &config.listen_metrics_urls)?,
             initial_cluster: bootstrap.cluster,
             existing: bootstrap.existing,
         }))
@@ -171,23 +170,15 @@ impl TryFrom<MemberConfig> for ServeConfig {
 impl From<ServeConfig> for MemberConfig {
     fn from(config: ServeConfig) -> Self {
         let endpoints = |urls: Vec<Url>| urls.into_iter().map(Endpoint::Tcp).collect();
+        let defaults = Self::from_given(&Given::default(), None, Vec::new());
+        let defaults = defaults.expect("the defaults are valid");
         convert!(config => Self {
             listen_client_urls: endpoints(config.listen_client_urls),
             advertise_client_urls: endpoints(config.advertise_client_urls),
             listen_peer_urls: vec![config.listen_peer_url],
             listen_metrics_urls: endpoints(config.listen_metrics_urls),
             initial: InitialOptions::checked(config.initial_cluster, config.existing),
-            auto_compaction: AutoCompaction::Off,
-            corruption_check: super::corruption::CorruptionCheck::default(),
-            enable_grpc_gateway: true,
-            cors: AllowList::All,
-            host_whitelist: AllowList::All,
-            client_tls: TlsConfig::default(),
-            peer_tls: TlsConfig::default(),
-            auth: AuthConfig::default(),
-            client_threads: super::member::client_threads_by_cores(),
-            value_cache_bytes: Some(64 << 20),
-            access_log: None,
+            ..defaults
         })
     }
 }

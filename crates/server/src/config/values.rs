@@ -1,58 +1,138 @@
-//! Parses the values of options: switches, numbers and durations.
+//! The types of options, and how their values are parsed.
 
-use super::ConfigError;
-use super::given::Given;
-use std::ops::RangeInclusive;
+use super::flag::{Flag, Kind, ValueType};
+use driftless_member::elements;
+use super::{AllowList, ConfigError, Endpoint, Url};
+use log::LevelFilter;
+use std::path::PathBuf;
 use std::time::Duration;
 
-/// Parses a switch. Accepts the values of Go's command line and those of YAML 1.1.
-pub(super) fn is_on(given: &Given, name: &'static str) -> Result<bool, ConfigError> {
-    let value = given.value(name);
-    match value.to_ascii_lowercase().as_str() {
-        "" | "false" | "0" | "f" | "no" | "n" | "off" => Ok(false),
-        "true" | "1" | "t" | "yes" | "y" | "on" => Ok(true),
-        _ => Err(bad(name, value, "true or false")),
+/// Implements [`ValueType`]: the type in a declaration, the type of its value, its [`Kind`], the name
+/// of the value in the help, and the parser.
+macro_rules! value_types {
+    ($($type:ty => $value:ty, $kind:ident, $name:literal, |$flag:pat_param, $text:ident| $parse:expr;)*) => {$(
+        impl ValueType for $type {
+            type Value = $value;
+            const KIND: Kind = Kind::$kind;
+            const VALUE_NAME: &str = $name;
+
+            fn parse($flag: &Flag, $text: &str) -> Result<$value, ConfigError> {
+                $parse
+            }
+        }
+    )*};
+}
+
+value_types! {
+    bool => bool, Switch, "", |flag, text| switch(flag, text);
+    u32 => u32, Text, "", |flag, text| integer(flag, text, flag.expected);
+    u64 => u64, Text, "", |flag, text| integer(flag, text, flag.expected);
+    i64 => i64, Text, "", |flag, text| integer(flag, text, flag.expected);
+    usize => usize, Text, "", |flag, text| integer(flag, text, flag.expected);
+    Millis => Duration, Text, "MS", |flag, text|
+        integer(flag, text, "a number of milliseconds").map(Duration::from_millis);
+    Duration => Duration, Duration, "TIME", |flag, text|
+        parse_duration(text).filter(|_| !text.starts_with('-')).ok_or_else(|| flag.invalid(text, DURATION));
+    NegativeIsZero => Duration, Duration, "TIME", |flag, text|
+        parse_duration(text).ok_or_else(|| flag.invalid(text, DURATION));
+    String => String, Text, "", |_, text| Ok(text.to_owned());
+    PathBuf => PathBuf, Text, "FILE", |_, text| Ok(text.into());
+    Vec<String> => Self, Text, "", |_, text| Ok(elements(text).map(str::to_owned).collect());
+    Vec<Url> => Self, Text, "URL,...", |flag, text| Url::parse_list(flag.name, text);
+    Vec<Endpoint> => Self, Text, "URL,...", |flag, text| Endpoint::parse_list(flag.name, text);
+    AllowList => Self, Text, "", |_, text| Ok(Self::parse(text));
+    Origins => AllowList, Text, "", |flag, text| origins(flag, text);
+    TlsVersion => Self, Text, "VERSION", |flag, text| tls_version(flag, text);
+    LevelFilter => Self, Text, "", |flag, text| log_level(flag, text);
+}
+
+const DURATION: &str = "a duration such as 500ms, 10s, 5m or 1h30m";
+
+/// A duration that is written as a number of milliseconds.
+pub(super) enum Millis {}
+
+/// A duration in Go's format. Unlike `Duration`, it may be negative, which counts as zero.
+pub(super) enum NegativeIsZero {}
+
+/// An [`AllowList`] whose elements have a scheme.
+pub(super) enum Origins {}
+
+/// A version of TLS.
+#[derive(Clone, Copy)]
+pub(super) enum TlsVersion {
+    Tls12,
+    Tls13,
+}
+
+/// As in etcd, 0 selects the default.
+pub(super) struct ZeroIsDefault<T>(std::marker::PhantomData<T>);
+
+impl<T: ValueType<Value: Default + PartialEq>> ValueType for ZeroIsDefault<T> {
+    type Value = T::Value;
+    const KIND: Kind = T::KIND;
+    const VALUE_NAME: &str = T::VALUE_NAME;
+
+    fn parse(flag: &Flag, text: &str) -> Result<T::Value, ConfigError> {
+        let value = T::parse(flag, text)?;
+        if value == T::Value::default() { T::parse(flag, flag.default) } else { Ok(value) }
     }
 }
 
-/// Parses an integer: the given value, or the default.
-pub(super) fn number<T: TryFrom<i128>>(
-    given: &Given,
-    name: &'static str,
+impl<T: ValueType> ValueType for Option<T> {
+    type Value = Option<T::Value>;
+    const KIND: Kind = T::KIND;
+    const VALUE_NAME: &str = T::VALUE_NAME;
+
+    fn parse(flag: &Flag, text: &str) -> Result<Self::Value, ConfigError> {
+        (!text.is_empty()).then(|| T::parse(flag, text)).transpose()
+    }
+}
+
+/// Accepts the values of Go's command line and those of YAML 1.1.
+pub(super) fn switch(flag: &Flag, text: &str) -> Result<bool, ConfigError> {
+    match text.to_ascii_lowercase().as_str() {
+        "" | "false" | "0" | "f" | "no" | "n" | "off" => Ok(false),
+        "true" | "1" | "t" | "yes" | "y" | "on" => Ok(true),
+        _ => Err(flag.invalid(text, "true or false")),
+    }
+}
+
+fn integer<T: TryFrom<i128>>(
+    flag: &Flag,
+    text: &str,
     expected: &'static str,
 ) -> Result<T, ConfigError> {
-    let value = given.value(name);
-    let number = parse_integer(value).and_then(|number| number.try_into().ok());
-    number.ok_or_else(|| bad(name, value, expected))
+    let number = parse_integer(text).filter(|number| flag.bounds.contains(number));
+    number.and_then(|number| number.try_into().ok()).ok_or_else(|| flag.invalid(text, expected))
 }
 
-/// Parses an integer within `bounds`. `None` if the option is not given.
-pub(super) fn within(
-    given: &Given,
-    name: &'static str,
-    bounds: RangeInclusive<u32>,
-    expected: &'static str,
-) -> Result<Option<u32>, ConfigError> {
-    let Some(value) = given.text(name) else { return Ok(None) };
-    let number = parse_integer(value).and_then(|number| u32::try_from(number).ok());
-    let number = number.filter(|number| bounds.contains(number));
-    number.map(Some).ok_or_else(|| bad(name, value, expected))
+fn origins(flag: &Flag, text: &str) -> Result<AllowList, ConfigError> {
+    let origins = AllowList::parse(text);
+    if let AllowList::Only(origins) = &origins
+        && let Some(origin) = origins.iter().find(|origin| !origin.contains("://"))
+    {
+        let expected = "*, or origins with their scheme, such as https://ui.example.com";
+        return Err(flag.invalid(origin, expected));
+    }
+    Ok(origins)
 }
 
-pub(super) fn millis(given: &Given, name: &'static str) -> Result<Duration, ConfigError> {
-    number(given, name, "a number of milliseconds").map(Duration::from_millis)
+fn tls_version(flag: &Flag, text: &str) -> Result<TlsVersion, ConfigError> {
+    match text.to_ascii_uppercase().as_str() {
+        "TLS1.2" => Ok(TlsVersion::Tls12),
+        "TLS1.3" => Ok(TlsVersion::Tls13),
+        _ => Err(flag.invalid(text, "TLS1.2 or TLS1.3")),
+    }
 }
 
-/// Parses a duration in Go's format (`1m30s`, `500ms`). A negative one counts as zero, which
-/// disables pings or selects the default interval, depending on the option.
-pub(super) fn duration(given: &Given, name: &'static str) -> Result<Duration, ConfigError> {
-    let value = given.value(name);
-    parse_duration(value)
-        .ok_or_else(|| bad(name, value, "a duration such as 500ms, 10s, 5m or 1h30m"))
-}
-
-fn bad(name: &'static str, value: &str, expected: &'static str) -> ConfigError {
-    ConfigError::BadValue { name, value: value.to_owned(), expected }
+fn log_level(flag: &Flag, text: &str) -> Result<LevelFilter, ConfigError> {
+    match text.to_ascii_lowercase().as_str() {
+        "debug" => Ok(LevelFilter::Debug),
+        "info" => Ok(LevelFilter::Info),
+        "warn" | "warning" => Ok(LevelFilter::Warn),
+        "error" | "dpanic" | "panic" | "fatal" => Ok(LevelFilter::Error),
+        _ => Err(flag.invalid(text, "debug, info, warn, error, panic or fatal")),
+    }
 }
 
 /// Parses an integer in the formats of Go and YAML, including `0x10`, `0o17`, `0b11` and `1_000`.
@@ -75,6 +155,7 @@ pub(super) fn parse_integer(text: &str) -> Option<i128> {
     Some(if is_negative { -number } else { number })
 }
 
+/// Parses a duration in Go's format (`1m30s`, `500ms`). A negative one counts as zero.
 pub(super) fn parse_duration(text: &str) -> Option<Duration> {
     let (is_negative, text) = match text.strip_prefix('-') {
         Some(text) => (true, text),
