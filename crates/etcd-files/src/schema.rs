@@ -22,7 +22,6 @@ use prost::encoding::{
     encoded_len_varint, skip_field,
 };
 use serde::{Deserialize, Serialize};
-use std::fmt;
 
 /// The bucket with all versions of all keys.
 pub const KEY: &str = "key";
@@ -50,46 +49,23 @@ pub const ALARM: &str = "alarm";
 const CLUSTER_ID: &str = "driftlessClusterID";
 
 /// Why the content of a database is not that of etcd.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum SchemaError {
     /// The database cannot be read.
-    Database(DatabaseError),
+    #[error("{0}")]
+    Database(#[from] DatabaseError),
     /// A bucket is missing.
+    #[error("this is not a database of etcd: it has no bucket `{0}`")]
     NoBucket(&'static str),
     /// An entry is invalid.
+    #[error("the database is damaged: in the bucket `{bucket}`, {what} is invalid")]
     Invalid {
         /// Its bucket.
         bucket: &'static str,
         /// What is invalid.
         what: &'static str,
     },
-}
-
-impl fmt::Display for SchemaError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Database(error) => error.fmt(f),
-            Self::NoBucket(bucket) => {
-                write!(f, "this is not a database of etcd: it has no bucket `{bucket}`")
-            }
-            Self::Invalid { bucket, what } => {
-                write!(f, "the database is damaged: in the bucket `{bucket}`, {what} is invalid")
-            }
-        }
-    }
-}
-
-impl std::error::Error for SchemaError {
-    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
-        if let Self::Database(error) = self { Some(error) } else { None }
-    }
-}
-
-impl From<DatabaseError> for SchemaError {
-    fn from(error: DatabaseError) -> Self {
-        Self::Database(error)
-    }
 }
 
 /// The key of a version: its revision.

@@ -24,50 +24,34 @@ pub struct StoreBuilder {
 }
 
 /// Why a version or a lease cannot be added.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum BuildError {
     /// A version is not after the previous one.
+    #[error("the versions are not in the order of their revisions at {revision}")]
     NotSorted {
         /// Its revision.
         revision: i64,
     },
     /// A version has impossible values.
+    #[error("the version of revision {revision} has invalid values")]
     InvalidVersion {
         /// Its revision.
         revision: i64,
     },
     /// A change does not continue the last version of its key.
+    #[error("the change at revision {revision} does not continue the last version of its key")]
     NotContinuous {
         /// Its revision.
         revision: i64,
     },
     /// A lease has the ID 0, or that of another lease.
+    #[error("the lease {id:x} is invalid or repeated")]
     InvalidLease {
         /// Its ID.
         id: i64,
     },
 }
-
-impl fmt::Display for BuildError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::NotSorted { revision } => {
-                write!(f, "the versions are not in the order of their revisions at {revision}")
-            }
-            Self::InvalidVersion { revision } => {
-                write!(f, "the version of revision {revision} has invalid values")
-            }
-            Self::NotContinuous { revision } => write!(
-                f,
-                "the change at revision {revision} does not continue the last version of its key"
-            ),
-            Self::InvalidLease { id } => write!(f, "the lease {id:x} is invalid or repeated"),
-        }
-    }
-}
-
-impl std::error::Error for BuildError {}
 
 impl StoreBuilder {
     /// An empty store.

@@ -4,44 +4,34 @@
 
 use crate::command::{DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest};
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 
 /// etcd's default for `--max-txn-ops`.
 pub const TXN_OPS_MAX_DEFAULT: usize = 128;
 
 /// Why a request is invalid. Displays etcd's text (after `etcdserver: `).
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, thiserror::Error)]
 #[non_exhaustive]
 pub enum CheckError {
     /// The key is empty.
+    #[error("key is not provided")]
     KeyNotProvided,
     /// A value together with `ignore_value`.
+    #[error("value is provided")]
     ValueProvided,
     /// A lease together with `ignore_lease`.
+    #[error("lease is provided")]
     LeaseProvided,
     /// Too many operations.
+    #[error("too many operations in txn request")]
     TooManyOps,
     /// A transaction would write a key twice, or write and delete it.
+    #[error("duplicate key given in txn request")]
     DuplicateKey,
     /// An unknown sort order or target. The checks here never return it, because their types
     /// exclude such values. It is for the code that converts the numbers.
+    #[error("invalid sort option")]
     InvalidSortOption,
 }
-
-impl fmt::Display for CheckError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::KeyNotProvided => "key is not provided",
-            Self::ValueProvided => "value is provided",
-            Self::LeaseProvided => "lease is provided",
-            Self::TooManyOps => "too many operations in txn request",
-            Self::DuplicateKey => "duplicate key given in txn request",
-            Self::InvalidSortOption => "invalid sort option",
-        })
-    }
-}
-
-impl std::error::Error for CheckError {}
 
 /// Checks a range.
 pub fn check_range(range: &RangeRequest) -> Result<(), CheckError> {

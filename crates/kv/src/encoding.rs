@@ -5,23 +5,25 @@
 //! length.
 
 use bytes::Bytes;
-use std::fmt;
 
 /// Why bytes could not be decoded. `offset` is where the error was detected.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum DecodeError {
     /// The data ends too early, or a length exceeds it.
+    #[error("the data ends too early at byte {offset}")]
     Truncated {
         /// Where the missing data would start.
         offset: usize,
     },
     /// A number has too many bytes.
+    #[error("a number before byte {offset} is too long")]
     Overlong {
         /// The offset after the number.
         offset: usize,
     },
     /// An unknown value.
+    #[error("unknown {what} before byte {offset}")]
     Unknown {
         /// The offset after the value.
         offset: usize,
@@ -29,16 +31,22 @@ pub enum DecodeError {
         what: &'static str,
     },
     /// Transactions are nested too deeply.
+    #[error("transactions are nested too deeply at byte {offset}")]
     TooDeep {
         /// The offset of the transaction.
         offset: usize,
     },
     /// There is data after the end.
+    #[error("unexpected data from byte {offset} on")]
     Trailing {
         /// Where it starts.
         offset: usize,
     },
     /// The data has a newer format than this program supports.
+    #[error(
+        "the data has format {found}, but this version reads formats up to {known}: use a newer \
+         version"
+    )]
     NewerVersion {
         /// The format of the data.
         found: u8,
@@ -46,27 +54,6 @@ pub enum DecodeError {
         known: u8,
     },
 }
-
-impl fmt::Display for DecodeError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Truncated { offset } => write!(f, "the data ends too early at byte {offset}"),
-            Self::Overlong { offset } => write!(f, "a number before byte {offset} is too long"),
-            Self::Unknown { offset, what } => write!(f, "unknown {what} before byte {offset}"),
-            Self::TooDeep { offset } => {
-                write!(f, "transactions are nested too deeply at byte {offset}")
-            }
-            Self::Trailing { offset } => write!(f, "unexpected data from byte {offset} on"),
-            Self::NewerVersion { found, known } => write!(
-                f,
-                "the data has format {found}, but this version reads formats up to {known}: use a \
-                 newer version"
-            ),
-        }
-    }
-}
-
-impl std::error::Error for DecodeError {}
 
 /// Appends a number.
 pub(crate) fn put_varint(out: &mut Vec<u8>, mut value: u64) {

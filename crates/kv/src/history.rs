@@ -52,16 +52,9 @@ fn visit_record(record: Record<'_>, visit: &mut dyn FnMut(Version<'_>)) {
 }
 
 /// The state was replaced by a restored snapshot. Begin again.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("this member has received a new state meanwhile: try again")]
 pub struct StateReplaced;
-
-impl fmt::Display for StateReplaced {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("this member has received a new state meanwhile: try again")
-    }
-}
-
-impl std::error::Error for StateReplaced {}
 
 /// The content of a store at one moment, while more commands are applied. Its versions are kept until
 /// this is dropped.

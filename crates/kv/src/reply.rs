@@ -8,7 +8,6 @@ use crate::command::KeyValue;
 use crate::encoding::{DecodeError, Decoder, Encoder};
 use crate::standby::StandbyStatus;
 use bytes::Bytes;
-use std::fmt;
 
 /// The response to a [`crate::RangeRequest`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -108,71 +107,59 @@ pub enum Response {
 }
 
 /// Why a command had no effect. The same on every member.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, thiserror::Error)]
 #[non_exhaustive]
 pub enum ApplyError {
     /// The requested revision has been compacted. etcd: `mvcc: required revision has been
     /// compacted`.
+    #[error("mvcc: required revision has been compacted")]
     Compacted,
     /// The requested revision does not exist yet. etcd: `mvcc: required revision is a future
     /// revision`.
+    #[error("mvcc: required revision is a future revision")]
     FutureRev,
     /// The lease does not exist. etcd: `requested lease not found`.
+    #[error("requested lease not found")]
     LeaseNotFound,
     /// A lease with this ID exists already. etcd: `lease already exists`.
+    #[error("lease already exists")]
     LeaseExists,
     /// `ignore_value` or `ignore_lease` for a missing key. etcd: `key not found`.
+    #[error("key not found")]
     KeyNotFound,
     /// The command could not be decoded: it is invalid, or from a newer version.
+    #[error("the command is invalid or from a newer version")]
     Malformed,
     /// The change of users and roles is invalid, or the user may not execute the command.
+    #[error("{0}")]
     Auth(AuthError),
     /// The ranges of a transaction return too much. Its writes were executed.
+    #[error(
+        "the response is too large (writes of the transaction were executed): read fewer keys in \
+         a transaction"
+    )]
     ResponseTooLarge,
     /// A standby cluster accepts only the changes of its source.
+    #[error("this cluster is a standby of another one, and accepts only its changes")]
     Standby,
     /// The cluster is no standby.
+    #[error("this cluster is no standby of another one")]
     NotStandby,
     /// The cluster has data, or is a standby of another source, and cannot become a standby.
+    #[error("only an empty cluster can become a standby of another one")]
     NotEmpty,
     /// A change of the source does not fit to the data of the standby cluster.
+    #[error("revision {revision} of the source does not fit to this store")]
     Diverged {
         /// Its revision.
         revision: i64,
     },
 }
 
-impl fmt::Display for ApplyError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Auth(error) => return error.fmt(f),
-            Self::Diverged { revision } => {
-                return write!(f, "revision {revision} of the source does not fit to this store");
-            }
-            Self::ResponseTooLarge => {
-                "the response is too large (writes of the transaction were executed): read fewer \
-                 keys in a transaction"
-            }
-            Self::Standby => {
-                "this cluster is a standby of another one, and accepts only its changes"
-            }
-            Self::NotStandby => "this cluster is no standby of another one",
-            Self::NotEmpty => "only an empty cluster can become a standby of another one",
-            Self::Compacted => "mvcc: required revision has been compacted",
-            Self::FutureRev => "mvcc: required revision is a future revision",
-            Self::LeaseNotFound => "requested lease not found",
-            Self::LeaseExists => "lease already exists",
-            Self::KeyNotFound => "key not found",
-            Self::Malformed => "the command is invalid or from a newer version",
-        })
-    }
-}
-
-impl std::error::Error for ApplyError {}
-
 /// Why a read was refused.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, thiserror::Error)]
 #[non_exhaustive]
+#[error("{}", ApplyError::from(*self))]
 pub enum ReadError {
     /// The revision has been compacted.
     Compacted,
@@ -183,14 +170,6 @@ pub enum ReadError {
     /// The user may not read this.
     Auth(AuthError),
 }
-
-impl fmt::Display for ReadError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        ApplyError::from(*self).fmt(f)
-    }
-}
-
-impl std::error::Error for ReadError {}
 
 impl From<ReadError> for ApplyError {
     fn from(error: ReadError) -> Self {

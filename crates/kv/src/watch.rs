@@ -52,19 +52,12 @@ pub struct Events {
 }
 
 /// The requested events have been compacted.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("events before revision {compact_revision} have been compacted")]
 pub struct Compacted {
     /// The oldest revision with events.
     pub compact_revision: i64,
 }
-
-impl fmt::Display for Compacted {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "events before revision {} have been compacted", self.compact_revision)
-    }
-}
-
-impl std::error::Error for Compacted {}
 
 /// Reads the events of all revisions in order. Events that it has not read are kept during a
 /// compaction, so it should not wait for long.

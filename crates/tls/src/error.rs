@@ -8,10 +8,11 @@ pub(crate) const VERSION_1: &str = "it has version 1 of X.509, and version 3 is 
                                     extensions, for example with `openssl x509 -req -extfile`";
 
 /// Why the certificates cannot be used.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum LoadError {
     /// A file is unusable.
+    #[error("the {role} {path} cannot be used: {problem}")]
     File {
         /// The purpose of the file.
         role: FileRole,
@@ -21,8 +22,10 @@ pub enum LoadError {
         problem: FileProblem,
     },
     /// No trusted authorities are given, and the operating system has none either.
+    #[error("there are no trusted CA certificates: neither in the options nor on this machine")]
     NoTrustedCa,
     /// The options cannot be used together.
+    #[error("the TLS options cannot be used: {0}")]
     Options(rustls::Error),
 }
 
@@ -70,20 +73,6 @@ pub enum FileProblem {
     NoRevocations,
 }
 
-impl fmt::Display for LoadError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::File { role, path, problem } => {
-                write!(f, "the {role} {} cannot be used: {problem}", path.display())
-            }
-            Self::NoTrustedCa => f.write_str(
-                "there are no trusted CA certificates: neither in the options nor on this machine",
-            ),
-            Self::Options(error) => write!(f, "the TLS options cannot be used: {error}"),
-        }
-    }
-}
-
 impl fmt::Display for FileRole {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
@@ -126,5 +115,3 @@ impl fmt::Display for FileProblem {
         }
     }
 }
-
-impl std::error::Error for LoadError {}

@@ -6,24 +6,32 @@ use std::net::IpAddr;
 use std::{fmt, io};
 
 /// Why a connection with TLS failed.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum TlsFailure {
     /// The other side sends data without TLS.
+    #[error("the other side does not use TLS")]
     NotTls,
     /// The other side closed the connection.
+    #[error("the other side closed the connection")]
     Closed,
     /// The connection failed.
+    #[error("the connection failed: {0}")]
     Socket(io::ErrorKind),
     /// One side refused the other.
+    #[error(fmt = refused)]
     Refused(Error),
     /// The certificate of the client is not valid for its address.
+    #[error("the certificate is not valid for {0}, the address of the other side")]
     Address(IpAddr),
     /// The host name of the server is invalid.
+    #[error("`{0}` is not a valid host name")]
     HostName(String),
     /// There is no certificate for accepting connections.
+    #[error("this side has no certificate")]
     NoCertificate,
     /// There are no trusted authorities.
+    #[error("{0}")]
     Load(LoadError),
 }
 
@@ -47,24 +55,6 @@ impl From<TlsFailure> for io::Error {
             _ => io::ErrorKind::InvalidData,
         };
         Self::new(kind, failure)
-    }
-}
-
-impl fmt::Display for TlsFailure {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::NotTls => f.write_str("the other side does not use TLS"),
-            Self::Closed => f.write_str("the other side closed the connection"),
-            Self::Socket(kind) => write!(f, "the connection failed: {kind}"),
-            Self::Refused(error) => refused(error, f),
-            Self::Address(address) => write!(
-                f,
-                "the certificate is not valid for {address}, the address of the other side"
-            ),
-            Self::HostName(name) => write!(f, "`{name}` is not a valid host name"),
-            Self::NoCertificate => f.write_str("this side has no certificate"),
-            Self::Load(error) => error.fmt(f),
-        }
     }
 }
 
@@ -101,5 +91,3 @@ fn refused(error: &Error, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         error => write!(f, "{error}"),
     }
 }
-
-impl std::error::Error for TlsFailure {}

@@ -5,18 +5,23 @@ use rustls::{CertificateError, Error, OtherError};
 use std::fmt;
 use std::sync::Arc;
 
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub(crate) enum Refusal {
+    #[error("{}", .0.as_ref().map_or("it has no common name, and some are required".to_owned(), |name| {
+        format!("its common name `{name}` is not allowed")
+    }))]
     CommonName(Option<String>),
+    #[error("it is not valid for any of the allowed host names")]
     HostName,
+    #[error("it cannot be parsed")]
     Invalid,
+    #[error("it comes with a malformed certificate of an issuer")]
     InvalidIssuer,
+    #[error("{VERSION_1}")]
     Version1,
     /// A certificate of the path has a flaw. `issuer` is its subject; `None` for the leaf.
-    Path {
-        issuer: Option<String>,
-        flaw: Flaw,
-    },
+    #[error("{} {flaw}", .issuer.as_ref().map_or("it".to_owned(), |name| format!("its issuer `{name}`")))]
+    Path { issuer: Option<String>, flaw: Flaw },
 }
 
 /// What is wrong with a certificate at its place in a path.
@@ -32,23 +37,6 @@ pub(crate) enum Flaw {
     PathLength,
     UncheckableName,
     Policy,
-}
-
-impl fmt::Display for Refusal {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::CommonName(Some(name)) => write!(f, "its common name `{name}` is not allowed"),
-            Self::CommonName(None) => f.write_str("it has no common name, and some are required"),
-            Self::HostName => f.write_str("it is not valid for any of the allowed host names"),
-            Self::Invalid => f.write_str("it cannot be parsed"),
-            Self::InvalidIssuer => {
-                f.write_str("it comes with a malformed certificate of an issuer")
-            }
-            Self::Version1 => f.write_str(VERSION_1),
-            Self::Path { issuer: None, flaw } => write!(f, "it {flaw}"),
-            Self::Path { issuer: Some(name), flaw } => write!(f, "its issuer `{name}` {flaw}"),
-        }
-    }
 }
 
 impl fmt::Display for Flaw {
@@ -67,8 +55,6 @@ impl fmt::Display for Flaw {
         })
     }
 }
-
-impl std::error::Error for Refusal {}
 
 impl From<Refusal> for Error {
     fn from(refusal: Refusal) -> Self {

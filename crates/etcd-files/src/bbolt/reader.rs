@@ -67,12 +67,17 @@ impl ReadAt for Vec<u8> {
 }
 
 /// Why a database cannot be read.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum DatabaseError {
     /// There is no valid meta page.
+    #[error("this is not a database of etcd, or both of its meta pages are damaged")]
     NotADatabase,
     /// The file is shorter than its meta page says.
+    #[error(
+        "the database is truncated: {expected_bytes} bytes are expected, and the file has \
+         {found_bytes}"
+    )]
     Truncated {
         /// The length of the file.
         found_bytes: u64,
@@ -80,6 +85,7 @@ pub enum DatabaseError {
         expected_bytes: u64,
     },
     /// A page is damaged.
+    #[error("the database is damaged: in page {page}, {what}")]
     Damaged {
         /// The number of the page.
         page: u64,
@@ -87,38 +93,8 @@ pub enum DatabaseError {
         what: &'static str,
     },
     /// A read failed.
-    Io(io::Error),
-}
-
-impl std::fmt::Display for DatabaseError {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            Self::NotADatabase => {
-                f.write_str("this is not a database of etcd, or both of its meta pages are damaged")
-            }
-            Self::Truncated { found_bytes, expected_bytes } => write!(
-                f,
-                "the database is truncated: {expected_bytes} bytes are expected, and the file has \
-                 {found_bytes}"
-            ),
-            Self::Damaged { page, what } => {
-                write!(f, "the database is damaged: in page {page}, {what}")
-            }
-            Self::Io(error) => write!(f, "the database cannot be read: {error}"),
-        }
-    }
-}
-
-impl std::error::Error for DatabaseError {
-    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
-        if let Self::Io(error) = self { Some(error) } else { None }
-    }
-}
-
-impl From<io::Error> for DatabaseError {
-    fn from(error: io::Error) -> Self {
-        Self::Io(error)
-    }
+    #[error("the database cannot be read: {0}")]
+    Io(#[from] io::Error),
 }
 
 /// An open database.

@@ -29,28 +29,19 @@ const FREE_LIST_PAGE: u64 = 2;
 const ROOT_PAGE: u64 = 3;
 
 /// Why a database cannot be written. Each is an error of the caller.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum WriteError {
     /// A key is empty, or not greater than the previous one.
+    #[error("the keys of a bucket are not in ascending order")]
     NotSorted,
     /// The bucket exists already, or there is an entry without a bucket.
+    #[error("a bucket is missing or repeated")]
     NoNewBucket,
     /// The entries are not those that were counted.
+    #[error("the entries differ from those that were counted before")]
     DiffersFromPlan,
 }
-
-impl fmt::Display for WriteError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::NotSorted => "the keys of a bucket are not in ascending order",
-            Self::NoNewBucket => "a bucket is missing or repeated",
-            Self::DiffersFromPlan => "the entries differ from those that were counted before",
-        })
-    }
-}
-
-impl std::error::Error for WriteError {}
 
 /// The layout of a database.
 #[derive(Clone, Debug, PartialEq, Eq)]

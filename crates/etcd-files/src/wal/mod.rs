@@ -15,7 +15,6 @@ use crate::bbolt::ReadAt;
 use bytes::{Buf as _, Bytes};
 use prost::Message;
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
-use std::fmt;
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -32,17 +31,20 @@ const SECTOR_BYTES: usize = 512;
 const RECORD_START_BYTES: u64 = 32;
 
 /// Why a write-ahead log cannot be read.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum WalError {
     /// The directory contains no log.
+    #[error("{0} contains no write-ahead log")]
     NotFound(PathBuf),
     /// A file is missing.
+    #[error("the file before {before} is missing")]
     MissingFile {
         /// The file after it.
         before: PathBuf,
     },
     /// A record is damaged.
+    #[error("{file} is damaged at byte {offset}: {what}")]
     Damaged {
         /// The file.
         file: PathBuf,
@@ -52,6 +54,11 @@ pub enum WalError {
         what: &'static str,
     },
     /// Entries that are needed are not in the log.
+    #[error(
+        "the write-ahead log lacks the entries from {first} to {}, which the database does not \
+         contain",
+        .next - 1
+    )]
     MissingEntries {
         /// The first one that is missing.
         first: u64,
@@ -59,41 +66,14 @@ pub enum WalError {
         next: u64,
     },
     /// A read failed.
+    #[error("cannot read {path}: {error}")]
     Io {
         /// The file or directory.
         path: PathBuf,
         /// The error.
+        #[source]
         error: io::Error,
     },
-}
-
-impl fmt::Display for WalError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::NotFound(directory) => {
-                write!(f, "{} contains no write-ahead log", directory.display())
-            }
-            Self::MissingFile { before } => {
-                write!(f, "the file before {} is missing", before.display())
-            }
-            Self::Damaged { file, offset, what } => {
-                write!(f, "{} is damaged at byte {offset}: {what}", file.display())
-            }
-            Self::MissingEntries { first, next } => write!(
-                f,
-                "the write-ahead log lacks the entries from {first} to {}, which the database does \
-                 not contain",
-                next - 1
-            ),
-            Self::Io { path, error } => write!(f, "cannot read {}: {error}", path.display()),
-        }
-    }
-}
-
-impl std::error::Error for WalError {
-    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
-        if let Self::Io { error, .. } = self { Some(error) } else { None }
-    }
 }
 
 #[derive(Clone, PartialEq, Eq, Message)]

@@ -1,10 +1,9 @@
 //! Why a change of users and roles, or the request of a user, was refused.
 
-use std::fmt;
-
 /// The error. It displays etcd's text (after `etcdserver: `).
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, thiserror::Error)]
 #[non_exhaustive]
+#[error("{}", self.entry().2)]
 pub enum AuthError {
     /// Authentication needs a user `root`.
     RootUserNotFound,
@@ -65,14 +64,6 @@ impl AuthError {
         ERRORS.into_iter().find(|(_, known, _)| *known == number).map(|(error, ..)| error)
     }
 }
-
-impl fmt::Display for AuthError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.entry().2)
-    }
-}
-
-impl std::error::Error for AuthError {}
 
 #[cfg(test)]
 mod tests {

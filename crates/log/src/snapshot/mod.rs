@@ -15,7 +15,7 @@ use crate::api::SnapshotMeta;
 use crate::disk::Disk;
 use crate::error::Damage;
 use driftless_raft::{GroupId, Position};
-use std::{fmt, io};
+use std::io;
 
 pub(crate) const DIRECTORY: &str = "snapshots";
 
@@ -26,14 +26,20 @@ pub struct SnapshotStore<D> {
 }
 
 /// Why a snapshot was not read or written.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum SnapshotError {
     /// There is no such snapshot.
+    #[error("there is no such snapshot")]
     NotFound,
     /// The file is damaged.
+    #[error("the snapshot is damaged: {0}")]
     Damaged(Damage),
     /// A newer version of the program wrote it.
+    #[error(
+        "the snapshot has format {found}, but this version reads formats up to {known}: use a \
+         newer version"
+    )]
     NewerFormat {
         /// The format of the file.
         found: u32,
@@ -41,28 +47,8 @@ pub enum SnapshotError {
         known: u32,
     },
     /// A read or write failed.
-    Io(io::Error),
-}
-
-impl fmt::Display for SnapshotError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::NotFound => f.write_str("there is no such snapshot"),
-            Self::Damaged(damage) => write!(f, "the snapshot is damaged: {damage}"),
-            Self::NewerFormat { found, known } => write!(
-                f,
-                "the snapshot has format {found}, but this version reads formats up to {known}: \
-                 use a newer version"
-            ),
-            Self::Io(error) => write!(f, "disk error: {error}"),
-        }
-    }
-}
-
-impl std::error::Error for SnapshotError {
-    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
-        if let Self::Io(error) = self { Some(error) } else { None }
-    }
+    #[error("disk error: {0}")]
+    Io(#[source] io::Error),
 }
 
 impl From<io::Error> for SnapshotError {
