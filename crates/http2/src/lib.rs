@@ -48,6 +48,7 @@ mod connection;
 mod flow_control;
 mod frame;
 pub mod grpc;
+#[doc(hidden)]
 pub mod hpack;
 mod output;
 mod receive;
@@ -63,5 +64,6 @@ pub use connection::{Connection, ConnectionError, Event, Limits};
 pub use frame::ErrorCode;
 pub use request::{HttpMethod, RequestFields, RequestHead};
 pub use streams::{ResponseEnd, StreamKey};
+#[doc(hidden)]
 pub use wake::{CallWaker, WokenCalls};
 pub use window_budget::WindowBudget;

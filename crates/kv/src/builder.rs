@@ -1,14 +1,16 @@
 //! [`StoreBuilder`]: a store from the content of another database.
 
+use crate::apply::Pinned;
 use crate::auth::AuthTable;
 use crate::command::MemberAttributes;
-use crate::eviction::{Eviction, ValueStorage};
+use crate::eviction::Eviction;
 use crate::history::Version;
-use crate::machine::{Pinned, Store};
+use crate::machine::Store;
 use crate::store::arena::SEGMENT_BYTES;
 use crate::store::record::{REVISION_MAX, Record};
 use crate::store::value::Value;
-use crate::store::{At, State};
+use crate::store::{At, StoreState};
+use crate::value_storage::ValueStorage;
 use driftless_machine::StateMachine as _;
 use std::fmt;
 use std::sync::Arc;
@@ -17,7 +19,7 @@ use std::sync::Arc;
 ///
 /// Add the leases and versions, then call [`StoreBuilder::finish`].
 pub struct StoreBuilder {
-    state: State,
+    state: StoreState,
     /// Revision and position of the last version.
     last: (i64, i64),
     eviction: Option<Eviction>,
@@ -56,7 +58,7 @@ pub enum BuildError {
 impl StoreBuilder {
     /// An empty store.
     pub fn new() -> Self {
-        Self { state: State::new(SEGMENT_BYTES), last: (1, 0), eviction: None }
+        Self { state: StoreState::new(SEGMENT_BYTES), last: (1, 0), eviction: None }
     }
 
     /// Like [`Store::evict_values_to`], for the builder and its store. The builder moves the values

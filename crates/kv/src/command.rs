@@ -9,23 +9,6 @@ use crate::lease::LeaseCommand;
 use crate::standby::StandbyCommand;
 use bytes::Bytes;
 
-/// One version of one key.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub struct KeyValue {
-    /// The key.
-    pub key: Bytes,
-    /// The revision at which the key was created (after its last deletion).
-    pub create_revision: i64,
-    /// The revision that wrote this version.
-    pub mod_revision: i64,
-    /// Number of puts since the creation, including this one.
-    pub version: i64,
-    /// The value.
-    pub value: Bytes,
-    /// The lease that the key is attached to; 0: none.
-    pub lease: i64,
-}
-
 /// The order of the keys in a response.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum SortOrder {

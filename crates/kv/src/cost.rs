@@ -2,10 +2,11 @@
 //! thread that executes them, so it may differ between members.
 
 use crate::command::{Command, CompareTarget, PutRequest, RequestOp, TxnRequest};
+use crate::key_value::RangeEnd;
 use crate::lease::LeaseCommand;
-use crate::store::index::{Entry, RangeEnd};
+use crate::store::index::Entry;
 use crate::store::value::Value;
-use crate::store::{At, State};
+use crate::store::{At, StoreState};
 use bytes::Bytes;
 use std::ops::ControlFlow;
 
@@ -24,7 +25,7 @@ pub(crate) fn is_small(commands: &[Bytes]) -> bool {
 
 /// The number of keys that short work may still use. The methods return `None` when it is exceeded.
 pub(crate) struct Budget<'a> {
-    state: &'a State,
+    state: &'a StoreState,
     left: usize,
     /// The cost of all puts so far, and of the largest one. The state does not contain their keys
     /// yet, but later commands may find them.
@@ -33,7 +34,7 @@ pub(crate) struct Budget<'a> {
 }
 
 impl<'a> Budget<'a> {
-    pub(crate) fn new(state: &'a State) -> Self {
+    pub(crate) fn new(state: &'a StoreState) -> Self {
         Self { state, left: KEYS_MAX, all_puts: 0, largest_put: 0 }
     }
 

@@ -6,12 +6,12 @@
 
 use crate::auth::AuthTable;
 use crate::command::MemberAttributes;
-use crate::lease::{LeaseState, lease_states};
-use crate::machine::{Pin, Shared};
+use crate::key_value::RangeEnd;
+use crate::lease::LeaseState;
 use crate::reader::Reader;
-use crate::store::State;
+use crate::shared::{Pin, Shared};
+use crate::store::StoreState;
 use crate::store::arena::{Cursor, Location};
-use crate::store::index::RangeEnd;
 use crate::store::record::Record;
 use crate::store::value::Value;
 use std::fmt;
@@ -116,6 +116,7 @@ impl Scan {
 
 impl Reader {
     /// Reads the whole content, as of now.
+    #[doc(hidden)]
     pub fn history(&self) -> History {
         let shared = Arc::clone(self.shared());
         let state = shared.state.read();
@@ -126,7 +127,7 @@ impl Reader {
         let auth = Arc::clone(&state.auth.table);
         drop(state);
         let lease_clock_ms = leases.clock_ms;
-        let mut leases = lease_states(&leases);
+        let mut leases = leases.states();
         leases.sort_unstable_by_key(|lease| lease.grant.id.cast_unsigned());
         let (scan, next) = (Scan::default(), Next::Scan(Vec::new()));
         History {
@@ -210,7 +211,7 @@ impl History {
         Ok(!matches!(self.next, Next::End))
     }
 
-    fn scan(&mut self, state: &State, from: &[u8], scan_versions: usize) -> Next {
+    fn scan(&mut self, state: &StoreState, from: &[u8], scan_versions: usize) -> Next {
         let mut budget = STEP_KEYS;
         let mut stopped_at = None;
         state.index.visit(&state.versioned, from, RangeEnd::Open, |entries| {
@@ -240,7 +241,12 @@ impl History {
         Next::Scanned(0)
     }
 
-    fn scanned(&mut self, state: &State, from: usize, visit: &mut dyn FnMut(Version<'_>)) -> Next {
+    fn scanned(
+        &mut self,
+        state: &StoreState,
+        from: usize,
+        visit: &mut dyn FnMut(Version<'_>),
+    ) -> Next {
         let mut bytes = 0;
         for (n, (.., location)) in self.scan.found.iter().enumerate().skip(from) {
             if bytes >= STEP_BYTES || n - from == STEP_KEYS {
@@ -261,7 +267,7 @@ impl History {
 
     fn log(
         &mut self,
-        state: &State,
+        state: &StoreState,
         mut cursor: Cursor,
         visit: &mut dyn FnMut(Version<'_>),
     ) -> Next {

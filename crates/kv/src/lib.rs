@@ -30,47 +30,58 @@
 
 #![forbid(unsafe_code)]
 
+mod apply;
 pub mod auth;
 mod builder;
 pub mod check;
 mod command;
 mod command_bytes;
-mod compact;
 mod cost;
 mod encoding;
 mod eviction;
 mod history;
+mod key_value;
 pub mod lease;
 mod machine;
+mod permissions;
 mod point;
 mod range;
 mod range_parts;
 mod reader;
 mod reply;
 mod restore;
+mod shared;
 mod snapshot;
+#[doc(hidden)]
 pub mod standby;
 mod store;
-mod txn;
 mod unloaded;
+mod value_storage;
 mod watch;
 
-pub use builder::{BuildError, StoreBuilder};
 pub use command::{
     Command, CompactionRequest, Compare, CompareResult, CompareTarget, DeleteRangeRequest,
-    KeyValue, MemberAttributes, MemberIntent, PutRequest, RangeRequest, RequestOp, SortOrder,
-    SortTarget, TXN_DEPTH_MAX, TxnRequest,
+    MemberAttributes, MemberIntent, PutRequest, RangeRequest, RequestOp, SortOrder, SortTarget,
+    TXN_DEPTH_MAX, TxnRequest,
 };
 pub use encoding::DecodeError;
-pub use eviction::{StoredValues, ValueStorage};
-pub use history::{History, StateReplaced, Version};
-pub use machine::{RevisionHook, Store};
-pub use point::{KeyValueRef, PointResponse};
-pub use range_parts::{RangePart, RangeParts};
+pub use key_value::{Event, EventKind, KeyValue};
+pub use machine::Store;
 pub use reader::{Reader, Size, StateHash};
 pub use reply::{
     ApplyError, CompactionResponse, DeleteRangeResponse, PutResponse, RangeResponse, ReadError,
     Reply, Response, ResponseOp, TxnResponse,
 };
-pub use unloaded::Unloaded;
-pub use watch::{Compacted, Event, EventKind, Events, Follower, RevisionEvents};
+pub use shared::RevisionHook;
+pub use watch::{Compacted, Events, Follower, RevisionEvents};
+
+// For the server and its backups.
+#[doc(hidden)]
+pub use {
+    builder::{BuildError, StoreBuilder},
+    history::{History, StateReplaced, Version},
+    point::{KeyValueRef, PointResponse},
+    range_parts::{RangePart, RangeParts},
+    unloaded::Unloaded,
+    value_storage::{StoredValues, ValueStorage},
+};

@@ -1,29 +1,23 @@
-//! [`Store`], the state machine, and the state that it shares with its readers.
-//!
-//! The state has one lock. Applying holds it for a limited number of commands, reading for a
-//! limited step. A reader that needs several steps reads the same revision in each of them,
-//! which is pinned.
+//! [`Store`], the state machine.
 
-use crate::auth::{Caller, TokenKey};
+use crate::apply::{Decoded, apply};
+use crate::auth::TokenKey;
 use crate::command::Command;
 use crate::cost::{self, Budget};
-use crate::encoding::DecodeError;
-use crate::eviction::{Eviction, ValueStorage};
-use crate::lease::LeaseHook;
+use crate::eviction::Eviction;
 use crate::reader::Reader;
-use crate::reply::{ApplyError, Reply, Response};
 use crate::restore::{restore, restore_file};
+use crate::shared::{LOCK_TIMEOUT, RevisionHook, Shared};
 use crate::snapshot::FrozenState;
-use crate::store::State;
+use crate::store::StoreState;
 use crate::store::arena::SEGMENT_BYTES;
+use crate::value_storage::ValueStorage;
 use bytes::Bytes;
 use driftless_machine::{Batch, Durable, RestoreError, Snapshot, SnapshotFile, StateMachine};
-use parking_lot::{Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};
-use std::collections::BTreeMap;
+use parking_lot::RwLockWriteGuard;
 use std::fmt;
-use std::sync::atomic::{AtomicI64, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, OnceLock};
-use std::time::Duration;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 /// Readers can get the lock after this many commands of a batch.
 const COMMANDS_PER_LOCK: usize = 64;
@@ -35,12 +29,6 @@ const SWEEP_PER_WRITE: u64 = 4;
 const SWEEP_MAX: u64 = 4096;
 const SWEEP_SHORT_MAX: u64 = 1024;
 
-/// How long a writer that must not block waits for the lock: longer than a step of a read.
-pub(crate) const LOCK_TIMEOUT: Duration = Duration::from_micros(500);
-
-/// A command, and the user who sent it.
-type Decoded = Result<(Command, Option<Caller>), DecodeError>;
-
 /// Whether a batch may take long.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Pace {
@@ -49,9 +37,6 @@ enum Pace {
     /// Readers get the lock between its commands.
     Long,
 }
-
-/// Called with the new revision of the store after a change.
-pub type RevisionHook = Box<dyn Fn(i64) + Send + Sync>;
 
 /// The newest version of the commands and their effects. Version 1 added leases, version 2
 /// authentication, version 3 standby clusters.
@@ -76,10 +61,10 @@ impl Store {
     /// maximum. For tests: small segments are released more often.
     #[doc(hidden)]
     pub fn with_segment_bytes(segment_bytes: usize) -> Self {
-        Self { shared: Arc::new(Shared::new(State::new(segment_bytes), segment_bytes)) }
+        Self { shared: Arc::new(Shared::new(StoreState::new(segment_bytes), segment_bytes)) }
     }
 
-    pub(crate) fn from_state(state: State) -> Self {
+    pub(crate) fn from_state(state: StoreState) -> Self {
         Self { shared: Arc::new(Shared::new(state, SEGMENT_BYTES)) }
     }
 
@@ -91,6 +76,7 @@ impl Store {
 
     /// Keeps only the newest `resident_bytes_max` of values in memory, and older ones in `storage`.
     /// Only the first call has an effect.
+    #[doc(hidden)]
     pub fn evict_values_to(&self, storage: Arc<dyn ValueStorage>, resident_bytes_max: usize) {
         self.shared.eviction.get_or_init(|| Eviction { storage, resident_bytes_max });
     }
@@ -102,7 +88,7 @@ impl Store {
         Arc::make_mut(&mut state.auth.table).replace_token_key(token_key);
     }
 
-    fn replace_state(&self, mut state: State) {
+    fn replace_state(&self, mut state: StoreState) {
         let (revision, clock_ms) = (state.revision, state.leases.records.clock_ms);
         let old = {
             let mut current = self.shared.state.write();
@@ -139,7 +125,7 @@ impl Store {
 
     fn apply_locked(
         &self,
-        mut state: RwLockWriteGuard<'_, State>,
+        mut state: RwLockWriteGuard<'_, StoreState>,
         commands: impl ExactSizeIterator<Item = Decoded>,
         pace: Pace,
     ) -> Vec<Bytes> {
@@ -242,181 +228,5 @@ impl StateMachine for Store {
         self.replace_state(restore_file(file, self.shared.segment_bytes, eviction)?);
         eviction.storage.request_load();
         Ok(())
-    }
-}
-
-fn apply(state: &mut State, command: Decoded) -> Reply {
-    let Ok((command, caller)) = command else {
-        return Reply(Err(ApplyError::Malformed));
-    };
-    if let Err(error) = state.check_command(caller.as_ref(), &command) {
-        return Reply(Err(error.into()));
-    }
-    if let Some(refused) = state.refuse_as_standby(&command) {
-        return Reply(refused);
-    }
-    Reply(match command {
-        Command::Put(put) => state.apply_put(&put).map(Response::Put),
-        Command::DeleteRange(delete) => {
-            Ok(Response::DeleteRange(state.apply_delete_range(&delete)))
-        }
-        Command::Txn(txn) => state.apply_txn(&txn).map(Response::Txn),
-        Command::Compact(compact) => state.compact(compact.revision).map(Response::Compact),
-        Command::Publish(attributes) => {
-            state.members.insert(attributes.id, attributes);
-            Ok(Response::Published)
-        }
-        Command::Declare { id, intent } => {
-            state.declare(id, intent);
-            Ok(Response::Published)
-        }
-        Command::Lease(lease) => state.apply_lease(&lease),
-        Command::Auth(command) => match state.auth.apply(command) {
-            Ok(()) => Ok(Response::Auth { revision: state.revision }),
-            Err(error) => Err(error.into()),
-        },
-        Command::Standby(standby) => state.apply_standby(standby),
-    })
-}
-
-/// The state shared by the store and its readers.
-pub(crate) struct Shared {
-    pub(crate) state: RwLock<State>,
-    pub(crate) eviction: OnceLock<Eviction>,
-    /// Increases when a batch is declined, and again when it is applied. So it is odd in between.
-    pub(crate) long_batch_steps: AtomicU64,
-    segment_bytes: usize,
-    /// The revision after the last complete batch. It can be read without the lock.
-    revision: AtomicI64,
-    /// How often the state was replaced: by a restored snapshot, or when it was cleared. Changes only
-    /// under the write lock.
-    generation: AtomicI64,
-    /// The pinned revisions, with the number of readers of each. A revision is pinned under
-    /// the read lock, so that it cannot be removed meanwhile.
-    pins: Mutex<BTreeMap<i64, usize>>,
-    /// The number of pins under which versions keep their locations.
-    location_pins: AtomicUsize,
-    hooks: RwLock<Vec<RevisionHook>>,
-    lease_hooks: RwLock<Vec<LeaseHook>>,
-}
-
-impl Shared {
-    fn new(state: State, segment_bytes: usize) -> Self {
-        Self {
-            revision: AtomicI64::new(state.revision),
-            state: RwLock::new(state),
-            eviction: OnceLock::new(),
-            long_batch_steps: AtomicU64::new(0),
-            segment_bytes,
-            generation: AtomicI64::new(0),
-            pins: Mutex::new(BTreeMap::new()),
-            location_pins: AtomicUsize::new(0),
-            hooks: RwLock::new(Vec::new()),
-            lease_hooks: RwLock::new(Vec::new()),
-        }
-    }
-
-    pub(crate) fn revision(&self) -> i64 {
-        self.revision.load(Ordering::Acquire)
-    }
-
-    pub(crate) fn generation(&self) -> i64 {
-        self.generation.load(Ordering::Acquire)
-    }
-
-    fn publish_revision(&self, revision: i64) {
-        if self.revision.swap(revision, Ordering::AcqRel) != revision {
-            for hook in self.hooks.read().iter() {
-                hook(revision);
-            }
-        }
-    }
-
-    fn publish_leases(&self, clock_ms: u64) {
-        for hook in self.lease_hooks.read().iter() {
-            hook(clock_ms);
-        }
-    }
-
-    pub(crate) fn add_hook(&self, hook: RevisionHook) {
-        self.hooks.write().push(hook);
-    }
-
-    pub(crate) fn add_lease_hook(&self, hook: LeaseHook) {
-        self.lease_hooks.write().push(hook);
-    }
-
-    /// Checks about `records` records for removal. Returns whether there may be more.
-    pub(crate) fn sweep(&self, state: &mut State, records: usize) -> bool {
-        let has_more = state.sweep(records, self.pinned());
-        if let Some(eviction) = self.eviction.get() {
-            eviction.check(state);
-        }
-        has_more
-    }
-
-    /// What is being read. To be called under the write lock.
-    fn pinned(&self) -> Pinned {
-        let oldest_revision = self.pins.lock().keys().next().copied().unwrap_or(i64::MAX);
-        let has_locations = self.location_pins.load(Ordering::Acquire) > 0;
-        Pinned { oldest_revision, has_locations }
-    }
-
-    /// Prevents the versions that are readable from `revision` on from being removed.
-    pub(crate) fn pin(self: &Arc<Self>, _under: &RwLockReadGuard<'_, State>, revision: i64) -> Pin {
-        *self.pins.lock().entry(revision).or_default() += 1;
-        let generation = self.generation();
-        Pin { shared: Arc::clone(self), revision, generation, has_locations: false }
-    }
-
-    /// Like [`Shared::pin`]. Also, the versions keep their locations.
-    pub(crate) fn pin_locations(
-        self: &Arc<Self>,
-        under: &RwLockReadGuard<'_, State>,
-        revision: i64,
-    ) -> Pin {
-        self.location_pins.fetch_add(1, Ordering::AcqRel);
-        let mut pin = self.pin(under, revision);
-        pin.has_locations = true;
-        pin
-    }
-}
-
-/// What is being read, and must not be removed.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Pinned {
-    /// The oldest revision.
-    pub(crate) oldest_revision: i64,
-    /// Whether versions must keep their locations.
-    pub(crate) has_locations: bool,
-}
-
-/// Pins a revision until it is dropped.
-pub(crate) struct Pin {
-    shared: Arc<Shared>,
-    revision: i64,
-    generation: i64,
-    has_locations: bool,
-}
-
-impl Pin {
-    /// Whether the state was replaced since, and the pin holds nothing.
-    pub(crate) fn is_outdated(&self) -> bool {
-        self.generation != self.shared.generation()
-    }
-}
-
-impl Drop for Pin {
-    fn drop(&mut self) {
-        if self.has_locations {
-            self.shared.location_pins.fetch_sub(1, Ordering::AcqRel);
-        }
-        let mut pins = self.shared.pins.lock();
-        if let Some(count) = pins.get_mut(&self.revision) {
-            *count -= 1;
-            if *count == 0 {
-                pins.remove(&self.revision);
-            }
-        }
     }
 }

@@ -1,10 +1,11 @@
 //! Range requests for a single key, which are the most frequent reads.
 
-use crate::command::{KeyValue, RangeRequest};
+use crate::command::RangeRequest;
+use crate::key_value::KeyValue;
 use crate::range::matches_filters;
 use crate::reply::RangeResponse;
 use crate::store::value::Value;
-use crate::store::{At, State};
+use crate::store::{At, StoreState};
 use bytes::Bytes;
 use std::borrow::Cow;
 
@@ -55,7 +56,7 @@ impl PointResponse<'_> {
     }
 }
 
-impl State {
+impl StoreState {
     /// Executes a request for a single key. This may wait for an evicted value.
     pub(crate) fn range_point(
         &self,

@@ -3,11 +3,11 @@
 //! A scan consists of limited steps, between which the writer can get the lock. Within a
 //! transaction it is a single step.
 
-use crate::command::{KeyValue, RangeRequest, SortOrder, SortTarget};
+use crate::command::{RangeRequest, SortOrder, SortTarget};
+use crate::key_value::{KeyValue, RangeEnd};
 use crate::reply::{RangeResponse, ReadError};
-use crate::store::index::RangeEnd;
 use crate::store::record::Record;
-use crate::store::{At, Copier, State};
+use crate::store::{At, Copier, StoreState};
 use std::ops::ControlFlow;
 
 /// Approximate number of keys in a step.
@@ -41,7 +41,7 @@ impl ResponseSpace {
     }
 }
 
-impl State {
+impl StoreState {
     /// The revision to read, if it is readable. 0 or less: the latest.
     pub(crate) fn readable(&self, revision: i64) -> Result<At, ReadError> {
         if revision <= 0 {
@@ -137,7 +137,7 @@ impl<'a> Scan<'a> {
     }
 
     /// Whether the range has too many keys for a single step. This costs much less than the step.
-    pub(crate) fn needs_steps(&self, state: &State) -> bool {
+    pub(crate) fn needs_steps(&self, state: &StoreState) -> bool {
         if self.wanted <= STEP_KEYS {
             return false;
         }
@@ -150,7 +150,7 @@ impl<'a> Scan<'a> {
     }
 
     /// Executes a step. Returns `Break` at the end.
-    pub(crate) fn step(&mut self, state: &State, at: At) -> ControlFlow<()> {
+    pub(crate) fn step(&mut self, state: &StoreState, at: At) -> ControlFlow<()> {
         let from = self.next_key.take();
         let mut budget = STEP_KEYS;
         let mut stopped_at = None;

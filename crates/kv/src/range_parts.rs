@@ -1,12 +1,12 @@
 //! Range requests that are answered in parts, so that a range of any size needs little memory.
 
 use crate::auth::Caller;
-use crate::command::{KeyValue, RangeRequest, SortOrder, SortTarget};
-use crate::machine::Shared;
+use crate::command::{RangeRequest, SortOrder, SortTarget};
+use crate::key_value::KeyValue;
 use crate::range::Scan;
-use crate::reader::read_at;
 use crate::reply::{RangeResponse, ReadError};
-use crate::store::At;
+use crate::shared::Shared;
+use crate::store::{At, read_at};
 use crate::unloaded::Unloaded;
 use std::sync::Arc;
 

@@ -1,21 +1,25 @@
 //! [`Reader`]: reads the state from any thread while commands are applied.
 
+mod auth;
+mod eviction;
+mod leases;
+
 use crate::auth::Caller;
-use crate::command::{KeyValue, MemberAttributes, RangeRequest, TxnRequest};
+use crate::command::{MemberAttributes, RangeRequest, TxnRequest};
 use crate::cost::Budget;
 use crate::encoding::Encoder;
-use crate::machine::{LOCK_TIMEOUT, RevisionHook, Shared};
+use crate::key_value::{Event, KeyValue, RangeEnd};
 use crate::point::PointResponse;
 use crate::range::Scan;
 use crate::range_parts::RangeParts;
 use crate::reply::{RangeResponse, ReadError, TxnResponse};
+use crate::shared::{LOCK_TIMEOUT, RevisionHook, Shared};
 use crate::standby::StandbyStatus;
-use crate::store::index::RangeEnd;
 use crate::store::record::Record;
 use crate::store::value::Value;
-use crate::store::{At, Copier, State};
+use crate::store::{At, Copier, StoreState, read_at};
 use crate::unloaded::Unloaded;
-use crate::watch::{self, Compacted, CopiedEvents, Event, Events, Follower};
+use crate::watch::{self, Compacted, CopiedEvents, Events, Follower};
 use parking_lot::RwLockReadGuard;
 use std::collections::BTreeSet;
 use std::fmt;
@@ -136,6 +140,7 @@ impl Reader {
     /// so it must be short, and must not use the store. `None` if the request has a `range_end`, or if it
     /// would have to wait for an evicted value.
     #[inline]
+    #[doc(hidden)]
     pub fn point_if_cached<R>(
         &self,
         request: &RangeRequest,
@@ -156,7 +161,7 @@ impl Reader {
 
     /// Checks that the user may read this range, and that its revision is readable.
     #[inline]
-    fn readable(&self, state: &State, request: &RangeRequest) -> Result<At, ReadError> {
+    fn readable(&self, state: &StoreState, request: &RangeRequest) -> Result<At, ReadError> {
         state.rights(self.caller())?.read(&request.key, &request.range_end)?;
         state.readable(request.revision)
     }
@@ -199,6 +204,7 @@ impl Reader {
     }
 
     /// Reads a range in parts of about `part_bytes`, all at one revision. See [`RangeParts`].
+    #[doc(hidden)]
     pub fn range_parts<'a>(&self, request: &'a RangeRequest, part_bytes: usize) -> RangeParts<'a> {
         let caller = self.caller.clone();
         RangeParts::new(Arc::clone(&self.shared), caller, request, part_bytes)
@@ -225,7 +231,11 @@ impl Reader {
         steps.is_multiple_of(2).then_some(steps / 2)
     }
 
-    fn txn_in(&self, state: &State, txn: &TxnRequest) -> Option<Result<TxnResponse, ReadError>> {
+    fn txn_in(
+        &self,
+        state: &StoreState,
+        txn: &TxnRequest,
+    ) -> Option<Result<TxnResponse, ReadError>> {
         match state.rights(self.caller()).and_then(|rights| rights.txn(txn)) {
             Ok(()) => state.read_txn(txn),
             Err(error) => Some(Err(error.into())),
@@ -244,6 +254,7 @@ impl Reader {
     }
 
     /// Whether the store is a standby of another one, and how much it has of that.
+    #[doc(hidden)]
     pub fn standby_status(&self) -> StandbyStatus {
         self.shared.state.read().standby_status()
     }
@@ -329,6 +340,7 @@ impl Reader {
     }
 
     /// The same without waiting for evicted values.
+    #[doc(hidden)]
     pub fn events_unloaded(
         &self,
         from_revision: i64,
@@ -354,6 +366,7 @@ impl Reader {
     }
 
     /// The same for several events, without waiting for evicted values.
+    #[doc(hidden)]
     pub fn prev_kvs_unloaded<'a>(
         &self,
         events: impl IntoIterator<Item = &'a Event>,
@@ -381,11 +394,6 @@ impl Reader {
     }
 }
 
-/// How to read a revision when there may be newer ones.
-pub(crate) fn read_at(state: &State, revision: i64) -> At {
-    if revision == state.revision { At::Latest } else { At::Revision(revision) }
-}
-
 /// A hash that is computed in several steps.
 struct Hashing {
     compact_revision: i64,
@@ -408,7 +416,7 @@ impl Hashing {
         hashing
     }
 
-    fn step(&mut self, state: &State) -> ControlFlow<()> {
+    fn step(&mut self, state: &StoreState) -> ControlFlow<()> {
         let from = std::mem::take(&mut self.next_key);
         let mut budget = STEP_VERSIONS;
         let mut stopped_at = None;
@@ -445,7 +453,7 @@ impl Hashing {
         }
     }
 
-    fn members(&mut self, state: &State) {
+    fn members(&mut self, state: &StoreState) {
         for member in state.members.values() {
             self.word(member.id);
             self.bytes(&member.name);
@@ -454,7 +462,7 @@ impl Hashing {
         state.learners.iter().for_each(|learner| self.word(*learner));
     }
 
-    fn leases(&mut self, state: &State) {
+    fn leases(&mut self, state: &StoreState) {
         for (grant, lease) in state.leases.records.iter() {
             self.word(grant.id as u64);
             self.word(grant.number);
@@ -463,7 +471,7 @@ impl Hashing {
         }
     }
 
-    fn auth(&mut self, state: &State) {
+    fn auth(&mut self, state: &StoreState) {
         if !state.auth.table.is_unused() {
             let mut encoded = Encoder::with_capacity(0);
             state.auth.table.encode(&mut encoded);
@@ -471,7 +479,7 @@ impl Hashing {
         }
     }
 
-    fn standby(&mut self, state: &State) {
+    fn standby(&mut self, state: &StoreState) {
         if let Some(standby) = &state.standby {
             let mut encoded = Encoder::with_capacity(0);
             standby.encode(&mut encoded);

@@ -4,8 +4,8 @@
 //! of the header (cluster, member, term).
 
 use crate::auth::AuthError;
-use crate::command::KeyValue;
 use crate::encoding::{DecodeError, Decoder, Encoder};
+use crate::key_value::{KeyValue, decode_kv, encode_kv};
 use crate::standby::StandbyStatus;
 use bytes::Bytes;
 
@@ -343,26 +343,6 @@ fn txn_size_hint(txn: &TxnResponse) -> usize {
         ResponseOp::Txn(txn) => txn_size_hint(txn),
     });
     24 + ops.sum::<usize>()
-}
-
-pub(crate) fn encode_kv(out: &mut Encoder, kv: &KeyValue) {
-    out.bytes(&kv.key);
-    out.i64(kv.create_revision);
-    out.i64(kv.mod_revision);
-    out.i64(kv.version);
-    out.i64(kv.lease);
-    out.bytes(&kv.value);
-}
-
-pub(crate) fn decode_kv(input: &mut Decoder<'_>) -> Result<KeyValue, DecodeError> {
-    Ok(KeyValue {
-        key: input.bytes()?,
-        create_revision: input.i64()?,
-        mod_revision: input.i64()?,
-        version: input.i64()?,
-        lease: input.i64()?,
-        value: input.bytes()?,
-    })
 }
 
 fn encode_kvs(out: &mut Encoder, kvs: &[KeyValue]) {

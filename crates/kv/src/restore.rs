@@ -7,15 +7,16 @@ use crate::auth::AuthTable;
 use crate::command::MemberAttributes;
 use crate::encoding::{Decoder, get_varint, unzigzag};
 use crate::eviction::Eviction;
+use crate::key_value::RangeEnd;
 use crate::lease::table::{Lease, LeaseRecords};
 use crate::snapshot::{
     AUTH, END, LEASES, LOG, META, SETTLED, STANDBY, VERSION_WITHOUT_AUTH, VERSION_WITHOUT_LEASES,
     VERSION_WITHOUT_STANDBY, position,
 };
 use crate::standby::StandbyState;
-use crate::store::State;
+use crate::store::StoreState;
 use crate::store::arena::Kind;
-use crate::store::index::{RangeEnd, Unindexed};
+use crate::store::index::Unindexed;
 use crate::store::record::{REVISION_MAX, Record};
 use crate::store::value::Value;
 use blocks::Blocks;
@@ -32,7 +33,7 @@ pub(crate) fn restore(
     input: &mut dyn Read,
     segment_bytes: usize,
     mut eviction: Option<&Eviction>,
-) -> Result<State, RestoreError> {
+) -> Result<StoreState, RestoreError> {
     let loading = read_blocks(input, segment_bytes, |loading| {
         eviction = eviction.filter(|eviction| eviction.evict_now(&mut loading.state));
     });
@@ -44,7 +45,7 @@ pub(crate) fn restore_file(
     mut file: Box<dyn SnapshotFile>,
     segment_bytes: usize,
     eviction: &Eviction,
-) -> Result<State, RestoreError> {
+) -> Result<StoreState, RestoreError> {
     let start = file.stream_position()?;
     let mut loading = read_blocks(&mut file, segment_bytes, |loading| {
         let arena = &mut loading.state.versioned.arena;
@@ -104,7 +105,7 @@ fn read_blocks(
 
 /// A state that is being restored.
 struct Loading {
-    state: State,
+    state: StoreState,
     unindexed: Unindexed,
     /// Set if the values of further records are not copied.
     deferred: Option<Deferred>,
@@ -148,7 +149,7 @@ impl Loading {
         if !(1..=REVISION_MAX).contains(&revision) || !(-1..=revision).contains(&compact_revision) {
             return Err("the revisions are invalid");
         }
-        let mut state = State::new(segment_bytes);
+        let mut state = StoreState::new(segment_bytes);
         state.revision = revision;
         state.compact_revision = compact_revision;
         state.members = members.into_iter().map(|member| (member.id, member)).collect();
@@ -214,7 +215,7 @@ impl Loading {
             let (head, value) = encoded.split_at(size - record.value.map_or(0, Value::len));
             let (arena, end) = (&mut self.state.versioned.arena, self.offset + size as u64);
             let copied = if self.deferred.is_some() { &[] } else { value };
-            let location = arena.append_encoded(kind, record.main, (head, copied), value.len());
+            let location = arena.append_encoded(kind, record.main, head, copied, value.len());
             if let Some(deferred) = &mut self.deferred {
                 deferred.push(location.segment(), self.offset..end, value.len());
             }
@@ -248,7 +249,8 @@ impl Loading {
 
     /// Builds the index, counts the keys, and attaches them to their leases.
     fn index_keys(&mut self) -> Result<(), &'static str> {
-        let State { index, versioned, leases, live_keys, compact_revision, .. } = &mut self.state;
+        let StoreState { index, versioned, leases, live_keys, compact_revision, .. } =
+            &mut self.state;
         *index = std::mem::take(&mut self.unindexed).into_index(versioned);
         let mut result = Ok(());
         index.visit(versioned, &[], RangeEnd::Open, |entries| {
@@ -272,7 +274,7 @@ impl Loading {
         result
     }
 
-    fn finish(mut self) -> Result<State, RestoreError> {
+    fn finish(mut self) -> Result<StoreState, RestoreError> {
         self.index_keys().map_err(|what| RestoreError::Damaged { offset: self.offset, what })?;
         Ok(self.state)
     }

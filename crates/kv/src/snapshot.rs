@@ -39,11 +39,11 @@
 use crate::auth::AuthTable;
 use crate::command::MemberAttributes;
 use crate::encoding::{Encoder, put_varint, zigzag};
+use crate::key_value::RangeEnd;
 use crate::lease::table::LeaseRecords;
-use crate::machine::{Pin, Shared};
+use crate::shared::{Pin, Shared};
 use crate::standby::StandbyState;
 use crate::store::arena::Cursor;
-use crate::store::index::RangeEnd;
 use crate::store::record::Record;
 use crate::store::value::ValueBuffer;
 use driftless_machine::Snapshot;

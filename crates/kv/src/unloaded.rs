@@ -1,6 +1,6 @@
 //! Reads in two steps, so that a thread with many clients can leave the disk to another thread.
 
-use crate::command::KeyValue;
+use crate::key_value::KeyValue;
 use crate::store::Copier;
 use std::fmt;
 

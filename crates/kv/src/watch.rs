@@ -1,37 +1,12 @@
 //! The events for watchers: all changes since the compacted revision, in order.
 
-use crate::command::KeyValue;
-use crate::machine::{Pin, Shared};
+use crate::key_value::{Event, EventKind};
+use crate::shared::{Pin, Shared};
 use crate::store::arena::Cursor;
-use crate::store::{Copier, State};
+use crate::store::{Copier, StoreState};
 use crate::unloaded::Unloaded;
 use std::fmt;
 use std::sync::Arc;
-
-/// The kind of a change.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum EventKind {
-    /// The key was written.
-    Put,
-    /// The key was deleted.
-    Delete,
-}
-
-/// A change of a key.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Event {
-    /// The kind of change.
-    pub kind: EventKind,
-    /// The key after the change. For a deletion, only `key` and `mod_revision`.
-    pub kv: KeyValue,
-}
-
-impl Event {
-    /// Whether the key did not exist before.
-    pub fn is_create(&self) -> bool {
-        self.kind == EventKind::Put && self.kv.create_revision == self.kv.mod_revision
-    }
-}
 
 /// All changes of one revision, in order.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -132,7 +107,7 @@ impl fmt::Debug for Follower {
 }
 
 pub(crate) fn events(
-    state: &State,
+    state: &StoreState,
     from_revision: i64,
     revisions_max: usize,
     bytes_max: usize,
@@ -145,7 +120,7 @@ pub(crate) fn events(
 
 /// The events from a revision on, which must not have been removed.
 fn events_left(
-    state: &State,
+    state: &StoreState,
     from_revision: i64,
     revisions_max: usize,
     bytes_max: usize,

@@ -1,9 +1,9 @@
 //! Types that callers pass to the log and get from it.
 
-use crate::cluster::KnownCluster;
-use driftless_codec::Entries;
 use driftless_codec::frame::BootHistory;
+use driftless_codec::{Entries, Founding};
 use driftless_raft::{GroupId, HardState, Index, LogTerms, Membership, NodeId, Position, Term};
+use std::collections::BTreeMap;
 
 /// The owner and the history of a data directory. Everything except `boots`, `lease_promise_us` and
 /// `boot_history` is written once, at creation.
@@ -140,3 +140,14 @@ pub struct Recovered {
 /// The former name of [`AcknowledgedState`].
 #[deprecated(note = "renamed to `AcknowledgedState`")]
 pub type Shown = AcknowledgedState;
+
+/// The information about the cluster that a data directory contains besides the log.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct KnownCluster {
+    /// Identifies the bootstrap that the cluster descends from.
+    pub founding: Founding,
+    /// The peer addresses of the members.
+    pub addresses: BTreeMap<NodeId, String>,
+    /// The last log entry that is taken into account.
+    pub through: Index,
+}

@@ -1,10 +1,11 @@
-//! The optional file `addresses`: the peer addresses of the members, and the founding of the
+//! The optional file `addresses`: the peer addresses of the members, and the bootstrap of the
 //! cluster that they descend from.
 //!
 //! A member needs both before it has applied any entry. If its log is damaged, only its peers
 //! can help. The node replaces the file when an applied entry changes its content. When the
 //! log is opened, later entries of the log are added to it.
 
+use crate::api::KnownCluster;
 use crate::disk::Disk;
 use crate::error::{OpenError, is_full};
 use crate::log::Log;
@@ -18,17 +19,6 @@ use std::collections::BTreeMap;
 use std::io;
 
 pub(crate) const ADDRESSES: &str = "addresses";
-
-/// The information about the cluster that a data directory contains besides the log.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct KnownCluster {
-    /// The founding that the cluster descends from.
-    pub founding: Founding,
-    /// The peer addresses of the members.
-    pub addresses: BTreeMap<NodeId, String>,
-    /// The last log entry that is taken into account.
-    pub through: Index,
-}
 
 /// The content of the file, and whether it has been written.
 #[derive(Debug)]
@@ -111,7 +101,7 @@ impl ClusterScan {
         for (index, PeerAddress { node_id, address }) in addresses {
             known.through = index;
             if let Some(founding) = Founding::from_address(node_id, &address) {
-                // An uncommitted entry may still be replaced by another founding.
+                // An uncommitted entry may still be replaced by another bootstrap.
                 if index <= commit_index && !known.founding.is_complete() {
                     known.founding = founding;
                 }

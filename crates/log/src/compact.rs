@@ -119,9 +119,14 @@ impl<D: Disk> Log<D> {
             drop(file);
             return self.disk.remove(name);
         }
-        let from = (name, file, len);
-        let segment =
-            segment::activate(&self.disk, self.identity.incarnation, from, self.next_segment)?;
+        let segment = segment::activate(
+            &self.disk,
+            self.identity.incarnation,
+            name,
+            file,
+            len,
+            self.next_segment,
+        )?;
         // Sync after each rename. If a later name were durable without this one, opening the
         // log would treat the segments before the gap as recycled.
         if !on(Mutation::RecycledNamesNotSynced) {

@@ -6,10 +6,13 @@
 
 #![forbid(unsafe_code)]
 
+#[doc(hidden)]
 pub mod api;
 mod cluster;
 mod compact;
+#[doc(hidden)]
 pub mod disk;
+#[doc(hidden)]
 pub mod error;
 mod group;
 mod identity;
@@ -30,8 +33,8 @@ mod space;
 pub mod verify;
 
 pub use api::*;
-pub use cluster::KnownCluster;
 pub use disk::{Disk, DiskFile};
+#[doc(hidden)]
 pub use driftless_codec as codec;
 pub use error::{AppendError, Damage, OpenError, ReadError};
 pub use log::Log;

@@ -1,7 +1,7 @@
 //! Creating a log, and opening it after a clean stop, a crash or damage.
 
-use crate::api::{Identity, Owner, Record, Recovered, SnapshotMeta};
-use crate::cluster::{self, ADDRESSES, ClusterFile, ClusterScan, KnownCluster};
+use crate::api::{Identity, KnownCluster, Owner, Record, Recovered, SnapshotMeta};
+use crate::cluster::{self, ADDRESSES, ClusterFile, ClusterScan};
 use crate::disk::Disk;
 use crate::disk::DiskFile;
 use crate::error::{AppendError, Damage, OpenError};
@@ -56,8 +56,8 @@ impl<D: Disk> Log<D> {
         while !filling.is_complete() {
             filling.advance()?;
         }
-        let from = (FILLING, filling.file, filling.len);
-        let first = segment::activate(&disk, identity.incarnation, from, 1)?;
+        let first =
+            segment::activate(&disk, identity.incarnation, FILLING, filling.file, filling.len, 1)?;
         disk.sync_directory("")?;
         identity::write_peers(&disk, &BTreeMap::new())?;
         identity::create_boots(&disk, identity)?;
@@ -97,8 +97,8 @@ impl<D: Disk> Log<D> {
         identity::write_identity(&log.disk, identity)?;
         log.note_end();
         let mut identity = identity.clone();
-        if let Some((_, founders)) = groups.first() {
-            identity.cluster.founding = Founding::by(founders);
+        if let Some((_, members)) = groups.first() {
+            identity.cluster.founding = Founding::by(members);
         }
         let groups = log.recovered()?;
         Ok(Opened { log, identity, groups })

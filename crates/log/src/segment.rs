@@ -133,7 +133,9 @@ fn header_page(incarnation: u64, id: u64, len: u64) -> Vec<u8> {
 pub(crate) fn activate<D: Disk>(
     disk: &D,
     incarnation: u64,
-    (from, mut file, len): (&str, D::File, u64),
+    from: &str,
+    mut file: D::File,
+    len: u64,
     id: u64,
 ) -> io::Result<Segment<D::File>> {
     file.write_at(&header_page(incarnation, id, len), 0)?;

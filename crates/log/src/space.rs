@@ -306,9 +306,14 @@ impl<D: Disk> Log<D> {
             return Ok(false);
         }
         let Filling { file, len, .. } = self.filling.take().expect("created above");
-        let from = (segment::FILLING, file, len);
-        let segment =
-            segment::activate(&self.disk, self.identity.incarnation, from, self.next_segment)?;
+        let segment = segment::activate(
+            &self.disk,
+            self.identity.incarnation,
+            segment::FILLING,
+            file,
+            len,
+            self.next_segment,
+        )?;
         if !on(Mutation::DirectoryNotSynced) {
             self.disk.sync_directory("")?;
         }

@@ -44,13 +44,13 @@ struct Material {
 impl Config {
     pub(crate) fn load(options: &TlsOptions) -> Result<Self, LoadError> {
         let provider = provider(&options.cipher_suites);
-        let load = |files: &IdentityFiles, roles| identity(files, roles, &provider);
+        let load = |files, certificate, key| identity(files, certificate, key, &provider);
         let identity = match &options.identity {
-            Some(files) => Some(load(files, (FileRole::Certificate, FileRole::Key))?),
+            Some(files) => Some(load(files, FileRole::Certificate, FileRole::Key)?),
             None => None,
         };
         let client_identity = match &options.client_identity {
-            Some(files) => Some(load(files, (FileRole::ClientCertificate, FileRole::ClientKey))?),
+            Some(files) => Some(load(files, FileRole::ClientCertificate, FileRole::ClientKey)?),
             None => identity.clone(),
         };
         let authorities = match &options.trusted_ca_file {
@@ -173,7 +173,8 @@ fn in_file(role: FileRole, path: &Path) -> impl Fn(FileProblem) -> LoadError {
 /// Loads a certificate and its key. An expired certificate is accepted with a warning.
 fn identity(
     files: &IdentityFiles,
-    (certificate_role, key_role): (FileRole, FileRole),
+    certificate_role: FileRole,
+    key_role: FileRole,
     provider: &CryptoProvider,
 ) -> Result<Arc<CertifiedKey>, LoadError> {
     let in_certificate = in_file(certificate_role, &files.certificate);

@@ -30,6 +30,7 @@ mod reload;
 mod self_signed;
 mod stream;
 #[cfg(feature = "testing")]
+#[doc(hidden)]
 pub mod testing;
 mod turns;
 mod verify;
@@ -42,4 +43,5 @@ pub use reload::Tls;
 #[cfg(feature = "self-signed")]
 pub use self_signed::{SelfSigned, self_signed};
 pub use stream::{Stream, TlsStream, common_name};
+#[doc(hidden)]
 pub use turns::in_turns;

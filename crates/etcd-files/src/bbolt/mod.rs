@@ -25,7 +25,8 @@ mod tree;
 mod writer;
 
 pub use reader::{Bucket, Database, DatabaseError, Entries, Entry, ReadAt};
-pub use writer::{Plan, Planner, WriteError, Writer};
+pub use tree::WriteError;
+pub use writer::{Plan, Planner, Writer};
 
 /// The size of the pages that [`Writer`] writes: bbolt's default on most machines.
 pub const PAGE_BYTES: usize = 4096;

@@ -10,7 +10,6 @@
 //! The layout depends only on the lengths of keys and values. So the same code first counts the
 //! pages, without the values, and then writes them.
 
-use super::writer::WriteError;
 use super::{BRANCH, ELEMENT_BYTES, LEAF, PAGE_BYTES, PAGE_HEADER_BYTES};
 
 /// Receives complete pages. `bytes` is empty if the pages are only counted.
@@ -191,4 +190,19 @@ impl Tree {
         let (_, root) = self.write(level, output);
         (root, self.next_page)
     }
+}
+
+/// Why a database cannot be written. Each is an error of the caller.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum WriteError {
+    /// A key is empty, or not greater than the previous one.
+    #[error("the keys of a bucket are not in ascending order")]
+    NotSorted,
+    /// The bucket exists already, or there is an entry without a bucket.
+    #[error("a bucket is missing or repeated")]
+    NoNewBucket,
+    /// The entries are not those that were counted.
+    #[error("the entries differ from those that were counted before")]
+    DiffersFromPlan,
 }

@@ -19,7 +19,7 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
-use super::tree::{PageContent, Tree};
+use super::tree::{PageContent, Tree, WriteError};
 use super::{FREE_LIST, IS_BUCKET, LEAF, META, Meta, PAGE_BYTES};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -27,21 +27,6 @@ use std::fmt;
 /// Pages 0 and 1 are the meta pages.
 const FREE_LIST_PAGE: u64 = 2;
 const ROOT_PAGE: u64 = 3;
-
-/// Why a database cannot be written. Each is an error of the caller.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
-pub enum WriteError {
-    /// A key is empty, or not greater than the previous one.
-    #[error("the keys of a bucket are not in ascending order")]
-    NotSorted,
-    /// The bucket exists already, or there is an entry without a bucket.
-    #[error("a bucket is missing or repeated")]
-    NoNewBucket,
-    /// The entries are not those that were counted.
-    #[error("the entries differ from those that were counted before")]
-    DiffersFromPlan,
-}
 
 /// The layout of a database.
 #[derive(Clone, Debug, PartialEq, Eq)]

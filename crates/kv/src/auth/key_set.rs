@@ -1,12 +1,12 @@
 //! Sets of keys, as ranges that neither overlap nor touch.
 
-use crate::store::index::RangeEnd;
+use crate::key_value::RangeEnd;
 use std::collections::BTreeSet;
 use std::ops::Bound;
 
 /// A set of keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct KeySet(Vec<KeyRange>);
+pub(crate) struct KeySet(Vec<KeyRange>);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct KeyRange {
@@ -44,7 +44,7 @@ impl KeySet {
     }
 
     /// Whether the set contains all keys of a range.
-    pub(super) fn contains(&self, key: &[u8], end: RangeEnd<'_>) -> bool {
+    pub(crate) fn contains(&self, key: &[u8], end: RangeEnd<'_>) -> bool {
         let after = self.0.partition_point(|range| range.from[..] <= *key);
         let Some(range) = after.checked_sub(1).map(|last| &self.0[last]) else { return false };
         let Some(until) = &range.until else { return true };
@@ -58,7 +58,7 @@ impl KeySet {
 
     /// Whether the set contains all these keys. The time depends on the number of ranges, and hardly on
     /// the number of keys.
-    pub(super) fn contains_all(&self, keys: &BTreeSet<Box<[u8]>>) -> bool {
+    pub(crate) fn contains_all(&self, keys: &BTreeSet<Box<[u8]>>) -> bool {
         let is_free =
             |gap: (Bound<&[u8]>, Bound<&[u8]>)| keys.range::<[u8], _>(gap).next().is_none();
         let mut gap_from = Bound::Unbounded;

@@ -14,8 +14,8 @@
 //!   ([`Reader::with_caller`](crate::Reader::with_caller)).
 //!
 //! A command or a read without a caller is refused while authentication is enabled. Only commands
-//! that clients cannot send, such as the expiry of leases, need none. `check.rs` has the rule for each
-//! command.
+//! that clients cannot send, such as the expiry of leases, need none. `permissions.rs` has the rule for
+//! each command.
 //!
 //! # Revisions
 //!
@@ -24,11 +24,9 @@
 //! later one. So credentials do not survive a change of the password, or the deletion of a user whose
 //! name is used again.
 
-mod check;
 mod command;
 mod error;
 mod key_set;
-mod reader;
 mod table;
 
 pub use command::{Access, AuthCommand, Caller, PasswordHash, Permission, TokenKey};
@@ -36,4 +34,4 @@ pub use error::AuthError;
 pub use table::{AuthTable, Role, User, UserData};
 
 pub(crate) use command::{CALLER, KINDS};
-pub(crate) use table::AuthState;
+pub(crate) use table::{AuthState, KeyRights};

@@ -8,7 +8,7 @@ use super::command::{
 use super::error::AuthError;
 use super::key_set::KeySet;
 use crate::encoding::{DecodeError, Decoder, Encoder};
-use crate::store::index::RangeEnd;
+use crate::key_value::RangeEnd;
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{Hash, Hasher};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -61,9 +61,9 @@ pub struct Role {
 
 /// The keys that a user may read and write.
 #[derive(Clone, Debug)]
-pub(super) struct KeyRights {
-    pub(super) read: KeySet,
-    pub(super) write: KeySet,
+pub(crate) struct KeyRights {
+    pub(crate) read: KeySet,
+    pub(crate) write: KeySet,
 }
 
 /// The table in the state of the store.
@@ -187,7 +187,7 @@ impl AuthTable {
         self.revision == FIRST_REVISION && !self.is_enabled()
     }
 
-    pub(super) fn key_rights<'a>(&self, user: &'a User) -> &'a KeyRights {
+    pub(crate) fn key_rights<'a>(&self, user: &'a User) -> &'a KeyRights {
         user.keys.get_or_init(|| {
             let roles = || user.roles.iter().filter_map(|role| self.roles.get(role));
             let ranges = |allows: fn(&Permission) -> bool| {

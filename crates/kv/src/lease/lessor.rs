@@ -3,9 +3,9 @@
 //! It uses no clock. All times are milliseconds on one monotonic clock of the leader, which the
 //! caller reads.
 
+use super::changes::{LeaseChange, LeaseState};
 use super::command::{Checkpoint, Expire, GrantId, LeaseCommand};
 use super::pace::Pace;
-use super::reader::{LeaseChange, LeaseState};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// The expiry of a lease is recorded this long after its last renewal. Until then, a new leader

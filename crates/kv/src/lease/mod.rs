@@ -30,17 +30,17 @@
 //! leader takes over after `t`, finds no record, and ends the lease no earlier than its TTL after
 //! that.
 
+mod changes;
 mod clock;
 mod command;
 mod lessor;
 mod pace;
-mod reader;
 mod shared_map;
 pub(crate) mod table;
 
+pub(crate) use changes::ChangeQueue;
+pub use changes::{LeaseChange, LeaseChanges, LeaseHook, LeaseState, ManagedLeases};
 pub use clock::LeaseClock;
 pub use command::{Checkpoint, Expire, GrantId, LeaseCommand, TTL_MAX};
 pub use lessor::{Lessor, LessorOptions, NumberedCommand, Renewal};
-pub(crate) use reader::lease_states;
-pub use reader::{LeaseChange, LeaseChanges, LeaseHook, LeaseState, ManagedLeases};
 pub use table::LeaseCounts;

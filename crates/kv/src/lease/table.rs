@@ -1,13 +1,9 @@
-//! The replicated state of the leases, and the commands that change it.
+//! The replicated state of the leases.
 
-use super::command::{
-    Checkpoint, Expire, GrantId, LeaseCommand, TTL_MAX, decode_expiry, encode_expiry,
-};
-use super::reader::{ChangeQueue, LeaseChange};
+use super::changes::{ChangeQueue, LeaseChange, LeaseState};
+use super::command::{Checkpoint, GrantId, TTL_MAX, decode_expiry, encode_expiry};
 use super::shared_map::SharedMap;
 use crate::encoding::{DecodeError, Decoder, Encoder};
-use crate::reply::{ApplyError, Response};
-use crate::store::State;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Weak;
 
@@ -59,71 +55,10 @@ pub(crate) struct LeaseTable {
     attached: BTreeMap<i64, BTreeSet<Box<[u8]>>>,
     attached_bytes: usize,
     /// Receives the changes while a lessor needs them.
-    pub(super) changes: Weak<ChangeQueue>,
+    pub(crate) changes: Weak<ChangeQueue>,
     pub(crate) counts: LeaseCounts,
     /// The number of executed lease commands.
     pub(crate) commands: u64,
-}
-
-impl State {
-    /// Executes a lease command.
-    pub(crate) fn apply_lease(&mut self, command: &LeaseCommand) -> Result<Response, ApplyError> {
-        self.leases.commands += 1;
-        match command {
-            LeaseCommand::Grant { id, ttl } => {
-                self.leases.grant(*id, *ttl)?;
-                Ok(Response::Lease { revision: self.revision })
-            }
-            LeaseCommand::Revoke { id } => {
-                if !self.leases.contains(*id) {
-                    return Err(ApplyError::LeaseNotFound);
-                }
-                self.end_lease(*id);
-                Ok(Response::Lease { revision: self.revision })
-            }
-            LeaseCommand::TakeOver { term } => {
-                let records = &mut self.leases.records;
-                records.term = records.term.max(*term);
-                // A repeated command still has its effect.
-                Ok(Response::Lessor { in_effect: records.term == *term })
-            }
-            LeaseCommand::Checkpoint(checkpoint) => {
-                Ok(Response::Lessor { in_effect: self.leases.record(checkpoint) })
-            }
-            LeaseCommand::Expire(expire) => {
-                let in_effect = self.leases.records.term == expire.term;
-                if in_effect {
-                    self.expire(expire);
-                }
-                Ok(Response::Lessor { in_effect })
-            }
-        }
-    }
-
-    fn expire(&mut self, expire: &Expire) {
-        let mut deleted = 0;
-        for grant in &expire.leases {
-            if self.leases.records.get(*grant).is_none() {
-                continue;
-            }
-            self.leases.counts.expired += 1;
-            deleted += self.end_lease(grant.id);
-            if deleted >= expire.keys_max {
-                return;
-            }
-        }
-    }
-
-    /// Removes a lease, and deletes its keys at one revision. Returns their number.
-    fn end_lease(&mut self, id: i64) -> u64 {
-        let keys = self.leases.remove(id);
-        let mut revision = self.begin();
-        for key in &keys {
-            self.write_tombstone(&mut revision, key);
-        }
-        self.commit(revision);
-        keys.len() as u64
-    }
 }
 
 impl LeaseTable {
@@ -151,12 +86,10 @@ impl LeaseTable {
         self.attached.values()
     }
 
-    fn grant(&mut self, id: i64, ttl: i64) -> Result<(), ApplyError> {
-        if id == 0 {
-            return Err(ApplyError::LeaseNotFound);
-        }
-        if self.contains(id) {
-            return Err(ApplyError::LeaseExists);
+    /// Adds a lease. Returns false if its ID is 0 or in use.
+    pub(crate) fn grant(&mut self, id: i64, ttl: i64) -> bool {
+        if id == 0 || self.contains(id) {
+            return false;
         }
         let ttl = ttl.clamp(1, TTL_MAX);
         self.records.granted = self.records.granted.saturating_add(1);
@@ -164,11 +97,11 @@ impl LeaseTable {
         self.records.leases.insert(id, Lease { number, ttl, expiry_ms: None });
         self.counts.granted += 1;
         self.report(LeaseChange::Granted { grant: GrantId { id, number }, ttl });
-        Ok(())
+        true
     }
 
     /// Executes a checkpoint. Returns whether it had an effect.
-    fn record(&mut self, checkpoint: &Checkpoint) -> bool {
+    pub(crate) fn record(&mut self, checkpoint: &Checkpoint) -> bool {
         let records = &mut self.records;
         if records.term != checkpoint.term || records.clock_ms >= checkpoint.clock_ms {
             return false;
@@ -185,7 +118,7 @@ impl LeaseTable {
     }
 
     /// Removes a lease. Returns its keys, which must be deleted.
-    fn remove(&mut self, id: i64) -> BTreeSet<Box<[u8]>> {
+    pub(crate) fn remove(&mut self, id: i64) -> BTreeSet<Box<[u8]>> {
         if let Some(lease) = self.records.leases.remove(id) {
             self.counts.revoked += 1;
             self.report(LeaseChange::Ended(GrantId { id, number: lease.number }));
@@ -223,7 +156,7 @@ impl LeaseTable {
 
     /// Adds a lease of another database, whose times are in seconds. Returns false if its ID is invalid.
     pub(crate) fn load(&mut self, id: i64, ttl: i64, remaining: Option<i64>) -> bool {
-        let is_new = self.grant(id, ttl).is_ok();
+        let is_new = self.grant(id, ttl);
         if is_new
             && let (Some(remaining), Some(lease)) = (remaining, self.records.leases.get_mut(id))
         {
@@ -324,12 +257,19 @@ impl LeaseRecords {
         Some(self.leases.shard(number)?.map(with_grant))
     }
 
-    pub(crate) fn find(&self, id: i64) -> Option<(GrantId, Lease)> {
-        self.leases.get(id).map(|lease| with_grant((id, lease)))
+    pub(crate) fn state(&self, id: i64) -> Option<LeaseState> {
+        let Lease { number, ttl, expiry_ms } = *self.leases.get(id)?;
+        Some(LeaseState { grant: GrantId { id, number }, ttl, expiry_ms })
+    }
+
+    /// All leases, in any order.
+    pub(crate) fn states(&self) -> Vec<LeaseState> {
+        let state = |(grant, Lease { ttl, expiry_ms, .. })| LeaseState { grant, ttl, expiry_ms };
+        self.iter().map(state).collect()
     }
 
     /// The lease of this grant, unless it has ended.
-    fn get(&self, grant: GrantId) -> Option<&Lease> {
+    pub(crate) fn get(&self, grant: GrantId) -> Option<&Lease> {
         self.leases.get(grant.id).filter(|lease| lease.number == grant.number)
     }
 

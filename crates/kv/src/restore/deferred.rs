@@ -1,9 +1,9 @@
 //! Values that stay in a snapshot until the host [loads](crate::Reader::load_values) them. To copy
 //! them into new pages takes as long as all the rest of a restore.
 
-use crate::eviction::{StoredValues, ValueStorage};
 use crate::store::arena::Arena;
 use crate::store::record::Record;
+use crate::value_storage::{StoredValues, ValueStorage};
 use driftless_machine::SnapshotFile;
 use parking_lot::Mutex;
 use std::io::{self, SeekFrom};

@@ -2,8 +2,7 @@
 
 use crate::auth::AuthTable;
 use crate::encoding::{DecodeError, Decoder, Encoder};
-use crate::reply::{decode_kv, encode_kv};
-use crate::watch::{Event, EventKind};
+use crate::key_value::{Event, EventKind, decode_kv, encode_kv};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 

@@ -16,7 +16,6 @@
 //! - After the snapshot, each revision must be the next one, and each change must fit to the previous
 //!   version of its key. Otherwise the stores differ, and the change is refused.
 
-mod apply;
 mod command;
 
 pub use command::{SourceLease, StandbyChanges, StandbyCommand, StandbyPosition, StandbyStatus};
@@ -24,7 +23,7 @@ pub use command::{SourceLease, StandbyChanges, StandbyCommand, StandbyPosition, 
 pub(crate) use command::KINDS;
 
 use crate::encoding::{DecodeError, Decoder, Encoder};
-use crate::watch::Event;
+use crate::key_value::Event;
 use command::{decode_event, encode_event};
 
 /// The state of a standby cluster, in addition to the keys.

@@ -205,7 +205,7 @@ impl Arena {
         head.clear();
         record.encode_head(&mut head);
         let value = record.value.unwrap_or_default().load();
-        let location = self.append_encoded(kind, record.main, (&head, &value), value.len());
+        let location = self.append_encoded(kind, record.main, &head, &value, value.len());
         self.head = head;
         location
     }
@@ -217,7 +217,8 @@ impl Arena {
         &mut self,
         kind: Kind,
         main: i64,
-        (head, value): (&[u8], &[u8]),
+        head: &[u8],
+        value: &[u8],
         value_bytes: usize,
     ) -> Location {
         let size = head.len() + value_bytes;

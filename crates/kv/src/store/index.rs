@@ -16,6 +16,7 @@ mod versions;
 pub(crate) use bulk::Unindexed;
 pub(crate) use versions::{Entry, Packing, Versioned, Versions};
 
+use crate::key_value::RangeEnd;
 use separator::{Separator, common_bytes};
 use std::collections::BTreeMap;
 use std::ops::{Bound, ControlFlow};
@@ -31,28 +32,6 @@ const JOINED_MAX: usize = 48;
 const LEAF_STEP: usize = 8;
 /// A search in a leaf reads about this many keys at once.
 const SEARCH_GROUP: usize = 8;
-
-/// The end of a range of keys.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum RangeEnd<'a> {
-    /// The range is a single key.
-    Point,
-    /// The range ends before this key.
-    Before(&'a [u8]),
-    /// The range has no end.
-    Open,
-}
-
-impl<'a> RangeEnd<'a> {
-    /// Interprets etcd's `range_end`.
-    pub(crate) fn from_range_end(range_end: &'a [u8]) -> Self {
-        match range_end {
-            [] => Self::Point,
-            [0] => Self::Open,
-            _ => Self::Before(range_end),
-        }
-    }
-}
 
 pub(crate) struct Index {
     /// By the shortest key that is greater than all keys in the previous leaf. The first leaf

@@ -1,7 +1,7 @@
 //! The state of the store: all versions of all keys, and the operations that change them.
 //!
 //! The layers, from the bottom: [`arena`] stores records, [`index`] finds them by key,
-//! [`State`] implements revisions. This code uses no locks or threads.
+//! [`StoreState`] implements revisions. This code uses no locks or threads.
 
 pub(crate) mod arena;
 pub(crate) mod index;
@@ -9,12 +9,13 @@ pub(crate) mod record;
 pub(crate) mod value;
 
 use crate::auth::AuthState;
-use crate::command::{KeyValue, MemberAttributes, MemberIntent};
+use crate::command::{MemberAttributes, MemberIntent};
+use crate::key_value::{KeyValue, RangeEnd};
 use crate::lease::table::LeaseTable;
 use crate::standby::StandbyState;
 use arena::{Kind, Location};
 use bytes::Bytes;
-use index::{Entry, Index, RangeEnd, Versioned, Versions};
+use index::{Entry, Index, Versioned, Versions};
 use record::Record;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
@@ -31,7 +32,7 @@ pub(crate) enum At {
 
 /// Aligned, so that it shares no cache line with its lock, which every read changes.
 #[repr(align(128))]
-pub(crate) struct State {
+pub(crate) struct StoreState {
     pub(crate) index: Index,
     pub(crate) versioned: Versioned,
     /// The revision of the last write; initially 1.
@@ -51,9 +52,20 @@ pub(crate) struct State {
     /// `None`: this is no standby cluster.
     pub(crate) standby: Option<StandbyState>,
     /// The progress of removing obsolete versions.
-    pub(crate) sweep: crate::compact::Sweep,
+    pub(crate) sweep: Sweep,
     /// Whether the keys were removed together with their history, which readers must be told.
     pub(crate) is_cleared: bool,
+}
+
+/// The progress of removing obsolete versions. It does not influence any reply.
+#[derive(Debug, Default)]
+pub(crate) struct Sweep {
+    /// The first record that has not been checked.
+    pub(crate) cursor: arena::Cursor,
+    /// The settled segment whose records are being moved, and the next record.
+    pub(crate) evacuating: Option<(u32, usize)>,
+    /// A reused buffer for keys.
+    pub(crate) key: Vec<u8>,
 }
 
 /// The writes of a new revision. If there are any, it becomes the revision of the store.
@@ -64,7 +76,12 @@ pub(crate) struct Revision {
     pub(crate) subs: i64,
 }
 
-impl State {
+/// How to read a revision when there may be newer ones.
+pub(crate) fn read_at(state: &StoreState, revision: i64) -> At {
+    if revision == state.revision { At::Latest } else { At::Revision(revision) }
+}
+
+impl StoreState {
     pub(crate) fn new(segment_bytes: usize) -> Self {
         Self {
             index: Index::new(),
@@ -78,7 +95,7 @@ impl State {
             leases: LeaseTable::default(),
             auth: AuthState::default(),
             standby: None,
-            sweep: crate::compact::Sweep::default(),
+            sweep: Sweep::default(),
             is_cleared: false,
         }
     }
@@ -114,7 +131,7 @@ impl State {
         Revision { main: self.revision + 1, subs: 0 }
     }
 
-    /// Completes the revision from [`State::begin`].
+    /// Completes the revision from [`StoreState::begin`].
     pub(crate) fn commit(&mut self, revision: Revision) {
         if revision.subs > 0 {
             self.revision = revision.main;

@@ -1,6 +1,6 @@
 //! The value of a record, which is in memory or [evicted](crate::eviction).
 
-use crate::eviction::StoredValues;
+use crate::value_storage::StoredValues;
 use std::borrow::Cow;
 use std::ops::Range;
 use std::sync::Arc;

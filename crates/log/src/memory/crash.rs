@@ -1,6 +1,6 @@
 //! Simulated power failures.
 
-use super::state::{ContentChange, FileState, State};
+use super::state::{ContentChange, DiskState, FileState};
 use super::{MemoryDisk, SECTOR, SplitMix64};
 
 /// Which changes that were not synced survive a power failure.
@@ -28,7 +28,7 @@ impl MemoryDisk {
     }
 }
 
-impl State {
+impl DiskState {
     fn crash(&mut self, random: &mut SplitMix64) -> bool {
         let mut had_pending = !self.pending.is_empty();
         // Names.

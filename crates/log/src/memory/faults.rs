@@ -1,7 +1,7 @@
 //! The faults of the simulated disk, and how often each occurred.
 
 use super::MemoryDisk;
-use super::state::State;
+use super::state::DiskState;
 use std::io;
 
 /// Counts of events on a disk.
@@ -90,7 +90,7 @@ impl Faults {
     }
 }
 
-impl State {
+impl DiskState {
     /// Counts a call. Fails it if the power is off or fails now.
     pub(super) fn begin_operation(&mut self) -> io::Result<()> {
         if self.faults.power == Power::JustCut {

@@ -15,7 +15,7 @@ pub use faults::Counters;
 pub use random::SplitMix64;
 
 use crate::disk::{Disk, DiskFile};
-use state::{FileId, State};
+use state::{DiskState, FileId};
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -25,7 +25,7 @@ pub const SECTOR: usize = 512;
 /// A handle to a disk in memory. Clones share the disk.
 #[derive(Clone, Default)]
 pub struct MemoryDisk {
-    state: Arc<Mutex<State>>,
+    state: Arc<Mutex<DiskState>>,
 }
 
 impl std::fmt::Debug for MemoryDisk {
@@ -37,7 +37,7 @@ impl std::fmt::Debug for MemoryDisk {
 
 /// An open file of a [`MemoryDisk`]. A power failure makes it invalid.
 pub struct MemoryFile {
-    state: Arc<Mutex<State>>,
+    state: Arc<Mutex<DiskState>>,
     id: FileId,
     boot: u64,
 }
@@ -48,7 +48,7 @@ impl MemoryDisk {
         Self::default()
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
+    fn lock(&self) -> MutexGuard<'_, DiskState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -134,7 +134,7 @@ impl Disk for MemoryDisk {
 }
 
 impl MemoryFile {
-    fn lock(&self) -> io::Result<MutexGuard<'_, State>> {
+    fn lock(&self) -> io::Result<MutexGuard<'_, DiskState>> {
         let state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         if state.boot == self.boot {
             Ok(state)

@@ -7,7 +7,7 @@ use std::io;
 pub(super) type FileId = u64;
 
 #[derive(Clone, Default)]
-pub(super) struct State {
+pub(super) struct DiskState {
     /// The files as a process sees them.
     pub(super) live: BTreeMap<String, FileId>,
     /// The files that certainly survive a power failure.
@@ -85,7 +85,7 @@ impl FileState {
     }
 }
 
-impl State {
+impl DiskState {
     pub(super) fn file(&mut self, id: FileId) -> io::Result<&mut FileState> {
         self.files.get_mut(&id).ok_or_else(|| io::Error::other("the file is gone"))
     }

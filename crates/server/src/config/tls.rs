@@ -211,7 +211,7 @@ fn protocol(
     }
     let supported: Vec<CipherSuite> = elements(suites).filter_map(CipherSuite::find).collect();
     // Those of TLS 1.3 are always enabled.
-    let is_unknown = |name: &&Flag| {
+    let is_unknown = |name: &&str| {
         CipherSuite::find(name).is_none() && (name.contains("_WITH_") || !name.starts_with("TLS_"))
     };
     let unknown: Vec<&str> = elements(suites).filter(is_unknown).collect();

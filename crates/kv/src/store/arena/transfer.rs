@@ -4,8 +4,8 @@
 //! write lock. It has no effect if its segment has changed meanwhile.
 
 use super::Arena;
-use crate::eviction::{StoredValues, ValueStorage};
 use crate::store::value::Values;
+use crate::value_storage::{StoredValues, ValueStorage};
 use std::sync::Arc;
 
 /// No values are read back while this many segments wait for their evacuation.

@@ -1,14 +1,12 @@
 //! What a caller may do: the rules for all commands and reads.
 
-use super::command::Caller;
-use super::error::AuthError;
-use super::table::{AuthTable, KeyRights, User};
+use crate::auth::{AuthError, AuthTable, Caller, KeyRights, User};
 use crate::command::{Command, DeleteRangeRequest, PutRequest, RequestOp, TxnRequest};
+use crate::key_value::RangeEnd;
 use crate::lease::LeaseCommand;
 use crate::lease::table::LeaseTable;
 use crate::reader::Reader;
-use crate::store::State;
-use crate::store::index::RangeEnd;
+use crate::store::StoreState;
 
 impl AuthTable {
     /// Checks that a request has a valid user.
@@ -52,7 +50,7 @@ enum Existence {
     Shown,
 }
 
-impl State {
+impl StoreState {
     /// The rights of the user of a request.
     #[inline]
     pub(crate) fn rights(&self, caller: Option<&Caller>) -> Result<Rights<'_>, AuthError> {
@@ -102,6 +100,7 @@ impl Reader {
     /// Whether etcd executes a put, a deletion or a transaction for this user. Used to apply its log.
     ///
     /// This store refuses more: it also hides from the user which keys exist.
+    #[doc(hidden)]
     pub fn may_write_in_etcd(&self, command: &Command) -> bool {
         let state = self.shared().state.read();
         let rights = state.rights(self.caller());

@@ -7,10 +7,9 @@
 //! on the number of keys.
 
 use crate::cost::BYTES_PER_KEY;
-use crate::machine::Pinned;
 use crate::reply::{ApplyError, CompactionResponse};
-use crate::store::State;
-use crate::store::arena::{Cursor, Kind};
+use crate::store::StoreState;
+use crate::store::arena::Kind;
 use crate::store::index::Packing;
 use crate::store::record::Record;
 use crate::store::value::ValueBuffer;
@@ -20,18 +19,16 @@ const TRIM_MAX: usize = 64;
 /// Releasing a segment costs as much as checking this many records.
 const FREE_COST: usize = 64;
 
-/// The progress of the removal. It does not influence any reply.
-#[derive(Debug, Default)]
-pub(crate) struct Sweep {
-    /// The first record that has not been checked.
-    cursor: Cursor,
-    /// The settled segment whose records are being moved, and the next record.
-    evacuating: Option<(u32, usize)>,
-    /// A reused buffer for keys.
-    key: Vec<u8>,
+/// What is being read, and must not be removed.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Pinned {
+    /// The oldest revision.
+    pub(crate) oldest_revision: i64,
+    /// Whether versions must keep their locations.
+    pub(crate) has_locations: bool,
 }
 
-impl State {
+impl StoreState {
     /// Executes a compaction.
     pub(crate) fn compact(&mut self, revision: i64) -> Result<CompactionResponse, ApplyError> {
         if revision <= self.compact_revision {

@@ -1,9 +1,7 @@
 //! Reads users and roles, and reads the store on behalf of a user.
 
-use super::command::Caller;
-use super::error::AuthError;
-use super::table::AuthTable;
-use crate::reader::Reader;
+use super::Reader;
+use crate::auth::{AuthError, AuthTable, Caller};
 use crate::reply::ReadError;
 use bytes::Bytes;
 use std::sync::Arc;

@@ -7,20 +7,20 @@
 use crate::command::{
     Compare, CompareResult, CompareTarget, DeleteRangeRequest, PutRequest, RequestOp, TxnRequest,
 };
+use crate::key_value::RangeEnd;
 use crate::range::ResponseSpace;
 use crate::reply::{
     ApplyError, DeleteRangeResponse, PutResponse, ReadError, ResponseOp, TxnResponse,
 };
-use crate::store::index::RangeEnd;
 use crate::store::record::Record;
-use crate::store::{At, Copier, Revision, State, key_value};
+use crate::store::{At, Copier, Revision, StoreState, key_value};
 use std::cmp::Ordering;
 use std::ops::ControlFlow;
 
 /// How much the ranges of a transaction may return.
 const RESPONSE_BYTES_MAX: usize = 256 << 20;
 
-impl State {
+impl StoreState {
     /// Executes a put.
     pub(crate) fn apply_put(&mut self, put: &PutRequest) -> Result<PutResponse, ApplyError> {
         // Like etcd, check the lease first here, but last in transactions.

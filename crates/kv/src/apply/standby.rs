@@ -1,19 +1,21 @@
 //! Executes the commands of a standby cluster.
 
-use super::{StandbyChanges, StandbyCommand, StandbyPosition, StandbyState, StandbyStatus};
 use crate::auth::AuthTable;
-use crate::command::{Command, KeyValue};
+use crate::command::Command;
+use crate::key_value::{Event, EventKind, KeyValue};
 use crate::lease::LeaseCommand;
 use crate::reply::{ApplyError, Response};
+use crate::standby::{
+    StandbyChanges, StandbyCommand, StandbyPosition, StandbyState, StandbyStatus,
+};
 use crate::store::record::{REVISION_MAX, Record};
 use crate::store::value::Value;
-use crate::store::{At, State};
-use crate::watch::{Event, EventKind};
+use crate::store::{At, StoreState};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-impl State {
+impl StoreState {
     /// What a standby cluster answers to a command that it does not execute. `None`: it executes it.
     pub(crate) fn refuse_as_standby(
         &self,

@@ -1,0 +1,158 @@
+//! The state that a store shares with its readers.
+//!
+//! The state has one lock. Applying holds it for a limited number of commands, reading for a
+//! limited step. A reader that needs several steps reads the same revision in each of them,
+//! which is pinned.
+
+use crate::apply::Pinned;
+use crate::eviction::Eviction;
+use crate::lease::LeaseHook;
+use crate::store::StoreState;
+use parking_lot::{Mutex, RwLock, RwLockReadGuard};
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicI64, AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+/// How long a writer that must not block waits for the lock: longer than a step of a read.
+pub(crate) const LOCK_TIMEOUT: Duration = Duration::from_micros(500);
+
+/// Called with the new revision of the store after a change.
+pub type RevisionHook = Box<dyn Fn(i64) + Send + Sync>;
+
+/// The state shared by the store and its readers.
+pub(crate) struct Shared {
+    pub(crate) state: RwLock<StoreState>,
+    pub(crate) eviction: OnceLock<Eviction>,
+    /// Increases when a batch is declined, and again when it is applied. So it is odd in between.
+    pub(crate) long_batch_steps: AtomicU64,
+    pub(crate) segment_bytes: usize,
+    /// The revision after the last complete batch. It can be read without the lock.
+    pub(crate) revision: AtomicI64,
+    /// How often the state was replaced: by a restored snapshot, or when it was cleared. Changes only
+    /// under the write lock.
+    pub(crate) generation: AtomicI64,
+    /// The pinned revisions, with the number of readers of each. A revision is pinned under
+    /// the read lock, so that it cannot be removed meanwhile.
+    pins: Mutex<BTreeMap<i64, usize>>,
+    /// The number of pins under which versions keep their locations.
+    location_pins: AtomicUsize,
+    pub(crate) hooks: RwLock<Vec<RevisionHook>>,
+    lease_hooks: RwLock<Vec<LeaseHook>>,
+}
+
+impl Shared {
+    pub(crate) fn new(state: StoreState, segment_bytes: usize) -> Self {
+        Self {
+            revision: AtomicI64::new(state.revision),
+            state: RwLock::new(state),
+            eviction: OnceLock::new(),
+            long_batch_steps: AtomicU64::new(0),
+            segment_bytes,
+            generation: AtomicI64::new(0),
+            pins: Mutex::new(BTreeMap::new()),
+            location_pins: AtomicUsize::new(0),
+            hooks: RwLock::new(Vec::new()),
+            lease_hooks: RwLock::new(Vec::new()),
+        }
+    }
+
+    pub(crate) fn revision(&self) -> i64 {
+        self.revision.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn generation(&self) -> i64 {
+        self.generation.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn publish_revision(&self, revision: i64) {
+        if self.revision.swap(revision, Ordering::AcqRel) != revision {
+            for hook in self.hooks.read().iter() {
+                hook(revision);
+            }
+        }
+    }
+
+    pub(crate) fn publish_leases(&self, clock_ms: u64) {
+        for hook in self.lease_hooks.read().iter() {
+            hook(clock_ms);
+        }
+    }
+
+    pub(crate) fn add_hook(&self, hook: RevisionHook) {
+        self.hooks.write().push(hook);
+    }
+
+    pub(crate) fn add_lease_hook(&self, hook: LeaseHook) {
+        self.lease_hooks.write().push(hook);
+    }
+
+    /// Checks about `records` records for removal. Returns whether there may be more.
+    pub(crate) fn sweep(&self, state: &mut StoreState, records: usize) -> bool {
+        let has_more = state.sweep(records, self.pinned());
+        if let Some(eviction) = self.eviction.get() {
+            eviction.check(state);
+        }
+        has_more
+    }
+
+    /// What is being read. To be called under the write lock.
+    fn pinned(&self) -> Pinned {
+        let oldest_revision = self.pins.lock().keys().next().copied().unwrap_or(i64::MAX);
+        let has_locations = self.location_pins.load(Ordering::Acquire) > 0;
+        Pinned { oldest_revision, has_locations }
+    }
+
+    /// Prevents the versions that are readable from `revision` on from being removed.
+    pub(crate) fn pin(
+        self: &Arc<Self>,
+        _under: &RwLockReadGuard<'_, StoreState>,
+        revision: i64,
+    ) -> Pin {
+        *self.pins.lock().entry(revision).or_default() += 1;
+        let generation = self.generation();
+        Pin { shared: Arc::clone(self), revision, generation, has_locations: false }
+    }
+
+    /// Like [`Shared::pin`]. Also, the versions keep their locations.
+    pub(crate) fn pin_locations(
+        self: &Arc<Self>,
+        under: &RwLockReadGuard<'_, StoreState>,
+        revision: i64,
+    ) -> Pin {
+        self.location_pins.fetch_add(1, Ordering::AcqRel);
+        let mut pin = self.pin(under, revision);
+        pin.has_locations = true;
+        pin
+    }
+}
+
+/// Pins a revision until it is dropped.
+pub(crate) struct Pin {
+    shared: Arc<Shared>,
+    revision: i64,
+    generation: i64,
+    has_locations: bool,
+}
+
+impl Pin {
+    /// Whether the state was replaced since, and the pin holds nothing.
+    pub(crate) fn is_outdated(&self) -> bool {
+        self.generation != self.shared.generation()
+    }
+}
+
+impl Drop for Pin {
+    fn drop(&mut self) {
+        if self.has_locations {
+            self.shared.location_pins.fetch_sub(1, Ordering::AcqRel);
+        }
+        let mut pins = self.shared.pins.lock();
+        if let Some(count) = pins.get_mut(&self.revision) {
+            *count -= 1;
+            if *count == 0 {
+                pins.remove(&self.revision);
+            }
+        }
+    }
+}
