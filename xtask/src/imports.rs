@@ -62,6 +62,12 @@ const PACKAGES: &[PackageRule] = &[
         imports: &["driftless-raft", "driftless-codec", "driftless-log", "driftless-machine"],
     },
     PackageRule {
+        name: "driftless-url",
+        folder: "crates/url",
+        what: "the parser of addresses and URLs",
+        imports: &[],
+    },
+    PackageRule {
         name: "driftless-tls",
         folder: "crates/tls",
         what: "certificates, and connections with TLS",
@@ -71,7 +77,7 @@ const PACKAGES: &[PackageRule] = &[
         name: "driftless",
         folder: "crates/driftless",
         what: "what an application embeds: threads, sockets, disk, clock",
-        imports: &["driftless-node", "driftless-tls"],
+        imports: &["driftless-node", "driftless-tls", "driftless-url"],
     },
     PackageRule {
         name: "driftless-sim",
@@ -101,7 +107,7 @@ const PACKAGES: &[PackageRule] = &[
         name: "driftless-member",
         folder: "crates/member",
         what: "what a server starts from: data directory, value file, initial cluster",
-        imports: &["driftless", "driftless-kv"],
+        imports: &["driftless", "driftless-kv", "driftless-url"],
     },
     PackageRule {
         name: "driftless-api",

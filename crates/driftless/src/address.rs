@@ -3,6 +3,7 @@
 
 use crate::security::Security;
 use crate::unix_socket::unix_path;
+use driftless_url::{Scheme, split_scheme};
 
 /// One of the addresses of a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,15 +24,15 @@ pub(crate) fn parse(addresses: &str) -> impl Iterator<Item = Address<'_>> {
 impl<'a> Address<'a> {
     fn new(text: &'a str) -> Self {
         let text = text.trim();
-        if unix_path(text).is_some() {
-            return Self { text, host: text, requires_tls: Some(text.starts_with("unixs:")) };
-        }
-        let (scheme, rest) = match text.split_once("://") {
-            Some((scheme, rest)) => (Some(scheme), rest),
-            None => (None, text),
+        let (scheme, rest) = split_scheme(text);
+        let host = rest.split('/').next().unwrap_or(rest);
+        let (host, requires_tls) = match scheme {
+            Scheme::Unix { tls } => (text, Some(tls)),
+            Scheme::Tcp { tls } => (host, Some(tls)),
+            Scheme::Unknown => (host, Some(false)),
+            Scheme::Missing => (host, None),
         };
-        let requires_tls = scheme.map(|scheme| scheme.eq_ignore_ascii_case("https"));
-        Self { text, host: rest.split('/').next().unwrap_or(rest), requires_tls }
+        Self { text, host, requires_tls }
     }
 
     /// Whether connections to this address are encrypted. Without a scheme, they are if this member

@@ -1,5 +1,6 @@
 //! Unix sockets, for members that run on one machine.
 
+use driftless_url::{Scheme, split_scheme};
 use socket2::{Domain, SockAddr, Socket, Type};
 use std::io;
 use std::os::fd::OwnedFd;
@@ -36,8 +37,8 @@ pub fn bind_unix(path: &Path) -> io::Result<UnixListener> {
 
 /// The path in a `unix://` or `unixs://` URL; `None` for other addresses.
 pub(crate) fn unix_path(address: &str) -> Option<&str> {
-    let rest = address.strip_prefix("unix:").or_else(|| address.strip_prefix("unixs:"))?;
-    Some(rest.strip_prefix("//").unwrap_or(rest))
+    let (scheme, path) = split_scheme(address);
+    matches!(scheme, Scheme::Unix { .. }).then_some(path)
 }
 
 /// Connects to the socket at `path`.

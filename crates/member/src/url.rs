@@ -2,6 +2,7 @@
 //! schemes are `https` and `unixs`.
 
 use crate::ConfigError;
+use driftless_url::{Malformed, Scheme, host_and_port, split_scheme};
 use std::fmt;
 use std::net::IpAddr;
 
@@ -101,38 +102,27 @@ impl Endpoint {
     pub fn parse(name: &'static str, text: &str) -> Result<Self, ConfigError> {
         let text = text.trim();
         let bad = |why: &'static str| ConfigError::BadUrl { name, url: text.to_owned(), why };
-        // `unix:/path` is a URL without an authority, and equivalent to `unix:///path`.
-        let split = text.split_once("://").or_else(|| {
-            let (scheme, path) = text.split_once(':')?;
-            let is_unix = ["unix", "unixs"].iter().any(|unix| scheme.eq_ignore_ascii_case(unix));
-            is_unix.then_some((scheme, path))
-        });
-        let Some((scheme, rest)) = split else {
-            return Err(bad("write it as http://host:port"));
-        };
-        let scheme = match scheme.to_ascii_lowercase().as_str() {
-            "http" => "",
-            "https" => HTTPS,
-            "unix" | "unixs" if rest.trim_matches('/').is_empty() => {
+        let (scheme, rest) = match split_scheme(text) {
+            (Scheme::Tcp { tls }, rest) => (if tls { HTTPS } else { "" }, rest),
+            (Scheme::Unix { .. }, path) if path.trim_matches('/').is_empty() => {
                 return Err(bad("the path is missing: write it as unix:///path"));
             }
-            "unix" => return Ok(Self::Unix(rest.to_owned())),
-            "unixs" => return Ok(Self::UnixTls(rest.to_owned())),
+            (Scheme::Unix { tls: false }, path) => return Ok(Self::Unix(path.to_owned())),
+            (Scheme::Unix { tls: true }, path) => return Ok(Self::UnixTls(path.to_owned())),
+            (Scheme::Missing, _) => return Err(bad("write it as http://host:port")),
             _ => return Err(bad("only http://, https://, unix:// and unixs:// are supported")),
         };
         let rest = rest.strip_suffix('/').unwrap_or(rest);
         if rest.contains('/') {
             return Err(bad("remove everything after the port"));
         }
-        let Some((host, port)) = rest.rsplit_once(':') else {
-            return Err(bad("the port is missing: write it as http://host:port"));
-        };
-        if host.is_empty()
-            || (host.contains(':') && !(host.starts_with('[') && host.ends_with(']')))
-        {
-            return Err(bad("the host is missing or malformed: write it as http://host:port"));
-        }
-        let port = port.parse().map_err(|_| bad("the port must be a number up to 65535"))?;
+        let (host, port) = host_and_port(rest).map_err(|error| match error {
+            Malformed::NoPort => bad("the port is missing: write it as http://host:port"),
+            Malformed::Host => {
+                bad("the host is missing or malformed: write it as http://host:port")
+            }
+            Malformed::Port(_) => bad("the port must be a number up to 65535"),
+        })?;
         Ok(Self::Tcp(Url { host: format!("{scheme}{host}"), port }))
     }
 

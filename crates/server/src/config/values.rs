@@ -1,8 +1,8 @@
 //! The types of options, and how their values are parsed.
 
 use super::flag::{Flag, Kind, ValueType};
-use driftless_member::elements;
 use super::{AllowList, ConfigError, Endpoint, Url};
+use driftless_member::elements;
 use log::LevelFilter;
 use std::path::PathBuf;
 use std::time::Duration;
