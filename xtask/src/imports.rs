@@ -130,10 +130,22 @@ const PACKAGES: &[PackageRule] = &[
         ],
     },
     PackageRule {
+        name: "driftless-workload",
+        folder: "crates/workload",
+        what: "kv's workload for the simulator, and the recording of a run for `play`",
+        imports: &["driftless-kv", "driftless-play", "driftless-sim"],
+    },
+    PackageRule {
         name: "driftless-cli",
         folder: "crates/cli",
-        what: "the `driftless` binary, and kv's workload for the simulator",
-        imports: &["driftless-server", "driftless-sim", "driftless-kv", "driftless-play"],
+        what: "the `driftless` binary: arguments and output",
+        imports: &[
+            "driftless-server",
+            "driftless-sim",
+            "driftless-kv",
+            "driftless-play",
+            "driftless-workload",
+        ],
     },
     PackageRule {
         name: "xtask",

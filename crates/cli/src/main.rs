@@ -12,8 +12,6 @@ mod process;
 mod recover;
 mod scrape;
 mod sim_command;
-mod sim_recording;
-mod sim_workload;
 mod snapshot;
 mod torture;
 mod up;

@@ -3,16 +3,14 @@
 use crate::failure::{Context as _, Failure};
 use crate::output::print;
 use crate::play::serve_page;
-use crate::sim_recording::SimRecorder;
-use crate::sim_workload::KvWorkload;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
 use clap::Args;
 use driftless_sim::campaign::Verdict;
 use driftless_sim::plan::Sabotage;
-use driftless_sim::shrink::{shrink, shrink_within};
-use driftless_sim::{Campaign, Plan, Progress, World};
+use driftless_sim::{Campaign, Plan, Progress};
+use driftless_workload::{SimRecorder, shrink};
 use std::io::{IsTerminal, Write};
 use std::net::SocketAddr;
 use std::num::NonZeroUsize;
@@ -105,7 +103,7 @@ fn run_seed(seed: u64, arguments: &SimArguments) -> Result<bool, Failure> {
         plan = plan.with_faults(faults);
         command = format!("{command} --faults {}", numbers(faults));
     } else if arguments.shrink {
-        match shrink(&plan, KvWorkload::new) {
+        match shrink(&plan, u64::MAX) {
             Some(shrunk) => {
                 command = format!("{command} --faults {}", numbers(&shrunk.faults));
                 print(&format!(
@@ -120,16 +118,11 @@ fn run_seed(seed: u64, arguments: &SimArguments) -> Result<bool, Failure> {
             None => print(&format!("the run of seed {seed} does not fail\n\n"))?,
         }
     }
-    let workload = KvWorkload::new(&plan);
     // If the output is closed (`| head`), the simulation stops.
     let tell = |line: &str| print(&format!("{line}\n")).unwrap_or_else(|failure| failure.exit());
     let is_recorded = arguments.watch || arguments.record.is_some();
     let mut recorder = is_recorded.then(|| SimRecorder::new(&plan, &command));
-    let mut world = World::new(plan, workload).narrated(Box::new(tell));
-    if let Some(recorder) = &mut recorder {
-        world = world.observed(recorder);
-    }
-    let outcome = world.run();
+    let outcome = driftless_workload::run(plan, tell, recorder.as_mut());
     let verdict = match &outcome.failure {
         Some(failure) => format!("FAILED: {failure}"),
         None => "no failure".to_owned(),
@@ -174,7 +167,7 @@ fn run_campaign(arguments: &SimArguments) -> Result<bool, Failure> {
     }
     let began = Instant::now();
     let bar = Mutex::new(Bar { drawn: None, is_shown: std::io::stderr().is_terminal() });
-    let verdict = campaign.run(KvWorkload::new, |progress| {
+    let verdict = driftless_workload::run_campaign(&campaign, &|progress| {
         if let Ok(mut bar) = bar.lock() {
             bar.draw(progress, began.elapsed());
         }
@@ -220,7 +213,7 @@ const TRIED_MAX: u64 = 100;
 /// Reduces the faults of a failing run, and prints how to repeat it.
 fn smaller(seed: u64) -> Result<(), Failure> {
     let plan = Plan::draw(seed);
-    let Some(shrunk) = shrink_within(&plan, KvWorkload::new, TRIED_MAX) else {
+    let Some(shrunk) = shrink(&plan, TRIED_MAX) else {
         return Ok(());
     };
     print(&format!(

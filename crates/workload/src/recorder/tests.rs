@@ -1,7 +1,7 @@
 //! Recordings are consistent, show the state of the simulator, and end with what it found.
 
 use super::{STEPS_MAX, SimRecorder, for_page};
-use crate::sim_workload::KvWorkload;
+use crate::clients::KvWorkload;
 use driftless_sim::plan::Sabotage;
 use driftless_sim::{Observation, Observer, Outcome, Plan, World};
 use serde_json::{Value, json};

@@ -16,14 +16,14 @@ use serde_json::{Map, Value, json};
 const STEPS_MAX: usize = 6_000;
 
 /// An observer that records the end of a simulation.
-pub(crate) struct SimRecorder {
+pub struct SimRecorder {
     recording: Recording,
     about: Map<String, Value>,
 }
 
 impl SimRecorder {
     /// `command` repeats the run.
-    pub(crate) fn new(plan: &Plan, command: &str) -> Self {
+    pub fn new(plan: &Plan, command: &str) -> Self {
         let longest_us = 2 * plan.election_timeout_us;
         let about = [
             ("format", json!(1)),
@@ -36,7 +36,7 @@ impl SimRecorder {
     }
 
     /// The recording, as the page loads it.
-    pub(crate) fn into_json(self) -> String {
+    pub fn into_json(self) -> String {
         self.recording.into_json(self.about).to_string()
     }
 
