@@ -1,6 +1,6 @@
 //! The frames in the log of a continuous backup.
 
-#[path = "../../crates/server/src/backup/continuous/frame.rs"]
+#[path = "../../crates/backup/src/continuous/frame.rs"]
 mod frame;
 
 use prost::encoding::{bytes, uint64};

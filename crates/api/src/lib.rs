@@ -15,6 +15,14 @@ pub mod descriptor;
 mod generated;
 pub mod method;
 
+#[doc(hidden)]
+pub mod error_texts;
+#[doc(hidden)]
+pub mod escape;
+#[cfg(feature = "store")]
+#[doc(hidden)]
+pub mod store;
+
 pub use generated::client;
 pub use generated::messages::*;
 #[doc(hidden)]

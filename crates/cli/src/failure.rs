@@ -1,6 +1,8 @@
 //! Errors of commands, and their exit codes.
 
 use crate::output::escape_within_lines;
+use driftless_backup::{BackupError, CopyError};
+use driftless_member::VerifyError;
 use std::fmt::{self, Display};
 use std::io;
 use std::process::ExitCode;
@@ -62,6 +64,44 @@ impl Display for Failure {
             Self::Command(code) => write!(f, "a command ended with exit code {code}"),
             Self::OutputClosed => f.write_str("the output was closed"),
         }
+    }
+}
+
+impl From<driftless_client::Error> for Failure {
+    fn from(error: driftless_client::Error) -> Self {
+        let kind = if error.is_unanswered() { Self::Unreachable } else { Self::Failed };
+        kind(error.to_string())
+    }
+}
+
+impl From<driftless_torture::Error> for Failure {
+    fn from(error: driftless_torture::Error) -> Self {
+        match error {
+            driftless_torture::Error::Output(error) => output_failed(&error),
+            error => Self::Failed(error.to_string()),
+        }
+    }
+}
+
+impl From<CopyError> for Failure {
+    fn from(error: CopyError) -> Self {
+        match error {
+            CopyError::Output(error) => output_failed(&error),
+            error if error.is_unanswered() => Self::Unreachable(error.to_string()),
+            error => Self::Failed(error.to_string()),
+        }
+    }
+}
+
+impl From<BackupError> for Failure {
+    fn from(error: BackupError) -> Self {
+        Self::Failed(error.to_string())
+    }
+}
+
+impl From<VerifyError> for Failure {
+    fn from(error: VerifyError) -> Self {
+        Self::Failed(error.to_string())
     }
 }
 

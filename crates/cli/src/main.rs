@@ -8,9 +8,7 @@ mod client;
 mod failure;
 mod output;
 mod play;
-mod process;
 mod recover;
-mod scrape;
 mod sim_command;
 mod snapshot;
 mod torture;
@@ -99,7 +97,7 @@ fn main() -> ExitCode {
         Command::Serve { options } => return driftless_server::serve_command(options),
         Command::Client(command) => client::run(command),
         Command::Bench(arguments) => bench::run(&arguments),
-        Command::Torture(arguments) => torture::run(&arguments),
+        Command::Torture(arguments) => torture::run(arguments),
         Command::Sim(arguments) => match sim_command::run(&arguments) {
             Ok(true) => Ok(()),
             Ok(false) => return ExitCode::FAILURE,

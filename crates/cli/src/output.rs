@@ -3,15 +3,22 @@
 use crate::failure::{Failure, output_failed};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use driftless_server::escape_controls;
+use driftless_api::escape::escape_controls;
 use serde::Serialize;
 use serde_json::Value;
-use std::io::Write as _;
+use std::io::{self, Write as _};
+
+pub(crate) use driftless_api::escape::readable;
 
 /// Writes to stdout and flushes it, so that a pipe gets each line at once. Control characters other than
 /// line breaks are escaped.
 pub(crate) fn print(text: &str) -> Result<(), Failure> {
-    print_bytes(escape_within_lines(text).as_bytes())
+    try_print(text).map_err(|error| output_failed(&error))
+}
+
+/// The same, for the callbacks of other packages.
+pub(crate) fn try_print(text: &str) -> io::Result<()> {
+    write_stdout(escape_within_lines(text).as_bytes())
 }
 
 /// Escapes all control characters but line breaks.
@@ -27,8 +34,12 @@ pub(crate) fn join_lines(items: impl IntoIterator<Item = impl AsRef<str>>) -> St
 
 /// Like [`print()`], for any bytes, which are written as they are.
 pub(crate) fn print_bytes(bytes: &[u8]) -> Result<(), Failure> {
-    let mut stdout = std::io::stdout().lock();
-    stdout.write_all(bytes).and_then(|()| stdout.flush()).map_err(|error| output_failed(&error))
+    write_stdout(bytes).map_err(|error| output_failed(&error))
+}
+
+fn write_stdout(bytes: &[u8]) -> io::Result<()> {
+    let mut stdout = io::stdout().lock();
+    stdout.write_all(bytes).and_then(|()| stdout.flush())
 }
 
 /// One line of JSON.
@@ -82,14 +93,6 @@ impl Table {
             text.push('\n');
         }
         text
-    }
-}
-
-/// Bytes in readable form: text as it is, anything else escaped.
-pub(crate) fn readable(bytes: &[u8]) -> String {
-    match std::str::from_utf8(bytes) {
-        Ok(text) if !text.chars().any(char::is_control) => text.to_owned(),
-        _ => bytes.escape_ascii().to_string(),
     }
 }
 

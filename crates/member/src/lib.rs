@@ -9,6 +9,7 @@ mod config_error;
 #[doc(hidden)]
 pub mod data_dir;
 mod initial_cluster;
+mod read_only;
 mod url;
 #[doc(hidden)]
 pub mod value_file;
@@ -17,6 +18,8 @@ pub use config_error::ConfigError;
 pub use initial_cluster::{InitialCluster, InitialMember};
 #[doc(hidden)]
 pub use initial_cluster::{member_id, zone};
+#[doc(hidden)]
+pub use read_only::{VerifyError, verify_log};
 #[doc(hidden)]
 pub use url::elements;
 pub use url::{Endpoint, Url};

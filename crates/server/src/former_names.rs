@@ -10,3 +10,9 @@ impl<B: Backend> Services<B> {
         self.reclaim_compacted().await;
     }
 }
+
+/// Now the package `driftless-backup`.
+#[doc(hidden)]
+pub mod backup {
+    pub use driftless_backup::{Backup, BackupError, LoadOptions, NewCluster, continuous};
+}

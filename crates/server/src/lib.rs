@@ -8,13 +8,11 @@
 #![forbid(unsafe_code)]
 
 mod backend;
-pub mod backup;
 mod command;
 pub mod config;
 pub mod convert;
 mod edge;
 mod error;
-mod escape;
 mod former_names;
 mod gateway;
 pub mod grpc;
@@ -35,16 +33,13 @@ pub use driftless::RealDisk;
 pub use driftless::{RecoverError, Recovered, recover};
 pub use driftless_api as pb;
 pub use driftless_etcd_files as etcd_files;
-#[doc(hidden)]
-pub use driftless_member::data_dir::RestoreTarget;
 pub use driftless_tls as tls;
 pub use edge::{
     ClientPort, ConnectionLimits, Encryption, HttpAccess, Listener, UnixSocket, Wire,
     serve_connections,
 };
 pub use error::{OriginError, ServeError};
-#[doc(hidden)]
-pub use escape::escape_controls;
+pub use former_names::*;
 pub use metrics::Metrics;
 pub use serve::{run, serve};
 pub use service::render_metrics;

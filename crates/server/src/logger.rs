@@ -1,7 +1,7 @@
 //! The log of the process, on standard error.
 
-use crate::escape::escape_controls;
 use driftless::LEADERSHIP_LOG_TARGET;
+use driftless_api::escape::escape_controls;
 use jiff::Timestamp;
 use log::{LevelFilter, Log, Metadata, Record};
 use std::io::Write;

@@ -6,6 +6,7 @@
 //! texts for which etcd returns `Unavailable`.
 
 use driftless::RequestError;
+use driftless_api::error_texts;
 use driftless_http2::grpc;
 use driftless_kv::auth::AuthError;
 use driftless_kv::check::CheckError;
@@ -61,8 +62,7 @@ impl Status {
     pub const REQUEST_TOO_LARGE: Self =
         Self::new(Code::InvalidArgument, "etcdserver: request is too large");
     /// The revision has been compacted.
-    pub const COMPACTED: Self =
-        Self::new(Code::OutOfRange, "etcdserver: mvcc: required revision has been compacted");
+    pub const COMPACTED: Self = Self::new(Code::OutOfRange, error_texts::COMPACTED);
     /// The revision does not exist yet.
     pub const FUTURE_REV: Self =
         Self::new(Code::OutOfRange, "etcdserver: mvcc: required revision is a future revision");
@@ -79,16 +79,13 @@ impl Status {
     pub const LEASE_TTL_TOO_LARGE: Self =
         Self::new(Code::OutOfRange, "etcdserver: too large lease TTL");
     /// Members of an earlier version cannot execute the commands for leases.
-    pub const LEASES_NOT_AGREED: Self = Self::new(
-        Code::Unavailable,
-        "driftless: leases are available when all members run this version or a newer one, and are \
-         connected",
-    );
+    pub const LEASES_NOT_AGREED: Self =
+        Self::new(Code::Unavailable, error_texts::LEASES_NOT_AGREED);
     /// Too many requests are in progress. The code is etcd's.
     pub const TOO_MANY_REQUESTS: Self = Self::new(Code::Unknown, "etcdserver: too many requests");
     /// Authentication is disabled.
     pub const AUTH_NOT_ENABLED: Self =
-        Self::new(Code::FailedPrecondition, "etcdserver: authentication is not enabled");
+        Self::new(Code::FailedPrecondition, error_texts::AUTH_NOT_ENABLED);
     /// A name or a password is wrong.
     pub const AUTH_FAILED: Self = Self::new(
         Code::InvalidArgument,
@@ -130,7 +127,7 @@ impl Status {
          another source: start its members with empty data directories",
     );
     /// No leader is known.
-    pub const NO_LEADER: Self = Self::new(Code::Unavailable, "etcdserver: no leader");
+    pub const NO_LEADER: Self = Self::new(Code::Unavailable, error_texts::NO_LEADER);
     /// There was no answer in time.
     pub const TIMED_OUT: Self = Self::new(Code::Unavailable, "etcdserver: request timed out");
     /// The member does not exist or was removed.
@@ -158,7 +155,7 @@ impl Status {
         "etcdserver: re-configuration failed due to not enough started members",
     );
     /// Too few members are up for this change.
-    pub const UNHEALTHY: Self = Self::new(Code::Unavailable, "etcdserver: unhealthy cluster");
+    pub const UNHEALTHY: Self = Self::new(Code::Unavailable, error_texts::UNHEALTHY);
     /// The request must be sent to the leader.
     pub const NOT_LEADER: Self = Self::new(Code::FailedPrecondition, "etcdserver: not leader");
     /// The member cannot become the leader.
@@ -176,15 +173,10 @@ impl Status {
         "etcdserver: request timed out, leader transfer took too long",
     );
     /// Learners do not support this request.
-    pub const LEARNER: Self =
-        Self::new(Code::FailedPrecondition, "etcdserver: rpc not supported for learner");
+    pub const LEARNER: Self = Self::new(Code::FailedPrecondition, error_texts::LEARNER);
     /// Witnesses do not support this request. With this code, clients retry reads at another
     /// member.
-    pub const WITNESS: Self = Self::new(
-        Code::Unavailable,
-        "driftless: this member is a witness, which votes and holds no data: \
-         ask a member that keeps data",
-    );
+    pub const WITNESS: Self = Self::new(Code::Unavailable, error_texts::WITNESS);
     /// A witness cannot be promoted.
     pub const WITNESS_STAYS: Self = Self::new(
         Code::FailedPrecondition,

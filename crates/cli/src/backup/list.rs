@@ -4,8 +4,7 @@ use super::time::format_time;
 use crate::failure::Failure;
 use crate::output::{Table, print, print_json};
 use clap::Args;
-use driftless_server::backup::BackupError;
-use driftless_server::backup::continuous::{BackupDirectory, Moment, MomentError, Span};
+use driftless_backup::continuous::{BackupDirectory, Moment, MomentError, Span};
 use serde_json::{Value, json};
 use std::path::PathBuf;
 
@@ -26,9 +25,8 @@ pub(crate) struct ListArguments {
 }
 
 pub(super) fn run(arguments: &ListArguments) -> Result<(), Failure> {
-    let refused = |error: BackupError| Failure::new(error.to_string());
-    let directory = BackupDirectory::open(&arguments.directory).map_err(refused)?;
-    print_periods(arguments, directory.spans().map_err(refused)?)?;
+    let directory = BackupDirectory::open(&arguments.directory)?;
+    print_periods(arguments, directory.spans()?)?;
     match directory.last() {
         Err(error @ MomentError::Damaged { .. }) => Err(Failure::new(error.to_string())),
         _ => Ok(()),

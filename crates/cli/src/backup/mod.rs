@@ -2,12 +2,10 @@
 
 mod list;
 mod restore;
+mod run;
 mod time;
 mod verify;
 
-pub(crate) use time::parse_duration;
-
-use crate::client::{self, BackupRunArguments};
 use crate::failure::Failure;
 use clap::Subcommand;
 
@@ -23,7 +21,7 @@ Examples:
   driftless backup verify ./backup
   driftless backup restore ./backup --time '10 minutes ago' --data-dir ./restored")]
 pub(crate) enum BackupCommand {
-    Run(BackupRunArguments),
+    Run(run::RunArguments),
     List(list::ListArguments),
     Verify(verify::VerifyArguments),
     Restore(restore::RestoreArguments),
@@ -32,7 +30,7 @@ pub(crate) enum BackupCommand {
 /// Runs it.
 pub(crate) fn run(command: BackupCommand) -> Result<(), Failure> {
     match command {
-        BackupCommand::Run(arguments) => client::run_backup(&arguments),
+        BackupCommand::Run(arguments) => run::run(&arguments),
         BackupCommand::List(arguments) => list::run(&arguments),
         BackupCommand::Verify(arguments) => verify::run(&arguments),
         BackupCommand::Restore(arguments) => restore::run(&arguments),

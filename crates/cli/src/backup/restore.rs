@@ -4,7 +4,7 @@ use super::time::{format_time, parse_time};
 use crate::failure::Failure;
 use crate::snapshot::RestoreOptions;
 use clap::Args;
-use driftless_server::backup::continuous::{BackupDirectory, Moment, MomentError};
+use driftless_backup::continuous::{BackupDirectory, Moment, MomentError};
 use std::path::PathBuf;
 
 /// Create the data directory of a member of a new cluster with the state of any moment
@@ -37,8 +37,7 @@ pub(crate) struct RestoreArguments {
 
 pub(super) fn run(arguments: &RestoreArguments) -> Result<(), Failure> {
     let RestoreArguments { directory, revision, time, accept_older_users, options } = arguments;
-    let backup =
-        BackupDirectory::open(directory).map_err(|error| Failure::new(error.to_string()))?;
+    let backup = BackupDirectory::open(directory)?;
     let moment = match (revision, time) {
         (Some(revision), _) => backup.at_revision(*revision),
         (None, Some(time_ms)) => backup.at_time(*time_ms),

@@ -6,7 +6,7 @@ use jiff::{Span, Timestamp, ZonedDateTime};
 use std::time::Duration;
 
 /// Parses a duration, such as `12h` or `7 days`.
-pub(crate) fn parse_duration(text: &str) -> Result<Duration, String> {
+pub(super) fn parse_duration(text: &str) -> Result<Duration, String> {
     let span: Option<Span> = text.parse().ok();
     let now = ZonedDateTime::now();
     let before = span.and_then(|span| now.checked_sub(span).ok());

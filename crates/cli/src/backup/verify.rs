@@ -4,7 +4,7 @@ use super::time::format_time;
 use crate::failure::Failure;
 use crate::output::{print, print_json};
 use clap::Args;
-use driftless_server::backup::continuous::BackupDirectory;
+use driftless_backup::continuous::BackupDirectory;
 use serde_json::json;
 use std::path::PathBuf;
 
@@ -27,7 +27,7 @@ pub(crate) struct VerifyArguments {
 
 pub(super) fn run(arguments: &VerifyArguments) -> Result<(), Failure> {
     let path = &arguments.directory;
-    let open = || BackupDirectory::open(path).map_err(|error| Failure::new(error.to_string()));
+    let open = || BackupDirectory::open(path);
     let problems = open()?.verify();
     if !problems.is_empty() {
         return Err(Failure::new(problems.join("\n")));

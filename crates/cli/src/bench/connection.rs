@@ -1,8 +1,8 @@
 //! A connection for many concurrent unary calls. It uses little CPU time, because that would
 //! reduce the measured throughput.
 
-use crate::client::{Connector, Endpoint, root_cause};
 use bytes::{Buf as _, Bytes};
+use driftless_client::{Connector, Endpoint, root_cause};
 use driftless_server::Wire;
 use driftless_server::grpc::{encode, unframe_unary};
 use h2::client::SendRequest;

@@ -6,14 +6,15 @@ mod cpu;
 mod report;
 mod snapshots;
 
-use crate::client::{Endpoints, TlsArguments, describe};
+use crate::client::{Endpoints, TlsArguments};
 use crate::failure::{Context, Failure};
 use bytes::Bytes;
 use clap::builder::RangedU64ValueParser;
 use clap::{Args, ValueEnum};
 use connection::Connection;
 use cpu::CpuTimes;
-use driftless_server::pb;
+use driftless_api as pb;
+use driftless_client::describe;
 use driftless_sim::random::Random;
 use hdrhistogram::Histogram;
 use report::{Progress, Report};

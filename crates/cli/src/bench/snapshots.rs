@@ -1,8 +1,8 @@
 //! Separates the latencies while members write snapshots.
 
 use super::{Results, new_histogram};
-use crate::client::{Connector, Endpoint};
-use crate::scrape::fetch;
+use driftless_client::scrape::fetch;
+use driftless_client::{Connector, Endpoint};
 use hdrhistogram::Histogram;
 use std::cell::RefCell;
 use std::rc::Rc;

@@ -1,12 +1,11 @@
 //! `compact`: removes old revisions.
 
 use super::Connection;
-use super::keys::current_header;
 use crate::failure::Failure;
 use crate::output::{print, print_json};
 use clap::Args;
-use driftless_server::pb;
-use driftless_server::pb::client::KvClient;
+use driftless_api as pb;
+use driftless_api::client::KvClient;
 use serde_json::json;
 
 /// Remove old revisions, which frees their space
@@ -30,7 +29,7 @@ pub(super) async fn compact(arguments: &CompactArguments) -> Result<(), Failure>
     let cluster = arguments.connection.cluster()?;
     let revision = match arguments.revision {
         Some(revision) => revision,
-        None => current_header(&cluster, "compact").await?.revision,
+        None => cluster.current_header("compact").await?.revision,
     };
     let request = pb::CompactionRequest { revision, physical: false };
     cluster

@@ -1,12 +1,14 @@
 //! How the client finds the cluster: options, environment variables, or a cluster on this
 //! machine.
 
-use super::cluster::Endpoint;
 use crate::failure::{Context, Failure};
 use crate::up;
 use clap::Args;
+use driftless_client::Endpoint;
+use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
+use std::time::Duration;
 
 /// The options that select the cluster.
 #[derive(Args)]
@@ -24,6 +26,9 @@ pub(crate) struct Endpoints {
     dir: Option<PathBuf>,
 }
 
+/// How long to wait for a connection to a process on this machine.
+const LOCAL_TIMEOUT: Duration = Duration::from_millis(100);
+
 /// Environment variables with endpoints, in order of precedence.
 const VARIABLES: [&str; 2] = ["DRIFTLESS_ENDPOINTS", "ETCDCTL_ENDPOINTS"];
 
@@ -36,7 +41,8 @@ impl FromStr for EndpointList {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let named = text.split(',').filter(|endpoint| !endpoint.trim().is_empty());
-        let endpoints: Vec<Endpoint> = named.map(str::parse).collect::<Result<_, _>>()?;
+        let endpoints: Result<Vec<Endpoint>, _> = named.map(str::parse).collect();
+        let endpoints = endpoints.map_err(|error| error.to_string())?;
         if endpoints.is_empty() {
             return Err("the list is empty; specify members as HOST:PORT".to_owned());
         }
@@ -88,21 +94,59 @@ impl Endpoints {
                     directory = directory.display()
                 ))
             })?;
-            return Ok(Endpoint::present(ports));
+            return Ok(present(ports));
         }
         // The default directory may be unrelated to this command.
         let ports = up::client_ports(Path::new(up::DIRECTORY)).ok().flatten().unwrap_or_default();
-        let running = Endpoint::listening(&ports);
+        let running = listening(&ports);
         if running.is_empty() {
-            return Ok(Endpoint::present(up::default_client_ports()));
+            return Ok(present(up::default_client_ports()));
         }
         Ok(running)
     }
 }
 
+/// The ports of this machine on which a server listens. If there is none, the first port.
+fn present(ports: impl IntoIterator<Item = u16>) -> Vec<Endpoint> {
+    let ports: Vec<u16> = ports.into_iter().collect();
+    let listening = listening(&ports);
+    if !listening.is_empty() {
+        return listening;
+    }
+    ports.first().map(|port| Endpoint::local(*port)).into_iter().collect()
+}
+
+/// The ports of this machine on which a server listens.
+fn listening(ports: &[u16]) -> Vec<Endpoint> {
+    let is_listening = |port: &&u16| {
+        let address = SocketAddr::from((Ipv4Addr::LOCALHOST, **port));
+        TcpStream::connect_timeout(&address, LOCAL_TIMEOUT).is_ok()
+    };
+    ports.iter().filter(is_listening).map(|port| Endpoint::local(*port)).collect()
+}
+
 #[cfg(test)]
 mod tests {
-    use super::EndpointList;
+    use super::{EndpointList, present};
+    use std::net::TcpListener;
+
+    #[test]
+    fn the_first_reachable_endpoint_is_used() {
+        let serve = || TcpListener::bind("127.0.0.1:0").unwrap();
+        let (gone, here, also_here) = (serve(), serve(), serve());
+        let port = |listener: &TcpListener| listener.local_addr().unwrap().port();
+        let ports = [&gone, &here, &also_here].map(port);
+        drop(gone);
+        let named = |ports: &[u16]| {
+            ports
+                .iter()
+                .map(|port| format!("127.0.0.1:{port}").parse().unwrap())
+                .collect::<Vec<_>>()
+        };
+        assert_eq!(present(ports), named(&ports[1..]));
+        drop((here, also_here));
+        assert_eq!(present(ports), named(&ports[..1]), "the first port is used");
+    }
 
     #[test]
     fn empty_list_elements_are_ignored() {

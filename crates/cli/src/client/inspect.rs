@@ -1,14 +1,14 @@
 //! `status` and `member list`.
 
 use super::Connection;
-use super::cluster::{Cluster, Endpoint, accepts_connections, describe};
-use super::connector::Connector;
 use super::load::Load;
 use crate::failure::Failure;
 use crate::output::{Table, human_bytes, join_lines, print, print_json};
 use clap::Args;
-use driftless_server::pb;
-use driftless_server::pb::client::{ClusterClient, LoadClient, MaintenanceClient};
+use driftless_api as pb;
+use driftless_api::client::{ClusterClient, LoadClient, MaintenanceClient};
+use driftless_client::Connector;
+use driftless_client::{Cluster, Endpoint, accepts_connections, describe};
 use serde_json::{Value, json};
 use std::cell::Cell;
 use std::io::ErrorKind;
@@ -121,7 +121,7 @@ pub(super) async fn member_list(cluster: &Cluster, what: &str) -> Result<Vec<pb:
         .await;
     let mut members = match (answer, from_witness.take()) {
         (Ok(members), _) | (Err(_), Some(members)) => members,
-        (Err(failure), None) => return Err(failure),
+        (Err(error), None) => return Err(error.into()),
     };
     // They are sorted by ID, which is not useful for people.
     members.sort_by(|a, b| a.name.cmp(&b.name).then(a.id.cmp(&b.id)));
@@ -146,7 +146,7 @@ async fn query(
                 endpoint = parsed.to_string();
                 query_endpoint(&parsed, &connector, max_wait).await
             }
-            Err(reason) => Err(reason),
+            Err(error) => Err(error.to_string()),
         };
         if status.is_ok() {
             break;

@@ -1,14 +1,14 @@
 //! `get`, `put` and `del`.
 
 use super::Connection;
-use super::cluster::Cluster;
 use super::leases::parse_lease_id;
 use crate::failure::{Context, Failure};
 use crate::output::{Table, insert_bytes, print, print_bytes, print_json, readable};
 use bytes::Bytes;
 use clap::Args;
-use driftless_server::pb;
-use driftless_server::pb::client::KvClient;
+use driftless_api as pb;
+use driftless_api::client::KvClient;
+use driftless_client::range_end_of_prefix;
 use serde_json::{Map, Value, json};
 use std::io::Read as _;
 
@@ -89,18 +89,6 @@ pub(crate) struct DelArguments {
     prev_kv: bool,
     #[command(flatten)]
     connection: Connection,
-}
-
-/// The header of a linearizable read: the cluster ID and the current revision.
-pub(super) async fn current_header(
-    cluster: &Cluster,
-    what: &str,
-) -> Result<pb::ResponseHeader, Failure> {
-    let request = pb::RangeRequest { key: "\0".into(), count_only: true, ..Default::default() };
-    let answer = cluster.read(what, async |channel| {
-        KvClient::new(channel).range(cluster.request(request.clone())).await
-    });
-    Ok(answer.await?.into_inner().header.unwrap_or_default())
 }
 
 pub(super) async fn get(arguments: &GetArguments) -> Result<(), Failure> {
@@ -240,17 +228,6 @@ pub(super) fn range(key: &str, prefix: bool) -> (Bytes, Bytes) {
             (key, end)
         }
     }
-}
-
-/// The first key after all keys that start with `prefix`. If there is none: `\0`, which means
-/// no end.
-pub(crate) fn range_end_of_prefix(prefix: &[u8]) -> Bytes {
-    let Some(last) = prefix.iter().rposition(|byte| *byte < 0xff) else {
-        return Bytes::from_static(b"\0");
-    };
-    let mut end = prefix[..=last].to_vec();
-    end[last] += 1;
-    end.into()
 }
 
 fn table(kvs: &[pb::KeyValue]) -> Table {

@@ -1,16 +1,14 @@
 //! The `lease` commands.
 
 use super::Connection;
-use super::cluster::Cluster;
 use crate::failure::Failure;
 use crate::output::{print, print_json, readable};
 use clap::{Args, Subcommand};
-use driftless_server::pb;
-use driftless_server::pb::client::LeaseClient;
+use driftless_api as pb;
+use driftless_api::client::LeaseClient;
 use serde_json::{Map, Value, json};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
-use tonic::Status;
 
 /// Grant, renew and revoke leases, which delete their keys when they end
 #[derive(Subcommand)]
@@ -106,43 +104,20 @@ pub(super) async fn run(command: LeaseCommand) -> Result<(), Failure> {
 
 async fn grant(arguments: &GrantArguments) -> Result<(), Failure> {
     let cluster = arguments.connection.cluster()?;
-    let (id, ttl) = grant_lease(&cluster, arguments.ttl).await?;
+    let (id, ttl) = cluster.grant_lease(arguments.ttl).await?;
     if arguments.connection.json {
         return print_json(&json!({ "id": format!("{id:x}"), "ttl": ttl }));
     }
     print(&format!("lease {id:x} ends after {ttl} s, unless it is renewed\n"))
 }
 
-/// Grants a lease. Returns its ID and its TTL, which may be longer.
-pub(super) async fn grant_lease(cluster: &Cluster, ttl: i64) -> Result<(i64, i64), Failure> {
-    let request = pb::LeaseGrantRequest { ttl, id: 0 };
-    let granted = cluster
-        .write("lease grant", async |channel| {
-            LeaseClient::new(channel).lease_grant(cluster.request(request)).await
-        })
-        .await?
-        .into_inner();
-    Ok((granted.id, granted.ttl))
-}
-
 async fn revoke(arguments: &RevokeArguments) -> Result<(), Failure> {
     let id = arguments.id;
-    let revision = revoke_lease(&arguments.connection.cluster()?, id).await?;
+    let revision = arguments.connection.cluster()?.revoke_lease(id).await?;
     if arguments.connection.json {
         return print_json(&json!({ "revision": revision }));
     }
     print(&format!("lease {id:x} has ended, and its keys are deleted at revision {revision}\n"))
-}
-
-/// Ends a lease. Returns the revision at which its keys were deleted.
-pub(super) async fn revoke_lease(cluster: &Cluster, id: i64) -> Result<i64, Failure> {
-    let request = pb::LeaseRevokeRequest { id };
-    let revoked = cluster
-        .write(&format!("lease revoke {id:x}"), async |channel| {
-            LeaseClient::new(channel).lease_revoke(cluster.request(request)).await
-        })
-        .await?;
-    Ok(revoked.into_inner().header.map_or(0, |header| header.revision))
 }
 
 async fn keep_alive(arguments: &KeepAliveArguments) -> Result<(), Failure> {
@@ -151,16 +126,17 @@ async fn keep_alive(arguments: &KeepAliveArguments) -> Result<(), Failure> {
     let mut renewed: Option<(Instant, Duration)> = None;
     loop {
         let sent = Instant::now();
-        let ttl = match renew(&cluster, id).await {
+        let ttl = match cluster.renew_lease(id).await {
             Ok(ttl) => ttl,
             // The cluster may be electing a leader. Until the lease has ended, try again.
-            Err(Failure::Unreachable(_))
-                if renewed.is_some_and(|(since, ttl)| since.elapsed() < ttl) =>
+            Err(error)
+                if error.is_unanswered()
+                    && renewed.is_some_and(|(since, ttl)| since.elapsed() < ttl) =>
             {
                 sleep(Duration::from_millis(200)).await;
                 continue;
             }
-            Err(failure) => return Err(failure),
+            Err(error) => return Err(error.into()),
         };
         if ttl <= 0 {
             return Err(missing(id));
@@ -178,21 +154,6 @@ async fn keep_alive(arguments: &KeepAliveArguments) -> Result<(), Failure> {
         // Like etcd's clients.
         sleep(ttl / 3).await;
     }
-}
-
-/// Renews a lease and returns its TTL; 0 if it does not exist.
-pub(super) async fn renew(cluster: &Cluster, id: i64) -> Result<i64, Failure> {
-    cluster
-        .read(&format!("lease keep-alive {id:x}"), async |channel| {
-            let request = tokio_stream::once(pb::LeaseKeepAliveRequest { id });
-            let mut client = LeaseClient::new(channel);
-            let answer = client.lease_keep_alive(cluster.request(request)).await?;
-            match answer.into_inner().message().await? {
-                Some(response) => Ok(response.ttl),
-                None => Err(Status::unavailable("the stream ended without a response")),
-            }
-        })
-        .await
 }
 
 async fn list(arguments: &ListArguments) -> Result<(), Failure> {

@@ -1,7 +1,7 @@
 //! The heaviest clients and key prefixes, as `status` shows them.
 
 use crate::output::{Table, human_bytes, readable};
-use driftless_server::pb;
+use driftless_api as pb;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 

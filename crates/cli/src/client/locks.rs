@@ -1,15 +1,14 @@
 //! `lock` and `elect`.
 
 use super::Connection;
-use super::cluster::Cluster;
 use super::job::Job;
 use super::keys::kv_json;
-use super::leases::{grant_lease, renew, revoke_lease};
 use crate::failure::{Context as _, Failure};
 use crate::output::{print, print_json, readable};
 use clap::Args;
-use driftless_server::pb;
-use driftless_server::pb::client::{ElectionClient, LockClient};
+use driftless_api as pb;
+use driftless_api::client::{ElectionClient, LockClient};
+use driftless_client::{Cluster, Error, LeaseSession};
 use serde_json::json;
 use std::cell::Cell;
 use std::ffi::OsString;
@@ -19,10 +18,7 @@ use std::process::ExitStatus;
 use std::time::Duration;
 use tokio::process::Command;
 use tokio::signal::unix::{SignalKind, signal};
-use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
-
-/// The pause before a failed renewal is repeated.
-const RETRY_PAUSE: Duration = Duration::from_millis(200);
+use tokio::time::timeout;
 
 /// How long a command may take to stop after the lock is lost.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
@@ -80,67 +76,39 @@ struct SessionArguments {
     connection: Connection,
 }
 
-/// A lease that is renewed as long as [`Self::lost`] runs.
-struct Session {
-    cluster: Cluster,
-    lease: i64,
-    ttl: Duration,
-    /// When the last successful renewal was sent.
-    renewed: Cell<Instant>,
+impl SessionArguments {
+    async fn start(&self) -> Result<LeaseSession, Failure> {
+        Ok(LeaseSession::start(self.connection.cluster()?, self.ttl).await?)
+    }
 }
 
-impl Session {
-    async fn start(arguments: &SessionArguments) -> Result<Self, Failure> {
-        let cluster = arguments.connection.cluster()?;
-        let renewed = Cell::new(Instant::now());
-        let (lease, ttl) = grant_lease(&cluster, arguments.ttl).await?;
-        Ok(Self { cluster, lease, ttl: Duration::from_secs(ttl.unsigned_abs()), renewed })
-    }
-
-    /// Renews the lease. Returns when it has ended, or may have.
-    async fn lost(&self) -> Failure {
-        let ended = || Failure::new("the lease has ended, because it could not be renewed in time");
-        loop {
-            let renewed = self.renewed.get();
-            // Like etcd's clients.
-            sleep_until(renewed + self.ttl / 3).await;
-            let sent = Instant::now();
-            match timeout_at(renewed + self.ttl, renew(&self.cluster, self.lease)).await {
-                Ok(Ok(1..)) => self.renewed.set(sent),
-                Ok(Ok(_)) | Err(_) => return ended(),
-                Ok(Err(Failure::Unreachable(_))) => sleep(RETRY_PAUSE).await,
-                Ok(Err(failure)) => return failure,
+/// Waits for a result, but not longer than the lease exists. Interrupted by a signal, it ends the
+/// lease and returns `None`.
+async fn while_leased<T>(
+    session: &LeaseSession,
+    work: impl Future<Output = Result<T, Error>>,
+) -> Result<Option<T>, Failure> {
+    tokio::select! {
+        result = work => match result {
+            Ok(result) => Ok(Some(result)),
+            Err(error) => {
+                // The lease ends anyway.
+                let _ = session.end().await;
+                Err(error.into())
             }
+        },
+        error = session.keep_alive() => Err(error.into()),
+        interrupted = interrupted() => {
+            interrupted?;
+            session.end().await?;
+            Ok(None)
         }
     }
+}
 
-    /// Ends the lease, and so releases the lock.
-    async fn end(&self) -> Result<(), Failure> {
-        revoke_lease(&self.cluster, self.lease).await.map(drop)
-    }
-
-    /// Waits for a result, but not longer than the lease exists. Interrupted by a signal, it ends the
-    /// lease and returns `None`.
-    async fn run<T>(
-        &self,
-        work: impl Future<Output = Result<T, Failure>>,
-    ) -> Result<Option<T>, Failure> {
-        tokio::select! {
-            result = work => match result {
-                Ok(result) => Ok(Some(result)),
-                Err(failure) => {
-                    // The lease ends anyway.
-                    let _ = self.end().await;
-                    Err(failure)
-                }
-            },
-            failure = self.lost() => Err(failure),
-            interrupted = interrupted() => {
-                interrupted?;
-                self.end().await.map(|()| None)
-            }
-        }
-    }
+/// Keeps the lease until this program is asked to stop.
+async fn hold(session: &LeaseSession) -> Result<(), Failure> {
+    while_leased::<()>(session, std::future::pending()).await.map(drop)
 }
 
 /// Returns when this program is asked to stop.
@@ -154,17 +122,17 @@ async fn interrupted() -> Result<(), Failure> {
 }
 
 pub(super) async fn lock(arguments: &LockArguments) -> Result<(), Failure> {
-    let session = Session::start(&arguments.session).await?;
+    let session = arguments.session.start().await?;
     let connection = &arguments.session.connection;
     // Renewals use the other connection at the same time.
     let cluster = connection.cluster()?;
     let request =
-        pb::LockRequest { name: arguments.name.as_bytes().to_vec().into(), lease: session.lease };
+        pb::LockRequest { name: arguments.name.as_bytes().to_vec().into(), lease: session.lease() };
     let what = format!("lock {}", arguments.name.display());
     let waiting = cluster.wait(&what, async |channel| {
         LockClient::new(channel).lock(cluster.request_without_deadline(request.clone())).await
     });
-    let Some(lock) = Box::pin(session.run(waiting)).await? else { return Ok(()) };
+    let Some(lock) = Box::pin(while_leased(&session, waiting)).await? else { return Ok(()) };
     let pb::LockResponse { key, fencing_token, .. } = lock.into_inner();
     if let Some((program, options)) = arguments.command.split_first() {
         let mut command = Command::new(program);
@@ -177,21 +145,21 @@ pub(super) async fn lock(arguments: &LockArguments) -> Result<(), Failure> {
             Err(failure) => Err(failure),
         };
         let released = session.end().await;
-        return exit(status?).and(released);
+        return exit(status?).and(released.map_err(Failure::from));
     }
     if connection.json {
         print_json(&json!({ "key": readable(&key), "fencing_token": fencing_token }))?;
     } else {
         print(&format!("{}\n", readable(&key)))?;
     }
-    session.run(std::future::pending::<Result<(), Failure>>()).await.map(drop)
+    hold(&session).await
 }
 
 /// Waits for a command. If the lock is lost, the command is stopped.
-async fn run_job(mut job: Job, session: &Session) -> Result<ExitStatus, Failure> {
+async fn run_job(mut job: Job, session: &LeaseSession) -> Result<ExitStatus, Failure> {
     let mut interrupt = signal(SignalKind::interrupt()).context("cannot handle signals")?;
     let mut termination = signal(SignalKind::terminate()).context("cannot handle signals")?;
-    let lost = session.lost();
+    let lost = session.keep_alive();
     tokio::pin!(lost);
     loop {
         tokio::select! {
@@ -201,7 +169,7 @@ async fn run_job(mut job: Job, session: &Session) -> Result<ExitStatus, Failure>
                 if timeout(STOP_TIMEOUT, job.wait()).await.is_err() {
                     job.kill().await;
                 }
-                return Err(failure);
+                return Err(failure.into());
             }
             // The terminal sends it to the command too.
             _ = interrupt.recv() => {}
@@ -223,23 +191,23 @@ pub(super) async fn elect(arguments: &ElectArguments) -> Result<(), Failure> {
     let Some(value) = &arguments.value else {
         return listen(&connection.cluster()?, &what, name, connection.json).await;
     };
-    let session = Session::start(&arguments.session).await?;
+    let session = arguments.session.start().await?;
     // Renewals use the other connection at the same time.
     let cluster = connection.cluster()?;
     let value = value.as_bytes().to_vec().into();
-    let request = pb::CampaignRequest { name, lease: session.lease, value };
+    let request = pb::CampaignRequest { name, lease: session.lease(), value };
     let waiting = cluster.wait(&what, async |channel| {
         let request = cluster.request_without_deadline(request.clone());
         ElectionClient::new(channel).campaign(request).await
     });
-    let Some(elected) = Box::pin(session.run(waiting)).await? else { return Ok(()) };
+    let Some(elected) = Box::pin(while_leased(&session, waiting)).await? else { return Ok(()) };
     let leader = elected.into_inner().leader.unwrap_or_default();
     if connection.json {
         print_json(&json!({ "key": readable(&leader.key), "fencing_token": leader.rev }))?;
     } else {
         print(&format!("{}\n{}\n", readable(&leader.key), readable(&request.value)))?;
     }
-    session.run(std::future::pending::<Result<(), Failure>>()).await.map(drop)
+    hold(&session).await
 }
 
 /// Prints each leader until the program is stopped.

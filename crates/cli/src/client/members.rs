@@ -1,14 +1,14 @@
 //! The `member` commands and `move-leader`.
 
 use super::Connection;
-use super::cluster::{Cluster, Endpoint};
 use super::inspect::{MembersArguments, member_json, member_list, members};
 use crate::failure::Failure;
 use crate::output::{print, print_json};
 use clap::{Args, Subcommand};
-use driftless_server::escape_controls;
-use driftless_server::pb;
-use driftless_server::pb::client::{ClusterClient, MaintenanceClient};
+use driftless_api as pb;
+use driftless_api::client::{ClusterClient, MaintenanceClient};
+use driftless_api::escape::escape_controls;
+use driftless_client::{Cluster, Endpoint};
 use serde_json::{Value, json};
 use tonic::Response;
 
@@ -353,7 +353,7 @@ fn all_json(members: &[pb::Member]) -> Vec<Value> {
 #[cfg(test)]
 mod tests {
     use super::{find_in, initial_cluster};
-    use driftless_server::pb::Member;
+    use driftless_api::Member;
 
     fn member(id: u64, name: &str) -> Member {
         let peer_urls = vec![format!("http://h:{id}")];

@@ -1,9 +1,6 @@
 //! The client commands: `get`, `put`, `del`, `watch`, `lock`, `status`, `member` and others.
 
-mod backup;
-mod cluster;
 mod compact;
-mod connector;
 mod endpoints;
 mod follow;
 mod inspect;
@@ -14,22 +11,16 @@ mod load;
 mod locks;
 mod login;
 mod members;
-mod revisions;
-mod session;
-mod snapshot;
+mod tls;
 mod users;
 mod watch;
 
-pub(crate) use backup::RunArguments as BackupRunArguments;
-pub(crate) use cluster::{Endpoint, accepts_connections, connect, describe, root_cause};
-pub(crate) use connector::{Connector, TlsArguments};
 pub(crate) use endpoints::Endpoints;
-pub(crate) use keys::range_end_of_prefix;
-pub(crate) use snapshot::SaveArguments;
+pub(crate) use tls::TlsArguments;
 
 use crate::failure::{Context, Failure};
 use clap::{Args, Subcommand};
-use cluster::Cluster;
+use driftless_client::Cluster;
 use std::time::Duration;
 
 /// The client commands.
@@ -60,7 +51,7 @@ pub(crate) enum ClientCommand {
 
 /// Options for connecting to the cluster and for the output.
 #[derive(Args)]
-struct Connection {
+pub(crate) struct Connection {
     #[command(flatten)]
     endpoints: Endpoints,
 
@@ -82,12 +73,12 @@ struct Connection {
 
     /// Print JSON, one object per line
     #[arg(long, help_heading = "Output")]
-    json: bool,
+    pub(crate) json: bool,
 }
 
 impl Connection {
-    fn cluster(&self) -> Result<Cluster, Failure> {
-        let connector = self.tls.connector()?.with_credentials(self.login.credentials()?);
+    pub(crate) fn cluster(&self) -> Result<Cluster, Failure> {
+        let connector = self.login.apply(self.tls.connector()?)?;
         Ok(Cluster::new(self.endpoints.find()?, connector, self.timeout))
     }
 }
@@ -104,17 +95,7 @@ pub(crate) fn seconds(text: &str) -> Result<Duration, String> {
     }
 }
 
-/// Runs `driftless snapshot save`.
-pub(crate) fn save_snapshot(arguments: &SaveArguments) -> Result<(), Failure> {
-    runtime()?.block_on(snapshot::save(arguments))
-}
-
-/// Runs `driftless backup run`.
-pub(crate) fn run_backup(arguments: &BackupRunArguments) -> Result<(), Failure> {
-    runtime()?.block_on(backup::run(arguments))
-}
-
-fn runtime() -> Result<tokio::runtime::Runtime, Failure> {
+pub(crate) fn runtime() -> Result<tokio::runtime::Runtime, Failure> {
     tokio::runtime::Builder::new_current_thread().enable_all().build().context("cannot start")
 }
 
@@ -127,7 +108,7 @@ pub(crate) fn run(command: ClientCommand) -> Result<(), Failure> {
             ClientCommand::Del(arguments) => keys::del(&arguments).await,
             ClientCommand::Compact(arguments) => compact::compact(&arguments).await,
             ClientCommand::Watch(arguments) => watch::watch(&arguments).await,
-            ClientCommand::Follow(arguments) => Box::pin(follow::follow(&arguments)).await,
+            ClientCommand::Follow(arguments) => follow::follow(&arguments).await,
             ClientCommand::Lease(command) => leases::run(command).await,
             ClientCommand::Lock(arguments) => Box::pin(locks::lock(&arguments)).await,
             ClientCommand::Elect(arguments) => Box::pin(locks::elect(&arguments)).await,

@@ -1,16 +1,16 @@
 //! The `auth`, `user` and `role` commands. Names and options are those of `etcdctl`.
 
 use super::Connection;
-use super::cluster::Cluster;
 use super::keys::range;
 use super::login::read_password;
 use crate::failure::Failure;
 use crate::output::{insert_bytes, join_lines, print, print_json, readable};
 use bytes::Bytes;
 use clap::{Args, Subcommand, ValueEnum};
-use driftless_server::escape_controls;
-use driftless_server::pb;
-use driftless_server::pb::client::{AuthClient, ClientChannel};
+use driftless_api as pb;
+use driftless_api::client::{AuthClient, ClientChannel};
+use driftless_api::escape::escape_controls;
+use driftless_client::Cluster;
 use serde_json::{Map, Value, json};
 use tonic::{Response, Status};
 

@@ -2,11 +2,11 @@
 
 use super::Connection;
 use super::keys::{kv_json, range};
-use super::revisions::{Revisions, RevisionsError};
 use crate::failure::Failure;
 use crate::output::{print, print_json, readable};
 use clap::Args;
-use driftless_server::pb;
+use driftless_api as pb;
+use driftless_client::{Revisions, RevisionsError};
 use serde_json::{Map, Value};
 use std::fmt::Write as _;
 
@@ -55,7 +55,7 @@ pub(super) async fn watch(arguments: &WatchArguments) -> Result<(), Failure> {
             RevisionsError::Compacted { oldest } => Failure::new(format!(
                 "{what}: the revisions before {oldest} were compacted\nUse --rev {oldest} or later."
             )),
-            RevisionsError::Failed(failure) => failure,
+            RevisionsError::Failed(error) => error.into(),
         })?;
         for event in &revision.events {
             if let Some(kv) = &event.kv {

@@ -4,8 +4,8 @@
 use crate::failure::Failure;
 use crate::output::{print, print_json};
 use clap::Args;
-use driftless_server::RestoreTarget;
-use driftless_server::backup::{Backup, BackupError, LoadOptions, NewCluster};
+use driftless_backup::RestoreTarget;
+use driftless_backup::{Backup, BackupError, LoadOptions, NewCluster};
 use serde_json::json;
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
@@ -133,7 +133,7 @@ impl MemberArguments {
         self.data_dir.clone().unwrap_or_else(|| format!("{name}.etcd").into())
     }
 
-    /// To be called as early as possible: if the command is killed afterwards, no member founds an
+    /// To be called as early as possible: if the command is killed afterwards, no member bootstraps an
     /// empty cluster in the directory.
     fn reserve(&self, name: &str) -> Result<RestoreTarget, Failure> {
         RestoreTarget::reserve(&self.directory(name)).map_err(|it| Failure::new(it.to_string()))
@@ -153,7 +153,7 @@ impl MemberArguments {
         let (last_entry, last_term) = (backup.last_entry, backup.last_term);
         let users = backup.user_count();
         let is_authentication_enabled = backup.is_authentication_enabled();
-        let (id, checksum) = backup.create_member_in(name, cluster, target).map_err(failure)?;
+        let (id, checksum) = backup.create_member_in(name, cluster, target)?;
         let cluster_id = cluster.id();
         if self.json {
             return print_json(&json!({
@@ -204,9 +204,9 @@ impl RestoreOptions {
         load: impl FnOnce(u64, &Path) -> Result<Backup, BackupError>,
     ) -> Result<(), Failure> {
         // Before the backup is read, which may take long.
-        let cluster = self.member.cluster(&self.name).map_err(failure)?;
+        let cluster = self.member.cluster(&self.name)?;
         let target = self.member.reserve(&self.name)?;
-        let backup = load(self.bump_revision, target.directory()).map_err(failure)?;
+        let backup = load(self.bump_revision, target.directory())?;
         self.member.create(backup, &self.name, &cluster, target)
     }
 }
@@ -234,12 +234,11 @@ pub(crate) fn import(arguments: &ImportArguments) -> Result<(), Failure> {
     let target = target.transpose()?;
     let values_directory = target.as_ref().map_or(Path::new("."), RestoreTarget::directory);
     let backup = if source.is_dir() {
-        Backup::of_data_directory_in(source, &options, values_directory)
+        Backup::of_data_directory_in(source, &options, values_directory)?
     } else {
-        Backup::of_snapshot_in(source, &options, values_directory)
+        Backup::of_snapshot_in(source, &options, values_directory)?
     };
-    let backup = backup.map_err(failure)?;
-    let known = NewCluster::of_backup(&backup, *cluster_id).map_err(failure)?;
+    let known = NewCluster::of_backup(&backup, *cluster_id)?;
     let name = match (name, known.names().as_slice()) {
         (Some(name), _) => name.clone(),
         (None, [only]) => only.clone(),
@@ -257,8 +256,7 @@ pub(crate) fn import(arguments: &ImportArguments) -> Result<(), Failure> {
         }
     };
     let cluster = if member.initial_cluster.is_some() {
-        let cluster = member.cluster(&name).and_then(|cluster| cluster.with_kinds_of(&backup));
-        let cluster = cluster.map_err(failure)?;
+        let cluster = member.cluster(&name)?.with_kinds_of(&backup)?;
         match backup.cluster_id.or(*cluster_id) {
             Some(id) => cluster.with_id(id),
             None => cluster,
@@ -268,9 +266,4 @@ pub(crate) fn import(arguments: &ImportArguments) -> Result<(), Failure> {
     };
     let target = target.map_or_else(|| member.reserve(&name), Ok)?;
     member.create(backup, &name, &cluster, target)
-}
-
-#[expect(clippy::needless_pass_by_value, reason = "for `map_err`")]
-fn failure(error: BackupError) -> Failure {
-    Failure::new(error.to_string())
 }

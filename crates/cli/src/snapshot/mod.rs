@@ -1,11 +1,11 @@
 //! `driftless snapshot` and `driftless import`: backups in etcd's format.
 
 mod create;
+mod save;
 mod status;
 
 pub(crate) use create::{ImportArguments, RestoreOptions, import};
 
-use crate::client::{self, SaveArguments};
 use crate::failure::Failure;
 use clap::Subcommand;
 
@@ -20,7 +20,7 @@ Examples:
   driftless snapshot status backup.db
   driftless snapshot restore backup.db --data-dir ./restored")]
 pub(crate) enum SnapshotCommand {
-    Save(SaveArguments),
+    Save(save::SaveArguments),
     Status(status::StatusArguments),
     Restore(create::RestoreArguments),
 }
@@ -28,7 +28,7 @@ pub(crate) enum SnapshotCommand {
 /// Runs it.
 pub(crate) fn run(command: SnapshotCommand) -> Result<(), Failure> {
     match command {
-        SnapshotCommand::Save(arguments) => client::save_snapshot(&arguments),
+        SnapshotCommand::Save(arguments) => save::run(&arguments),
         SnapshotCommand::Status(arguments) => status::run(&arguments),
         SnapshotCommand::Restore(arguments) => create::restore(&arguments),
     }

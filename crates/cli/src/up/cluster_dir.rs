@@ -2,7 +2,7 @@
 
 use super::arguments::UpArguments;
 use crate::failure::{Context, Failure};
-use crate::process::{Member, is_free};
+use driftless_torture::process::{LocalMember, is_free};
 use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 /// A locked directory, and the cluster in it.
 pub(crate) struct ClusterDir {
     pub(crate) directory: PathBuf,
-    pub(crate) members: Vec<Member>,
+    pub(crate) members: Vec<LocalMember>,
     pub(crate) token: String,
     settings: Settings,
     /// Held as long as this value exists.
@@ -224,7 +224,7 @@ pub(crate) fn client_ports(directory: &Path) -> Result<Option<Vec<u16>>, Failure
 }
 
 /// The members with their ports.
-fn members(cluster: &Settings) -> Result<Vec<Member>, Failure> {
+fn members(cluster: &Settings) -> Result<Vec<LocalMember>, Failure> {
     let port = |first: u16, number: u16, flag: &str| {
         let step = cluster.step.map_or_else(|| default_step(number), |step| (number - 1) * step);
         first.checked_add(step).ok_or_else(|| {
@@ -238,7 +238,7 @@ fn members(cluster: &Settings) -> Result<Vec<Member>, Failure> {
     };
     (1..=cluster.nodes)
         .map(|number| {
-            Ok(Member {
+            Ok(LocalMember {
                 name: format!("n{number}"),
                 client_port: port(cluster.client_port, number, "--client-port")?,
                 peer_port: port(cluster.peer_port, number, "--peer-port")?,
@@ -247,7 +247,7 @@ fn members(cluster: &Settings) -> Result<Vec<Member>, Failure> {
         .collect()
 }
 
-fn check_ports(members: &[Member]) -> Result<(), Failure> {
+fn check_ports(members: &[LocalMember]) -> Result<(), Failure> {
     let mut taken: Vec<u16> = Vec::new();
     for member in members {
         let uses = [

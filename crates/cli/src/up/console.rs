@@ -5,7 +5,7 @@ use super::leadership::{LeaderChange, Leadership};
 use super::recovery::Recovery;
 use crate::failure::Failure;
 use crate::output::{Table, print};
-use crate::process::Launcher;
+use driftless_torture::process::Launcher;
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::time::{SystemTime, UNIX_EPOCH};

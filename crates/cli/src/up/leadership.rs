@@ -1,9 +1,9 @@
 //! Determines the leader from the members' answers.
 
 use super::event::{KnownLeader, MemberEvent};
-use crate::process::{Member, ParentLogin};
-use driftless_server::pb;
-use driftless_server::pb::client::MaintenanceClient;
+use driftless_api as pb;
+use driftless_api::client::MaintenanceClient;
+use driftless_torture::process::{LocalMember, ParentLogin};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -15,7 +15,7 @@ const POLL_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Asks a member for its state repeatedly.
 pub(crate) async fn poll(
-    member: Member,
+    member: LocalMember,
     at: usize,
     login: ParentLogin,
     events: mpsc::Sender<MemberEvent>,

@@ -10,9 +10,9 @@ mod recovery;
 mod supervise;
 
 use crate::failure::{Context, Failure};
-use crate::process::{Launcher, ParentLogin, STOP_TIMEOUT};
 pub(crate) use arguments::UpArguments;
 pub(crate) use cluster_dir::{DIRECTORY, client_ports, default_client_ports};
+use driftless_torture::process::{Launcher, ParentLogin, STOP_TIMEOUT};
 
 use cluster_dir::ClusterDir;
 use console::{Console, print_event};

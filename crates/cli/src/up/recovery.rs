@@ -5,11 +5,12 @@
 //! replacement does not vote before the leader has re-admitted it, because it does not know
 //! what its predecessor promised.
 
-use crate::client::accepts_connections;
 use crate::failure::{Context, Failure};
-use crate::process::{Launcher, Member};
-use driftless_server::pb::client::{ClientChannel, ClusterClient, MaintenanceClient};
-use driftless_server::{RealDisk, pb};
+use driftless_api as pb;
+use driftless_api::client::{ClientChannel, ClusterClient, MaintenanceClient};
+use driftless_client::accepts_connections;
+use driftless_server::RealDisk;
+use driftless_torture::process::{Launcher, LocalMember};
 use std::convert::Infallible;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
@@ -125,13 +126,13 @@ const IMPOSSIBLE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Whether this is the member that was started here. `up` may have been given other ports
 /// since its peer URL was replicated, but each member publishes its client URL when it starts.
-fn is_same_member(member: &pb::Member, local: &Member) -> bool {
+fn is_same_member(member: &pb::Member, local: &LocalMember) -> bool {
     member.peer_urls.contains(&local.peer_url()) || member.client_urls.contains(&local.client_url())
 }
 
 /// Whether a member that does not run, and cannot have published a new address, may still
 /// belong to the cluster.
-fn may_be_member(local: &Member, members: &[pb::Member]) -> bool {
+fn may_be_member(local: &LocalMember, members: &[pb::Member]) -> bool {
     members.iter().any(|member| member.name == local.name || is_same_member(member, local))
 }
 
@@ -202,7 +203,7 @@ async fn ensure_local_leader(launcher: &Launcher, at: usize, members: &[pb::Memb
 
 /// A connection with the rights of the parent process, unless the member was started elsewhere.
 async fn connect(launcher: &Launcher, endpoint: &str) -> Option<ClientChannel> {
-    let channel = crate::client::connect(&endpoint.parse().ok()?, CALL_TIMEOUT).await;
+    let channel = driftless_client::connect(&endpoint.parse().ok()?, CALL_TIMEOUT).await;
     Some(launcher.login.on(channel.ok()?))
 }
 
@@ -234,7 +235,7 @@ pub(crate) async fn reached(target: Recovery, launcher: &Launcher, at: usize) {
     }
 }
 
-async fn wait_for_member(target: Recovery, launcher: &Launcher, member: &Member) {
+async fn wait_for_member(target: Recovery, launcher: &Launcher, member: &LocalMember) {
     // The first reply may be older than the readmission. The second one is not.
     let mut seen = 0;
     while seen < 2 {
@@ -266,7 +267,7 @@ async fn leader_known_by(launcher: &Launcher, endpoint: &str) -> Option<u64> {
 }
 
 /// Whether a member votes and has all committed entries.
-async fn votes(launcher: &Launcher, member: &Member) -> bool {
+async fn votes(launcher: &Launcher, member: &LocalMember) -> bool {
     let members = members_known_by(launcher, &member.endpoint()).await.unwrap_or_default();
     let itself = members.iter().find(|present| is_same_member(present, member));
     itself.is_some_and(|itself| itself.role() == pb::MemberRole::Voter)
@@ -296,12 +297,12 @@ async fn members_known_by(launcher: &Launcher, endpoint: &str) -> Option<Vec<pb:
 #[cfg(test)]
 mod tests {
     use super::{is_same_member, may_be_member};
-    use crate::process::Member;
-    use driftless_server::pb;
+    use driftless_api as pb;
+    use driftless_torture::process::LocalMember;
 
     #[test]
     fn a_member_with_changed_ports_is_not_considered_removed() {
-        let local = Member { name: "n1".to_owned(), client_port: 1, peer_port: 2 };
+        let local = LocalMember { name: "n1".to_owned(), client_port: 1, peer_port: 2 };
         let member = |name: &str, client_port: u16, peer_port: u16| pb::Member {
             name: name.to_owned(),
             client_urls: vec![format!("http://127.0.0.1:{client_port}")],

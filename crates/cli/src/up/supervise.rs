@@ -5,11 +5,10 @@ use super::placeholder_dir::PlaceholderDir;
 use super::recovery::{
     self, Admission, Recovery, RecoverySlot, data_id, has_data, rename_damaged_dir,
 };
-use crate::failure::Failure;
-use crate::process::{Launcher, Process, describe_end};
 use driftless_server::DATA_LOST;
 use driftless_server::RealDisk;
 use driftless_sim::node::StartMode;
+use driftless_torture::process::{Launcher, Process, describe_end};
 use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
 use std::sync::Arc;
@@ -48,7 +47,7 @@ pub(crate) struct SupervisedMember {
 /// Why a process ended.
 enum ProcessEnd {
     /// It ended or was killed by another program.
-    Exited(Result<ExitStatus, Failure>),
+    Exited(Result<ExitStatus, driftless_torture::Error>),
     /// It was killed because its data is lost and it is being replaced.
     Replaced,
     /// It was stopped because it was removed from the cluster.
@@ -84,8 +83,8 @@ pub(crate) async fn supervise(mut supervised: SupervisedMember) {
         };
         let mut process = match supervised.launcher.start_as(start_mode, supervised.member()) {
             Ok(process) => process,
-            Err(failure) => {
-                supervised.report(MemberEvent::StartFailed(failure)).await;
+            Err(error) => {
+                supervised.report(MemberEvent::StartFailed(error.into())).await;
                 return;
             }
         };
@@ -111,7 +110,7 @@ pub(crate) async fn supervise(mut supervised: SupervisedMember) {
         }
         // If it was killed, its log does not explain that.
         let has_exit_code = end.as_ref().is_ok_and(|end| end.code().is_some());
-        let reason = end.map_or_else(|failure| format!("{failure:?}"), describe_end);
+        let reason = end.map_or_else(|error| error.to_string(), describe_end);
         let is_startup_failure = has_exit_code && started.elapsed() < START;
         startup_failures = if is_startup_failure { startup_failures + 1 } else { 0 };
         let last_lines =
@@ -127,7 +126,7 @@ pub(crate) async fn supervise(mut supervised: SupervisedMember) {
 }
 
 impl SupervisedMember {
-    fn member(&self) -> &crate::process::Member {
+    fn member(&self) -> &driftless_torture::process::LocalMember {
         &self.launcher.members[self.at]
     }
 

@@ -4,8 +4,8 @@ use crate::common::cluster::Cluster;
 use crate::common::{
     DRIFTLESS, LoggedProcess, command, driftless, eventually, failed, signal, succeeded,
 };
+use driftless_backup::continuous::BackupDirectory;
 use driftless_kv::RangeRequest;
-use driftless_server::backup::continuous::BackupDirectory;
 use driftless_server::pb;
 use driftless_server::pb::client::{KvClient, LeaseClient, MaintenanceClient};
 use driftless_server::pb::request_op::Request;

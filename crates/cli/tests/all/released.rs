@@ -9,8 +9,8 @@ use crate::common::{
 };
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use driftless_server::backup::NewCluster;
-use driftless_server::backup::continuous::BackupDirectory;
+use driftless_backup::NewCluster;
+use driftless_backup::continuous::BackupDirectory;
 use rustix::process::Signal;
 use serde_json::Value;
 use std::fs::File;

@@ -3,11 +3,11 @@
 //! Threads that serve clients only add records to a list. A thread of its own writes them, so a slow
 //! disk delays no call. If the list is full, records are dropped and counted.
 
-use crate::escape::escape_controls;
 use crate::grpc::Method;
 use crate::logger::timestamp;
 use crate::metrics::client::Client;
 use crate::status::Code;
+use driftless_api::escape::escape_controls;
 use driftless_kv::auth::Caller;
 use parking_lot::Mutex;
 use serde_json::{Map, Value};

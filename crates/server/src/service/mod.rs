@@ -21,7 +21,6 @@ mod tokens;
 mod watch;
 
 pub use crate::version::{ETCD_CLUSTER_VERSION, ETCD_VERSION};
-pub(crate) use auth::command_without_password;
 pub(crate) use call::off_thread;
 pub use call::{Call, Requests, Responses};
 pub use connection::Services;

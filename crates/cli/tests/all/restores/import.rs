@@ -5,7 +5,7 @@ use super::model::{Model, Operation, State};
 use super::source::{delete, grant_root, put};
 use super::{damage, for_seeds};
 use base64::Engine as _;
-use driftless_server::backup::{Backup, BackupError, LoadOptions};
+use driftless_backup::{Backup, BackupError, LoadOptions};
 use driftless_server::etcd_files::bbolt::{Entry, Planner, Writer};
 use driftless_server::etcd_files::schema::{
     self, KeyValue, Lease, Member, Meta, RawAuth, RevisionKey,

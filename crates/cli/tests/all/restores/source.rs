@@ -4,7 +4,7 @@ use super::model::{Model, Operation};
 use crate::common::cluster::Cluster;
 use crate::common::network::Network;
 use crate::common::{Client, DRIFTLESS, LoggedProcess, command, eventually, failed, succeeded};
-use driftless_server::backup::{Backup, LoadOptions};
+use driftless_backup::{Backup, LoadOptions};
 use driftless_server::pb;
 use driftless_server::pb::client::{AuthClient, ClientChannel, KvClient, LeaseClient, Login};
 use fastrand::Rng;

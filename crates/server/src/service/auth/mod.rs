@@ -322,10 +322,7 @@ fn check_name(name: &str) -> Result<(), Status> {
 }
 
 /// The command for a call that changes users or roles, if the call contains no password.
-pub(crate) fn command_without_password(
-    method: Method,
-    message: Bytes,
-) -> Result<AuthCommand, Status> {
+fn command_without_password(method: Method, message: Bytes) -> Result<AuthCommand, Status> {
     Ok(match method {
         Method::AuthDisable => AuthCommand::Disable,
         Method::UserDelete => {

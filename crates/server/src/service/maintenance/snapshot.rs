@@ -5,14 +5,14 @@
 
 use super::Maintenance;
 use crate::backend::Backend;
-use crate::backup::{ClusterData, SnapshotPlan};
 use crate::grpc::encode;
 use crate::service::call::{Call, Requests, Responses, off_thread, only_request};
 use crate::service::tokens::new_token_key;
-use crate::status::Status;
+use crate::status::{Code, Status};
 use crate::version::ETCD_CLUSTER_VERSION;
 use bytes::Bytes;
 use driftless_api as pb;
+use driftless_backup::snapshot_stream::{ClusterData, SnapshotPlan, StreamError};
 use driftless_kv::Reader;
 use std::ops::ControlFlow;
 
@@ -83,5 +83,15 @@ impl<B: Backend> Maintenance<B> {
                 }
             }
         }
+    }
+}
+
+impl From<StreamError> for Status {
+    fn from(error: StreamError) -> Self {
+        let (code, text) = match error {
+            StreamError::Replaced(error) => (Code::Unavailable, error.to_string()),
+            StreamError::Write(error) => (Code::Internal, error.to_string()),
+        };
+        Self::with(code, format!("driftless: the snapshot was not completed: {text}"))
     }
 }

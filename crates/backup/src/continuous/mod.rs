@@ -1,0 +1,35 @@
+//! Continuous backups: snapshots, and a log of all revisions since the first of them.
+//!
+//! `recorder.rs` decides what is written, and [`LogAppender`] writes the log. [`BackupDirectory`]
+//! finds the moments that can be restored, and loads one (`replay.rs`): the last snapshot before it,
+//! and the revisions after that.
+
+mod appender;
+mod digest;
+mod directory;
+mod frame;
+mod log;
+mod notes;
+mod recorder;
+mod replay;
+#[cfg(test)]
+mod tests;
+mod verify;
+
+pub use crate::error::LogError;
+pub use appender::LogAppender;
+pub use directory::{BackupDirectory, Moment, MomentError, Span};
+pub use log::{LeaseTtl, LogHeader, LogReader, LogRecord, LogWriter};
+#[doc(hidden)]
+pub use {
+    notes::UsersVersion,
+    recorder::{Check, Recorder, Start},
+};
+
+use std::time::{SystemTime, UNIX_EPOCH};
+
+/// The time of day in milliseconds since 1970.
+pub fn now_ms() -> i64 {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    i64::try_from(now.as_millis()).unwrap_or(i64::MAX)
+}

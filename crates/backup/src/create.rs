@@ -1,0 +1,184 @@
+//! Creates the data directories of a new cluster from a backup.
+
+use crate::{Backup, BackupError, auth};
+use driftless::NodeId;
+use driftless::machine::{AppliedPosition, Batch, StateMachine as _};
+use driftless::raft::Membership;
+use driftless_etcd_files::schema::Member;
+use driftless_kv::{Command, MemberAttributes, MemberIntent, Store};
+use driftless_member::data_dir::RestoreTarget;
+use driftless_member::{ConfigError, InitialCluster, InitialMember, Url};
+use std::collections::BTreeMap;
+use std::path::Path;
+
+/// The members of a new cluster.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NewCluster {
+    initial: InitialCluster,
+    /// The members that are no voters with data, by their IDs.
+    kinds: BTreeMap<u64, MemberKind>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum MemberKind {
+    Learner,
+    /// A learner that is promoted as soon as it has caught up.
+    FutureVoter,
+    Witness,
+}
+
+impl NewCluster {
+    /// The cluster that these options of etcd describe. It must contain the member `name`, with its
+    /// advertised URLs.
+    pub fn from_options(
+        name: &str,
+        initial_cluster: &str,
+        token: &str,
+        advertised: Option<&str>,
+    ) -> Result<Self, BackupError> {
+        let initial = InitialCluster::for_member(name, initial_cluster, token, advertised)?;
+        Ok(Self { initial, kinds: BTreeMap::new() })
+    }
+
+    /// The cluster of the backup, with its IDs and the kinds of its members. `cluster_id` is used if the
+    /// backup does not contain it. If that is `None` too, the cluster ID is that of a cluster whose
+    /// members never changed.
+    pub fn of_backup(backup: &Backup, cluster_id: Option<u64>) -> Result<Self, BackupError> {
+        let member = |member: &Member| -> Result<InitialMember, BackupError> {
+            let urls = member.peer_urls.iter().map(|url| Url::parse("initial-cluster", url));
+            let peer_urls = urls.collect::<Result<_, _>>()?;
+            Ok(InitialMember { id: member.id, name: member.name.clone(), peer_urls })
+        };
+        let members = backup.members.iter().map(member).collect::<Result<_, _>>()?;
+        let mut cluster = InitialCluster::of_members(members);
+        if let Some(id) = backup.cluster_id.or(cluster_id) {
+            cluster.id = id;
+        }
+        let kind = |member: &Member| Some((member.id, backup.kind_of(member)?));
+        Ok(Self { initial: cluster, kinds: backup.members.iter().filter_map(kind).collect() })
+    }
+
+    /// The same members, each of the kind that the member with its name has in the backup.
+    #[doc(hidden)]
+    pub fn with_kinds_of(mut self, backup: &Backup) -> Result<Self, BackupError> {
+        let kind = |old: &Member| Some((self.initial.member(&old.name)?.id, backup.kind_of(old)?));
+        self.kinds = backup.members.iter().filter_map(kind).collect();
+        if self.kinds.len() == self.initial.members.len() {
+            let text = "--initial-cluster contains only learners and witnesses: add a voter";
+            return Err(ConfigError::Contradiction(text.to_owned()).into());
+        }
+        Ok(self)
+    }
+
+    /// The same members with another cluster ID.
+    #[must_use]
+    pub fn with_id(mut self, cluster_id: u64) -> Self {
+        self.initial.id = cluster_id;
+        self
+    }
+
+    /// The cluster ID.
+    pub fn id(&self) -> u64 {
+        self.initial.id
+    }
+
+    /// The names of the members.
+    pub fn names(&self) -> Vec<String> {
+        self.initial.members.iter().map(|member| member.name.clone()).collect()
+    }
+
+    fn membership(&self) -> Membership {
+        let mut membership = Membership::default();
+        for member in &self.initial.members {
+            let (id, kind) = (NodeId(member.id), self.kinds.get(&member.id));
+            if kind == Some(&MemberKind::Witness) {
+                membership.witnesses.insert(id);
+            }
+            match kind {
+                Some(MemberKind::Learner | MemberKind::FutureVoter) => {
+                    membership.learners.insert(id)
+                }
+                Some(MemberKind::Witness) | None => membership.voters.insert(id),
+            };
+        }
+        membership
+    }
+}
+
+impl Backup {
+    /// Creates the data directory of the member `name`, which starts with the content of this backup.
+    /// All members need the same backup and the same cluster. Returns the member ID.
+    pub fn create_member(
+        self,
+        name: &str,
+        cluster: &NewCluster,
+        directory: &Path,
+    ) -> Result<u64, BackupError> {
+        let target = RestoreTarget::reserve(directory).map_err(BackupError::Create)?;
+        self.create_member_in(name, cluster, target).map(|(id, _)| id)
+    }
+
+    /// The same in a directory that was reserved before the backup was read. Also returns the checksum
+    /// of the state, which all members need.
+    #[doc(hidden)]
+    pub fn create_member_in(
+        mut self,
+        name: &str,
+        cluster: &NewCluster,
+        mut target: RestoreTarget,
+    ) -> Result<(u64, u64), BackupError> {
+        let InitialCluster { members, id: cluster_id } = &cluster.initial;
+        let own = cluster.initial.member(name).ok_or_else(|| {
+            let (name, members) = (name.to_owned(), cluster.names());
+            BackupError::NoMember { name, members }
+        })?;
+        self.set_token_key(*cluster_id)?;
+        // A member publishes its client URLs when it has started.
+        let publish = |member: &InitialMember| {
+            let (id, name) = (member.id, member.name.clone().into());
+            Command::Publish(MemberAttributes { id, name, client_urls: Vec::new() }).encode()
+        };
+        let learners = cluster.kinds.iter().filter(|(_, kind)| **kind == MemberKind::Learner);
+        let declared = learners
+            .map(|(id, _)| Command::Declare { id: *id, intent: MemberIntent::Learner }.encode());
+        let commands: Vec<_> = members.iter().map(publish).chain(declared).collect();
+        let through = AppliedPosition { term: 1, index: 1 };
+        self.store.apply(&Batch {
+            through,
+            commands: &commands,
+            sidecar: &|_| bytes::Bytes::new(),
+        });
+        let address = |member: &InitialMember| {
+            let urls: Vec<String> = member.peer_urls.iter().map(Url::to_string).collect();
+            (NodeId(member.id), urls.join(","))
+        };
+        let addresses: BTreeMap<_, _> = members.iter().map(address).collect();
+        let checksum =
+            self.store.reader().hash_all().expect("the latest revision is readable").hash;
+        let (id, membership) = (NodeId(own.id), cluster.membership());
+        let mut store = if membership.is_witness(id) { Store::new() } else { self.store };
+        (target.restoring)
+            .complete((*cluster_id).into(), id, membership, &addresses, &mut store, checksum)
+            .map_err(BackupError::Create)?;
+        Ok((own.id, checksum))
+    }
+
+    /// `None` for a voter with data.
+    fn kind_of(&self, member: &Member) -> Option<MemberKind> {
+        match () {
+            () if member.is_learner => Some(MemberKind::Learner),
+            () if self.witnesses.contains(&member.id) => Some(MemberKind::Witness),
+            () => self.non_voters.contains(&member.id).then_some(MemberKind::FutureVoter),
+        }
+    }
+
+    /// Sets the key with which the members of this cluster sign tokens.
+    pub(crate) fn set_token_key(&mut self, cluster_id: u64) -> Result<(), BackupError> {
+        let table = self.store.reader().auth();
+        if table.is_enabled() {
+            let key = auth::token_key(&table, &self.token_seed, cluster_id);
+            self.store.replace_token_key(key.ok_or(BackupError::NoSecret)?);
+        }
+        Ok(())
+    }
+}

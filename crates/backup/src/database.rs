@@ -1,0 +1,98 @@
+//! [`DatabaseFile`]: a snapshot file or a database of etcd, whose errors name the file.
+
+use crate::{BackupError, auth};
+use driftless_etcd_files::bbolt::Database;
+use driftless_etcd_files::schema::{self, KeyValue, RawAuth, RevisionKey, SchemaError};
+use driftless_etcd_files::snapshot::{Integrity, verify};
+use driftless_kv::auth::AuthTable;
+use driftless_kv::{BuildError, Version};
+use std::fs::File;
+use std::path::{Path, PathBuf};
+
+pub(crate) struct DatabaseFile {
+    path: PathBuf,
+    database: Database<File>,
+}
+
+impl DatabaseFile {
+    /// Opens a snapshot file, and verifies its checksum.
+    pub(crate) fn verified(path: &Path) -> Result<Self, BackupError> {
+        let failed = |error| BackupError::Io { path: path.to_owned(), error };
+        let file = File::open(path).map_err(failed)?;
+        match verify(&file).map_err(failed)? {
+            Integrity::Verified => Self::of_file(path, file),
+            Integrity::Damaged => Err(BackupError::Damaged(path.to_owned())),
+            Integrity::NoChecksum => Err(BackupError::NoChecksum(path.to_owned())),
+        }
+    }
+
+    /// Opens a file without reading all of it.
+    pub(crate) fn unverified(path: &Path) -> Result<Self, BackupError> {
+        let failed = |error| BackupError::Io { path: path.to_owned(), error };
+        Self::of_file(path, File::open(path).map_err(failed)?)
+    }
+
+    pub(crate) fn of_file(path: &Path, file: File) -> Result<Self, BackupError> {
+        let path = path.to_owned();
+        match Database::open(file) {
+            Ok(database) => Ok(Self { path, database }),
+            Err(error) => Err(BackupError::Database { path, error: error.into() }),
+        }
+    }
+
+    pub(crate) fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// Reads a part of the database.
+    pub(crate) fn read<'a, T>(
+        &'a self,
+        read: impl FnOnce(&'a Database<File>) -> Result<T, SchemaError>,
+    ) -> Result<T, BackupError> {
+        read(&self.database).map_err(|error| self.damaged(error))
+    }
+
+    /// The users and roles.
+    pub(crate) fn users(&self) -> Result<AuthTable, BackupError> {
+        self.read(|database| auth::table(&RawAuth::read(database)?))
+    }
+
+    /// Passes the versions up to the revision `last` to `add`, in order.
+    pub(crate) fn versions(
+        &self,
+        last: i64,
+        mut add: impl FnMut(&Version<'_>) -> Result<(), BuildError>,
+    ) -> Result<(), BackupError> {
+        for version in self.read(schema::versions)? {
+            let (key, entry) = version.map_err(|error| self.damaged(error))?;
+            if key.main > last {
+                break;
+            }
+            let version = KeyValue::decode(&entry.value).and_then(|kv| version_of(key, &kv));
+            let invalid = SchemaError::Invalid { bucket: schema::KEY, what: "a version" };
+            let version = version.ok_or_else(|| self.damaged(invalid))?;
+            add(&version)
+                .map_err(|error| BackupError::Content { path: self.path.clone(), error })?;
+        }
+        Ok(())
+    }
+
+    pub(crate) fn damaged(&self, error: SchemaError) -> BackupError {
+        BackupError::Database { path: self.path.clone(), error }
+    }
+}
+
+/// `None` if the entry contradicts its key.
+fn version_of<'a>(revision: RevisionKey, kv: &KeyValue<'a>) -> Option<Version<'a>> {
+    // An empty key marks a revision that `etcdutl snapshot restore --bump-revision` has added.
+    let is_deletion = revision.is_deletion || kv.key.is_empty();
+    (is_deletion || kv.mod_revision == revision.main).then_some(Version {
+        revision: revision.main,
+        sub_revision: revision.sub,
+        key: kv.key,
+        value: (!is_deletion).then_some(kv.value),
+        create_revision: kv.create_revision,
+        version: kv.version,
+        lease: kv.lease,
+    })
+}

@@ -1,0 +1,173 @@
+//! Receives a snapshot file from a member.
+
+use crate::BoxedFuture;
+use crate::copy_error::CopyError;
+use driftless_api as pb;
+use driftless_api::client::{ClientChannel, MaintenanceClient};
+use driftless_client::{Cluster, Error, describe, is_unanswered};
+use driftless_etcd_files::snapshot::{Integrity, verify};
+use std::fs::{self, File, OpenOptions};
+use std::io::{self, Write as _};
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+use tokio::task::spawn_blocking;
+use tokio::time::timeout;
+use tonic::Status;
+
+const WHAT: &str = "snapshot save";
+
+/// How long a member may take for the next part. It reads all data before it sends the first one.
+const PART_TIMEOUT: Duration = Duration::from_secs(300);
+
+/// The result of [`save_snapshot`].
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct SavedSnapshot {
+    /// The size of the file.
+    pub bytes: u64,
+    /// Whether a majority has confirmed that the member had all acknowledged writes.
+    pub is_confirmed: bool,
+}
+
+/// Saves the state of a cluster of Driftless or etcd. The file appears when it is complete and verified.
+///
+/// It prefers a member that has all acknowledged writes. One that is cut off sends its older state
+/// without an error.
+pub fn save_snapshot<'a>(
+    cluster: &'a Cluster,
+    path: &'a Path,
+) -> BoxedFuture<'a, Result<SavedSnapshot, CopyError>> {
+    Box::pin(async move {
+        for endpoint in cluster.endpoints() {
+            let member = cluster.only(endpoint);
+            if member.current_header(WHAT).await.is_ok() {
+                match save_to(&member, path).await {
+                    Err(error) if error.is_unanswered() => {}
+                    saved => return Ok(SavedSnapshot { bytes: saved?, is_confirmed: true }),
+                }
+            }
+        }
+        match save_to(cluster, path).await {
+            // With a user, the login fails before a member can name the remedy.
+            Err(CopyError::Cluster(error))
+                if error.is_unanswered() && !error.to_string().contains("driftless recover") =>
+            {
+                Err(CopyError::NoMajority(error))
+            }
+            saved => Ok(SavedSnapshot { bytes: saved?, is_confirmed: false }),
+        }
+    })
+}
+
+/// Saves a snapshot. The file appears when it is complete and verified. Returns its size.
+pub(crate) async fn save_to(cluster: &Cluster, path: &Path) -> Result<u64, CopyError> {
+    let failed = |error| CopyError::WriteFile { path: path.to_owned(), error };
+    if path.is_dir() {
+        return Err(failed(io::Error::new(io::ErrorKind::IsADirectory, "it is a directory")));
+    }
+    let mut partial = path.as_os_str().to_owned();
+    partial.push(".part");
+    let partial = PathBuf::from(partial);
+    let received = receive(cluster, WHAT, &partial).await;
+    if received.is_err() {
+        // It may not exist.
+        let _ = fs::remove_file(&partial);
+    }
+    let bytes = received?;
+    fs::rename(&partial, path).map_err(failed)?;
+    let directory = path.parent().filter(|parent| *parent != Path::new(""));
+    let directory = File::open(directory.unwrap_or(Path::new("."))).map_err(failed)?;
+    directory.sync_all().map_err(failed)?;
+    Ok(bytes)
+}
+
+/// Receives the file from the first member that sends all of it, and verifies it. Returns its size. `what`
+/// is the operation, for errors.
+pub(crate) async fn receive(cluster: &Cluster, what: &str, path: &Path) -> Result<u64, CopyError> {
+    let mut tried = Vec::new();
+    for endpoint in cluster.endpoints() {
+        let channel = match cluster.connector().connect(endpoint, cluster.timeout()).await {
+            Ok(channel) => channel,
+            Err(reason) => {
+                tried.push((endpoint, reason));
+                continue;
+            }
+        };
+        match receive_from(channel, path).await {
+            Ok(bytes) => return Ok(bytes),
+            Err(ReceiveError::Member(status)) if is_unanswered(&status) => {
+                tried.push((endpoint, describe(&status)));
+            }
+            Err(ReceiveError::Member(status)) => {
+                return Err(Error::refused(what, endpoint, status).into());
+            }
+            Err(ReceiveError::File(error)) => {
+                return Err(CopyError::WriteFile { path: path.to_owned(), error });
+            }
+        }
+    }
+    Err(Error::unreachable(what, tried).into())
+}
+
+/// Repeats a refused download once with a new token, because the users may have changed.
+pub(crate) async fn with_new_login(
+    cluster: &Cluster,
+    download: impl AsyncFn() -> Result<u64, CopyError>,
+) -> Result<u64, CopyError> {
+    match download().await {
+        Err(error) if !error.is_unanswered() => {
+            cluster.connector().forget_login().await;
+            download().await
+        }
+        received => received,
+    }
+}
+
+/// Why a snapshot was not received.
+enum ReceiveError {
+    Member(Status),
+    File(io::Error),
+}
+
+impl From<Status> for ReceiveError {
+    fn from(status: Status) -> Self {
+        Self::Member(status)
+    }
+}
+
+impl From<io::Error> for ReceiveError {
+    fn from(error: io::Error) -> Self {
+        Self::File(error)
+    }
+}
+
+async fn receive_from(channel: ClientChannel, path: &Path) -> Result<u64, ReceiveError> {
+    let mut client = MaintenanceClient::new(channel).max_decoding_message_size(usize::MAX);
+    let responses = within_part_timeout(client.snapshot(pb::SnapshotRequest {})).await?;
+    let mut responses = responses.into_inner();
+    // The file contains all data of the cluster.
+    let mut options = OpenOptions::new();
+    options.read(true).write(true).create(true).truncate(true).mode(0o600);
+    let mut file = options.open(path)?;
+    let mut bytes = 0;
+    while let Some(response) = within_part_timeout(responses.message()).await? {
+        bytes += response.blob.len() as u64;
+        file.write_all(&response.blob)?;
+    }
+    // This takes long for a large file, and `driftless backup` has other work.
+    let verified = spawn_blocking(move || file.sync_all().and_then(|()| verify(&file)));
+    match verified.await.map_err(io::Error::other)?? {
+        Integrity::Verified => Ok(bytes),
+        Integrity::Damaged | Integrity::NoChecksum => {
+            Err(Status::unavailable("the received snapshot does not match its checksum").into())
+        }
+    }
+}
+
+async fn within_part_timeout<T>(
+    call: impl Future<Output = Result<T, Status>>,
+) -> Result<T, Status> {
+    let no_data = |_| Err(Status::deadline_exceeded("the member sends no data"));
+    timeout(PART_TIMEOUT, call).await.unwrap_or_else(no_data)
+}

@@ -1,0 +1,46 @@
+//! Backups in etcd's format, and moving between etcd and Driftless.
+//!
+//! - [`save_snapshot`] saves the state of a running cluster, and a [`BackupDaemon`] records all its
+//!   changes in a [continuous backup](continuous).
+//! - [`Backup`] is the content of a snapshot file, of the data directory of a stopped etcd, or of a
+//!   moment in a continuous backup. [`Backup::create_member`] creates the data directory of a member
+//!   that starts with this content.
+//! - [`follow()`] keeps a standby cluster identical to a running etcd, until clients switch to it.
+//!
+//! `snapshot_stream.rs` writes the snapshots that `Maintenance.Snapshot` sends. `database.rs` reads a
+//! database, `loader.rs` builds the store from it, and `replay.rs` applies etcd's log. `auth.rs` converts
+//! users and roles, and `supplement.rs` has the state for which etcd's format has no place.
+
+#![forbid(unsafe_code)]
+
+mod auth;
+pub mod continuous;
+mod copy_error;
+mod create;
+mod daemon;
+mod database;
+mod download;
+mod error;
+mod follow;
+mod load;
+mod loader;
+mod replay;
+mod replay_members;
+#[doc(hidden)]
+pub mod snapshot_stream;
+mod supplement;
+#[cfg(test)]
+mod tests;
+
+pub use copy_error::CopyError;
+pub use create::NewCluster;
+pub use daemon::{BackupDaemon, BackupEvent};
+pub use download::{SavedSnapshot, save_snapshot};
+#[doc(hidden)]
+pub use driftless_member::data_dir::RestoreTarget;
+pub use error::BackupError;
+pub use follow::{FollowEvent, FollowWarning, follow};
+pub use load::{Backup, LoadOptions};
+
+/// The long operations return boxed futures, so that this package compiles them, and not the caller.
+type BoxedFuture<'a, T> = std::pin::Pin<Box<dyn Future<Output = T> + 'a>>;

@@ -1,0 +1,191 @@
+//! Reads a snapshot file, or the data directory of a stopped etcd.
+
+use crate::BackupError;
+use crate::database::DatabaseFile;
+use crate::loader::{Loader, RESIDENT_BYTES_MAX};
+use crate::replay::replay;
+use crate::replay_members::replay_members;
+use bytes::Bytes;
+use driftless::machine::StateMachine as _;
+use driftless_api as pb;
+use driftless_etcd_files::schema::Member;
+use driftless_etcd_files::wal;
+use driftless_kv::auth::AuthTable;
+use driftless_kv::{Reader, Store, StoreBuilder};
+use driftless_member::value_file;
+use rustix::fs::{FlockOperation, flock};
+use rustix::io::Errno;
+use std::env::temp_dir;
+use std::fs::File;
+use std::io::{self, BufRead as _, BufReader};
+use std::path::{Path, PathBuf};
+
+/// How to read a backup.
+#[derive(Clone, Debug, Default)]
+pub struct LoadOptions {
+    /// Accept a database without a checksum.
+    pub skip_hash_check: bool,
+    /// Increase the revision by this number, and compact all revisions before. Clients that have seen
+    /// later revisions than the backup contains then notice that their state is outdated.
+    pub bump_revision: u64,
+    /// The directory of the write-ahead log, if it is not in the data directory.
+    pub wal_directory: Option<PathBuf>,
+}
+
+/// The content of a backup. Its keys are in memory, and most of its values in a temporary file.
+#[derive(Debug)]
+pub struct Backup {
+    pub(crate) store: Store,
+    /// The ID of the cluster, if the backup contains it.
+    pub cluster_id: Option<u64>,
+    /// The members of the cluster.
+    pub members: Vec<Member>,
+    /// The last log entry that is included.
+    pub last_entry: u64,
+    /// The term of that entry.
+    #[doc(hidden)]
+    pub last_term: u64,
+    /// The number of entries at the end of the write-ahead log that this member did not know to be
+    /// committed. They are included, because they may have been acknowledged by others.
+    pub uncommitted_entries: u64,
+    /// Whether the users are those of an earlier snapshot, and the log does not say if they changed.
+    #[doc(hidden)]
+    pub has_unchecked_users: bool,
+    /// The members that vote and store no data.
+    pub(crate) witnesses: Vec<u64>,
+    /// The members of Driftless that do not vote, among them future voters.
+    pub(crate) non_voters: Vec<u64>,
+    /// See [`auth::token_seed`](super::auth::token_seed).
+    pub(crate) token_seed: Bytes,
+    /// The active alarms.
+    pub(crate) alarms: Vec<pb::AlarmMember>,
+}
+
+impl Backup {
+    /// Reads a snapshot file.
+    pub fn of_snapshot(path: &Path, options: &LoadOptions) -> Result<Self, BackupError> {
+        Self::of_snapshot_in(path, options, &temp_dir())
+    }
+
+    /// The same, with the temporary file in `values_directory`.
+    #[doc(hidden)]
+    pub fn of_snapshot_in(
+        path: &Path,
+        options: &LoadOptions,
+        values_directory: &Path,
+    ) -> Result<Self, BackupError> {
+        if options.bump_revision == 0
+            && let Some(backup) = Self::of_differing_state(path, values_directory)?
+        {
+            return Ok(backup);
+        }
+        let open =
+            if options.skip_hash_check { DatabaseFile::unverified } else { DatabaseFile::verified };
+        Loader::new(&open(path)?, values_directory)?.finish(options.bump_revision)
+    }
+
+    /// Reads the file in which a member has kept a state that differed. `None` for other files.
+    fn of_differing_state(path: &Path, values: &Path) -> Result<Option<Self>, BackupError> {
+        let failed = |error| BackupError::Io { path: path.to_owned(), error };
+        let mut file = BufReader::new(File::open(path).map_err(failed)?);
+        if !file.fill_buf().map_err(failed)?.starts_with(Store::SNAPSHOT_MAGIC) {
+            return Ok(None);
+        }
+        let mut store = Store::new();
+        store.evict_values_to(value_file::without_thread(values), RESIDENT_BYTES_MAX);
+        store.restore(&mut file).map_err(|error| failed(io::Error::other(error)))?;
+        Ok(Some(Self {
+            store,
+            cluster_id: None,
+            members: Vec::new(),
+            last_entry: 0,
+            last_term: 0,
+            uncommitted_entries: 0,
+            has_unchecked_users: false,
+            witnesses: Vec::new(),
+            non_voters: Vec::new(),
+            token_seed: Bytes::new(),
+            alarms: Vec::new(),
+        }))
+    }
+
+    /// Reads only the users and roles of a snapshot file, whose checksum was verified.
+    #[doc(hidden)]
+    pub fn users_of_snapshot(path: &Path) -> Result<AuthTable, BackupError> {
+        DatabaseFile::unverified(path)?.users()
+    }
+
+    /// Reads the data directory of a stopped etcd: its database, and the entries of the write-ahead log
+    /// that the database does not contain.
+    pub fn of_data_directory(directory: &Path, options: &LoadOptions) -> Result<Self, BackupError> {
+        Self::of_data_directory_in(directory, options, &temp_dir())
+    }
+
+    /// The same, with the temporary file in `values_directory`.
+    #[doc(hidden)]
+    pub fn of_data_directory_in(
+        directory: &Path,
+        options: &LoadOptions,
+        values_directory: &Path,
+    ) -> Result<Self, BackupError> {
+        let member = directory.join("member");
+        let path = member.join("snap").join("db");
+        let failed = |error| BackupError::Io { path: path.clone(), error };
+        let file = File::open(&path).map_err(failed)?;
+        // etcd locks its database. This lock prevents that it starts before the log has been read.
+        match flock(&file, FlockOperation::NonBlockingLockShared) {
+            Ok(()) => {}
+            Err(Errno::WOULDBLOCK) => return Err(BackupError::InUse(path)),
+            Err(error) => return Err(failed(error.into())),
+        }
+        let locked = DatabaseFile::of_file(&path, file)?;
+        let mut backup = Loader::checked(&locked, values_directory)?.finish(0)?;
+        let directory = options.wal_directory.clone().unwrap_or_else(|| member.join("wal"));
+        let log = wal::read(&directory, backup.last_entry)?;
+        replay(&mut backup.store, &log.entries, &backup.alarms)?;
+        replay_members(&mut backup.members, &log.entries)?;
+        // Members with the same log have the same state, however much of it their databases contain.
+        StoreBuilder::normalize(&mut backup.store);
+        backup.cluster_id = Some(log.metadata.cluster_id);
+        if let Some(last) = log.entries.last() {
+            (backup.last_entry, backup.last_term) = (last.index, last.term);
+        }
+        let committed = log.hard_state.commit;
+        backup.uncommitted_entries = match backup.members.len() {
+            // The log of a single member contains only committed entries.
+            1 => 0,
+            _ => log.entries.iter().filter(|entry| entry.index > committed).count() as u64,
+        };
+        Ok(backup)
+    }
+
+    /// Reads the keys.
+    pub fn reader(&self) -> Reader {
+        self.store.reader()
+    }
+
+    /// The revision of the last write.
+    pub fn revision(&self) -> i64 {
+        self.store.reader().revision()
+    }
+
+    /// The number of keys.
+    pub fn key_count(&self) -> u64 {
+        self.store.reader().key_count()
+    }
+
+    /// The number of leases.
+    pub fn lease_count(&self) -> usize {
+        self.store.reader().history().leases().0.len()
+    }
+
+    /// The number of users.
+    pub fn user_count(&self) -> usize {
+        self.store.reader().auth().users().count()
+    }
+
+    /// Whether clients of the restored cluster must authenticate.
+    pub fn is_authentication_enabled(&self) -> bool {
+        self.store.reader().auth().is_enabled()
+    }
+}

@@ -1,0 +1,186 @@
+//! A snapshot in etcd's format, written while it is sent.
+
+use crate::auth;
+pub use crate::supplement::ClusterData;
+use crate::supplement::Supplement;
+use driftless_api as pb;
+use driftless_etcd_files::bbolt::{Entry, Planner, WriteError, Writer};
+use driftless_etcd_files::schema::{
+    self, KeyValue, Lease, Member, Meta, RawAuth, RevisionKey, cluster_id_entry,
+};
+use driftless_etcd_files::snapshot::{CHECKSUM_BYTES, Checksum};
+use driftless_kv::{History, StateReplaced, Version};
+use prost::Message as _;
+use std::ops::ControlFlow;
+
+/// The approximate size of a part. Others can use the thread after each one.
+const PART_BYTES: usize = 512 << 10;
+
+/// The number of reads of the history in a step of the plan. Each takes less than a millisecond.
+const PLAN_READS: usize = 64;
+
+/// Reads the whole content once, to determine the layout of the database. It works in steps, so that
+/// the work ends when the client leaves.
+pub struct SnapshotPlan {
+    history: History,
+    planner: Planner,
+    small_buckets: Vec<(&'static str, Vec<Entry>)>,
+}
+
+/// Writes the database of a snapshot in parts, and then its checksum.
+pub struct SnapshotStream {
+    history: History,
+    writer: Writer,
+    checksum: Option<Checksum>,
+    /// The size of the database and its checksum.
+    file_bytes: u64,
+    has_all_versions: bool,
+    /// A reused buffer.
+    value: Vec<u8>,
+}
+
+/// Why a snapshot ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum StreamError {
+    /// The member has installed a snapshot of the leader.
+    #[error("{0}")]
+    Replaced(#[from] StateReplaced),
+    /// The database cannot be written.
+    #[error("{0}")]
+    Write(#[from] WriteError),
+}
+
+impl SnapshotPlan {
+    pub fn new(history: History, cluster: &ClusterData) -> Result<Self, StreamError> {
+        let small_buckets = small_buckets(&history, cluster);
+        let mut planner = Planner::default();
+        for (name, entries) in &small_buckets {
+            planner.bucket(name)?;
+            for Entry { key, value } in entries {
+                planner.entry(key, value.len())?;
+            }
+        }
+        planner.bucket(schema::KEY)?;
+        Ok(Self { history, planner, small_buckets })
+    }
+
+    /// Reads the next versions. Returns the stream after the last ones.
+    pub fn step(mut self) -> Result<ControlFlow<SnapshotStream, Self>, StreamError> {
+        let (planner, mut planned) = (&mut self.planner, Ok(()));
+        let mut plan = |version: Version<'_>| {
+            let (key, kv) = encoded(version);
+            planned =
+                planned.and_then(|()| key.encoded(|key| planner.entry(key, kv.encoded_len())));
+        };
+        let (mut has_more, mut reads) = (true, 0);
+        while has_more && reads < PLAN_READS {
+            has_more = self.history.read(&mut plan)?;
+            reads += 1;
+        }
+        planned?;
+        Ok(if has_more { ControlFlow::Continue(self) } else { ControlFlow::Break(self.finish()?) })
+    }
+
+    fn finish(self) -> Result<SnapshotStream, StreamError> {
+        let Self { mut history, planner, small_buckets } = self;
+        history.restart();
+        let plan = planner.finish();
+        let file_bytes = plan.file_bytes() + CHECKSUM_BYTES as u64;
+        let mut writer = Writer::new(plan);
+        for (name, entries) in &small_buckets {
+            writer.bucket(name)?;
+            for Entry { key, value } in entries {
+                writer.entry(key, value)?;
+            }
+        }
+        writer.bucket(schema::KEY)?;
+        let (checksum, value) = (Some(Checksum::default()), Vec::new());
+        Ok(SnapshotStream { history, writer, checksum, file_bytes, has_all_versions: false, value })
+    }
+}
+
+impl SnapshotStream {
+    /// The size of all parts.
+    pub fn file_bytes(&self) -> u64 {
+        self.file_bytes
+    }
+
+    /// The next part; `None` after the last one, which is the checksum.
+    pub fn next_part(&mut self) -> Result<Option<Vec<u8>>, StreamError> {
+        while !self.has_all_versions && self.writer.output_bytes() < PART_BYTES {
+            let (writer, value) = (&mut self.writer, &mut self.value);
+            let mut written = Ok(());
+            let mut write = |version: Version<'_>| {
+                let (key, kv) = encoded(version);
+                value.clear();
+                kv.encode(value);
+                written = written.and_then(|()| key.encoded(|key| writer.entry(key, value)));
+            };
+            self.has_all_versions = !self.history.read(&mut write)?;
+            written?;
+            if self.has_all_versions {
+                self.writer.finish()?;
+            }
+        }
+        let part = self.writer.take_output();
+        if part.is_empty() {
+            return Ok(self.checksum.take().map(|checksum| checksum.finish().into()));
+        }
+        if let Some(checksum) = &mut self.checksum {
+            checksum.update(&part);
+        }
+        Ok(Some(part))
+    }
+}
+
+/// The entry of a version.
+fn encoded(version: Version<'_>) -> (RevisionKey, KeyValue<'_>) {
+    let Version { revision, sub_revision, key, value, create_revision, version, lease } = version;
+    let is_deletion = value.is_none();
+    let revision_key = RevisionKey { main: revision, sub: sub_revision, is_deletion };
+    let kv = match value {
+        Some(value) => {
+            KeyValue { key, create_revision, mod_revision: revision, version, value, lease }
+        }
+        None => KeyValue { key, ..KeyValue::default() },
+    };
+    (revision_key, kv)
+}
+
+/// All buckets except that of the versions.
+fn small_buckets(history: &History, cluster: &ClusterData) -> Vec<(&'static str, Vec<Entry>)> {
+    let leases = history.leases().0.iter().map(|lease| {
+        let id = lease.grant.id;
+        // etcd would renew the lease only to its remaining time. The supplement has that.
+        let value = Lease { id, ttl: lease.ttl, remaining_ttl: 0 }.encode_to_vec();
+        Entry { key: id.to_be_bytes().to_vec().into(), value: value.into() }
+    });
+    let member = |member: &pb::Member| Member {
+        id: member.id,
+        peer_urls: member.peer_urls.clone(),
+        is_learner: member.is_learner,
+        name: member.name.clone(),
+        client_urls: member.client_urls.clone(),
+    };
+    let members: Vec<Member> = cluster.members.iter().map(member).collect();
+    let cluster_id = cluster_id_entry(cluster.cluster_id, &members);
+    let mut members: Vec<Entry> = members.iter().map(Member::entry).collect();
+    members.sort_unstable_by(|a, b| a.key.cmp(&b.key));
+    let meta = Meta {
+        consistent_index: cluster.applied_index,
+        term: cluster.term,
+        compact_revision: history.compact_revision().max(0),
+    };
+    let RawAuth { state, users, roles } = auth::buckets(history.auth(), &cluster.token_seed.0);
+    vec![
+        (schema::ALARM, Vec::new()),
+        (schema::AUTH, state),
+        (schema::AUTH_ROLES, roles),
+        (schema::AUTH_USERS, users),
+        (schema::CLUSTER, vec![cluster_id, Supplement::new(history, cluster).entry()]),
+        (schema::LEASE, leases.collect()),
+        (schema::MEMBERS, members),
+        (schema::MEMBERS_REMOVED, Vec::new()),
+        (schema::META, meta.entries()),
+    ]
+}

@@ -1,0 +1,182 @@
+//! Opens connections to members, with or without TLS.
+
+use crate::login::Credentials;
+use crate::status::root_cause;
+use crate::{Endpoint, Error};
+use driftless_api as pb;
+use driftless_api::client::{ClientChannel, Login};
+use driftless_tls::{Stream, Tls, TlsOptions};
+use hyper_util::rt::TokioIo;
+use std::io;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::net::TcpStream;
+use tokio::sync::OnceCell;
+use tokio::time::timeout;
+use tonic::transport::Channel;
+use tower::service_fn;
+
+/// How often a connection is checked while a call waits.
+const KEEPALIVE: Duration = Duration::from_secs(10);
+
+/// A connection, or the reason why there is none. It is boxed so that only this package compiles the
+/// code that connects.
+type Connecting<'a, T> = Pin<Box<dyn Future<Output = Result<T, String>> + Send + 'a>>;
+
+/// Opens connections to members.
+#[derive(Clone, Debug)]
+pub struct Connector {
+    tls: Tls,
+    /// Whether to use TLS for an endpoint without a scheme.
+    by_default: bool,
+    /// The user of the calls.
+    credentials: Option<Credentials>,
+    /// If set, all calls use this connection.
+    shared: Option<Arc<OnceCell<Channel>>>,
+}
+
+impl Connector {
+    /// Loads the certificates. When their files are replaced, new connections use the new ones.
+    ///
+    /// Endpoints without a scheme use TLS if `options` name a file or accept any server.
+    pub fn new(mut options: TlsOptions) -> Result<Self, Error> {
+        options.application_protocols = vec!["h2"];
+        let by_default = options.accept_any_server
+            || options.trusted_ca_file.is_some()
+            || options.identity.is_some();
+        let tls = Tls::load(options).map_err(|error| Error::Certificates(Box::new(error)))?;
+        tls.reload_changed_files().map_err(Error::CertificateWatch)?;
+        Ok(Self { tls, by_default, credentials: None, shared: None })
+    }
+
+    /// Uses TLS for all endpoints without a scheme.
+    #[must_use]
+    pub fn with_tls_by_default(self) -> Self {
+        Self { by_default: true, ..self }
+    }
+
+    /// Makes all calls as this user, if the cluster has authentication enabled.
+    #[must_use]
+    pub fn with_user(self, name: String, password: String) -> Self {
+        Self { credentials: Some(Credentials::new(name, password)), ..self }
+    }
+
+    /// Opens only one connection, for one endpoint. Behind a load balancer, another one could lead to
+    /// another member.
+    pub(crate) fn with_one_connection(&self) -> Self {
+        Self { shared: Some(Arc::default()), ..self.clone() }
+    }
+
+    /// New connections authenticate the user again, for example because users have changed.
+    pub async fn forget_login(&self) {
+        if let Some(credentials) = &self.credentials {
+            credentials.forget_token().await;
+        }
+    }
+
+    /// Whether connections to this member use TLS.
+    pub fn uses_tls(&self, endpoint: &Endpoint) -> bool {
+        endpoint.requires_tls().unwrap_or(self.by_default)
+    }
+
+    /// Connects to a member.
+    #[doc(hidden)]
+    pub async fn open(&self, endpoint: &Endpoint) -> io::Result<Stream<TcpStream>> {
+        let stream = TcpStream::connect(endpoint.as_str()).await?;
+        stream.set_nodelay(true)?;
+        if !self.uses_tls(endpoint) {
+            return Ok(Stream::Plain(stream));
+        }
+        Ok(Stream::Tls(Box::new(self.tls.connect(stream, endpoint.as_str()).await?)))
+    }
+
+    /// Connects to a member for gRPC calls, and authenticates the user.
+    #[doc(hidden)]
+    pub fn connect<'a>(
+        &'a self,
+        endpoint: &'a Endpoint,
+        within: Duration,
+    ) -> Connecting<'a, ClientChannel> {
+        Box::pin(async move {
+            let open = || self.connect_channel(endpoint, within);
+            let channel = match &self.shared {
+                Some(shared) => shared.get_or_try_init(open).await?.clone(),
+                None => open().await?,
+            };
+            let login = match &self.credentials {
+                Some(credentials) => credentials.log_in(&channel, within).await?,
+                None => Login::Anonymous,
+            };
+            Ok(ClientChannel::new(channel, login))
+        })
+    }
+
+    async fn connect_channel(
+        &self,
+        endpoint: &Endpoint,
+        within: Duration,
+    ) -> Result<Channel, String> {
+        if !self.uses_tls(endpoint) {
+            return connect(endpoint, within).await;
+        }
+        let origin = format!("https://{endpoint}").parse();
+        let origin = origin.map_err(|error: http::uri::InvalidUri| error.to_string())?;
+        let builder = channel_builder(endpoint, within)?.origin(origin);
+        // With `shared`, the connection would keep itself alive.
+        let (connector, endpoint) = (Self { shared: None, ..self.clone() }, endpoint.clone());
+        let open = service_fn(move |_| {
+            let (connector, endpoint) = (connector.clone(), endpoint.clone());
+            async move { connector.open(&endpoint).await.map(TokioIo::new) }
+        });
+        opened(within, builder.connect_with_connector(open)).await
+    }
+}
+
+/// Connects to a member without TLS.
+pub fn connect(endpoint: &Endpoint, within: Duration) -> Connecting<'_, Channel> {
+    Box::pin(async move { opened(within, channel_builder(endpoint, within)?.connect()).await })
+}
+
+/// The options of a connection to this member.
+fn channel_builder(
+    endpoint: &Endpoint,
+    within: Duration,
+) -> Result<tonic::transport::Endpoint, String> {
+    let builder = tonic::transport::Endpoint::from_shared(format!("http://{endpoint}"))
+        .map_err(|error| error.to_string())?
+        .connect_timeout(within)
+        .tcp_nodelay(true)
+        .http2_keep_alive_interval(KEEPALIVE)
+        .keep_alive_timeout(KEEPALIVE)
+        .initial_stream_window_size(1 << 20)
+        .initial_connection_window_size(4 << 20);
+    Ok(builder)
+}
+
+/// Waits for a connection.
+async fn opened(
+    within: Duration,
+    connecting: impl Future<Output = Result<Channel, tonic::transport::Error>>,
+) -> Result<Channel, String> {
+    match timeout(within, connecting).await {
+        Ok(Ok(channel)) => Ok(channel),
+        Ok(Err(error)) => Err(root_cause(&error)),
+        Err(_) => Err(format!("no connection within {} s", within.as_secs_f64())),
+    }
+}
+
+/// Whether a member accepts connections at its peer address. A witness has no address for
+/// clients, so no other information is available.
+pub async fn accepts_connections(member: &pb::Member, within: Duration) -> io::Result<()> {
+    let mut reached = Err(io::ErrorKind::AddrNotAvailable.into());
+    for url in &member.peer_urls {
+        let Ok(endpoint) = url.parse::<Endpoint>() else { continue };
+        let calling = TcpStream::connect(endpoint.as_str());
+        reached = timeout(within, calling).await.unwrap_or(Err(io::ErrorKind::TimedOut.into()));
+        if reached.is_ok() {
+            break;
+        }
+    }
+    reached.map(drop)
+}

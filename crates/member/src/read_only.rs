@@ -1,0 +1,136 @@
+//! Checks the log in a data directory without changing it, while the member is stopped.
+
+use driftless::RealDisk;
+use driftless_node::log::{Disk, DiskFile, OpenError, Report, verify};
+use rustix::fs::{FlockOperation, flock};
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::FileExt as _;
+use std::path::{Path, PathBuf};
+
+/// Why a data directory cannot be checked.
+#[derive(Debug, thiserror::Error)]
+pub enum VerifyError {
+    /// It cannot be read.
+    #[error("cannot read {path}: {1}", path = .0.display())]
+    Io(PathBuf, io::Error),
+    /// It is a file.
+    #[error("{} is not a directory: specify the data directory of a member", .0.display())]
+    NotADirectory(PathBuf),
+    /// A restore into it was interrupted.
+    #[error("{}: {}", .0.display(), OpenError::RestoreInterrupted)]
+    RestoreInterrupted(PathBuf),
+    /// The member runs.
+    #[error(
+        "{path} cannot be locked ({1}): the member seems to be running. Stop it first: a directory \
+         cannot be verified while it changes.",
+        path = .0.display()
+    )]
+    Locked(PathBuf, io::Error),
+}
+
+/// The content of a data directory, and any damage.
+pub fn verify_log(directory: &Path) -> Result<Report, VerifyError> {
+    Ok(verify(&ReadOnly::open(directory)?))
+}
+
+/// A data directory that is only read.
+struct ReadOnly {
+    directory: PathBuf,
+    /// Prevents the member from starting meanwhile.
+    _lock: Option<File>,
+}
+
+impl ReadOnly {
+    fn open(root: &Path) -> Result<Self, VerifyError> {
+        if !root.metadata().map_err(|error| VerifyError::Io(root.to_owned(), error))?.is_dir() {
+            return Err(VerifyError::NotADirectory(root.to_owned()));
+        }
+        let directory = RealDisk::locate(root);
+        if directory.join("restoring").exists() {
+            return Err(VerifyError::RestoreInterrupted(root.to_owned()));
+        }
+        let lock = File::open(directory.join("lock")).ok();
+        if let Some(lock) = &lock {
+            flock(lock, FlockOperation::NonBlockingLockShared)
+                .map_err(|error| VerifyError::Locked(root.to_owned(), error.into()))?;
+        }
+        Ok(Self { directory, _lock: lock })
+    }
+}
+
+fn refused<T>() -> io::Result<T> {
+    Err(io::Error::new(io::ErrorKind::ReadOnlyFilesystem, "the directory is only read"))
+}
+
+impl Disk for ReadOnly {
+    type File = ReadOnlyFile;
+
+    fn open(&self, name: &str) -> io::Result<ReadOnlyFile> {
+        File::open(self.directory.join(name)).map(ReadOnlyFile)
+    }
+
+    fn create(&self, _name: &str) -> io::Result<ReadOnlyFile> {
+        refused()
+    }
+
+    fn list(&self, directory: &str) -> io::Result<Vec<String>> {
+        let entries = match std::fs::read_dir(self.directory.join(directory)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+            entries => entries?,
+        };
+        let mut names = Vec::new();
+        for entry in entries {
+            let entry = entry?;
+            // Other programs' files may have names that are not valid text.
+            if let (true, Ok(name)) =
+                (entry.file_type()?.is_file(), entry.file_name().into_string())
+            {
+                names.push(name);
+            }
+        }
+        names.sort_unstable();
+        Ok(names)
+    }
+
+    fn rename(&self, _from: &str, _to: &str) -> io::Result<()> {
+        refused()
+    }
+
+    fn remove(&self, _name: &str) -> io::Result<()> {
+        refused()
+    }
+
+    /// The files are synced before they are read. This does not change them.
+    fn sync_directory(&self, directory: &str) -> io::Result<()> {
+        File::open(self.directory.join(directory))?.sync_all()
+    }
+
+    fn available(&self) -> io::Result<u64> {
+        Ok(0)
+    }
+}
+
+struct ReadOnlyFile(File);
+
+impl DiskFile for ReadOnlyFile {
+    fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
+        self.0.read_exact_at(buffer, offset)
+    }
+
+    fn write_at(&mut self, _bytes: &[u8], _offset: u64) -> io::Result<()> {
+        refused()
+    }
+
+    fn sync(&mut self) -> io::Result<()> {
+        self.0.sync_data()
+    }
+
+    fn len(&self) -> io::Result<u64> {
+        Ok(self.0.metadata()?.len())
+    }
+
+    fn set_len(&mut self, _len: u64) -> io::Result<()> {
+        refused()
+    }
+}
