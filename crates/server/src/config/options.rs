@@ -227,8 +227,8 @@ options! {
         WATCH_PROGRESS_NOTIFY_INTERVAL: ZeroIsDefault<NegativeIsZero> =
             "watch-progress-notify-interval", default "10m";
         /// number of threads that serve clients, in addition to the consensus thread. 0: the
-        /// consensus thread serves short calls while it has time, and up to two threads serve the
-        /// rest [cores - 1; 0 on one or two cores]
+        /// consensus thread serves the short calls of up to 64 connections, and up to two
+        /// threads serve the rest [cores - 1; 0 on one or two cores]
         CLIENT_THREADS: Option<usize> = "client-threads", value "COUNT", within 0..=256,
             expected "a number of threads from 0 to 256";
         /// size of the newest values, which stay in memory; older ones are read from a temporary

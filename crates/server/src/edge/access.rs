@@ -1,10 +1,7 @@
-//! Which part of the server answers a request that is not gRPC, and who may send it.
+//! The origins and host names for which requests that are not gRPC are served.
 
-use super::gateway::{error_page, find_call};
 use super::page::{AllowedOrigin, Page};
 use crate::config::AllowList;
-use crate::gateway::Route;
-use driftless_http2::HttpMethod;
 use std::borrow::Cow;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
@@ -28,16 +25,6 @@ impl Default for HttpAccess {
     fn default() -> Self {
         Self::new(true, AllowList::All, AllowList::All)
     }
-}
-
-/// The part of the server that answers a request.
-pub(super) enum Target {
-    /// The JSON gateway.
-    Gateway(Route),
-    /// A page for operators.
-    Operator,
-    /// None: the response is known.
-    Known(Page),
 }
 
 impl HttpAccess {
@@ -77,23 +64,6 @@ impl HttpAccess {
             text: text.into(),
             ..Page::default()
         })
-    }
-
-    /// The part of the server that answers a request.
-    pub(super) fn target(&self, method: HttpMethod, path_and_query: &str) -> Target {
-        if method == HttpMethod::Options {
-            // The answer is in the header fields for CORS.
-            return Target::Known(Page { status: 200, ..Page::default() });
-        }
-        let path = path_and_query.split_once('?').map_or(path_and_query, |(path, _)| path);
-        let is_for_gateway = path.starts_with("/v3/") || path.starts_with("/v3beta/");
-        if !self.gateway || !is_for_gateway {
-            return Target::Operator;
-        }
-        match find_call(method, path) {
-            Ok(route) => Target::Gateway(route),
-            Err(status) => Target::Known(error_page(&status)),
-        }
     }
 }
 

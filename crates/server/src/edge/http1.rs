@@ -1,12 +1,12 @@
 //! Requests over HTTP/1.1: pages for operators, and the JSON gateway.
 
-use super::access::Target;
 use super::body::Pieces;
 use super::gateway::{self, GatewayRequest, Part};
 use super::limits::ConnectionLimits;
 use super::memory::{HTTP1_BYTES, idle_bytes};
 use super::operator;
 use super::page::{JSON, Page};
+use super::target::Target;
 use crate::backend::Backend;
 use crate::grpc::CallMetadata;
 use crate::service::Services;

@@ -2,12 +2,12 @@
 
 use super::Session;
 use crate::backend::Backend;
-use crate::edge::access::Target;
 use crate::edge::body::request_body;
 use crate::edge::gateway::{self, GatewayRequest, Part};
 use crate::edge::http2::head::{CallHead, Path};
 use crate::edge::http2::slot::{CallState, GatewayCall};
 use crate::edge::page::{JSON, Page};
+use crate::edge::target::Target;
 use crate::edge::work::{Answer, Work};
 use crate::service::Services;
 use crate::status::Status;
