@@ -4,8 +4,8 @@
 //! types cannot represent (an unknown sort order, a missing operation) are refused here, with
 //! etcd's errors and in etcd's order.
 
-use crate::pb;
 use crate::status::{Code, Status};
+use driftless_api as pb;
 use driftless_api::store::{self, InvalidRequest};
 use driftless_kv as kv;
 use driftless_kv::auth::AuthError;

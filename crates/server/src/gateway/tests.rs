@@ -3,7 +3,7 @@
 use super::routes::find;
 use super::{to_json, to_protobuf};
 use crate::grpc::METHODS;
-use crate::pb;
+use driftless_api as pb;
 use driftless_api::descriptor::{Field, Kind, Label, Message, Scalar};
 use driftless_api::json::*;
 use fastrand::Rng;

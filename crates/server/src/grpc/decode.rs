@@ -59,7 +59,7 @@ pub fn unframe_unary(body: &[u8]) -> Result<&[u8], Status> {
 mod tests {
     use super::*;
     use crate::grpc::encode;
-    use crate::pb::HashKvRequest;
+    use driftless_api::HashKvRequest;
 
     #[test]
     fn the_message_is_extracted_from_its_frame() {

@@ -72,7 +72,7 @@ fn varint(message: &mut &[u8]) -> Option<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::pb::{self, request_op::Request};
+    use driftless_api::{self as pb, request_op::Request};
     use prost::Message;
 
     #[test]

@@ -1,13 +1,13 @@
 //! Encodes the store's response to a range, which is the most frequent message and the largest one.
 //! prost would need a converted copy of each key, and compute each length four times.
 
-use crate::pb::ResponseHeader;
 use bytes::Bytes;
+use driftless_api::ResponseHeader;
 use driftless_api::field::{key_value, range_response, response_header};
 use driftless_http2::grpc::PREFIX_BYTES;
 use driftless_kv::{KeyValue, KeyValueRef, PointResponse, RangeResponse};
 
-/// A [`pb::RangeResponse`](crate::pb::RangeResponse) that is not encoded yet.
+/// A [`pb::RangeResponse`](driftless_api::RangeResponse) that is not encoded yet.
 pub(crate) struct RangeFrame<'a, K> {
     header: &'a ResponseHeader,
     kvs: &'a [K],

@@ -3,9 +3,9 @@
 //! The `match` has no default, so a new method does not compile without a decision here.
 
 use crate::grpc::Method;
-use crate::pb;
 use crate::service::call::decode;
 use bytes::Bytes;
+use driftless_api as pb;
 
 /// What a client needs for a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
