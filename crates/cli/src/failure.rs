@@ -1,6 +1,6 @@
 //! Errors of commands, and their exit codes.
 
-use crate::output::escape_within_lines;
+use driftless_api::escape::escape_within_lines;
 use driftless_backup::{BackupError, CopyError};
 use driftless_member::VerifyError;
 use std::fmt::{self, Display};

@@ -3,7 +3,7 @@
 use crate::failure::{Failure, output_failed};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use driftless_api::escape::escape_controls;
+use driftless_api::escape::{escape_controls, escape_within_lines};
 use serde::Serialize;
 use serde_json::Value;
 use std::io::{self, Write as _};
@@ -19,11 +19,6 @@ pub(crate) fn print(text: &str) -> Result<(), Failure> {
 /// The same, for the callbacks of other packages.
 pub(crate) fn try_print(text: &str) -> io::Result<()> {
     write_stdout(escape_within_lines(text).as_bytes())
-}
-
-/// Escapes all control characters but line breaks.
-pub(crate) fn escape_within_lines(text: &str) -> String {
-    join_lines(text.split('\n'))
 }
 
 /// One line for each item, whatever it contains.

@@ -1,6 +1,6 @@
 //! The clients, each with one request at a time.
 
-use crate::leases::LeaseRecord;
+use crate::lease_record::LeaseRecord;
 use crate::record::{Record, Register, RegisterAccess, RegisterSeen};
 use bytes::Bytes;
 use driftless_api as pb;

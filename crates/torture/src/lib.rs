@@ -9,6 +9,7 @@
 mod checks;
 mod clients;
 mod error;
+mod lease_record;
 mod leases;
 mod load;
 mod nemesis;

@@ -3,7 +3,8 @@
 use crate::checks::{self, WatchedEvents};
 use crate::clients::{self, SharedState};
 use crate::error::Error;
-use crate::leases::{self, LeaseRecord};
+use crate::lease_record::LeaseRecord;
+use crate::leases;
 use crate::record::Record;
 use crate::{Output, TIMEOUT};
 use driftless_sim::random::Random;

@@ -175,12 +175,12 @@ impl Nemesis {
         let deadline = began + super::TIMEOUT;
         let mut last = 0;
         for &at in &others {
-            last = last.max(self.wait_for_metric(victim, (at, RAFT_LAST), 1, deadline).await?);
+            last = last.max(self.wait_for_metric(victim, at, RAFT_LAST, 1, deadline).await?);
         }
         // Entries that were being sent when the member was killed may be added to these.
         let first = last + CATCHUP_ENTRIES;
         for &at in &others {
-            self.wait_for_metric(victim, (at, RAFT_FIRST), first, deadline).await?;
+            self.wait_for_metric(victim, at, RAFT_FIRST, first, deadline).await?;
         }
         self.restart(victim)?;
         self.long_outages += 1;
@@ -194,7 +194,8 @@ impl Nemesis {
     async fn wait_for_metric(
         &mut self,
         killed: usize,
-        (at, name): (usize, &str),
+        at: usize,
+        name: &str,
         least: u64,
         deadline: Instant,
     ) -> Result<u64, Error> {

@@ -57,7 +57,7 @@ impl Restarts {
         if let Some(previous) = self.previous.as_ref().filter(|_| by_previous) {
             self.downgrades += u32::from(!self.run_previous[at]);
             self.run_previous[at] = true;
-            // The earlier release needs the options with which the cluster was founded.
+            // The earlier release needs the options with which the cluster was bootstrapped.
             return launcher.restart(previous, InitialOptions::Same, member);
         }
         self.upgrades += u32::from(self.run_previous[at]);

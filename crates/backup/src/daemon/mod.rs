@@ -62,25 +62,25 @@ pub struct BackupDaemon<'a> {
 }
 
 /// What a failure ends.
-enum End {
+enum FailureScope {
     Request(CopyError),
     Session(CopyError),
     Backup(CopyError),
 }
 
-impl From<CopyError> for End {
+impl From<CopyError> for FailureScope {
     fn from(error: CopyError) -> Self {
         Self::Request(error)
     }
 }
 
-impl From<driftless_client::Error> for End {
+impl From<driftless_client::Error> for FailureScope {
     fn from(error: driftless_client::Error) -> Self {
         Self::Request(error.into())
     }
 }
 
-impl From<BackupError> for End {
+impl From<BackupError> for FailureScope {
     fn from(error: BackupError) -> Self {
         Self::Backup(error.into())
     }
@@ -149,8 +149,8 @@ impl<'a> BackupDaemon<'a> {
             });
             let failure = match session.await {
                 Ok(Ok(())) => return Ok(()),
-                Ok(Err(End::Backup(failure))) => return Err(failure),
-                Ok(Err(End::Request(failure) | End::Session(failure))) => failure,
+                Ok(Err(FailureScope::Backup(failure))) => return Err(failure),
+                Ok(Err(FailureScope::Request(failure) | FailureScope::Session(failure))) => failure,
                 Err(error) => error.into(),
             };
             // The options may be wrong, for example the user.
@@ -166,11 +166,11 @@ impl<'a> BackupDaemon<'a> {
         }
     }
 
-    fn check_cluster_id(&self, header: &pb::ResponseHeader) -> Result<(), End> {
+    fn check_cluster_id(&self, header: &pb::ResponseHeader) -> Result<(), FailureScope> {
         let (path, found) = (self.directory, header.cluster_id);
         match BackupDirectory::open(path)?.cluster_id() {
             Some(recorded) if recorded != found => {
-                Err(End::Backup(CopyError::BackupOfOtherCluster {
+                Err(FailureScope::Backup(CopyError::BackupOfOtherCluster {
                     path: path.to_owned(),
                     recorded,
                     found,
@@ -180,7 +180,7 @@ impl<'a> BackupDaemon<'a> {
         }
     }
 
-    fn write_failed(&self, error: io::Error) -> End {
+    fn write_failed(&self, error: io::Error) -> FailureScope {
         BackupError::Write { path: self.directory.to_owned(), error }.into()
     }
 

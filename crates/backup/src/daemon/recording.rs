@@ -4,7 +4,7 @@
 //! other takes snapshots.
 
 use super::checks::Checker;
-use super::{BackupDaemon, BackupEvent, End, RETRY_PAUSE, WHAT};
+use super::{BackupDaemon, BackupEvent, FailureScope, RETRY_PAUSE, WHAT};
 use crate::continuous::{BackupDirectory, Check, Recorder, Start, now_ms};
 use crate::copy_error::CopyError;
 use crate::download::{self, with_new_login};
@@ -55,7 +55,7 @@ impl<'a> Recording<'a> {
         backup: &'a BackupDaemon<'a>,
         member: &'a Cluster,
         cluster_id: u64,
-    ) -> Result<Self, End> {
+    ) -> Result<Self, FailureScope> {
         let (path, incoming) = (backup.directory, incoming(backup));
         let mut snapshot = receive_snapshot(backup, member).await?;
         // Not on another thread, which would go on after the end of the session.
@@ -79,7 +79,7 @@ impl<'a> Recording<'a> {
     }
 
     /// Ends without an error when the backup is stopped.
-    pub(super) async fn run(&self) -> Result<(), End> {
+    pub(super) async fn run(&self) -> Result<(), FailureScope> {
         tokio::select! {
             ended = self.record() => ended?,
             ended = self.take_snapshots() => ended?,
@@ -90,7 +90,7 @@ impl<'a> Recording<'a> {
         Ok(())
     }
 
-    async fn record(&self) -> Result<(), End> {
+    async fn record(&self) -> Result<(), FailureScope> {
         let watch = pb::WatchCreateRequest {
             key: "\0".into(),
             range_end: "\0".into(),
@@ -129,7 +129,7 @@ impl<'a> Recording<'a> {
         }
     }
 
-    async fn receive(&self, revisions: &mut Revisions<'_>) -> Result<RevisionEvents, End> {
+    async fn receive(&self, revisions: &mut Revisions<'_>) -> Result<RevisionEvents, FailureScope> {
         self.retry(async || match revisions.next().await {
             Ok(next) if next.revision == self.last_revision() + 1 => Ok(next),
             // The next session begins a new period.
@@ -139,8 +139,11 @@ impl<'a> Recording<'a> {
         .await
     }
 
-    fn missing(&self, is_compacted: bool) -> End {
-        End::Session(CopyError::NotReceived { revision: self.last_revision() + 1, is_compacted })
+    fn missing(&self, is_compacted: bool) -> FailureScope {
+        FailureScope::Session(CopyError::NotReceived {
+            revision: self.last_revision() + 1,
+            is_compacted,
+        })
     }
 
     async fn append(
@@ -148,7 +151,7 @@ impl<'a> Recording<'a> {
         RevisionEvents { revision, events }: RevisionEvents,
         check: &Check,
         checker: &Checker<'_>,
-    ) -> Result<(), End> {
+    ) -> Result<(), FailureScope> {
         let mut ttls = BTreeMap::new();
         // A lease that a later list lacks has ended.
         if check.leases.is_none() {
@@ -159,7 +162,7 @@ impl<'a> Recording<'a> {
         self.write(|recorder| recorder.append(revision, events, &ttls))
     }
 
-    async fn take_snapshots(&self) -> Result<(), End> {
+    async fn take_snapshots(&self) -> Result<(), FailureScope> {
         loop {
             sleep(2 * CHECK_INTERVAL_MIN).await;
             if self.is_snapshot_due() {
@@ -176,7 +179,7 @@ impl<'a> Recording<'a> {
             || recorder.lacks_users() && age >= last.duration * SNAPSHOT_SPACING
     }
 
-    async fn take_snapshot(&self) -> Result<(), End> {
+    async fn take_snapshot(&self) -> Result<(), FailureScope> {
         let snapshot = receive_snapshot(self.backup, self.member).await?;
         let file = incoming(self.backup);
         let revision = self.recorder.borrow_mut().add_snapshot(&file, snapshot.requested_ms)?;
@@ -184,7 +187,7 @@ impl<'a> Recording<'a> {
     }
 
     /// To be called when a snapshot was added to the directory.
-    fn saved(&self, revision: i64, snapshot: ReceivedSnapshot) -> Result<(), End> {
+    fn saved(&self, revision: i64, snapshot: ReceivedSnapshot) -> Result<(), FailureScope> {
         self.last_snapshot.set(snapshot);
         self.log_bytes.set(self.recorder.borrow().log().bytes());
         if let Some(keep) = self.backup.keep {
@@ -198,16 +201,19 @@ impl<'a> Recording<'a> {
     }
 
     /// Repeats a request within the session, because the next session costs a snapshot.
-    async fn retry<T>(&self, mut request: impl AsyncFnMut() -> Result<T, End>) -> Result<T, End> {
+    async fn retry<T>(
+        &self,
+        mut request: impl AsyncFnMut() -> Result<T, FailureScope>,
+    ) -> Result<T, FailureScope> {
         let (mut unanswered, mut has_new_login) = (0, false);
         loop {
             let failure = match request().await {
-                Err(End::Request(failure)) => failure,
+                Err(FailureScope::Request(failure)) => failure,
                 ended => return ended,
             };
             unanswered += u32::from(failure.is_unanswered());
             if unanswered == ATTEMPTS {
-                return Err(End::Session(failure));
+                return Err(FailureScope::Session(failure));
             }
             // The users may have changed.
             self.member.connector().forget_login().await;
@@ -222,7 +228,10 @@ impl<'a> Recording<'a> {
         self.recorder.borrow().log().last_revision()
     }
 
-    fn write(&self, write: impl FnOnce(&mut Recorder) -> io::Result<()>) -> Result<(), End> {
+    fn write(
+        &self,
+        write: impl FnOnce(&mut Recorder) -> io::Result<()>,
+    ) -> Result<(), FailureScope> {
         write(&mut self.recorder.borrow_mut()).map_err(|error| self.backup.write_failed(error))
     }
 }
@@ -230,7 +239,7 @@ impl<'a> Recording<'a> {
 impl Drop for Recording<'_> {
     fn drop(&mut self) {
         // The next file continues after these records.
-        if let Err(End::Backup(failure)) = self.write(Recorder::sync) {
+        if let Err(FailureScope::Backup(failure)) = self.write(Recorder::sync) {
             (self.backup.report)(BackupEvent::SyncFailed(failure));
         }
         self.backup.last_revision.set(Some(self.last_revision()));

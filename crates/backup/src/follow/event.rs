@@ -6,7 +6,7 @@ use std::io;
 use std::time::Duration;
 
 /// Receives the events. An error ends following, except after a warning or the switch.
-pub(super) type Report<'a> = &'a dyn Fn(FollowEvent) -> io::Result<()>;
+pub(super) type Reporter<'a> = &'a dyn Fn(FollowEvent) -> io::Result<()>;
 
 /// The progress of [`follow`](super::follow). A state that lasts is reported again every ten seconds.
 #[derive(Debug)]

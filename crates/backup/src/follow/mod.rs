@@ -21,7 +21,7 @@ use crate::copy_error::CopyError;
 use copy::Copier;
 use driftless_client::{Cluster, MemberSessions};
 use driftless_kv::standby::StandbyCommand;
-use event::Report;
+use event::Reporter;
 use monitor::{Equal, Monitor};
 use source::Source;
 use std::time::Duration;
@@ -48,7 +48,7 @@ async fn run(
     source: &Cluster,
     target: &Cluster,
     switches: bool,
-    report: Report<'_>,
+    report: Reporter<'_>,
 ) -> Result<(), CopyError> {
     let source = Source::new(source).await?;
     let target = Target::new(target, report).await?;

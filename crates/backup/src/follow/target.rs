@@ -1,7 +1,7 @@
 //! Changes the standby cluster. Each command can be repeated, so a lost reply or a change of leader only
 //! delays it.
 
-use super::event::{FollowEvent, FollowWarning, Report};
+use super::event::{FollowEvent, FollowWarning, Reporter};
 use super::source::{cluster_id, read};
 use crate::copy_error::CopyError;
 use bytes::Bytes;
@@ -22,7 +22,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(200);
 pub(super) struct Target<'a> {
     cluster: &'a Cluster,
     cluster_id: u64,
-    report: Report<'a>,
+    report: Reporter<'a>,
     /// The state after the last command.
     status: Cell<StandbyStatus>,
     channel: RefCell<Option<ClientChannel>>,
@@ -31,7 +31,7 @@ pub(super) struct Target<'a> {
 }
 
 impl<'a> Target<'a> {
-    pub(super) async fn new(cluster: &'a Cluster, report: Report<'a>) -> Result<Self, CopyError> {
+    pub(super) async fn new(cluster: &'a Cluster, report: Reporter<'a>) -> Result<Self, CopyError> {
         let cluster_id = cluster_id(cluster).await?;
         let answer = read(cluster, async |channel| {
             StandbyClient::new(channel)

@@ -17,7 +17,7 @@ use driftless_api as pb;
 use driftless_client::describe;
 use driftless_sim::random::Random;
 use hdrhistogram::Histogram;
-use report::{Progress, Report};
+use report::{BenchReport, Progress};
 use snapshots::DuringSnapshots;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -122,7 +122,7 @@ pub(crate) fn run(arguments: &BenchArguments) -> Result<(), Failure> {
     report.print(arguments.json)
 }
 
-async fn measure(arguments: &BenchArguments) -> Result<Report, Failure> {
+async fn measure(arguments: &BenchArguments) -> Result<BenchReport, Failure> {
     let connections = arguments.connections.unwrap_or_else(|| arguments.clients.div_ceil(8));
     let endpoints = arguments.endpoints.find_first()?;
     let connector = arguments.tls.connector()?;
@@ -177,7 +177,7 @@ async fn measure(arguments: &BenchArguments) -> Result<Report, Failure> {
     let cpu = CpuTimes::read(&arguments.pids)?.since(&cpu_before);
     clients.shutdown().await;
     let results = results.replace(Results::new(begin, end));
-    Ok(Report::new(arguments, connections, results, &cpu))
+    Ok(BenchReport::new(arguments, connections, results, &cpu))
 }
 
 /// The results of all clients during the measurement.

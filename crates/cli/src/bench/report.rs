@@ -56,7 +56,7 @@ impl Progress {
 }
 
 /// The results of a run.
-pub(crate) struct Report {
+pub(crate) struct BenchReport {
     what: String,
     clients: u32,
     connections: u32,
@@ -66,7 +66,7 @@ pub(crate) struct Report {
     cpu: Vec<(u32, f64)>,
 }
 
-impl Report {
+impl BenchReport {
     pub(crate) fn new(
         arguments: &BenchArguments,
         connections: u32,

@@ -1,8 +1,10 @@
 //! The options of `driftless up`.
 
-use super::cluster_dir::DIRECTORY;
 use clap::Args;
 use std::path::PathBuf;
+
+/// The default directory of a cluster.
+pub(crate) const DIRECTORY: &str = "./driftless-data";
 
 /// Start a cluster on this machine
 #[derive(Args)]

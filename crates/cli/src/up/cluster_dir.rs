@@ -42,9 +42,6 @@ struct Settings {
     removed: BTreeSet<String>,
 }
 
-/// The default directory of a cluster.
-pub(crate) const DIRECTORY: &str = "./driftless-data";
-
 const FORMAT: u32 = 1;
 const CLIENT_PORT: u16 = 2379;
 const PEER_PORT: u16 = 2380;

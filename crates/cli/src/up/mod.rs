@@ -10,8 +10,8 @@ mod recovery;
 mod supervise;
 
 use crate::failure::{Context, Failure};
-pub(crate) use arguments::UpArguments;
-pub(crate) use cluster_dir::{DIRECTORY, client_ports, default_client_ports};
+pub(crate) use arguments::{DIRECTORY, UpArguments};
+pub(crate) use cluster_dir::{client_ports, default_client_ports};
 use driftless_torture::process::{Launcher, ParentLogin, STOP_TIMEOUT};
 
 use cluster_dir::ClusterDir;

@@ -32,7 +32,7 @@ const IDENTITY: &str = "identity";
 const LOCK: &str = "lock";
 
 const GUARD_TEXT: &str = "This data directory belongs to Driftless, and etcd cannot read it. This \
-                          file keeps etcd from founding an empty cluster here.\n";
+                          file keeps etcd from bootstrapping an empty cluster here.\n";
 const POINTER_TEXT: &str = "The files of this member are in the parent of the folder `member`.\n";
 const UPGRADED_TEXT: &str = "The folder `member` belongs to the files in this directory.\n";
 

@@ -37,7 +37,7 @@ pub(super) struct Leases {
     pub(super) options: LessorOptions,
     /// Whether the clocks keep the bound on their drift.
     is_checked: bool,
-    members: BTreeMap<NodeId, Member>,
+    members: BTreeMap<NodeId, MemberLeases>,
     held: BTreeMap<i64, Held>,
     last_id: i64,
     pub(super) events: Arc<LeaseEvents>,
@@ -54,7 +54,7 @@ struct Held {
 
 /// The memory of a member's process.
 #[derive(Default)]
-struct Member {
+struct MemberLeases {
     run: u64,
     clock: LeaseClock,
     term: Option<u64>,
@@ -122,7 +122,7 @@ impl Leases {
         let Host { member: id, run, now_us, world_us, leading_term, reader, results } = host;
         let now_ms = now_us / 1_000;
         let known = self.members.remove(&id).filter(|member| member.run == run);
-        let mut member = known.unwrap_or_else(|| Member { run, ..Member::default() });
+        let mut member = known.unwrap_or_else(|| MemberLeases { run, ..MemberLeases::default() });
         member.clock.observe(reader.lease_clock_ms(), now_ms);
         if member.term != leading_term {
             (member.term, member.lessor) = (leading_term, None);
@@ -164,7 +164,7 @@ impl Leases {
         }
         self.acknowledge_renewals(&mut member, reader, world_us);
         self.check(reader, world_us)?;
-        self.act_as_clients(&mut member, (world_us, now_ms), &mut asks);
+        self.act_as_clients(&mut member, world_us, now_ms, &mut asks);
         while let Some((pending, command)) = member.next_command(reader, now_ms) {
             let command = Ask::Command(Command::Lease(command).encode());
             asks.push(member.ask(pending, command));
@@ -175,7 +175,7 @@ impl Leases {
 
     /// Acknowledges the renewals whose read barrier has passed, if the lessor still manages the
     /// leases.
-    fn acknowledge_renewals(&mut self, member: &mut Member, reader: &Reader, world_us: Time) {
+    fn acknowledge_renewals(&mut self, member: &mut MemberLeases, reader: &Reader, world_us: Time) {
         let term = reader.lessor_term();
         for renewing in std::mem::take(&mut member.renewing) {
             let Some((lessor, _)) = member.lessor.as_mut().filter(|(l, _)| l.term() == term) else {
@@ -216,8 +216,9 @@ impl Leases {
     /// Clients grant and renew leases at random.
     fn act_as_clients(
         &mut self,
-        member: &mut Member,
-        (world_us, now_ms): (Time, u64),
+        member: &mut MemberLeases,
+        world_us: Time,
+        now_ms: u64,
         asks: &mut Vec<(u64, Ask)>,
     ) {
         if self.held.len() < LEASES_MAX && self.random.chance(1, 10) {
@@ -240,7 +241,7 @@ impl Leases {
     }
 }
 
-impl Member {
+impl MemberLeases {
     fn ask(&mut self, pending: Pending, ask: Ask) -> (u64, Ask) {
         self.last_request += 1;
         self.requests.insert(self.last_request, pending);

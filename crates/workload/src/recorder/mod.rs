@@ -58,8 +58,10 @@ impl Observer for SimRecorder {
         let recording = &mut self.recording;
         match what {
             Observation::Step { member, input, notes, records } => {
-                let writes: Vec<Write> =
-                    records.into_iter().map(|record| write(recording, record)).collect();
+                let writes: Vec<Write> = records
+                    .into_iter()
+                    .map(|(ticket, record)| write(recording, ticket, record))
+                    .collect();
                 let trigger = match input {
                     StepInput::Frame(Some(number)) => Trigger::Message(number),
                     StepInput::Wake => Trigger::Clock,
@@ -125,7 +127,7 @@ fn view(member: &MemberView<'_>, at_us: u64, show: impl FnOnce(&ServerView<'_>))
 }
 
 /// A record that the log is about to write. Also records the contents of its entries.
-fn write(recording: &mut Recording, (ticket, record): (Ticket, &Record)) -> Write {
+fn write(recording: &mut Recording, ticket: Ticket, record: &Record) -> Write {
     for entry in &record.entries {
         if let Some(content) = content(entry) {
             recording.entry(entry.position, &content);
