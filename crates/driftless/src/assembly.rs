@@ -2,15 +2,15 @@
 //! and for those of a [`LocalCluster`](crate::LocalCluster).
 
 use crate::clock::Clock;
+use crate::consensus::Shard;
+use crate::consensus::views::views;
 use crate::error::{NodeFailure, StartError};
 use crate::handle::{Handle, Shared};
 use crate::inbox::Inbox;
 use crate::links::Dialler;
-use crate::log_worker::LogWorker;
 use crate::metrics::Counters;
-use crate::shard::Shard;
-use crate::snapshot_thread::SnapshotThread;
-use crate::views::views;
+use crate::storage::log_worker::LogWorker;
+use crate::storage::snapshot_thread::SnapshotThread;
 use driftless_node::log::{Identity, KnownPeer, Recovered};
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::{Moment, NodeId};

@@ -1,16 +1,16 @@
 //! Starting a member.
 
-use crate::address;
 use crate::assembly::{Assembled, Assembly, COMPARE_EVERY};
+use crate::consensus::report_logger::{Hints, ReportLogger};
 use crate::error::StartError;
 use crate::links::{Dialler, LinkContext, LinkLimits};
-use crate::listen::PeerListener;
-use crate::log_thread::LogThread;
-use crate::release::LockRelease;
-use crate::report_logger::{Hints, ReportLogger};
+use crate::net::address;
+use crate::net::listen::PeerListener;
+use crate::net::security::Security;
 use crate::running::{Running, run};
-use crate::security::Security;
-use crate::snapshot_thread::SnapshotThread;
+use crate::storage::log_thread::LogThread;
+use crate::storage::release::LockRelease;
+use crate::storage::snapshot_thread::SnapshotThread;
 use crate::storage::{self, InitialState, Storage, owner_of};
 use driftless_node::StartMode;
 use driftless_node::log::{Options as LogOptions, Owner};

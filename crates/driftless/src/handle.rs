@@ -1,13 +1,13 @@
 //! The application's interface to a node.
 
-use crate::answers::answer_channel;
-use crate::application::RequestHandler;
 use crate::clock::Clock;
+use crate::consensus::application::RequestHandler;
+use crate::consensus::views::StatusReceivers;
 use crate::error::NodeFailure;
+use crate::inbox::answers::answer_channel;
+use crate::inbox::outbox::submit;
 use crate::inbox::{Inbox, Message};
 use crate::metrics::{Counters, Metrics, PendingProposal};
-use crate::outbox::submit;
-use crate::views::StatusReceivers;
 use bytes::Bytes;
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::{Change, NodeId, Position, Time};

@@ -45,49 +45,23 @@
 
 #![forbid(unsafe_code)]
 
-mod address;
-mod answers;
-mod application;
-mod apply_thread;
 mod assembly;
 mod builder;
 mod clock;
-mod deadline_timer;
-mod disk;
+mod consensus;
 mod error;
-mod failure_log;
 mod handle;
-mod host;
 mod inbox;
 mod links;
-mod listen;
 mod local;
-mod log_thread;
-mod log_worker;
-mod lookup;
-mod metered;
 mod metrics;
-mod outbox;
-mod recover;
-mod release;
-mod report_logger;
-mod resolve;
-mod restore;
+mod net;
 mod running;
-mod security;
-mod shard;
-mod snapshot_thread;
 mod storage;
-#[cfg(feature = "tls")]
-mod tls;
-mod unix_socket;
-mod views;
 
-pub use answers::deliver_answers;
-pub use application::RequestHandler;
 pub use builder::{Builder, ClusterId};
 pub use bytes::Bytes;
-pub use disk::{RealDisk, RealFile};
+pub use consensus::application::RequestHandler;
 pub use driftless_node::StartError as NodeStartError;
 pub use driftless_node::codec::frame::HelloRefusal;
 pub use driftless_node::codec::{Version, Versions};
@@ -101,19 +75,21 @@ pub use driftless_node::{
 #[cfg(feature = "tls")]
 pub use driftless_tls::{LoadError, Tls, TlsOptions};
 pub use error::{NodeFailure, StartError};
-pub use failure_log::FailureLog;
 pub use handle::{Applied, Handle};
-pub use listen::Binder;
+pub use inbox::answers::deliver_answers;
 pub use local::LocalCluster;
-#[cfg(feature = "tls")]
-pub use lookup::lookup_with_tls;
-pub use lookup::{Found, LookupError, lookup};
 pub use metrics::{Histogram, Metrics, PeerMetrics};
-pub use recover::{RecoverError, recover};
-pub use restore::{RestoreMemberError, Restoring, restore_member};
+pub use net::failure_log::FailureLog;
+pub use net::listen::Binder;
+#[cfg(feature = "tls")]
+pub use net::lookup::lookup_with_tls;
+pub use net::lookup::{Found, LookupError, lookup};
+pub use net::unix_socket::bind_unix;
 pub use running::Running;
+pub use storage::disk::{RealDisk, RealFile};
 pub use storage::owner_of;
-pub use unix_socket::bind_unix;
+pub use storage::recover::{RecoverError, recover};
+pub use storage::restore::{RestoreMemberError, Restoring, restore_member};
 
 /// The log target of changes of the leader.
 pub const LEADERSHIP_LOG_TARGET: &str = "driftless::leadership";

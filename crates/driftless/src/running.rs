@@ -1,11 +1,11 @@
 //! Running a node until it stops.
 
+use crate::consensus::Shard;
 use crate::error::NodeFailure;
 use crate::handle::Handle;
 use crate::links::{LinkContext, accept};
-use crate::listen::PeerListener;
-use crate::release::LockRelease;
-use crate::shard::Shard;
+use crate::net::listen::PeerListener;
+use crate::storage::release::LockRelease;
 use driftless_node::Node;
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::NodeId;

@@ -1,8 +1,8 @@
 //! The accepting side of peer links.
 
 use super::{Direction, LinkContext, LinkEnd, configure_socket, peer_address, run_link};
-use crate::listen::{Accepted, PeerListener};
-use crate::security::Connection;
+use crate::net::listen::{Accepted, PeerListener};
+use crate::net::security::Connection;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;

@@ -3,10 +3,10 @@
 use super::local::LocalDialler;
 use super::probe::probe;
 use super::{Direction, LinkContext, LinkEnd, configure_socket, run_link};
-use crate::address::{self, Address};
-use crate::resolve::resolve;
-use crate::security::Connection;
-use crate::unix_socket::{connect_unix, unix_path};
+use crate::net::address::{self, Address};
+use crate::net::resolve::resolve;
+use crate::net::security::Connection;
+use crate::net::unix_socket::{connect_unix, unix_path};
 use driftless_node::raft::NodeId;
 use std::collections::BTreeMap;
 use std::future::pending;

@@ -1,6 +1,6 @@
 //! The two halves of a link's connection. The task of the link reads, and the shard writes.
 
-use crate::security::{Connection, SecureStream};
+use crate::net::security::{Connection, SecureStream};
 use parking_lot::Mutex;
 use std::future::poll_fn;
 use std::io::{self, IoSlice};

@@ -19,11 +19,11 @@ pub(crate) use accept::accept;
 pub(crate) use dial::Dialler;
 pub(crate) use local::LocalNetwork;
 
-use crate::failure_log::FailureLog;
 use crate::inbox::{Inbox, Message, PeerLink};
 use crate::metrics::{Counters, add};
-use crate::security::{Connection, Security};
-use crate::unix_socket::is_unix;
+use crate::net::failure_log::FailureLog;
+use crate::net::security::{Connection, Security};
+use crate::net::unix_socket::is_unix;
 use bytes::{Buf, Bytes};
 use driftless_node::{Event, Frame, LinkId};
 use frame_decoder::FrameDecoder;

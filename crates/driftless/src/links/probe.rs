@@ -3,8 +3,8 @@
 //! also known between followers, and does not include disk latency.
 
 use super::LinkContext;
-use crate::address::Address;
-use crate::lookup::round_trip;
+use crate::net::address::Address;
+use crate::net::lookup::round_trip;
 use driftless_node::Event;
 use driftless_node::codec::PeerFrame;
 use driftless_node::raft::NodeId;

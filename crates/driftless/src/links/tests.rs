@@ -2,7 +2,7 @@
 
 use super::dial::dial;
 use super::*;
-use crate::listen::PeerListener;
+use crate::net::listen::PeerListener;
 use driftless_node::codec::frame::HEADER_BYTES;
 use driftless_node::raft::NodeId;
 use std::future::poll_fn;

@@ -1,6 +1,6 @@
 //! The work of a comparison on a frozen state, which the environment does in the background.
 
-use crate::snapshot_port::PIECE_BYTES;
+use crate::snapshots::snapshot_port::PIECE_BYTES;
 use driftless_log::Disk;
 use driftless_log::DiskFile as _;
 use driftless_machine::Snapshot;

@@ -2,14 +2,15 @@
 
 use super::cluster::{Cluster, elected, options};
 use super::member::AMPLE;
-use crate::applied_members::AppliedMembers;
-use crate::log_space::FullDisks;
+use crate::apply::applied_members::AppliedMembers;
+use crate::apply::sessions::Sessions;
+use crate::apply::sidecar;
 use crate::port::{
     Answer, ClientRequest, Event, LogDone, MemberChange, NodeOptions, Report, RequestError,
     RequestToken, StopReason,
 };
-use crate::sessions::Sessions;
-use crate::{Node, StartError, sidecar};
+use crate::storage::log_space::FullDisks;
+use crate::{Node, StartError};
 use driftless_log::{Identity, Recovered, Room};
 use driftless_machine::{AppliedPosition, Durable};
 use driftless_raft::{

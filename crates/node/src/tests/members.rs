@@ -37,8 +37,9 @@ impl Cluster {
     #[track_caller]
     fn assert_no_sessions_of(&self, removed: &[u64]) {
         let nodes: Vec<_> = self.members.values().filter_map(|it| it.node.as_ref()).collect();
-        let kept =
-            |node: &crate::Node| crate::sidecar::encode(&node.sessions, &node.applied_members);
+        let kept = |node: &crate::Node| {
+            crate::apply::sidecar::encode(&node.sessions, &node.applied_members)
+        };
         for node in &nodes {
             let has_session = |id: &u64| node.sessions.has_session_of(NodeId(*id));
             assert_eq!(removed.iter().copied().find(has_session), None);

@@ -1,12 +1,12 @@
 //! Tests of a few nodes, whose links and disks execute every job immediately. The simulator tests
 //! them with delays and faults.
 
+mod bootstrap;
 mod cluster;
 mod commands;
 mod commit_notices;
 mod delegated;
 mod disk;
-mod founding;
 mod leader_requests;
 mod log_repair;
 mod member;

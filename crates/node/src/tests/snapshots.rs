@@ -181,7 +181,7 @@ fn a_snapshot_received_while_another_is_loaded_is_loaded_after_it() {
     let membership = node.raft().membership().clone();
     let meta =
         |index| SnapshotMeta { last: Position::new(1, index), membership: membership.clone() };
-    let sidecar = crate::sidecar::encode(&node.sessions, &node.applied_members);
+    let sidecar = crate::apply::sidecar::encode(&node.sessions, &node.applied_members);
     let loads = |actions: &mut Vec<Action>| -> Vec<u64> {
         let jobs = actions.drain(..).filter_map(|action| match action {
             Action::Snapshot(SnapshotJob::Load { meta }) => Some(meta.last.index.0),

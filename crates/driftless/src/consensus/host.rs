@@ -1,0 +1,137 @@
+//! The interface between the shard and the node.
+
+use crate::consensus::apply_thread::ApplyWork;
+use driftless_node::machine::StateMachine;
+use driftless_node::raft::{Moment, NodeId, Time};
+use driftless_node::{
+    Action, ApplyJob, Comparison, ComparisonDone, ComparisonJob, Event, FullDisks, Members, Node,
+    Status, VersionStatus, apply_detached, try_apply_inline,
+};
+use std::collections::BTreeMap;
+
+/// A node. The tests of the shard use a scripted one.
+pub(crate) trait Host: Send + 'static {
+    /// Handles one event.
+    fn handle(&mut self, moment: Moment, event: Event, actions: &mut Vec<Action>);
+    /// Handles the end of a batch of events.
+    fn flush(&mut self, moment: Moment, actions: &mut Vec<Action>);
+    /// When to send [`Event::Wake`].
+    fn deadline(&self) -> Option<Time>;
+    /// Its status.
+    fn status(&self) -> Status;
+    /// The members, as of the last applied entry.
+    fn members(&self) -> Members;
+    /// The connected members, and since when.
+    fn reached(&self) -> BTreeMap<NodeId, Time>;
+    /// The number of clients' reads that were answered by lease.
+    fn reads_by_lease(&self) -> u64;
+    /// The versions that it supports, and those in use.
+    fn versions(&self) -> VersionStatus;
+    /// The disks that are nearly full, as far as this member knows.
+    fn full_disks(&self, now: Time) -> FullDisks {
+        let _ = now;
+        FullDisks::default()
+    }
+    /// When the next heartbeat is due, if this member sends any.
+    fn next_heartbeat(&self) -> Option<Time> {
+        None
+    }
+    /// Whether new reads would only wait for the confirmation of earlier ones.
+    fn is_confirming_reads(&self) -> bool;
+    /// What the comparisons of the members' states have shown.
+    fn comparison(&self) -> Option<&Comparison> {
+        None
+    }
+    /// Freezes the state machine, if a comparison needs that now.
+    fn freeze_for_comparison<M: StateMachine>(
+        &mut self,
+        _: Moment,
+        _: &mut M,
+        _: &mut Vec<Action>,
+    ) -> Option<ComparisonJob> {
+        None
+    }
+    /// Handles the result of such a job, and the time that it took.
+    fn comparison_done(&mut self, _: Moment, _: ComparisonDone, _: u64, _: &mut Vec<Action>) {}
+    /// Applies commands to the state machine, unless it declines them.
+    fn try_apply<M: StateMachine>(&self, machine: &mut M, job: &ApplyJob) -> Option<Event>;
+    /// Prepares declined commands for another thread.
+    fn detach<M: StateMachine>(&self, job: ApplyJob) -> ApplyWork<M>;
+}
+
+impl Host for Node {
+    fn handle(&mut self, moment: Moment, event: Event, actions: &mut Vec<Action>) {
+        Node::handle(self, moment, event, actions);
+    }
+
+    fn flush(&mut self, moment: Moment, actions: &mut Vec<Action>) {
+        Node::flush(self, moment, actions);
+    }
+
+    fn deadline(&self) -> Option<Time> {
+        Node::deadline(self)
+    }
+
+    fn status(&self) -> Status {
+        Node::status(self)
+    }
+
+    fn members(&self) -> Members {
+        Node::members(self)
+    }
+
+    fn reached(&self) -> BTreeMap<NodeId, Time> {
+        Node::reached(self).clone()
+    }
+
+    fn reads_by_lease(&self) -> u64 {
+        Node::reads_by_lease(self)
+    }
+
+    fn versions(&self) -> VersionStatus {
+        Node::version_status(self)
+    }
+
+    fn full_disks(&self, now: Time) -> FullDisks {
+        Node::full_disks(self, now)
+    }
+
+    fn next_heartbeat(&self) -> Option<Time> {
+        self.raft().next_heartbeat()
+    }
+
+    fn is_confirming_reads(&self) -> bool {
+        Node::is_confirming_reads(self)
+    }
+
+    fn comparison(&self) -> Option<&Comparison> {
+        Some(Node::comparison(self))
+    }
+
+    fn freeze_for_comparison<M: StateMachine>(
+        &mut self,
+        moment: Moment,
+        machine: &mut M,
+        actions: &mut Vec<Action>,
+    ) -> Option<ComparisonJob> {
+        Node::freeze_for_comparison(self, moment, machine, actions)
+    }
+
+    fn comparison_done(
+        &mut self,
+        moment: Moment,
+        done: ComparisonDone,
+        busy_us: u64,
+        actions: &mut Vec<Action>,
+    ) {
+        Node::comparison_done(self, moment, done, busy_us, actions);
+    }
+
+    fn try_apply<M: StateMachine>(&self, machine: &mut M, job: &ApplyJob) -> Option<Event> {
+        try_apply_inline(self, machine, job)
+    }
+
+    fn detach<M: StateMachine>(&self, job: ApplyJob) -> ApplyWork<M> {
+        Box::new(apply_detached(self, job))
+    }
+}

@@ -1,0 +1,505 @@
+//! The shard: the task that owns a node, its state machine and its links.
+//!
+//! In each turn, it waits for a message, lets all other ready tasks run, takes all messages,
+//! passes them to the node, lets the node handle them as one batch, and executes its actions.
+//! The log and the peers get their work first; commands are applied while they work.
+
+pub(crate) mod application;
+pub(crate) mod apply_thread;
+mod deadline_timer;
+pub(crate) mod host;
+pub(crate) mod report_logger;
+pub(crate) mod views;
+
+use crate::clock::{Clock, Reading};
+use crate::consensus::application::Application;
+use crate::consensus::apply_thread::ApplyThread;
+use crate::consensus::deadline_timer::DeadlineTimer;
+use crate::consensus::host::Host;
+use crate::consensus::report_logger::{ReportLogger, log_leadership};
+use crate::consensus::views::StatusPublishers;
+use crate::inbox::answers::{AnsweredThreads, Waiting};
+use crate::inbox::{Inbox, Message, PeerLink};
+use crate::links::Dialler;
+use crate::metrics::{Counters, add};
+use crate::storage::log_worker::LogWorker;
+use crate::storage::snapshot_thread::{SnapshotThread, SnapshotWork};
+use driftless_node::machine::StateMachine;
+use driftless_node::raft::{Moment, Time};
+use driftless_node::{
+    Action, Answer, ApplyJob, ClientRequest, Event, LinkId, LogDone, LogJob, Report, RequestError,
+    RequestToken, SnapshotDone, SnapshotJob, StopReason,
+};
+use slab::Slab;
+use std::collections::{BTreeMap, VecDeque};
+use std::future::poll_fn;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::task::Poll;
+use std::time::{Duration, Instant};
+use tokio::time::timeout;
+
+/// How long a failed node waits for its disk before it reports the failure.
+const FAILED_DISK_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// After applying for this long, sockets and timers are served before the rest is applied.
+const APPLY_TIME_MAX: Duration = Duration::from_millis(2);
+
+const PRESENT: &str = "the node does not use the state machine before its last job is done";
+
+/// The state of a shard.
+pub(crate) struct Shard<H, M> {
+    host: H,
+    /// `None` while it loads a snapshot or applies a long batch on another thread.
+    machine: Option<M>,
+    /// Started for the first long batch.
+    apply_thread: Option<ApplyThread<M>>,
+    inbox: Arc<Inbox>,
+    log: LogWorker,
+    snapshots: SnapshotThread<M>,
+    clock: Clock,
+    random: fastrand::Rng,
+    counters: Arc<Counters>,
+    publishers: StatusPublishers,
+    timer: DeadlineTimer,
+    dialler: Dialler,
+
+    links: BTreeMap<LinkId, Arc<dyn PeerLink>>,
+    /// Links with frames that were queued in this turn.
+    unflushed: Vec<LinkId>,
+    /// The waiting clients, by token.
+    clients: Slab<Waiting>,
+    answered: AnsweredThreads,
+    application: Application,
+    /// Commands to apply and snapshot jobs, in order, to execute after the turn's writes.
+    deferred: VecDeque<Action>,
+    status_changed: bool,
+    report_logger: ReportLogger,
+
+    // Buffers that are reused.
+    batch: Vec<Message>,
+    actions: Vec<Action>,
+    log_jobs: Vec<LogJob>,
+    log_done: Vec<LogDone>,
+}
+
+/// The result of the shard's task.
+pub(crate) type Ended = Result<(), StopReason>;
+
+/// Whether to continue after a turn.
+enum Turn {
+    Continue,
+    Stop(Ended),
+}
+
+impl<H: Host, M: StateMachine> Shard<H, M> {
+    #[expect(clippy::too_many_arguments, reason = "one owner of everything, made in one place")]
+    pub(crate) fn new(
+        host: H,
+        machine: M,
+        inbox: Arc<Inbox>,
+        log: impl Into<LogWorker>,
+        snapshots: SnapshotThread<M>,
+        clock: Clock,
+        random: fastrand::Rng,
+        counters: Arc<Counters>,
+        publishers: StatusPublishers,
+        dialler: Dialler,
+    ) -> Self {
+        Self {
+            host,
+            machine: Some(machine),
+            apply_thread: None,
+            application: Application::new(inbox.clone()),
+            inbox,
+            log: log.into(),
+            snapshots,
+            clock,
+            random,
+            counters,
+            publishers,
+            timer: DeadlineTimer::new(clock),
+            dialler,
+            links: BTreeMap::new(),
+            unflushed: Vec::new(),
+            clients: Slab::new(),
+            answered: AnsweredThreads::default(),
+            deferred: VecDeque::new(),
+            status_changed: true,
+            report_logger: ReportLogger::default(),
+            batch: Vec::new(),
+            actions: Vec::new(),
+            log_jobs: Vec::new(),
+            log_done: Vec::new(),
+        }
+    }
+
+    /// Sets the logger for the node's reports.
+    pub(crate) fn log_reports_with(self, report_logger: ReportLogger) -> Self {
+        Self { report_logger, ..self }
+    }
+
+    /// Runs the node until it is stopped or stops by itself.
+    pub(crate) async fn run(mut self) -> Ended {
+        let closing = CloseInbox(self.inbox.clone());
+        // A new node may already have actions, such as loading its snapshot.
+        let mut turn = self.finish_turn();
+        let ended = loop {
+            match turn {
+                Turn::Continue => {}
+                Turn::Stop(ended) => break ended,
+            }
+            self.wait_for_work().await;
+            yield_to_other_tasks().await;
+            turn = self.turn();
+        };
+        if let Err(reason) = &ended {
+            let id = self.publishers.status.borrow().node_id;
+            match reason {
+                StopReason::Removed => log::info!("member {id} stops: {reason}"),
+                _ => log::error!("member {id} stops: {reason}"),
+            }
+        }
+        drop(closing);
+        for (_, waiting) in std::mem::take(&mut self.clients) {
+            waiting.send(Answer::Refused(RequestError::Stopped), &mut self.answered);
+        }
+        self.answered.wake();
+        for link in self.links.values() {
+            link.close();
+        }
+        let Self { log, snapshots, apply_thread, .. } = self;
+        let threads_end = async {
+            if let Some(thread) = apply_thread {
+                thread.finish().await;
+            }
+            snapshots.finish().await;
+            log.finish().await;
+        };
+        if ended.is_ok() {
+            threads_end.await;
+        } else if timeout(FAILED_DISK_TIMEOUT, threads_end).await.is_err() {
+            // A supervisor must learn of the failure now, even if the disk never responds.
+            log::error!("the disk does not respond; stopping without it");
+        }
+        ended
+    }
+
+    async fn wait_for_work(&mut self) {
+        if !self.deferred.is_empty() || !self.log_done.is_empty() {
+            return;
+        }
+        let deadline = self.host.deadline();
+        // Deferred reads are taken with the confirmation, or at the deadline.
+        self.inbox.defer_reads(deadline.is_some() && self.host.is_confirming_reads());
+        poll_fn(|context| {
+            // Poll both, so that each of them has the waker.
+            let inbox = self.inbox.poll_waiting(context);
+            let wake = self.timer.poll(deadline, context);
+            if inbox.is_ready() || wake.is_ready() { Poll::Ready(()) } else { Poll::Pending }
+        })
+        .await;
+    }
+
+    fn turn(&mut self) -> Turn {
+        let mut batch = std::mem::take(&mut self.batch);
+        self.inbox.take(&mut batch);
+        if !batch.is_empty() {
+            self.counters.messages_per_turn.add(batch.len() as u64);
+        }
+        // Read the clock after the messages were sent, so that a lease that has expired
+        // meanwhile is not used.
+        let now = self.clock.read();
+        let mut stop = false;
+        for message in batch.drain(..) {
+            stop |= self.handle_message(now, message);
+        }
+        self.batch = batch;
+        if stop {
+            return Turn::Stop(Ok(()));
+        }
+        let now = self.clock.now();
+        if let Some(deadline) = self.host.deadline().filter(|deadline| *deadline <= now) {
+            self.counters.timer_delay_us.add(now.since(deadline));
+            if let Some(due) = self.host.next_heartbeat().filter(|due| *due <= now) {
+                self.counters.heartbeat_began(now.since(due));
+            }
+            self.handle_event(now, Event::Wake);
+        }
+        self.finish_turn()
+    }
+
+    /// Passes one message to the node. Returns whether it asks to stop.
+    fn handle_message(&mut self, now: Reading, message: Message) -> bool {
+        match message {
+            Message::Event(event) => {
+                match &*event {
+                    Event::Closed { link } => {
+                        self.links.remove(link);
+                    }
+                    Event::Applied { .. } => {
+                        self.machine =
+                            self.apply_thread.as_ref().and_then(ApplyThread::take_machine);
+                    }
+                    Event::Snapshot(done) => {
+                        if matches!(done, SnapshotDone::Loaded { .. }) {
+                            self.machine = self.snapshots.take_machine();
+                        }
+                        self.counters.snapshot_done(done);
+                    }
+                    _ => {}
+                }
+                self.handle_event(now.time, *event);
+            }
+            Message::Opened(opened) => {
+                let (link, event) = *opened;
+                self.links.insert(link.id(), link);
+                self.handle_event(now.time, event);
+            }
+            Message::Propose { command, deadline, answer } => {
+                add(&self.counters.proposals, 1);
+                let token = RequestToken(self.clients.insert(Waiting::One(answer)) as u64);
+                let deadline = now.at(deadline);
+                let request = ClientRequest::Propose { token, command, deadline };
+                self.handle_event(now.time, Event::Client(request));
+            }
+            Message::Reads { deadline, answers } => {
+                let readers = Waiting::Readers(answers);
+                add(&self.counters.reads, readers.count());
+                let token = RequestToken(self.clients.insert(readers) as u64);
+                let deadline = now.at(deadline);
+                self.handle_event(now.time, Event::Client(ClientRequest::Read { token, deadline }));
+            }
+            Message::Request { request, answer } => {
+                let token = RequestToken(self.clients.insert(Waiting::One(answer)) as u64);
+                self.handle_event(now.time, Event::Client(request(token)));
+            }
+            Message::Handler(handler, runtime) => self.application.register(handler, runtime),
+            Message::Compared(compared) => {
+                let ((done, busy), moment) = (*compared, self.moment(now.time));
+                self.host.comparison_done(moment, done, busy.as_micros() as u64, &mut self.actions);
+            }
+            Message::Stop => return true,
+            Message::Panicked(thread) => panic!("{thread} panicked: this node must stop"),
+        }
+        false
+    }
+
+    fn handle_event(&mut self, now: Time, event: Event) {
+        let moment = self.moment(now);
+        self.host.handle(moment, event, &mut self.actions);
+    }
+
+    fn moment(&mut self, now: Time) -> Moment {
+        Moment { now, random: self.random.u64(..) }
+    }
+
+    /// Lets the node handle the batch, and executes its actions.
+    fn finish_turn(&mut self) -> Turn {
+        let began = Instant::now();
+        let mut stop = None;
+        loop {
+            let now = self.clock.now();
+            let mut done = std::mem::take(&mut self.log_done);
+            for done in done.drain(..) {
+                self.handle_event(now, Event::Log(done));
+            }
+            self.log_done = done;
+            let moment = self.moment(now);
+            self.host.flush(moment, &mut self.actions);
+            if let Some(machine) = &mut self.machine
+                && let Some(job) =
+                    self.host.freeze_for_comparison(moment, machine, &mut self.actions)
+            {
+                self.snapshots.submit(SnapshotWork::Compare(job));
+            }
+            let mut actions = std::mem::take(&mut self.actions);
+            for action in actions.drain(..) {
+                self.execute(action, &mut stop);
+            }
+            self.actions = actions;
+            // Disk and peers first, because they work in parallel with the rest.
+            self.log.submit(&mut self.log_jobs, &mut self.log_done);
+            for link in self.unflushed.drain(..) {
+                if let Some(link) = self.links.get(&link) {
+                    link.flush();
+                }
+            }
+            self.answered.wake();
+            if stop.is_some() || began.elapsed() > APPLY_TIME_MAX {
+                break;
+            }
+            if !self.log_done.is_empty() {
+                continue;
+            }
+            let Some(action) = self.deferred.pop_front() else { break };
+            self.run_deferred(action);
+        }
+        self.publish();
+        stop.map_or(Turn::Continue, |reason| Turn::Stop(Err(reason)))
+    }
+
+    fn execute(&mut self, action: Action, stop: &mut Option<StopReason>) {
+        match action {
+            Action::Log(job) => self.log_jobs.push(job),
+            Action::Apply(_) | Action::Snapshot(_) => self.deferred.push_back(action),
+            Action::Write { link, frame } => {
+                if let Some(open) = self.links.get(&link) {
+                    open.queue(frame);
+                    if !self.unflushed.contains(&link) {
+                        self.unflushed.push(link);
+                    }
+                }
+            }
+            Action::Close { link } => {
+                if let Some(open) = self.links.get(&link) {
+                    open.flush();
+                    open.close();
+                }
+            }
+            Action::Answer { token, answer } => {
+                let waiting = self.clients.try_remove(token.0 as usize);
+                if matches!(answer, Answer::Refused(_)) {
+                    add(&self.counters.refused, waiting.as_ref().map_or(1, Waiting::count));
+                }
+                if let Some(waiting) = waiting {
+                    waiting.send(answer, &mut self.answered);
+                }
+            }
+            Action::PassRequest { request, reply_to } => self.application.pass(request, reply_to),
+            Action::Dial { peer, address } => self.dialler.dial(peer, address),
+            Action::HangUp { peer } => {
+                self.dialler.hang_up(peer);
+                self.counters.forget_peer(peer);
+            }
+            Action::StatusChanged => self.status_changed = true,
+            Action::MembersChanged => {
+                let members = self.host.members();
+                self.publishers.members.send_if_modified(|current| {
+                    let changed = *current != members;
+                    *current = members;
+                    changed
+                });
+            }
+            Action::ReachedChanged => {
+                self.publishers.reached.send_replace(self.host.reached());
+            }
+            Action::Report(report) => {
+                let status = self.host.status();
+                let from = match &report {
+                    Report::BadFrame { link, .. } => self.links.get(link),
+                    _ => None,
+                };
+                self.counters.reported(&report);
+                self.report_logger.report(
+                    &status,
+                    &report,
+                    from.map(|link| link.remote_address()).as_deref(),
+                );
+            }
+            Action::Stop(reason) => *stop = Some(reason),
+        }
+    }
+
+    /// Applies commands, or submits a snapshot job.
+    fn run_deferred(&mut self, action: Action) {
+        match action {
+            Action::Apply(job) => self.apply(job),
+            Action::Snapshot(job) => self.snapshots.submit(match job {
+                SnapshotJob::Save { meta, sidecar, maker } => {
+                    add(&self.counters.snapshots_begun, 1);
+                    let frozen = self.machine.as_mut().expect(PRESENT).snapshot();
+                    SnapshotWork::Save { meta, sidecar, maker, frozen }
+                }
+                SnapshotJob::Load { meta } => {
+                    SnapshotWork::Load { meta, machine: self.machine.take().expect(PRESENT) }
+                }
+                job => SnapshotWork::Files(job),
+            }),
+            _ => unreachable!("only commands to apply and snapshot jobs are in the list"),
+        }
+    }
+
+    /// Applies commands now, or on another thread if they could take long.
+    fn apply(&mut self, job: ApplyJob) {
+        add(&self.counters.applied, job.commands.len() as u64);
+        let machine = self.machine.as_mut().expect(PRESENT);
+        if let Some(applied) = self.host.try_apply(machine, &job) {
+            return self.handle_event(self.clock.now(), applied);
+        }
+        add(&self.counters.long_batches, 1);
+        let work = self.host.detach(job);
+        if self.apply_thread.is_none() {
+            let name = format!("apply-{}", self.host.status().node_id);
+            let started = ApplyThread::start(name, self.inbox.clone());
+            let warn = |error| log::warn!("cannot start a thread for long batches: {error}");
+            self.apply_thread = started.map_err(warn).ok();
+        }
+        if let Some(thread) = &self.apply_thread {
+            thread.submit(self.machine.take().expect(PRESENT), work);
+        } else {
+            let applied = work(machine);
+            self.handle_event(self.clock.now(), applied);
+        }
+    }
+
+    /// Publishes the status. Watchers are notified only of changes of role, term and leader.
+    fn publish(&mut self) {
+        self.inbox.set_deadline(self.host.deadline());
+        let status = self.host.status();
+        self.counters.reads_by_lease.store(self.host.reads_by_lease(), Relaxed);
+        let changed = std::mem::take(&mut self.status_changed);
+        self.publishers.set_term(status.term);
+        self.publishers.status.send_if_modified(|current| {
+            if changed {
+                log_leadership(current, &status, &self.counters);
+            }
+            *current = status;
+            changed
+        });
+        let full_disks = self.host.full_disks(self.clock.now());
+        self.publishers.full_disks.send_if_modified(|current| {
+            let changed = *current != full_disks;
+            *current = full_disks;
+            changed
+        });
+        if let Some(comparison) = self.host.comparison()
+            && *self.publishers.comparison.borrow() != *comparison
+        {
+            self.publishers.comparison.send_replace(comparison.clone());
+        }
+        let versions = self.host.versions();
+        self.publishers.versions.send_if_modified(|current| {
+            let changed = *current != versions;
+            *current = versions;
+            changed
+        });
+    }
+}
+
+/// Lets all ready tasks run first, so that a burst becomes one batch. (tokio's `yield_now`
+/// would also make a system call each time.)
+async fn yield_to_other_tasks() {
+    let mut has_yielded = false;
+    poll_fn(|context| {
+        if has_yielded {
+            return Poll::Ready(());
+        }
+        has_yielded = true;
+        context.waker().wake_by_ref();
+        Poll::Pending
+    })
+    .await;
+}
+
+/// Closes the inbox even if the node panics, so that no client waits forever.
+struct CloseInbox(Arc<Inbox>);
+
+impl Drop for CloseInbox {
+    fn drop(&mut self) {
+        self.0.close();
+    }
+}
+
+#[cfg(test)]
+mod tests;

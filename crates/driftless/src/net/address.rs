@@ -1,0 +1,72 @@
+//! Addresses of members: `host:port` or a URL, or several separated by commas. Only the scheme, the
+//! host and the port of a URL are used.
+
+use crate::net::security::Security;
+use crate::net::unix_socket::unix_path;
+use driftless_url::{Scheme, split_scheme};
+
+/// One of the addresses of a member.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Address<'a> {
+    /// The address as it was given.
+    pub(crate) text: &'a str,
+    /// `host:port`, or the URL of a Unix socket.
+    pub(crate) host: &'a str,
+    /// Whether the scheme of the URL requires TLS. `None` without a scheme.
+    requires_tls: Option<bool>,
+}
+
+/// All addresses in `addresses`, in their order.
+pub(crate) fn parse(addresses: &str) -> impl Iterator<Item = Address<'_>> {
+    addresses.split(',').map(Address::new).filter(|address| !address.host.is_empty())
+}
+
+impl<'a> Address<'a> {
+    fn new(text: &'a str) -> Self {
+        let text = text.trim();
+        let (scheme, rest) = split_scheme(text);
+        let host = rest.split('/').next().unwrap_or(rest);
+        let (host, requires_tls) = match scheme {
+            Scheme::Unix { tls } => (text, Some(tls)),
+            Scheme::Tcp { tls } => (host, Some(tls)),
+            Scheme::Unknown => (host, Some(false)),
+            Scheme::Missing => (host, None),
+        };
+        Self { text, host, requires_tls }
+    }
+
+    /// Whether connections to this address are encrypted. Without a scheme, they are if this member
+    /// has a certificate.
+    pub(crate) fn uses_tls(&self, security: Option<&dyn Security>) -> bool {
+        self.requires_tls.unwrap_or_else(|| security.is_some_and(Security::has_certificate))
+    }
+
+    /// The name that the certificate of the member must have: `host:port`, or the path of a Unix
+    /// socket.
+    pub(crate) fn authority(&self) -> &'a str {
+        unix_path(self.host).unwrap_or(self.host)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::parse;
+
+    #[test]
+    fn only_scheme_host_and_port_of_a_url_are_used() {
+        let all = |addresses| {
+            parse(addresses)
+                .map(|address| (address.host, address.uses_tls(None)))
+                .collect::<Vec<_>>()
+        };
+        assert_eq!(all("10.0.0.1:7000"), [("10.0.0.1:7000", false)]);
+        assert_eq!(all("http://a:1, HTTPS://b:2/"), [("a:1", false), ("b:2", true)]);
+        assert_eq!(all("[::1]:2380,"), [("[::1]:2380", false)]);
+        assert_eq!(
+            all("unix:///run/n1,unixs:///run/n2,b:2"),
+            [("unix:///run/n1", false), ("unixs:///run/n2", true), ("b:2", false)]
+        );
+        assert!(all("").is_empty());
+        assert_eq!(parse("unixs:///run/n2").next().unwrap().authority(), "/run/n2");
+    }
+}

@@ -1,0 +1,152 @@
+//! Lookup of a cluster by address: determines the cluster ID, the members, and the caller's
+//! own member ID.
+
+use crate::builder::ClusterId;
+use crate::net::address::{self, Address};
+use crate::net::resolve::connect;
+use crate::net::security::{Connection, Security};
+use crate::storage::GROUP;
+use driftless_node::Members;
+use driftless_node::codec::PeerFrame;
+use driftless_node::codec::frame::{HEADER_BYTES, frame_len};
+use driftless_node::raft::NodeId;
+use std::net::SocketAddr;
+use std::time::{Duration, Instant};
+use std::{fmt, io};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+
+/// The timeout for each address.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
+/// The longest reply that is accepted.
+const REPLY_BYTES_MAX: usize = 4 << 20;
+
+/// The result of a lookup.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Found {
+    /// The cluster ID.
+    pub cluster_id: ClusterId,
+    /// The member with the caller's own address, if there is one.
+    pub member: Option<NodeId>,
+    /// The members, as the replying member has applied them.
+    pub members: Members,
+}
+
+/// Why the lookup failed.
+#[derive(Debug)]
+#[non_exhaustive]
+pub enum LookupError {
+    /// No address was given.
+    NoAddress,
+    /// No member answered. Contains the last error.
+    NoAnswer {
+        /// The last address.
+        address: String,
+        /// The error there.
+        error: io::Error,
+    },
+}
+
+impl fmt::Display for LookupError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::NoAddress => f.write_str("no peer address of the cluster was given"),
+            Self::NoAnswer { address, error } => write!(
+                f,
+                "no member of the cluster answers ({address}: {error}); \
+                 check the peer addresses and that the cluster runs"
+            ),
+        }
+    }
+}
+
+impl std::error::Error for LookupError {}
+
+/// Asks the members at `addresses` (in the format of [`Builder::member`](crate::Builder)) in
+/// turn until one answers. `own` is the caller's own peer address.
+pub async fn lookup(addresses: &[String], own: &str) -> Result<Found, LookupError> {
+    ask(addresses, own, None).await
+}
+
+/// The same for a cluster whose peer ports are encrypted.
+#[cfg(feature = "tls")]
+pub async fn lookup_with_tls(
+    addresses: &[String],
+    own: &str,
+    tls: &driftless_tls::Tls,
+) -> Result<Found, LookupError> {
+    ask(addresses, own, Some(tls)).await
+}
+
+async fn ask(
+    addresses: &[String],
+    own: &str,
+    security: Option<&dyn Security>,
+) -> Result<Found, LookupError> {
+    let mut last_error = LookupError::NoAddress;
+    for address in addresses.iter().flat_map(|address| address::parse(address)) {
+        let error = match timeout(LOOKUP_TIMEOUT, query(&address, own, security)).await {
+            Ok(Ok(found)) => return Ok(found),
+            Ok(Err(error)) => error,
+            Err(_) => io::ErrorKind::TimedOut.into(),
+        };
+        last_error = LookupError::NoAnswer { address: address.host.to_owned(), error };
+    }
+    Err(last_error)
+}
+
+/// The time in which the member at `socket` answers, without the time to connect.
+pub(crate) async fn round_trip(
+    socket: SocketAddr,
+    address: &Address<'_>,
+    security: Option<&dyn Security>,
+) -> io::Result<Duration> {
+    let stream = TcpStream::connect(socket).await?;
+    let connection = Connection::open(stream, address, security).await?;
+    let began = Instant::now();
+    query_over(connection, "").await?;
+    Ok(began.elapsed())
+}
+
+async fn query(
+    address: &Address<'_>,
+    own: &str,
+    security: Option<&dyn Security>,
+) -> io::Result<Found> {
+    let stream = connect(address.host).await?;
+    query_over(Connection::open(stream, address, security).await?, own).await
+}
+
+async fn query_over(connection: Connection, own: &str) -> io::Result<Found> {
+    match connection {
+        Connection::Plain(stream) => exchange(stream, own).await,
+        Connection::Secure(stream) => exchange(stream, own).await,
+    }
+}
+
+async fn exchange(mut stream: impl AsyncRead + AsyncWrite + Unpin, own: &str) -> io::Result<Found> {
+    let request = PeerFrame::Lookup { address: own.to_owned() };
+    stream.write_all(&request.encode(GROUP).concat()).await?;
+    stream.flush().await?;
+    let mut header = [0; HEADER_BYTES];
+    stream.read_exact(&mut header).await?;
+    let invalid = |why: String| io::Error::new(io::ErrorKind::InvalidData, why);
+    let length = frame_len(&header).map_err(|error| invalid(error.to_string()))?;
+    if length > REPLY_BYTES_MAX {
+        return Err(invalid(format!("the reply has {length} bytes, which exceeds the limit")));
+    }
+    let mut frame = vec![0; length];
+    frame[..HEADER_BYTES].copy_from_slice(&header);
+    stream.read_exact(&mut frame[HEADER_BYTES..]).await?;
+    match PeerFrame::decode(&frame.into()) {
+        Ok((_, PeerFrame::LookupReply { cluster_id, member, membership, addresses })) => {
+            let address = |id| addresses.get(&id).cloned();
+            let members = Members::of(&membership, address);
+            Ok(Found { cluster_id: ClusterId(cluster_id), member, members })
+        }
+        Ok(_) => Err(invalid("this is not the peer port of a member".into())),
+        Err(error) => Err(invalid(error.to_string())),
+    }
+}

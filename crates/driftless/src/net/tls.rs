@@ -1,0 +1,46 @@
+//! Encrypts connections to peers with TLS.
+
+use crate::net::security::{Handshake, SecureStream, Security};
+use driftless_tls::{Stream, Tls, TlsFailure, TlsStream};
+use std::io;
+use std::net::IpAddr;
+use tokio::net::TcpStream;
+
+impl Security for Tls {
+    fn accept(&self, stream: TcpStream, address: Option<IpAddr>) -> Handshake<'_> {
+        const NOT_TLS: &str = "it does not use TLS, which this port requires: the peer URLs of this \
+                               member must begin with https://";
+        Box::pin(async move { opened(Self::accept(self, stream, address).await, NOT_TLS) })
+    }
+
+    fn connect<'a>(&'a self, stream: TcpStream, authority: &'a str) -> Handshake<'a> {
+        const NOT_TLS: &str = "it does not use TLS: its peer URLs must begin with http://";
+        Box::pin(async move { opened(Self::connect(self, stream, authority).await, NOT_TLS) })
+    }
+
+    fn has_certificate(&self) -> bool {
+        Self::has_certificate(self)
+    }
+
+    fn reload_changed_files(&self) -> io::Result<()> {
+        Self::reload_changed_files(self)
+    }
+}
+
+/// The result of a handshake. `not_tls` is the error if the peer does not use TLS.
+fn opened(
+    handshake: Result<TlsStream<TcpStream>, TlsFailure>,
+    not_tls: &'static str,
+) -> io::Result<Box<dyn SecureStream>> {
+    match handshake {
+        Ok(stream) => Ok(Box::new(Stream::Tls(Box::new(stream)))),
+        Err(TlsFailure::NotTls) => Err(io::Error::new(io::ErrorKind::InvalidData, not_tls)),
+        Err(failure) => Err(failure.into()),
+    }
+}
+
+impl SecureStream for Stream<TcpStream> {
+    fn socket(&self) -> &TcpStream {
+        self.get_ref()
+    }
+}

@@ -1,0 +1,248 @@
+//! The data directory of a member, and the jobs on it.
+
+pub(crate) mod disk;
+pub(crate) mod log_thread;
+pub(crate) mod log_worker;
+mod metered;
+pub(crate) mod recover;
+pub(crate) mod release;
+pub(crate) mod restore;
+pub(crate) mod snapshot_thread;
+
+use crate::builder::ClusterId;
+use crate::error::StartError;
+use crate::metrics::Counters;
+use crate::storage::disk::RealDisk;
+use crate::storage::log_thread::LogWork;
+use crate::storage::metered::Metered;
+use crate::storage::snapshot_thread::{SnapshotFiles, SnapshotOutcome, SnapshotWork};
+use driftless_node::log::{Disk, SnapshotStore};
+use driftless_node::log::{Identity, KnownPeer, Log, OpenError, Opened, Options, Owner, Recovered};
+use driftless_node::machine::StateMachine;
+use driftless_node::raft::{GroupId, Membership, NodeId};
+use driftless_node::{
+    ComparisonDone, ComparisonJob, LogDone, LogJob, SnapshotDone, SnapshotJob, SnapshotPort,
+    run_log_jobs,
+};
+use std::collections::{BTreeMap, VecDeque};
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+#[cfg(test)]
+mod tests;
+
+/// The only group of a node.
+pub(crate) const GROUP: GroupId = GroupId(1);
+
+/// The real disk with counters.
+pub(crate) type CountedDisk = Metered<RealDisk>;
+
+/// An open data directory.
+pub(crate) struct Storage {
+    pub(crate) log: RealLog,
+    pub(crate) identity: Identity,
+    pub(crate) recovered: Recovered,
+    pub(crate) known_peers: BTreeMap<NodeId, KnownPeer>,
+    pub(crate) snapshots: Snapshots<CountedDisk>,
+}
+
+/// How a member with a new directory starts.
+#[derive(Default)]
+pub(crate) struct InitialState {
+    /// The members; empty if the member joins a running cluster.
+    pub(crate) membership: Membership,
+    /// Whether the directory replaces a lost one.
+    pub(crate) replacement: bool,
+}
+
+/// Opens the directory, and creates a log as described by `initial` if there is none.
+/// `promise_us` is the longest lease promise that this process may give. It is persisted first,
+/// so that the next process knows it.
+pub(crate) fn open(
+    directory: &Path,
+    owner: Owner,
+    initial: &InitialState,
+    mut options: Options,
+    promise_us: u64,
+    counters: &Arc<Counters>,
+) -> Result<Storage, StartError> {
+    let refused = |error| StartError::Data { directory: directory.to_owned(), error };
+    let disk = RealDisk::open(directory).map_err(refused)?;
+    let disk = Metered::new(disk, counters.clone());
+    let snapshots = disk.clone();
+    options.drawn = getrandom::u64().map_err(|error| StartError::System(error.into()))?;
+    let exists = Log::exists(&disk).map_err(|error| refused(OpenError::Io(error)))?;
+    let opened = if exists {
+        Log::open(disk, Some(owner), options)
+    } else {
+        let incarnation = getrandom::u64().map_err(|error| StartError::System(error.into()))?;
+        let Owner { cluster_id, node_id } = owner;
+        let replacement = initial.replacement;
+        let identity = Identity { replacement, ..Identity::new(cluster_id, node_id, incarnation) };
+        Log::create(disk, &identity, &[(GROUP, initial.membership.clone())], options)
+    };
+    let Opened { mut log, identity, groups } = opened.map_err(refused)?;
+    let is_longer = promise_us > identity.lease_promise_us;
+    if is_longer {
+        log.persist_lease_promise(promise_us).map_err(|error| refused(error.into()))?;
+    }
+    let log = if is_longer {
+        RealLog::new(log)
+    } else {
+        RealLog::with_earlier_promise(log, &identity, promise_us)
+    };
+    let known_peers = log.log.known_peers().clone();
+    let recovered = groups.into_iter().find(|recovered| recovered.group == GROUP);
+    let recovered = recovered.ok_or_else(|| refused(OpenError::NotFound))?;
+    let snapshots = Snapshots::open(snapshots).map_err(|error| refused(error.into()))?;
+    Ok(Storage { log, identity, recovered, known_peers, snapshots })
+}
+
+/// The cluster and the member whose data is in `directory`; `None` if there is no data.
+pub fn owner_of(directory: impl AsRef<Path>) -> Result<Option<(ClusterId, NodeId)>, OpenError> {
+    let directory = directory.as_ref();
+    // Opening the directory of another program would add a member's files to it.
+    if !RealDisk::is_at(directory) {
+        return Ok(None);
+    }
+    let owner = Log::owner(&RealDisk::open(directory)?)?;
+    Ok(owner.map(|Owner { cluster_id, node_id }| (ClusterId(cluster_id), node_id)))
+}
+
+/// The log on its thread.
+pub(crate) struct RealLog {
+    log: Log<CountedDisk>,
+    /// The last value that was reported to the node.
+    low_space: bool,
+    /// When the promise of an earlier process expires, and the promise that must be persisted
+    /// then.
+    earlier_promise: Option<(Instant, u64)>,
+}
+
+/// The interval between checks of an idle log.
+const IDLE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The delay before jobs are retried on a full disk.
+const FULL_DISK_RETRY: Duration = Duration::from_millis(200);
+
+impl RealLog {
+    pub(crate) fn new(log: Log<CountedDisk>) -> Self {
+        Self { log, low_space: false, earlier_promise: None }
+    }
+
+    /// A log whose earlier process gave a longer promise than this one will. The longer one
+    /// stays persisted until it has expired.
+    fn with_earlier_promise(log: Log<CountedDisk>, identity: &Identity, promise_us: u64) -> Self {
+        let expires_at =
+            Instant::now().checked_add(Duration::from_micros(identity.lease_promise_us));
+        let is_shorter = promise_us < identity.lease_promise_us;
+        let earlier_promise = expires_at.filter(|_| is_shorter).map(|at| (at, promise_us));
+        Self { earlier_promise, ..Self::new(log) }
+    }
+
+    /// Persists the shorter promise once the longer one has expired.
+    fn replace_expired_promise(&mut self) -> io::Result<()> {
+        match self.earlier_promise.take_if(|(at, _)| *at < Instant::now()) {
+            Some((_, promise_us)) => self.log.persist_lease_promise(promise_us),
+            None => Ok(()),
+        }
+    }
+
+    fn record_reported_space(&mut self, done: &[LogDone]) {
+        for what in done {
+            if let LogDone::Appended { room, .. } | LogDone::Room(room) = what {
+                self.low_space = room.low_space;
+            }
+        }
+    }
+}
+
+impl LogWork for RealLog {
+    fn run(&mut self, jobs: &mut VecDeque<LogJob>, done: &mut Vec<LogDone>) -> Option<Duration> {
+        let full = run_log_jobs(&mut self.log, GROUP, jobs, done);
+        self.record_reported_space(done);
+        full.then_some(FULL_DISK_RETRY)
+    }
+
+    fn idle(&mut self, done: &mut Vec<LogDone>) -> Duration {
+        // The mark first, then a part of the next segment. The rest follows if there are still
+        // no jobs.
+        if let Err(error) = self.replace_expired_promise() {
+            done.push(LogDone::Failed(error.to_string()));
+            return Duration::MAX;
+        }
+        let more = self.log.idle().and_then(|()| self.log.prepare_spare());
+        let room = self.log.room();
+        if room.low_space != self.low_space {
+            self.low_space = room.low_space;
+            done.push(LogDone::Room(room));
+        }
+        match more {
+            Ok(true) => Duration::ZERO,
+            Ok(false) => IDLE_CHECK_INTERVAL,
+            Err(error) => {
+                done.push(LogDone::Failed(error.to_string()));
+                Duration::MAX
+            }
+        }
+    }
+}
+
+/// The snapshots on their thread.
+pub(crate) struct Snapshots<D: Disk + Clone> {
+    port: SnapshotPort<D>,
+}
+
+impl<D: Disk + Clone> Snapshots<D> {
+    /// Opens the snapshots on `disk`.
+    pub(crate) fn open(disk: D) -> io::Result<Self> {
+        Ok(Self { port: SnapshotPort::new(SnapshotStore::open(disk)?, GROUP) })
+    }
+}
+
+impl<D, M> SnapshotFiles<M> for Snapshots<D>
+where
+    D: Disk<File: Send> + Clone + Send + 'static,
+    M: StateMachine,
+{
+    fn run(&mut self, work: SnapshotWork<M>) -> SnapshotOutcome<M> {
+        let port = &mut self.port;
+        let (done, machine) = match work {
+            SnapshotWork::Save { meta, sidecar, maker, mut frozen } => {
+                (Some(port.save(&meta, &sidecar, maker, frozen.as_mut())), None)
+            }
+            SnapshotWork::Load { meta, mut machine } => {
+                (Some(port.load(&meta, &mut machine)), Some(machine))
+            }
+            SnapshotWork::Files(job) => (files(port, job), None),
+            SnapshotWork::Compare(_) => unreachable!("the thread does this job in parts"),
+        };
+        SnapshotOutcome { done, machine }
+    }
+
+    fn compare(&mut self, job: &mut ComparisonJob) -> Option<ComparisonDone> {
+        self.port.compare(job)
+    }
+}
+
+fn files<D: Disk + Clone>(port: &mut SnapshotPort<D>, job: SnapshotJob) -> Option<SnapshotDone> {
+    match job {
+        SnapshotJob::ReadChunk { to, snapshot, offset, bytes_max } => {
+            Some(port.read_chunk(to, snapshot, offset, bytes_max))
+        }
+        SnapshotJob::WriteChunk { meta, maker, offset, bytes, done } => {
+            Some(port.write_chunk(meta, maker, offset, &bytes, done))
+        }
+        SnapshotJob::RemoveOlder { keep } => {
+            if let Err(error) = port.remove_older(keep) {
+                log::warn!("snapshots before {keep} could not be removed: {error}");
+            }
+            None
+        }
+        SnapshotJob::Save { .. } | SnapshotJob::Load { .. } => {
+            unreachable!("these jobs are submitted together with the state machine")
+        }
+    }
+}

@@ -1,0 +1,62 @@
+//! Recovery from one survivor, after the quorum of a group is lost for good.
+
+use crate::storage::GROUP;
+use crate::storage::disk::RealDisk;
+use driftless_node::log::{Log, OpenError, Opened, Options};
+use driftless_node::{NoSurvivor, Recovered, recovery};
+use std::path::{Path, PathBuf};
+use std::{fmt, io};
+
+/// Why a recovery failed.
+#[derive(Debug)]
+#[non_exhaustive]
+pub enum RecoverError {
+    /// The data directory does not exist, is invalid, or is in use.
+    Open {
+        /// The directory.
+        directory: PathBuf,
+        /// The cause.
+        error: OpenError,
+    },
+    /// This member cannot be the survivor.
+    NoSurvivor(NoSurvivor),
+    /// Writing the new membership failed.
+    Write(io::Error),
+}
+
+impl fmt::Display for RecoverError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Open { directory, error } => write!(f, "{}: {error}", directory.display()),
+            Self::NoSurvivor(why) => why.fmt(f),
+            Self::Write(error) => write!(f, "the log cannot be written: {error}"),
+        }
+    }
+}
+
+impl std::error::Error for RecoverError {}
+
+/// Makes the member with the data in `directory` the only member of its group, after a quorum
+/// is lost for good. The member must not be running. The change takes effect at its next
+/// start.
+///
+/// This breaks Raft's guarantees: acknowledged entries that are missing in this log are lost,
+/// and entries in it that were never acknowledged become committed. So recover only *one*
+/// survivor: the one whose last entry has the highest term and, among these, the highest
+/// index. Never start the other members again. They are removed: add new ones with new IDs and
+/// empty directories.
+pub fn recover(directory: impl AsRef<Path>) -> Result<Recovered, RecoverError> {
+    let directory = directory.as_ref();
+    let opening = |error| RecoverError::Open { directory: directory.to_owned(), error };
+    if !RealDisk::is_at(directory) {
+        return Err(opening(OpenError::NotFound));
+    }
+    let disk = RealDisk::open(directory).map_err(opening)?;
+    let Opened { mut log, identity, groups } =
+        Log::open(disk, None, Options::default()).map_err(opening)?;
+    let group = groups.into_iter().find(|recovered| recovered.group == GROUP);
+    let group = group.ok_or_else(|| opening(OpenError::NotFound))?;
+    let (record, recovered) = recovery(&identity, &group).map_err(RecoverError::NoSurvivor)?;
+    log.append(&[record]).map_err(|error| RecoverError::Write(io::Error::other(error)))?;
+    Ok(recovered)
+}

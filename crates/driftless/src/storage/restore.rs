@@ -1,0 +1,192 @@
+//! Creates the data directory of a member from a backup.
+
+use crate::builder::ClusterId;
+use crate::storage::GROUP;
+use crate::storage::disk::{LOCK, RESTORING, RealDisk, SNAPSHOTS};
+use driftless_node::log::{Disk as _, Identity, Log, OpenError, Opened, Options, SnapshotStore};
+use driftless_node::machine::StateMachine;
+use driftless_node::raft::{Membership, NodeId};
+use driftless_node::{SnapshotDone, SnapshotPort, restored_state_of};
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::{fmt, fs, io};
+
+/// Why a data directory was not created.
+#[derive(Debug)]
+#[non_exhaustive]
+pub enum RestoreMemberError {
+    /// The directory exists and is not empty.
+    NotEmpty(PathBuf),
+    /// The members do not include this one.
+    NotAMember(NodeId),
+    /// Creating the log failed.
+    Open {
+        /// The directory.
+        directory: PathBuf,
+        /// The cause.
+        error: OpenError,
+    },
+    /// A write failed.
+    Write {
+        /// The directory.
+        directory: PathBuf,
+        /// The cause.
+        error: io::Error,
+    },
+}
+
+impl fmt::Display for RestoreMemberError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::NotEmpty(directory) => write!(
+                f,
+                "the data directory {} is not empty: choose another one",
+                directory.display()
+            ),
+            Self::NotAMember(id) => write!(f, "member {id} is not among the given members"),
+            Self::Open { directory, error } => write!(f, "{}: {error}", directory.display()),
+            Self::Write { directory, error } => {
+                write!(f, "cannot write to {}: {error}", directory.display())
+            }
+        }
+    }
+}
+
+impl std::error::Error for RestoreMemberError {}
+
+/// Creates the data directory of one member of a new cluster, whose state machine starts with the state
+/// of `machine`. Call it for each member, with the same state and the same members with their peer
+/// addresses. Then start them with [`Builder`](crate::Builder) as members with data.
+///
+/// `checksum` is a checksum of the state. Members that were restored with different ones refuse each
+/// other.
+///
+/// The directory must not exist, or be empty. No member starts in it before it is complete. If the
+/// call is interrupted, repeat it.
+pub fn restore_member<M: StateMachine>(
+    directory: impl AsRef<Path>,
+    cluster: impl Into<ClusterId>,
+    node_id: NodeId,
+    members: &BTreeMap<NodeId, String>,
+    machine: &mut M,
+    checksum: u64,
+) -> Result<(), RestoreMemberError> {
+    let mut restoring = Restoring::begin(directory.as_ref())?;
+    let voters = Membership::of(members.keys().copied());
+    restoring.complete(cluster.into(), node_id, voters, members, machine, checksum)
+}
+
+/// A directory that is being restored. It is emptied again if this is dropped before it is complete.
+#[doc(hidden)]
+pub struct Restoring {
+    disk: RealDisk,
+    existed: bool,
+    /// Whether the directory had the mark before. It then keeps it.
+    was_interrupted: bool,
+    is_complete: bool,
+}
+
+impl Restoring {
+    /// Locks the directory and marks it as incomplete.
+    pub fn begin(directory: &Path) -> Result<Self, RestoreMemberError> {
+        let failed = |error| RestoreMemberError::Write { directory: directory.to_owned(), error };
+        let existed = directory.try_exists().map_err(failed)?;
+        let is_interrupted = directory.join(RESTORING).exists();
+        if existed && !is_interrupted && !files_in(directory).map_err(failed)?.is_empty() {
+            return Err(RestoreMemberError::NotEmpty(directory.to_owned()));
+        }
+        let disk = RealDisk::open_to_restore(directory)
+            .map_err(|error| RestoreMemberError::Open { directory: directory.to_owned(), error })?;
+        let restoring = Self { disk, existed, was_interrupted: is_interrupted, is_complete: false };
+        restoring.remove_files().map_err(failed)?;
+        Ok(restoring)
+    }
+
+    /// The directory.
+    pub fn path(&self) -> &Path {
+        self.disk.path()
+    }
+
+    /// Writes the data as described for [`restore_member`], and removes the mark.
+    pub fn complete<M: StateMachine>(
+        &mut self,
+        cluster: ClusterId,
+        node_id: NodeId,
+        membership: Membership,
+        members: &BTreeMap<NodeId, String>,
+        machine: &mut M,
+        checksum: u64,
+    ) -> Result<(), RestoreMemberError> {
+        if !members.contains_key(&node_id) {
+            return Err(RestoreMemberError::NotAMember(node_id));
+        }
+        let directory = || self.path().to_owned();
+        create(self.disk.clone(), cluster, node_id, membership, members, machine, checksum)
+            .map_err(|error| RestoreMemberError::Open { directory: directory(), error })?;
+        let unmarked = self.disk.remove(RESTORING).and_then(|()| self.disk.sync_directory(""));
+        unmarked.map_err(|error| RestoreMemberError::Write { directory: directory(), error })?;
+        self.is_complete = true;
+        Ok(())
+    }
+
+    fn remove_files(&self) -> io::Result<()> {
+        files_in(self.path())?.iter().try_for_each(fs::remove_file)
+    }
+}
+
+impl Drop for Restoring {
+    fn drop(&mut self) {
+        // The data is useless, and the disk may be full.
+        if !self.is_complete && self.remove_files().is_ok() {
+            if self.was_interrupted {
+                return;
+            }
+            let _ = fs::remove_dir(self.path().join(SNAPSHOTS));
+            let _ = self.disk.remove(RESTORING).and_then(|()| self.disk.remove(LOCK));
+            if !self.existed {
+                let _ = fs::remove_dir(self.path());
+            }
+        }
+    }
+}
+
+/// The content of a directory, without what a new one may contain.
+fn files_in(directory: &Path) -> io::Result<Vec<PathBuf>> {
+    let mut files = Vec::new();
+    for entry in fs::read_dir(directory)? {
+        let entry = entry?;
+        match entry.file_name().to_str() {
+            Some(LOCK | RESTORING | "lost+found") => {}
+            Some(SNAPSHOTS) => files.extend(files_in(&entry.path())?),
+            _ => files.push(entry.path()),
+        }
+    }
+    Ok(files)
+}
+
+fn create<M: StateMachine>(
+    disk: RealDisk,
+    cluster: ClusterId,
+    node_id: NodeId,
+    membership: Membership,
+    members: &BTreeMap<NodeId, String>,
+    machine: &mut M,
+    checksum: u64,
+) -> Result<(), OpenError> {
+    let random = || getrandom::u64().map_err(io::Error::from);
+    let identity = Identity::new(cluster.0, node_id, random()?);
+    let options = Options { drawn: random()?, ..Options::default() };
+    let groups = [(GROUP, membership.clone())];
+    let Opened { mut log, .. } = Log::create(disk.clone(), &identity, &groups, options)?;
+    let state = restored_state_of(GROUP, membership, members, checksum);
+    let mut snapshots = SnapshotPort::new(SnapshotStore::open(disk)?, GROUP);
+    let mut frozen = machine.snapshot();
+    let saved = snapshots.save(&state.meta, &state.sidecar, identity.incarnation, frozen.as_mut());
+    if let SnapshotDone::Saved { result: Err(error) } = saved {
+        return Err(io::Error::other(error).into());
+    }
+    log.append(&[state.record]).map_err(io::Error::other)?;
+    log.know_cluster(state.cluster)?;
+    log.idle().map_err(io::Error::other)?;
+    Ok(())
+}

@@ -1,0 +1,75 @@
+//! The initial state of a group that is restored from a backup.
+//!
+//! Each member starts with a snapshot at the same position, as if all of them had committed it. So
+//! they need not exchange any data.
+
+use crate::apply::applied_members::AppliedMembers;
+use crate::apply::sessions::Sessions;
+use crate::apply::sidecar;
+use bytes::Bytes;
+use driftless_codec::{Entries, Founders, Founding, PeerAddress};
+use driftless_log::{KnownCluster, Record, SnapshotMeta};
+use driftless_raft::{GroupId, HardState, Index, Membership, NodeId, Position, Term};
+use std::collections::BTreeMap;
+
+/// The position of the snapshot. Its entry never existed.
+const RESTORED_AT: Position = Position { term: Term(1), index: Index(1) };
+
+/// The state of a member before its first start.
+#[derive(Clone, Debug)]
+pub struct RestoredState {
+    /// The identity of the snapshot.
+    pub meta: SnapshotMeta,
+    /// The node's own part of the snapshot.
+    pub sidecar: Bytes,
+    /// The record of the log that refers to the snapshot.
+    pub record: Record,
+    /// The members' addresses and the founding, for the data directory.
+    pub cluster: KnownCluster,
+}
+
+/// Returns the initial state of a group with these members and their addresses.
+///
+/// `checksum` is a checksum of the state machine. Members with different ones belong to different
+/// foundings, and refuse each other. So they cannot start from different backups.
+pub fn restored_state(
+    group: GroupId,
+    addresses: &BTreeMap<NodeId, String>,
+    checksum: u64,
+) -> RestoredState {
+    restored_state_of(group, Membership::of(addresses.keys().copied()), addresses, checksum)
+}
+
+/// The same for a group whose members are not all voters with data.
+#[doc(hidden)]
+pub fn restored_state_of(
+    group: GroupId,
+    membership: Membership,
+    addresses: &BTreeMap<NodeId, String>,
+    checksum: u64,
+) -> RestoredState {
+    let founding = Founding::by(&membership).completed(checksum ^ checksum >> 32);
+    let address =
+        |(id, address): (&NodeId, &String)| PeerAddress { node_id: *id, address: address.clone() };
+    let mut published: Vec<PeerAddress> = addresses.iter().map(address).collect();
+    published.push(founding.to_peer_address());
+    let mut applied_members = AppliedMembers::of(membership.clone());
+    let founders = Founders { membership: membership.clone(), contacts: published };
+    applied_members.apply_founders(RESTORED_AT.index, founders);
+    let meta = SnapshotMeta { last: RESTORED_AT, membership };
+    let record = Record {
+        group,
+        hard_state: HardState {
+            current_term: RESTORED_AT.term,
+            voted_for: None,
+            commit_index: RESTORED_AT.index,
+        },
+        truncate_from: None,
+        snapshot: Some(Box::new(meta.clone())),
+        entries: Entries::default(),
+    };
+    let through = RESTORED_AT.index;
+    let cluster = KnownCluster { founding, addresses: addresses.clone(), through };
+    let sidecar = sidecar::encode(&Sessions::default(), &applied_members);
+    RestoredState { meta, sidecar, record, cluster }
+}

@@ -1,0 +1,300 @@
+//! Requests of this member's clients. A leader proposes their commands, and a follower forwards
+//! them to the leader. Reads are answered once they are confirmed. All requests fail at their
+//! deadline.
+
+use crate::envelope::{ENVELOPE_BYTES, OPEN_SESSION_BYTES};
+use crate::node::{HOUSEKEEPING_US, Node};
+use crate::port::{Action, Answer, ClientRequest, MESSAGE_PAYLOAD_MAX, RequestError, RequestToken};
+use crate::requests::proposals::TAKEN_MAX;
+use crate::storage::log_space::entry_bytes;
+use crate::storage::payloads::new_entry;
+use bytes::Bytes;
+use driftless_codec::frame::ForwardRefusal;
+use driftless_codec::{Entry, EntryKind, PeerFrame, Version};
+use driftless_raft::{Input, Moment, NodeId, Role, Time};
+
+/// The approximate maximum size of the commands in one forwarding frame.
+const FORWARD_BYTES_MAX: u64 = 1 << 20;
+
+impl Node {
+    pub(crate) fn on_client_request(
+        &mut self,
+        moment: Moment,
+        request: ClientRequest,
+        actions: &mut Vec<Action>,
+    ) {
+        match request {
+            ClientRequest::Propose { token, .. } | ClientRequest::Read { token, .. }
+                if self.is_witness() =>
+            {
+                refuse(token, RequestError::Witness, actions);
+            }
+            ClientRequest::Propose { token, command, deadline } => {
+                let bytes = command.len();
+                // A command that can never fit into the queue would otherwise be refused as `Busy`,
+                // and the client would retry it forever.
+                let may_wait = self.options.pending_bytes_max.saturating_sub(ENVELOPE_BYTES);
+                let bytes_max =
+                    self.options.command_bytes_max.min(may_wait).min(self.command_bytes_limit());
+                let taken = if bytes > bytes_max {
+                    Err(RequestError::TooLarge { bytes, bytes_max })
+                } else if self.has_no_space_for(&command, moment.now) {
+                    Err(RequestError::DiskFull)
+                } else {
+                    self.proposals.submit(token, command, deadline)
+                };
+                if let Err(error) = taken {
+                    refuse(token, error, actions);
+                }
+            }
+            ClientRequest::Read { token, deadline } => {
+                if let Err(error) = self.reads.submit(token, deadline) {
+                    refuse(token, error, actions);
+                }
+            }
+            ClientRequest::Change { token, change, deadline } => {
+                if let Err(error) = self.request_change(token, change, deadline) {
+                    refuse(token, error, actions);
+                }
+            }
+            ClientRequest::AskLeader { token, request, deadline } => {
+                if let Err(error) = self.request_from_application(token, request, deadline) {
+                    refuse(token, error, actions);
+                }
+            }
+            ClientRequest::Transfer { token, to, deadline } => {
+                if let Err(error) = self.request_transfer(moment, token, to, deadline, actions) {
+                    refuse(token, error, actions);
+                }
+            }
+            ClientRequest::PromoteWhenReady { token, learners } => {
+                if self.raft.role() == Role::Leader {
+                    self.step(moment, Input::PromoteWhenReady { learners }, actions);
+                    actions.push(Action::Answer { token, answer: Answer::Changed });
+                } else {
+                    let leader = self.raft.leader();
+                    refuse(token, RequestError::NotLeader { leader }, actions);
+                }
+            }
+        }
+    }
+
+    /// Whether a client's command is refused at once because a disk is full.
+    fn has_no_space_for(&self, command: &Bytes, now: Time) -> bool {
+        match self.raft.role() {
+            Role::Leader => self.is_out_of_space(now) && !self.space.frees_space(command),
+            _ => self.lags_for_space(now),
+        }
+    }
+
+    /// The size of the largest command that all members can receive.
+    fn command_bytes_limit(&self) -> usize {
+        if self.agreed_version() >= Version::AGREEMENT {
+            usize::MAX
+        } else {
+            MESSAGE_PAYLOAD_MAX as usize
+        }
+    }
+
+    /// As leader: proposes all waiting entries that the log has space for now.
+    pub(crate) fn propose(&mut self, moment: Moment, actions: &mut Vec<Action>) {
+        while self.propose_some(moment, actions) {}
+    }
+
+    /// Makes one proposal from the waiting entries. Returns whether the proposal has reached its
+    /// maximum size, in which case more entries may be waiting.
+    fn propose_some(&mut self, moment: Moment, actions: &mut Vec<Action>) -> bool {
+        if self.forwarded.is_empty() && !self.proposals.is_waiting() {
+            return false;
+        }
+        let is_out_of_space = self.is_out_of_space(moment.now);
+        if is_out_of_space {
+            self.refuse_for_full_disk(actions);
+        }
+        if self.payloads.unapplied_bytes() > self.options.pending_bytes_max {
+            self.yield_while_loading(moment, actions);
+            self.refuse_forwarded(ForwardRefusal::Busy, actions);
+            return false;
+        }
+        let budget = self.space.budget();
+        let mut free = if is_out_of_space { budget.freeing } else { budget.any };
+        let mut entries: Vec<Entry> = Vec::new();
+        if free >= entry_bytes(OPEN_SESSION_BYTES)
+            && let Some(open) = self.proposals.open_session(moment.now)
+        {
+            free -= entry_bytes(open.len());
+            entries.push(new_entry(EntryKind::Session, open));
+        }
+        let forwarded = self.forwarded.take(&mut free);
+        entries.extend(forwarded.iter().map(|(_, kind, bytes)| new_entry(*kind, bytes.clone())));
+        let space = &self.space;
+        let is_allowed = |command: &Bytes| !is_out_of_space || space.frees_space(command);
+        let own = self.proposals.take_allowed(free, is_allowed);
+        let is_full = own.len() == TAKEN_MAX;
+        let sequences: Vec<u64> = own.iter().map(|(sequence, _)| *sequence).collect();
+        entries.extend(own.into_iter().map(|(_, payload)| new_entry(EntryKind::Command, payload)));
+        self.claim_space(actions);
+        if entries.is_empty() {
+            return false;
+        }
+        let count = entries.len() as u64;
+        self.payloads.offer(entries.into());
+        self.step(moment, Input::Propose { count }, actions);
+        let is_refused = self.steps.take_refusal();
+        if is_refused {
+            self.payloads.end_offer();
+            self.proposals.put_back(sequences.into_iter());
+            self.forwarded.put_back(forwarded);
+            self.refuse_forwarded(ForwardRefusal::NotLeader, actions);
+        }
+        is_full && !is_refused
+    }
+
+    /// Refuses all waiting commands except those that free space.
+    fn refuse_for_full_disk(&mut self, actions: &mut Vec<Action>) {
+        let space = &self.space;
+        let frees_space = |command: &Bytes| space.frees_space(command);
+        let answers = self.proposals.refuse_unsent_except(RequestError::DiskFull, frees_space);
+        refuse_all(answers, actions);
+        let is_allowed = |kind, payload: &Bytes| space.is_allowed_when_full(kind, payload);
+        for (peer, frame) in self.forwarded.refuse_except(ForwardRefusal::DiskFull, is_allowed) {
+            self.links.send(peer, &frame, actions);
+        }
+    }
+
+    /// The entries that are still waiting did not fit into the log. Asks the log for more space,
+    /// and refuses forwarded entries if too many are waiting.
+    fn claim_space(&mut self, actions: &mut Vec<Action>) {
+        let unfitting = self.forwarded.next_bytes().or_else(|| self.proposals.next_bytes());
+        if let Some(job) = unfitting.and_then(|bytes| self.space.request_claim(bytes)) {
+            actions.push(Action::Log(job));
+        }
+        if self.forwarded.bytes() > self.options.pending_bytes_max {
+            self.refuse_forwarded(ForwardRefusal::Busy, actions);
+        }
+    }
+
+    /// As follower: forwards all waiting commands to the leader.
+    pub(crate) fn forward(&mut self, moment: Moment, leader: NodeId, actions: &mut Vec<Action>) {
+        let paused = self.proposals.paused_until.is_some_and(|until| moment.now < until);
+        if !self.links.reaches(leader) || paused {
+            return;
+        }
+        self.proposals.paused_until = None;
+        if self.proposals.session().is_none()
+            && !self.is_witness()
+            && let Some(open) = self.proposals.open_session(moment.now)
+        {
+            let frame = PeerFrame::Forward { entries: vec![(EntryKind::Session, open)] };
+            self.send_to_leader(moment, leader, &frame, actions);
+        }
+        while let Some(bytes) = self.proposals.next_bytes() {
+            let own = self.proposals.take(FORWARD_BYTES_MAX.max(bytes));
+            if own.is_empty() {
+                break;
+            }
+            let entries = own.into_iter().map(|(_, payload)| (EntryKind::Command, payload));
+            let frame = PeerFrame::Forward { entries: entries.collect() };
+            self.send_to_leader(moment, leader, &frame, actions);
+        }
+    }
+
+    /// Sends a request to the leader. If the group is quiesced, the Raft algorithm then expects to
+    /// hear from the leader again.
+    pub(crate) fn send_to_leader(
+        &mut self,
+        moment: Moment,
+        leader: NodeId,
+        frame: &PeerFrame,
+        actions: &mut Vec<Action>,
+    ) {
+        self.links.send(leader, frame, actions);
+        self.end_quiescence(moment, actions);
+    }
+
+    /// Tells the Raft algorithm about a request that it does not handle itself. If the group is
+    /// quiesced, the leader sends heartbeats again, and a follower expects them.
+    pub(crate) fn end_quiescence(&mut self, moment: Moment, actions: &mut Vec<Action>) {
+        if self.options.raft.quiesce_after_us.is_some() {
+            self.step(moment, Input::Forwarded, actions);
+        }
+    }
+
+    /// Refuses all forwarded entries, and tells the followers which of their commands are refused.
+    pub(crate) fn refuse_forwarded(&mut self, refusal: ForwardRefusal, actions: &mut Vec<Action>) {
+        // Followers call this in every turn, usually without entries.
+        if self.forwarded.is_empty() {
+            return;
+        }
+        for (peer, frame) in self.forwarded.refuse(refusal) {
+            self.links.send(peer, &frame, actions);
+        }
+    }
+
+    pub(crate) fn forward_refused(
+        &mut self,
+        moment: Moment,
+        refusal: ForwardRefusal,
+        sequences: &[u64],
+        actions: &mut Vec<Action>,
+    ) {
+        let error = match refusal {
+            ForwardRefusal::NotLeader => None,
+            ForwardRefusal::Busy => Some(RequestError::Busy),
+            ForwardRefusal::DiskFull => Some(RequestError::DiskFull),
+        };
+        refuse_all(self.proposals.refused(sequences, error), actions);
+        self.proposals.paused_until = Some(moment.now.after(HOUSEKEEPING_US));
+    }
+
+    pub(crate) fn serve_reads(&mut self, actions: &mut Vec<Action>) {
+        for token in self.reads.ready(self.applier.applied.index) {
+            let differs = self.differs(self.raft.id());
+            let answer =
+                if differs { Answer::Refused(RequestError::Corrupt) } else { Answer::ReadReady };
+            actions.push(Action::Answer { token, answer });
+        }
+    }
+
+    pub(crate) fn wake(&mut self, moment: Moment, actions: &mut Vec<Action>) {
+        let deadline = self.raft.deadline().filter(|_| !self.is_repairing());
+        if deadline.is_some_and(|deadline| deadline <= moment.now) {
+            self.step(moment, Input::Wake, actions);
+            self.serve_reads(actions);
+        }
+        self.send_due_notices(moment.now, actions);
+        self.check_disk_stall(moment, actions);
+        self.advance_comparison(moment, actions);
+        if self.lifecycle.housekeeping_at.is_some_and(|at| at <= moment.now) {
+            self.lifecycle.housekeeping_at = None;
+            self.changes.due = true;
+            self.links.due = true;
+            let no_answer = match self.raft.leader() {
+                Some(_) => RequestError::TimedOut,
+                None => RequestError::NoLeader,
+            };
+            refuse_all(self.proposals.expire(moment.now), actions);
+            refuse_all(self.reads.expire(moment.now, no_answer), actions);
+            refuse_all(self.leader_requests.expire(moment.now), actions);
+            if self.snapshots.retry_at.is_some_and(|at| at <= moment.now) {
+                self.snapshots.retry_at = None;
+                self.pump(actions);
+            }
+            self.stop_yielding(moment, actions);
+            let stall_us = self.options.raft.snapshot_stall_us;
+            for (to, term) in self.snapshots.stalled(moment.now, stall_us) {
+                self.sending_failed(moment, to, term, "the follower timed out".into(), actions);
+            }
+        }
+    }
+}
+
+pub(crate) fn refuse(token: RequestToken, error: RequestError, actions: &mut Vec<Action>) {
+    actions.push(Action::Answer { token, answer: Answer::Refused(error) });
+}
+
+pub(crate) fn refuse_all(answers: Vec<(RequestToken, RequestError)>, actions: &mut Vec<Action>) {
+    for (token, error) in answers {
+        refuse(token, error, actions);
+    }
+}

@@ -1,0 +1,130 @@
+//! Handles completed log jobs: records are durable, entries were read, or space was claimed.
+
+use crate::node::Node;
+use crate::node::snapshots::remove_older_snapshots;
+use crate::peers::dialling::MembershipView;
+use crate::port::{Action, LogDone, ReadFailure, Report, StopReason};
+use crate::replication::{Permission, ReadPurpose};
+use crate::storage::cache::follows;
+use driftless_codec::Entry;
+use driftless_codec::frame::AppendHead;
+use driftless_raft::{Input, Moment, Role};
+
+impl Node {
+    pub(crate) fn log_done(&mut self, moment: Moment, done: LogDone, actions: &mut Vec<Action>) {
+        match done {
+            LogDone::Appended { ticket, room } => {
+                self.space.stored(ticket);
+                self.stalls.completed(ticket);
+                self.check_disk_stall(moment, actions);
+                self.on_space_report(moment, room, actions);
+                self.step(moment, Input::Persisted { ticket }, actions);
+                self.evict_unapplied();
+                self.serve_reads(actions);
+            }
+            LogDone::Read { id, entries } => self.on_log_read(moment, id, entries, actions),
+            LogDone::Mended { positions } => self.on_entries_repaired(moment, &positions, actions),
+            LogDone::Compacted { snapshot } => remove_older_snapshots(snapshot, actions),
+            LogDone::PeerRemembered { peer, known } => {
+                let view = MembershipView::of(&self.raft, &self.applied_members, &self.options);
+                for change in self.links.peer_persisted(peer, known, view, actions) {
+                    self.links_changed(moment, change, actions);
+                }
+            }
+            LogDone::Room(room) => self.on_space_report(moment, room, actions),
+            LogDone::SnapshotWanted => self.snapshot_wanted(actions),
+            LogDone::Failed(error) => actions.push(Action::Stop(StopReason::LogFailed(error))),
+        }
+    }
+
+    /// Removes durable entries from memory if a follower has too many that are not applied yet. A
+    /// follower accepts all entries from its leader, however far its state machine lags behind, for
+    /// example while it loads a snapshot. The entries are read from the log when they are applied.
+    fn evict_unapplied(&mut self) {
+        let leads = self.raft.role() == Role::Leader;
+        if !leads && self.payloads.unapplied_bytes() > self.options.cache_bytes_max {
+            let durable = self.raft.durable_index();
+            self.payloads.mark_applied(durable);
+            self.payloads.evict(durable);
+        }
+    }
+
+    fn on_log_read(
+        &mut self,
+        moment: Moment,
+        id: u64,
+        entries: Result<Vec<Entry>, ReadFailure>,
+        actions: &mut Vec<Action>,
+    ) {
+        match (self.replication.end_read(id), entries) {
+            (None, _) => {}
+            (Some(ReadPurpose::Send(permission)), entries) => {
+                let Permission { to, head: AppendHead { term, prev_log: prev, .. }, .. } =
+                    permission;
+                let log_terms = self.raft.log_terms();
+                let is_in_log = |entry: &Entry| log_terms.contains(entry.position);
+                match entries {
+                    Ok(entries)
+                        if log_terms.contains(prev)
+                            && follows(prev, &entries)
+                            && entries.iter().all(is_in_log)
+                            && !entries.is_empty() =>
+                    {
+                        self.send_read_entries(&permission, &entries, actions);
+                    }
+                    Err(ReadFailure::Damaged(position)) if log_terms.contains(position) => {
+                        if self.snapshots.to_send().is_some()
+                            && self.snapshots.covers(position.index)
+                        {
+                            // The follower gets the snapshot instead.
+                            actions.push(Action::Report(Report::EntryDamaged(position)));
+                            self.steps.then(Input::Unreadable { to, term });
+                            self.compact_covered(moment, actions);
+                        } else {
+                            self.on_damage(moment.now, position, actions);
+                            self.steps.then(Input::Unreadable { to, term });
+                        }
+                    }
+                    Err(ReadFailure::Io(why)) => {
+                        actions.push(Action::Stop(StopReason::LogFailed(why)));
+                    }
+                    Ok(_) | Err(ReadFailure::Damaged(_) | ReadFailure::Gone) => {
+                        self.steps.then(Input::Unreadable { to, term });
+                    }
+                }
+                if let Some(input) = self.steps.next() {
+                    self.step(moment, input, actions);
+                }
+            }
+            (Some(ReadPurpose::Repair { to }), entries) => match entries {
+                Ok(entries) => self.send_repair_entries(to, entries, actions),
+                Err(ReadFailure::Io(why)) => {
+                    actions.push(Action::Stop(StopReason::LogFailed(why)));
+                }
+                // Another member may have them.
+                Err(ReadFailure::Gone | ReadFailure::Damaged(_)) => {}
+            },
+            (Some(ReadPurpose::Apply { first }), entries) => {
+                self.applier.reading = false;
+                // A snapshot may have replaced these entries in the meantime.
+                if !self.applier.continues_with(first) || self.snapshots.must_load() {
+                    self.pump(actions);
+                    return;
+                }
+                match entries {
+                    Ok(entries) => self.apply_read(entries.into_iter(), actions),
+                    Err(ReadFailure::Damaged(position)) => {
+                        self.on_damage(moment.now, position, actions);
+                    }
+                    Err(ReadFailure::Gone) => {
+                        let why = format!("entry {first} must be applied, but the log lacks it");
+                        actions.push(Action::Stop(StopReason::LogFailed(why)));
+                    }
+                    Err(ReadFailure::Io(why)) => {
+                        actions.push(Action::Stop(StopReason::LogFailed(why)));
+                    }
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,192 @@
+//! Decides which peers this member connects to, and at which addresses. This follows from the
+//! membership in force and from the known addresses.
+
+use crate::apply::applied_members::AppliedMembers;
+use crate::port::{Action, NodeOptions};
+use driftless_codec::ADDRESS_BYTES_MAX;
+use driftless_log::KnownCluster;
+use driftless_raft::{Index, Membership, NodeId, Position, Raft, Role, Term, Time};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The members, as far as links need to know them.
+#[derive(Clone, Copy)]
+pub(crate) struct MembershipView<'a> {
+    pub(crate) me: NodeId,
+    /// The current term of this member. `last` is the last index of its log.
+    pub(crate) term: Term,
+    pub(crate) last: Index,
+    pub(crate) in_force: &'a Membership,
+    /// The entry that contains this membership.
+    pub(crate) in_force_at: Position,
+    /// The membership as of the commit index, and the position at that index.
+    pub(crate) committed: (&'a Membership, Position),
+    pub(crate) applied_members: &'a AppliedMembers,
+    /// The addresses from the options.
+    pub(crate) named: &'a BTreeMap<NodeId, String>,
+    pub(crate) leads: bool,
+}
+
+impl<'a> MembershipView<'a> {
+    pub(crate) fn of(
+        raft: &'a Raft,
+        applied_members: &'a AppliedMembers,
+        options: &'a NodeOptions,
+    ) -> Self {
+        let log_terms = raft.log_terms();
+        let at = |index: Index| log_terms.position_at(index).unwrap_or(log_terms.base());
+        let commit_index = raft.commit_index();
+        Self {
+            me: raft.id(),
+            term: raft.term(),
+            last: raft.last().index,
+            in_force: log_terms.membership(),
+            in_force_at: at(log_terms.membership_index()),
+            committed: (log_terms.membership_at(commit_index), at(commit_index)),
+            applied_members,
+            named: &options.addresses,
+            leads: raft.role() == Role::Leader,
+        }
+    }
+
+    /// The address of `id` from the applied entries, or else from the options.
+    pub(crate) fn address(&self, id: NodeId) -> Option<&'a str> {
+        self.applied_members.address(id).or_else(|| self.named.get(&id).map(String::as_str))
+    }
+
+    /// The address of this member that it sends to the peers that it connects to. It combines the
+    /// addresses from the options, the applied entries and the data directory, because any of them
+    /// may be the newest.
+    pub(crate) fn own_address(&self, known: &KnownCluster) -> String {
+        let named = self.named.get(&self.me).map(String::as_str);
+        let known = known.addresses.get(&self.me).map(String::as_str);
+        let all = joined([named, self.applied_members.address(self.me), known]);
+        if all.len() <= ADDRESS_BYTES_MAX {
+            return all;
+        }
+        self.address(self.me).or(known).unwrap_or_default().to_owned()
+    }
+
+    /// Whether `id` is a member, or was one until an entry that may still be truncated.
+    fn may_be_member(&self, id: NodeId) -> bool {
+        self.in_force.contains(id) || self.applied_members.membership().contains(id)
+    }
+
+    /// Whether `id` was removed for good.
+    pub(crate) fn is_removed(&self, id: NodeId) -> bool {
+        self.applied_members.is_removed(id) && !self.in_force.contains(id)
+    }
+}
+
+/// Joins lists of addresses, which are separated by commas, into one list without duplicates.
+fn joined<const COUNT: usize>(addresses: [Option<&str>; COUNT]) -> String {
+    let parts = addresses.into_iter().flatten().flat_map(|address| address.split(','));
+    let mut all: Vec<&str> = Vec::new();
+    for part in parts.map(str::trim).filter(|part| !part.is_empty()) {
+        if !all.contains(&part) {
+            all.push(part);
+        }
+    }
+    all.join(",")
+}
+
+/// The peers that this member connects to. It tries all known addresses of a peer: from the applied
+/// entries, the data directory and the options, and the one that the peer itself has reported. If
+/// several members have moved at once, only the last two sources can help.
+#[derive(Debug, Default)]
+pub(crate) struct Dialling {
+    dialled: BTreeMap<NodeId, String>,
+    /// The addresses that callers have reported for themselves. With them, this member can reply to
+    /// a caller that has moved or is unknown, before the log contains its address. A member that
+    /// lags behind could not catch up otherwise.
+    reported: BTreeMap<NodeId, String>,
+    /// Removed members that are still connected, so that they learn of their removal, and the time
+    /// at which their links are closed.
+    leaving: BTreeMap<NodeId, Time>,
+    /// Addresses of peers whose IDs are not known, separated by commas.
+    pub(crate) unassigned: String,
+}
+
+impl Dialling {
+    /// Stores the address that a caller has reported for itself.
+    pub(crate) fn set_reported_address(&mut self, caller: NodeId, address: &str) {
+        if !address.is_empty() {
+            self.reported.insert(caller, address.to_owned());
+        }
+    }
+
+    /// The address that a caller has last reported for itself.
+    pub(crate) fn reported_address(&self, caller: NodeId) -> Option<&str> {
+        self.reported.get(&caller).map(String::as_str)
+    }
+
+    /// Whether there are no links to close later.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.leaving.is_empty()
+    }
+
+    /// Opens and closes links according to the members and their addresses. `callers` are the peers
+    /// that have connected to this member. Returns the peers whose links must be closed.
+    pub(crate) fn update(
+        &mut self,
+        now: Time,
+        grace_us: u64,
+        view: MembershipView<'_>,
+        known: &KnownCluster,
+        callers: &BTreeSet<NodeId>,
+        actions: &mut Vec<Action>,
+    ) -> Vec<NodeId> {
+        let mut wanted: BTreeSet<NodeId> = view.in_force.iter().collect();
+        wanted.extend(view.applied_members.membership().iter());
+        if wanted.is_empty() {
+            // This member does not know any members yet. It may learn them from the peers that the
+            // options or the data directory name.
+            wanted.extend(view.named.keys().chain(known.addresses.keys()));
+        }
+        if !view.leads {
+            // A caller may lead a membership that this member does not know yet, and must receive
+            // replies. A leader knows the members better than its callers.
+            wanted.extend(callers);
+        }
+        wanted.retain(|id| *id != view.me && !view.is_removed(*id));
+        // Keep the addresses of callers that a leader does not connect to. This member may need
+        // them when it no longer leads, and a caller reports its address only in its hello.
+        self.reported.retain(|id, _| wanted.contains(id) || callers.contains(id));
+        // A member that has kept its address is found by the peers that have moved.
+        let has_moved = match (view.named.get(&view.me), known.addresses.get(&view.me)) {
+            (Some(now), Some(before)) => {
+                joined([Some(before), Some(now)]) != joined([Some(before)])
+            }
+            _ => true,
+        };
+        let unassigned = has_moved.then_some(self.unassigned.as_str());
+        for &peer in &wanted {
+            let reported = self.reported.get(&peer).map(String::as_str);
+            let named = view.named.get(&peer).map(String::as_str);
+            let known = known.addresses.get(&peer).map(String::as_str);
+            let applied = view.applied_members.address(peer);
+            let address = joined([applied, known, named, reported, unassigned]);
+            if !address.is_empty() && self.dialled.get(&peer) != Some(&address) {
+                self.dialled.insert(peer, address.clone());
+                actions.push(Action::Dial { peer, address });
+            }
+        }
+        self.leaving.retain(|id, _| view.is_removed(*id));
+        for &id in self.dialled.keys().chain(callers).filter(|id| view.is_removed(**id)) {
+            self.leaving.entry(id).or_insert(now.after(grace_us));
+        }
+        let leaving = &self.leaving;
+        let mut to_close: Vec<NodeId> =
+            leaving.iter().filter(|(_, until)| **until <= now).map(|(id, _)| *id).collect();
+        let unwanted = |id: &&NodeId| {
+            !wanted.contains(id) && !leaving.contains_key(id) && !view.may_be_member(**id)
+        };
+        to_close.extend(self.dialled.keys().filter(unwanted));
+        for &peer in &to_close {
+            self.leaving.remove(&peer);
+            if self.dialled.remove(&peer).is_some() {
+                actions.push(Action::HangUp { peer });
+            }
+        }
+        to_close
+    }
+}

@@ -1,0 +1,406 @@
+//! The peer handshake: a hello from the member that opens the link, and the reply of the other.
+//!
+//! Each of the two stores the incarnation of the other's data directory durably before it accepts
+//! any other frame. Later, it refuses a member with another incarnation, unless the group has
+//! re-admitted the member with it.
+
+use super::{LinkChange, Links, Stage};
+use crate::peers::dialling::MembershipView;
+use crate::port::{Action, FrameFault, LinkId, LogJob, Report, StopReason};
+use driftless_codec::frame::{DiskId, DiskOrigin, Hello, HelloRefusal, HelloReply};
+use driftless_codec::{PeerFrame, Version, Versions};
+use driftless_log::{Identity, KnownPeer};
+use driftless_raft::NodeId;
+use std::collections::{BTreeMap, BTreeSet};
+
+impl Links {
+    pub(crate) fn connected(
+        &mut self,
+        link: LinkId,
+        peer: NodeId,
+        view: MembershipView<'_>,
+        actions: &mut Vec<Action>,
+    ) {
+        self.stages.insert(link, Stage::ReplyDue { peer });
+        let hello = PeerFrame::Hello(Hello {
+            cluster_id: self.identity.cluster_id,
+            node_id: self.identity.node_id,
+            disk: self.disk(view),
+            to: peer,
+            address: view.own_address(&self.cluster.known),
+            setup: self.setup,
+            term: view.term,
+            last: view.last,
+            version: Version::NEWEST,
+        });
+        self.write(link, &hello, actions);
+    }
+
+    /// The identity and the history of this member's data directory.
+    fn disk(&self, view: MembershipView<'_>) -> DiskId {
+        let Identity { incarnation, boots, replacement, boot_history, .. } = self.identity;
+        let (membership, as_of) = view.committed;
+        let origin = match (replacement, membership.readmitted.get(&view.me)) {
+            (false, _) => DiskOrigin::First,
+            (true, Some(disk)) if *disk == incarnation => DiskOrigin::Readmitted { as_of },
+            (true, _) => DiskOrigin::Replacement,
+        };
+        DiskId { incarnation, boots, nonce: self.nonce, boot_history, origin }
+    }
+
+    /// Handles a frame on a link whose handshake is not complete.
+    pub(crate) fn on_handshake(
+        &mut self,
+        link: LinkId,
+        frame: &PeerFrame,
+        view: MembershipView<'_>,
+        actions: &mut Vec<Action>,
+    ) -> LinkChange {
+        match (self.stages.get(&link), frame) {
+            (Some(Stage::HelloDue), PeerFrame::Hello(hello)) => {
+                self.on_hello(link, hello, view, actions)
+            }
+            (Some(Stage::HelloDue), PeerFrame::Lookup { address }) => {
+                self.on_lookup(link, address, view, actions);
+                LinkChange::None
+            }
+            (Some(Stage::ReplyDue { peer }), PeerFrame::HelloReply(reply)) => {
+                let peer = *peer;
+                self.on_reply(link, peer, reply, view, actions)
+            }
+            _ => self.close(link, FrameFault::OutOfTurn, actions),
+        }
+    }
+
+    fn on_hello(
+        &mut self,
+        link: LinkId,
+        hello: &Hello,
+        view: MembershipView<'_>,
+        actions: &mut Vec<Action>,
+    ) -> LinkChange {
+        let caller = hello.node_id;
+        let is_other_founding = self.cluster.is_other_founding(caller, hello.disk.incarnation);
+        let refusal = if hello.cluster_id != self.identity.cluster_id || is_other_founding {
+            Some(HelloRefusal::Cluster)
+        } else if hello.to != view.me {
+            Some(HelloRefusal::NotMe)
+        } else if caller == view.me {
+            Some(HelloRefusal::NotAMember)
+        } else if view.is_removed(caller) {
+            Some(HelloRefusal::Removed)
+        } else {
+            // Callers that are not members may belong to a membership that this member does not
+            // have yet (§6: a server accepts entries from a leader that it does not know).
+            let refusal = self.peer_identities.check_disk(caller, hello.disk, view);
+            // (This check is only possible for callers. The peer's state in a reply may be older
+            // than what the peer has acknowledged since.)
+            let is_older =
+                refusal.is_none() && self.peer_identities.lacks_acknowledged_state(hello);
+            if is_older { Some(HelloRefusal::OlderDisk) } else { refusal }
+        };
+        if refusal.is_none() && hello.version < view.applied_members.agreed().protocol {
+            self.refuse_older(link, (caller, hello.version), view, actions);
+            return LinkChange::None;
+        }
+        if let Some(refusal) = refusal {
+            actions.push(Action::Report(Report::CallerRefused { caller, refusal }));
+            self.reply(link, Some(refusal), hello.version, view, actions);
+            actions.push(Action::Close { link });
+            self.stages.remove(&link);
+            let has_lost_disk = self.peer_identities.has_lost_its_disk(caller);
+            return if has_lost_disk { LinkChange::PeerLostDisk(caller) } else { LinkChange::None };
+        }
+        self.dialling.set_reported_address(caller, &hello.address);
+        self.setups.insert(caller, hello.setup);
+        self.callers.insert(caller, hello.version);
+        self.complete_handshake(link, caller, hello.disk, true, view, actions)
+    }
+
+    fn on_reply(
+        &mut self,
+        link: LinkId,
+        peer: NodeId,
+        reply: &HelloReply,
+        view: MembershipView<'_>,
+        actions: &mut Vec<Action>,
+    ) -> LinkChange {
+        if self.cluster.is_outvoted(peer, reply, self.identity.cluster_id, view.in_force) {
+            actions.push(Action::Report(Report::MajorityInOtherCluster));
+        }
+        if reply.cluster_id == self.identity.cluster_id
+            && !self.cluster.accepts_founding(peer, reply)
+        {
+            return self.disconnect_other_founding(link, peer, reply, view, actions);
+        }
+        if reply.is_too_old {
+            return self.refused_as_older(link, reply, actions);
+        }
+        if let Some(refusal) = reply.refusal {
+            return self.refused(link, (peer, reply.cluster_id), refusal, view, actions);
+        }
+        let same_cluster = reply.cluster_id == self.identity.cluster_id;
+        let right = reply.node_id == peer && same_cluster;
+        let fault = right.then(|| self.peer_identities.check_disk(peer, reply.disk, view));
+        if fault != Some(None) {
+            actions.push(Action::Report(match fault {
+                Some(Some(HelloRefusal::OlderDisk)) => Report::PeerHasAnOlderDisk { peer },
+                Some(_) => Report::PeerLostItsDisk { peer, incarnation: reply.disk.incarnation },
+                None => Report::WrongPeer {
+                    peer,
+                    answered: reply.node_id,
+                    cluster_id: reply.cluster_id,
+                },
+            }));
+            // Inform the peer. Possibly no member that it connects to can do so.
+            if let Some(refusal) = fault.flatten() {
+                self.reply(link, Some(refusal), reply.version, view, actions);
+            }
+            actions.push(Action::Close { link });
+            self.stages.remove(&link);
+            return LinkChange::None;
+        }
+        if reply.version < view.applied_members.agreed().protocol {
+            self.refuse_older(link, (peer, reply.version), view, actions);
+            return LinkChange::None;
+        }
+        let machine = reply.machine_version.unwrap_or_default();
+        self.versions.insert(peer, Versions { protocol: reply.version, machine });
+        self.complete_handshake(link, peer, reply.disk, false, view, actions)
+    }
+
+    /// Handles a peer's refusal of this member, whichever of the two has opened the link.
+    pub(super) fn refused(
+        &mut self,
+        link: LinkId,
+        (peer, cluster_id): (NodeId, u64),
+        refusal: HelloRefusal,
+        view: MembershipView<'_>,
+        actions: &mut Vec<Action>,
+    ) -> LinkChange {
+        actions.push(Action::Report(Report::RefusedBy { peer, refusal }));
+        actions.push(Action::Close { link });
+        let change = self.closed(link, actions);
+        // Only members of the same cluster can know an earlier state of this member.
+        let stop = match refusal {
+            _ if cluster_id != self.identity.cluster_id => None,
+            HelloRefusal::Removed => Some(StopReason::Removed),
+            HelloRefusal::OlderDisk => Some(StopReason::OlderDisk { peer }),
+            HelloRefusal::Incarnation => {
+                self.refused_by.insert(peer);
+                let is_unknown = match self.disk(view).origin {
+                    DiskOrigin::First => true,
+                    // A member with a replaced disk waits until it is re-admitted.
+                    DiskOrigin::Replacement => false,
+                    // A peer that refuses a re-admitted member may not know of the re-admission
+                    // yet. But a quorum knows of it. Therefore this member stops only if the
+                    // members that have not refused it are no quorum.
+                    DiskOrigin::Readmitted { .. } => {
+                        !view.in_force.is_quorum(|id| !self.refused_by.contains(&id))
+                    }
+                };
+                is_unknown.then_some(StopReason::UnknownIncarnation { peer })
+            }
+            _ => None,
+        };
+        actions.extend(stop.map(Action::Stop));
+        change
+    }
+
+    /// Refuses `peer`, whose program is too old for the version that the members have agreed on.
+    fn refuse_older(
+        &mut self,
+        link: LinkId,
+        (peer, supported): (NodeId, Version),
+        view: MembershipView<'_>,
+        actions: &mut Vec<Action>,
+    ) {
+        let agreed = view.applied_members.agreed().protocol;
+        actions.push(Action::Report(Report::PeerIsOlder { peer, supported, agreed }));
+        let reply = HelloReply { is_too_old: true, ..self.hello_reply(None, supported, view) };
+        self.write(link, &PeerFrame::HelloReply(reply), actions);
+        actions.push(Action::Close { link });
+        self.stages.remove(&link);
+    }
+
+    /// Handles a refusal because this program is too old for the version that the members have
+    /// agreed on.
+    fn refused_as_older(
+        &mut self,
+        link: LinkId,
+        reply: &HelloReply,
+        actions: &mut Vec<Action>,
+    ) -> LinkChange {
+        actions.push(Action::Close { link });
+        let change = self.closed(link, actions);
+        if reply.cluster_id == self.identity.cluster_id {
+            actions.push(Action::Stop(StopReason::RefusedAsOlder { peer: reply.node_id }));
+        }
+        change
+    }
+
+    /// Handles a caller that refuses this member because of the reply to its hello. The refusal
+    /// counts unless the caller was removed. A caller that is unknown here was added after the end
+    /// of this member's log, so it knows more: IDs are never reused.
+    pub(crate) fn refused_by_caller(
+        &mut self,
+        link: LinkId,
+        reply: &HelloReply,
+        view: MembershipView<'_>,
+        actions: &mut Vec<Action>,
+    ) -> LinkChange {
+        let is_about_disk =
+            |it: &HelloRefusal| matches!(it, HelloRefusal::Incarnation | HelloRefusal::OlderDisk);
+        let is_accepted = |peer| !view.is_removed(peer);
+        if reply.is_too_old
+            && self.sender(link) == Some(reply.node_id)
+            && is_accepted(reply.node_id)
+        {
+            return self.refused_as_older(link, reply, actions);
+        }
+        if reply.refusal == Some(HelloRefusal::Cluster) && self.sender(link) == Some(reply.node_id)
+        {
+            return self.refused_by_other_founding(link, reply, actions);
+        }
+        match (self.sender(link), reply.refusal.filter(is_about_disk)) {
+            (Some(peer), Some(refusal)) if peer == reply.node_id && is_accepted(peer) => {
+                self.refused(link, (peer, reply.cluster_id), refusal, view, actions)
+            }
+            _ => self.close(link, FrameFault::OutOfTurn, actions),
+        }
+    }
+
+    /// Replies to a caller that knows only an address and requests the members of the cluster.
+    fn on_lookup(
+        &mut self,
+        link: LinkId,
+        own: &str,
+        view: MembershipView<'_>,
+        actions: &mut Vec<Action>,
+    ) {
+        let membership = view.applied_members.membership().clone();
+        let known = |id| self.cluster.known.addresses.get(&id).map(String::as_str);
+        let address =
+            |id| Some((id, view.applied_members.address(id).or(known(id)).or(view.address(id))?));
+        let addresses: BTreeMap<NodeId, String> = membership
+            .iter()
+            .filter_map(address)
+            .map(|(id, address)| (id, address.to_owned()))
+            .collect();
+        let parts = |addresses: &str| {
+            let parts = addresses.split(',').map(|part| part.trim().trim_end_matches('/'));
+            parts.filter(|part| !part.is_empty()).map(str::to_owned).collect::<BTreeSet<_>>()
+        };
+        let own = parts(own);
+        let has_address = |(_, address): &(&NodeId, &String)| !own.is_disjoint(&parts(address));
+        let member = addresses.iter().find(has_address).map(|(id, _)| *id);
+        let cluster_id = self.identity.cluster_id;
+        let reply = PeerFrame::LookupReply { cluster_id, member, membership, addresses };
+        self.write(link, &reply, actions);
+        actions.push(Action::Close { link });
+        self.stages.remove(&link);
+    }
+
+    /// Completes the handshake if the peer's identity is unchanged. Otherwise, the new identity is
+    /// written to disk first.
+    fn complete_handshake(
+        &mut self,
+        link: LinkId,
+        peer: NodeId,
+        disk: DiskId,
+        inbound: bool,
+        view: MembershipView<'_>,
+        actions: &mut Vec<Action>,
+    ) -> LinkChange {
+        if let Some(known) = self.peer_identities.register(peer, disk) {
+            actions.push(Action::Log(LogJob::RememberPeer { peer, known }));
+        }
+        if self.peer_identities.is_unpersisted(peer) {
+            self.stages.insert(link, Stage::Persisting { peer, inbound });
+            return LinkChange::None;
+        }
+        self.open(link, peer, inbound, view, actions)
+    }
+
+    /// The identity of `peer` is on disk. Completes the handshakes that have waited for it.
+    pub(crate) fn peer_persisted(
+        &mut self,
+        peer: NodeId,
+        known: KnownPeer,
+        view: MembershipView<'_>,
+        actions: &mut Vec<Action>,
+    ) -> Vec<LinkChange> {
+        if !self.peer_identities.persisted(peer, known) {
+            return Vec::new();
+        }
+        let waiting: Vec<(LinkId, bool)> = self
+            .stages
+            .iter()
+            .filter_map(|(link, stage)| match stage {
+                Stage::Persisting { peer: p, inbound } if *p == peer => Some((*link, *inbound)),
+                _ => None,
+            })
+            .collect();
+        let open = |(link, inbound)| self.open(link, peer, inbound, view, actions);
+        waiting.into_iter().map(open).collect()
+    }
+
+    pub(super) fn open(
+        &mut self,
+        link: LinkId,
+        peer: NodeId,
+        inbound: bool,
+        view: MembershipView<'_>,
+        actions: &mut Vec<Action>,
+    ) -> LinkChange {
+        let stage = if inbound { Stage::Inbound { peer } } else { Stage::Outbound { peer } };
+        self.stages.insert(link, stage);
+        self.refused_by.remove(&peer);
+        let current = if inbound { &mut self.inbound } else { &mut self.outbound };
+        if let Some(older) = current.insert(peer, link) {
+            // Only the newer link is kept. Frames that still arrive on the older link may be older
+            // than those that have arrived on the newer one.
+            self.stages.remove(&older);
+            actions.push(Action::Close { link: older });
+        }
+        if inbound {
+            let version = self.callers.get(&peer).copied().unwrap_or_default();
+            self.reply(link, None, version, view, actions);
+            return LinkChange::Called(peer);
+        }
+        actions.push(Action::Report(Report::PeerReached { peer }));
+        LinkChange::Reached(peer)
+    }
+
+    /// Sends a reply to a peer that supports `version`.
+    pub(crate) fn reply(
+        &self,
+        link: LinkId,
+        refusal: Option<HelloRefusal>,
+        version: Version,
+        view: MembershipView<'_>,
+        actions: &mut Vec<Action>,
+    ) {
+        let reply = PeerFrame::HelloReply(self.hello_reply(refusal, version, view));
+        self.write(link, &reply, actions);
+    }
+
+    /// The reply to a peer that supports `version`.
+    fn hello_reply(
+        &self,
+        refusal: Option<HelloRefusal>,
+        version: Version,
+        view: MembershipView<'_>,
+    ) -> HelloReply {
+        HelloReply {
+            cluster_id: self.identity.cluster_id,
+            node_id: self.identity.node_id,
+            disk: self.disk(view),
+            refusal,
+            is_too_old: false,
+            version: Version::NEWEST,
+            machine_version: (version >= Version::AGREEMENT).then_some(self.machine_version),
+            founding: self.cluster.known.founding.0,
+        }
+    }
+}

@@ -1,0 +1,186 @@
+//! The identities of the peers' data directories. A member that lost its disk, or has an older
+//! copy of it, does not remember its votes and acknowledgements. Such a member is refused, with
+//! the reason.
+
+use crate::peers::dialling::MembershipView;
+use driftless_codec::frame::{DiskId, DiskOrigin, Hello, HelloRefusal};
+use driftless_log::{AcknowledgedState, KnownPeer};
+use driftless_raft::{Index, Membership, NodeId, Term};
+use std::collections::BTreeMap;
+
+/// The maximum number of remembered peers that are not members.
+pub(crate) const NON_MEMBERS_MAX: usize = 64;
+
+/// The identities of the peers that have connected so far.
+#[derive(Debug)]
+pub(crate) struct PeerIdentities {
+    known: BTreeMap<NodeId, KnownPeer>,
+    /// The identities that are on disk.
+    persisted: BTreeMap<NodeId, KnownPeer>,
+    /// Peers whose identity is not persisted yet. Their messages are not accepted before it is.
+    unpersisted: BTreeMap<NodeId, KnownPeer>,
+    /// Members that returned with another disk, and its incarnation.
+    lost: BTreeMap<NodeId, u64>,
+}
+
+impl PeerIdentities {
+    pub(crate) fn new(mut known: BTreeMap<NodeId, KnownPeer>) -> Self {
+        known.retain(|_, known| *known != KnownPeer::default());
+        let persisted = known.clone();
+        Self { known, persisted, unpersisted: BTreeMap::new(), lost: BTreeMap::new() }
+    }
+
+    /// Returns why a peer with this data directory must be refused, if it must.
+    pub(crate) fn check_disk(
+        &mut self,
+        id: NodeId,
+        disk: DiskId,
+        view: MembershipView<'_>,
+    ) -> Option<HelloRefusal> {
+        let MembershipView { in_force, in_force_at, .. } = view;
+        let readmitted = in_force.readmitted.get(&id);
+        let is_readmitted = readmitted == Some(&disk.incarnation);
+        let is_member = in_force.contains(id);
+        if disk.origin == DiskOrigin::Replacement && is_member && !is_readmitted {
+            self.lost.insert(id, disk.incarnation);
+            return Some(HelloRefusal::Incarnation);
+        }
+        // The group has re-admitted the peer with this disk, perhaps by an entry that is still
+        // missing here. If this member knows of another re-admitted disk, the later of the two
+        // counts. The side that knows more of the committed log knows which one that is.
+        let is_ahead = match disk.origin {
+            DiskOrigin::Readmitted { as_of } => readmitted.is_none() || as_of > in_force_at,
+            DiskOrigin::First | DiskOrigin::Replacement => false,
+        };
+        let is_outdated = readmitted.is_some() && !is_readmitted && !is_ahead;
+        if is_outdated {
+            return Some(HelloRefusal::Incarnation);
+        }
+        let Some(known) = self.known.get(&id) else {
+            // Removed members do not count, because their number grows without limit.
+            let is_non_member = |id: &&NodeId| !in_force.contains(**id) && !view.is_removed(**id);
+            let non_members = self.known.keys().filter(is_non_member).count();
+            let crowded = !is_member && non_members >= NON_MEMBERS_MAX;
+            return crowded.then_some(HelloRefusal::Crowded);
+        };
+        if known.incarnation == disk.incarnation {
+            let is_older = match disk.boots.checked_sub(known.boots) {
+                None => true,
+                Some(0) if disk.nonce != known.nonce => true,
+                // The directory was started often enough, but with another history.
+                Some(since) => {
+                    let digest = disk.boot_history.before(since);
+                    digest.is_some_and(|digest| digest != known.boot_digest)
+                }
+            };
+            return is_older.then_some(HelloRefusal::OlderDisk);
+        }
+        (!is_readmitted && !is_ahead).then_some(HelloRefusal::Incarnation)
+    }
+
+    /// Whether the caller has less data than it acknowledged earlier. Its data directory was then
+    /// replaced by an older copy, even if its boot history matches.
+    pub(crate) fn lacks_acknowledged_state(&self, caller: &Hello) -> bool {
+        let Hello { node_id, disk, term, last, .. } = caller;
+        self.known.get(node_id).is_some_and(|known| {
+            let AcknowledgedState { term: in_term, stored, committed } = known.acknowledged;
+            known.incarnation == disk.incarnation
+                && (*term < in_term || *term == in_term && *last < stored || *last < committed)
+        })
+    }
+
+    /// Records the state that `id` must have on disk to send its message: the term, and the last
+    /// entry of this term's log that it has stored. That log is committed up to `commit_index`.
+    pub(crate) fn record_acknowledged(
+        &mut self,
+        id: NodeId,
+        (term, stored): (Term, Index),
+        commit_index: Index,
+    ) {
+        let Some(known) = self.known.get_mut(&id) else { return };
+        let acknowledged = &mut known.acknowledged;
+        if term > acknowledged.term {
+            (acknowledged.term, acknowledged.stored) = (term, Index(0));
+        }
+        if term == acknowledged.term {
+            acknowledged.stored = acknowledged.stored.max(stored);
+        }
+        acknowledged.committed = acknowledged.committed.max(stored.min(commit_index));
+    }
+
+    /// A link with `id` was closed, perhaps because its process stopped. Returns the state that
+    /// must be persisted, if it has changed.
+    pub(crate) fn disconnected(&mut self, id: NodeId) -> Option<KnownPeer> {
+        let known = *self.known.get(&id)?;
+        if self.persisted.get(&id) == Some(&known) {
+            return None;
+        }
+        // The peer may reconnect before this is persisted, unless its identity is not persisted
+        // yet. Then it has to wait for this write.
+        if let Some(unpersisted) = self.unpersisted.get_mut(&id) {
+            *unpersisted = known;
+        }
+        Some(known)
+    }
+
+    /// Records the identity of a peer. Returns what must be persisted, if it has changed.
+    pub(crate) fn register(&mut self, id: NodeId, disk: DiskId) -> Option<KnownPeer> {
+        let DiskId { incarnation, boots, nonce, boot_history, .. } = disk;
+        let before = self.known.get(&id).filter(|known| known.incarnation == incarnation);
+        let acknowledged = before.map(|known| known.acknowledged).unwrap_or_default();
+        let now =
+            KnownPeer { incarnation, boots, nonce, boot_digest: boot_history.0[0], acknowledged };
+        self.lost.remove(&id);
+        if self.known.insert(id, now) == Some(now) {
+            return None;
+        }
+        self.unpersisted.insert(id, now);
+        Some(now)
+    }
+
+    /// `id` belongs to another cluster. The identity of its disk is forgotten, because a member
+    /// of this cluster may use the ID with another disk. It is kept if the disk has acknowledged
+    /// entries of this cluster's log. Returns whether it was forgotten.
+    pub(crate) fn forget(&mut self, id: NodeId) -> bool {
+        let is_unproven = |known: &KnownPeer| known.acknowledged == AcknowledgedState::default();
+        let is_forgotten = self.known.get(&id).is_some_and(is_unproven);
+        if is_forgotten {
+            self.known.remove(&id);
+            self.unpersisted.remove(&id);
+        }
+        is_forgotten
+    }
+
+    /// Whether the identity of `id` is not persisted yet.
+    pub(crate) fn is_unpersisted(&self, id: NodeId) -> bool {
+        self.unpersisted.contains_key(&id)
+    }
+
+    /// The identity `what` of `id` is persisted. Returns whether no newer one must be persisted.
+    pub(crate) fn persisted(&mut self, id: NodeId, what: KnownPeer) -> bool {
+        self.persisted.insert(id, what);
+        if self.unpersisted.get(&id) == Some(&what) {
+            self.unpersisted.remove(&id);
+        }
+        !self.is_unpersisted(id)
+    }
+
+    /// Whether `id` returned with another disk and waits to be re-admitted.
+    pub(crate) fn has_lost_its_disk(&self, id: NodeId) -> bool {
+        self.lost.contains_key(&id)
+    }
+
+    /// Members that returned with another disk and wait to be re-admitted, and its incarnation.
+    pub(crate) fn lost(&mut self, in_force: &Membership) -> Vec<(NodeId, u64)> {
+        let waits = |id: &NodeId, incarnation: &mut u64| {
+            in_force.contains(*id) && in_force.readmitted.get(id) != Some(incarnation)
+        };
+        self.lost.retain(waits);
+        self.lost.iter().map(|(id, incarnation)| (*id, *incarnation)).collect()
+    }
+
+    /// The member was re-admitted, or cannot be.
+    pub(crate) fn forget_lost(&mut self, id: NodeId) {
+        self.lost.remove(&id);
+    }
+}

@@ -1,0 +1,213 @@
+//! Snapshots: when they are taken, and the state of their transfers (Figure 13, chunk by chunk).
+
+pub(crate) mod snapshot_port;
+
+use crate::port::NodeOptions;
+use driftless_log::SnapshotMeta;
+use driftless_raft::{Index, NodeId, Position, Term, Time};
+use std::collections::BTreeMap;
+
+/// A failed snapshot is retried after this time. It doubles with each further failure, up to six
+/// times.
+const RETRY_US: u64 = 1_000_000;
+/// While the disk is nearly full, this time doubles at most this many times, because clients wait
+/// for space that was just freed.
+const DOUBLED_WHILE_LOW: u32 = 3;
+/// While the disk is nearly full, a witness compacts its log this many times as often.
+const LOW_SPACE_FACTOR: u64 = 16;
+
+/// A snapshot that is being sent to a follower, one chunk at a time.
+#[derive(Debug)]
+pub(crate) struct Sending {
+    pub(crate) term: Term,
+    /// The leader of that term: this member, or the leader that delegated the transfer. If the
+    /// receiver requested the snapshot, the receiver.
+    pub(crate) leader: NodeId,
+    /// The lowest index that the snapshot must cover.
+    pub(crate) least: Index,
+    pub(crate) last_ack: Time,
+    /// Whether the transfer waits for a snapshot that is still being saved.
+    pub(crate) waits: bool,
+    /// Whether the receiver requested the snapshot, and not the algorithm.
+    pub(crate) is_requested: bool,
+    /// The number of bytes that the receiver has acknowledged.
+    pub(crate) received: u64,
+}
+
+/// The sender of received chunks, and its term.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Sender {
+    pub(crate) from: NodeId,
+    pub(crate) term: Term,
+    /// The leader of that term: the sender, or the leader that delegated the transfer. If this
+    /// member requested the snapshot, this member.
+    pub(crate) leader: NodeId,
+}
+
+/// The state of the snapshots and their transfers.
+#[derive(Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent")]
+pub(crate) struct Snapshots {
+    /// The newest durable snapshot.
+    pub(crate) newest: Option<SnapshotMeta>,
+    /// Whether a snapshot is being saved.
+    pub(crate) saving: bool,
+    /// The snapshot that must be loaded before the state machine does anything else.
+    pub(crate) to_load: Option<SnapshotMeta>,
+    /// The snapshot that the state machine is loading. A newer one may already be waiting.
+    pub(crate) loading: Option<SnapshotMeta>,
+    pub(crate) sending: BTreeMap<NodeId, Sending>,
+    /// The sender of the chunk that is being written.
+    pub(crate) writing: Option<Sender>,
+    /// A chunk that was not accepted, because a snapshot or another sender's chunk was being
+    /// written: its sender, and the last entry of its snapshot.
+    pub(crate) refused_chunk: Option<(Sender, Position)>,
+    /// Whether a follower needs a newer snapshot than the newest.
+    pub(crate) wanted: bool,
+    /// Whether this member does not lead, because its state machine is loading a snapshot.
+    pub(crate) yields: bool,
+    /// Whether the newest snapshot cannot be read, and must be replaced.
+    newest_is_lost: bool,
+    /// No snapshot is taken before this time: the last one failed, or was taken to free space.
+    pub(crate) retry_at: Option<Time>,
+    failures: u32,
+    /// Whether the log needs a snapshot, to shrink before the disk is full.
+    is_wanted_by_log: bool,
+    /// The number of snapshots taken since the disk became nearly full.
+    taken_while_low: u32,
+    bytes_since: u64,
+    entries_since: u64,
+}
+
+impl Snapshots {
+    pub(crate) fn new(newest: Option<SnapshotMeta>) -> Self {
+        Self {
+            newest,
+            saving: false,
+            to_load: None,
+            loading: None,
+            sending: BTreeMap::new(),
+            writing: None,
+            refused_chunk: None,
+            wanted: false,
+            yields: false,
+            newest_is_lost: false,
+            retry_at: None,
+            failures: 0,
+            is_wanted_by_log: false,
+            taken_while_low: 0,
+            bytes_since: 0,
+            entries_since: 0,
+        }
+    }
+
+    /// Whether a snapshot must replace the state of the state machine.
+    pub(crate) fn must_load(&self) -> bool {
+        self.to_load.is_some() || self.loading.is_some()
+    }
+
+    /// Counts applied entries.
+    pub(crate) fn count(&mut self, entries: u64, bytes: u64) {
+        self.entries_since += entries;
+        self.bytes_since += bytes;
+    }
+
+    /// The log reports whether the disk is nearly full.
+    pub(crate) fn set_low_space(&mut self, is_low: bool) {
+        if !is_low {
+            self.taken_while_low = 0;
+        }
+    }
+
+    /// The log needs a snapshot, to shrink before the disk is full. Returns whether this is new.
+    pub(crate) fn request_by_log(&mut self) -> bool {
+        !std::mem::replace(&mut self.is_wanted_by_log, true)
+    }
+
+    /// Whether to take a snapshot now.
+    pub(crate) fn due(&self, options: &NodeOptions, low_space: bool) -> bool {
+        // On a full disk, deletions free space in the state machine. Only a snapshot frees it on
+        // disk.
+        let may_shrink = self.entries_since > 0 && (low_space || self.is_wanted_by_log);
+        let may = !self.saving && !self.must_load() && self.retry_at.is_none();
+        let enough = may_shrink || self.is_interval_over(options, 1);
+        may && (enough || self.newest_is_lost || self.wanted)
+    }
+
+    /// Whether a witness should compact its log now, which costs a record.
+    pub(crate) fn due_as_witness(&self, options: &NodeOptions, low_space: bool) -> bool {
+        self.is_interval_over(options, if low_space { LOW_SPACE_FACTOR } else { 1 })
+    }
+
+    /// Whether enough entries were applied since the last snapshot: the configured number or
+    /// size, divided by `part`.
+    fn is_interval_over(&self, options: &NodeOptions, part: u64) -> bool {
+        // Wait longer during a transfer, which reads the current snapshot. A new one would delay
+        // the transfer, or make it start again.
+        let factor = if self.sending.is_empty() { 1 } else { 2 };
+        let is_reached =
+            |since: u64, every: u64| since.saturating_mul(part) >= every.saturating_mul(factor);
+        is_reached(self.bytes_since, options.snapshot_every_bytes)
+            || is_reached(self.entries_since, options.snapshot_every_entries)
+    }
+
+    pub(crate) fn begin_saving(&mut self) {
+        self.saving = true;
+        self.bytes_since = 0;
+        self.entries_since = 0;
+    }
+
+    pub(crate) fn saved(&mut self) {
+        self.saving = false;
+        self.wanted = false;
+        self.newest_is_lost = false;
+        self.failures = 0;
+        self.is_wanted_by_log = false;
+    }
+
+    /// A snapshot of the state machine was saved. Returns whether it was taken to free space. The
+    /// next one is then delayed, because each snapshot writes the whole state.
+    pub(crate) fn saved_for_space(&mut self, now: Time, is_low: bool) -> bool {
+        let is_for_space = is_low || self.is_wanted_by_log;
+        self.saved();
+        if is_for_space {
+            let doubled = self.taken_while_low.min(DOUBLED_WHILE_LOW);
+            self.retry_at = Some(now.after(RETRY_US << doubled));
+            self.taken_while_low += u32::from(is_low);
+        }
+        is_for_space
+    }
+
+    /// Saving a snapshot failed. The entries that it would have covered still count, so the next
+    /// one is due right after the pause.
+    pub(crate) fn failed(&mut self, now: Time, options: &NodeOptions, is_low: bool) {
+        self.saving = false;
+        self.wanted = false;
+        let doubled_max = if is_low { DOUBLED_WHILE_LOW } else { 6 };
+        self.retry_at = Some(now.after(RETRY_US << self.failures.min(doubled_max)));
+        self.failures += 1;
+        self.entries_since = self.entries_since.max(options.snapshot_every_entries);
+    }
+
+    /// The newest snapshot is damaged or missing. Returns whether this is new.
+    pub(crate) fn lose_newest(&mut self) -> bool {
+        !std::mem::replace(&mut self.newest_is_lost, true)
+    }
+
+    /// The newest snapshot, unless it cannot be read.
+    pub(crate) fn to_send(&self) -> Option<&SnapshotMeta> {
+        self.newest.as_ref().filter(|_| !self.newest_is_lost)
+    }
+
+    /// Whether the newest durable snapshot covers `index`.
+    pub(crate) fn covers(&self, index: Index) -> bool {
+        self.newest.as_ref().is_some_and(|newest| newest.last.index >= index)
+    }
+
+    /// Transfers whose receivers have acknowledged nothing for `stall_us`.
+    pub(crate) fn stalled(&self, now: Time, stall_us: u64) -> Vec<(NodeId, Term)> {
+        let silent = |sending: &Sending| now.since(sending.last_ack) >= stall_us;
+        let silent = self.sending.iter().filter(|(_, sending)| silent(sending));
+        silent.map(|(to, sending)| (*to, sending.term)).collect()
+    }
+}
