@@ -7,7 +7,6 @@
 #![forbid(unsafe_code)]
 
 use bytes::Bytes;
-use std::fmt;
 
 /// The position of a log entry that a state machine has applied.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -42,10 +41,11 @@ pub struct Batch<'a> {
 }
 
 /// Why a snapshot could not be restored.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum RestoreError {
     /// The data is not a valid snapshot of this state machine.
+    #[error("the snapshot is damaged at byte {offset}: {what}")]
     Damaged {
         /// How many bytes were read before the damage was detected.
         offset: u64,
@@ -53,6 +53,10 @@ pub enum RestoreError {
         what: &'static str,
     },
     /// A newer version of this state machine wrote the snapshot.
+    #[error(
+        "the snapshot has format {found}, but this version reads formats up to {known}: \
+         use a newer version"
+    )]
     NewerVersion {
         /// The format of the snapshot.
         found: u32,
@@ -60,26 +64,9 @@ pub enum RestoreError {
         known: u32,
     },
     /// A read failed.
+    #[error("the snapshot could not be read: {0}")]
     Io(std::io::Error),
 }
-
-impl fmt::Display for RestoreError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Damaged { offset, what } => {
-                write!(f, "the snapshot is damaged at byte {offset}: {what}")
-            }
-            Self::NewerVersion { found, known } => write!(
-                f,
-                "the snapshot has format {found}, but this version reads formats up to {known}: \
-                 use a newer version"
-            ),
-            Self::Io(error) => write!(f, "the snapshot could not be read: {error}"),
-        }
-    }
-}
-
-impl std::error::Error for RestoreError {}
 
 impl From<std::io::Error> for RestoreError {
     fn from(error: std::io::Error) -> Self {

@@ -5,17 +5,24 @@
 //! returns [`Action`]s. It uses no threads, sockets, clocks or files of its own, and never blocks.
 //! The production runtime (`driftless`) and the simulator (`driftless-sim`) therefore run the same
 //! code.
+//!
+//! Each folder has one struct with a part of the node's state, and does not know the `Node`. The
+//! files in `node/` handle the events, and connect these parts with the Raft algorithm.
 
 #![forbid(unsafe_code)]
 
 mod apply;
 mod comparison;
 mod envelope;
+mod former_names;
+mod membership;
+#[doc(hidden)]
 pub mod node;
 mod peers;
 pub mod port;
 mod replication;
 mod requests;
+mod retry;
 mod snapshots;
 mod storage;
 
@@ -26,18 +33,19 @@ pub use driftless_log as log;
 pub use driftless_machine as machine;
 pub use driftless_raft as raft;
 pub use envelope::command_in;
+#[doc(hidden)]
+#[allow(deprecated)]
+pub use former_names::*;
+#[doc(inline)]
+pub use node::Node;
 pub use node::machine_port::{applied_position, apply_detached, apply_inline, try_apply_inline};
-pub use node::{Node, StartError};
 pub use port::*;
 pub use snapshots::snapshot_port::SnapshotPort;
+#[doc(hidden)]
 pub use storage::cache::CachedEntries;
-#[allow(deprecated)]
-pub use storage::cache::Stretch;
 pub use storage::log_port::run_log_jobs;
 pub use storage::log_space::{FreesSpace, FullDisks};
 pub use storage::memory_log::MemoryLog;
+#[doc(hidden)]
 pub use storage::payloads::Payloads;
 pub use storage::recovery::{NoSurvivor, Recovered, recovery};
-
-#[cfg(test)]
-mod tests;

@@ -51,7 +51,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
         } else {
             self.end_process(id, false);
             self.use_new_address(id);
-            // Other addresses may have changed too, and the group may be unable to report
+            // Other addresses may have changed too, and the cluster may be unable to report
             // them.
             self.member(id).known_addresses = self.addresses();
             self.count(Situation::RestartedAtNewAddress);
@@ -69,7 +69,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
         self.log(|| format!("member {id} has the address {address} from now on"));
     }
 
-    /// Repeats the new address of a member until the group confirms that it is committed. The
+    /// Repeats the new address of a member until the cluster confirms that it is committed. The
     /// member list is not sufficient: for a member without an address in the log, it contains the
     /// address from the options of the member that returns the list.
     pub(crate) fn announce_address(&mut self, id: NodeId) {

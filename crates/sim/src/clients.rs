@@ -57,7 +57,7 @@ enum ClientOutcome<O> {
     Unknown,
 }
 
-/// The clients of the group and their requests.
+/// The clients of the cluster and their requests.
 pub(crate) struct Clients<M: StateMachine, W: Workload<M>> {
     pub(crate) all: Vec<Client>,
     pub(crate) random: Random,

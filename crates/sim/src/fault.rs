@@ -118,7 +118,7 @@ pub enum Fault {
         /// Microseconds per KiB; 0 for no limit.
         us_per_kib: u64,
     },
-    /// One member of a group with a witness loses power while all others are reachable and up
+    /// One member of a cluster with a witness loses power while all others are reachable and up
     /// to date. The others must continue without it and have all acknowledged writes.
     LoseOneBesideWitness {
         /// The affected member.
@@ -335,7 +335,7 @@ pub enum Sabotage {
     /// A snapshot contains the first version of the sessions and members that the node keeps
     /// beside the machine, not the current one (25).
     SnapshotWithOldSidecar,
-    /// A snapshot names the founding members of the group (25).
+    /// A snapshot names the initial members of the cluster (25).
     SnapshotWithoutMembership,
     /// The completion of a write is assigned to a later write that ends at the same index or before
     /// (26).
@@ -344,7 +344,7 @@ pub enum Sabotage {
     CompleteAhead,
     /// Votes also reach a member that they are not addressed to (35).
     Misroute,
-    /// A restarted member uses the founding membership of the group (16).
+    /// A restarted member uses the initial membership of the cluster (16).
     ForgetMembership,
     /// Clocks stop during a suspend, and leases rely on them (22).
     StopClocks,

@@ -152,7 +152,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
         self.after(for_us, SimEvent::FaultEnd(FaultEnd::DiskSpace(id)));
     }
 
-    pub(crate) fn member(&mut self, id: NodeId) -> &mut crate::member::Member<M> {
+    pub(crate) fn member(&mut self, id: NodeId) -> &mut crate::member::SimMember<M> {
         self.members.get_mut(&id).expect("a member of this world")
     }
 

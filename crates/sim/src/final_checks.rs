@@ -2,7 +2,7 @@
 //! final state.
 
 use crate::linearizable::{Verdict, check};
-use crate::member::Member;
+use crate::member::SimMember;
 use crate::observer::EventKind;
 use crate::property::{Breach, Property, ensure};
 use crate::report::Situation;
@@ -66,8 +66,8 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
         let Some(leader) = self.leader() else { return false };
         let Some(running) = &self.members[&leader].running else { return false };
         let (membership, leader_status) = (running.node.raft().membership(), running.node.status());
-        let is_member = |member: &&Member<M>| membership.contains(member.id);
-        let leads = |member: &Member<M>| {
+        let is_member = |member: &&SimMember<M>| membership.contains(member.id);
+        let leads = |member: &SimMember<M>| {
             let running = member.running.as_ref();
             running.is_some_and(|running| running.node.status().role == Role::Leader)
         };

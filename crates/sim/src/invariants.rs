@@ -284,8 +284,7 @@ impl InvariantChecker {
             self.check_log_matching(member, raft.log_terms())?;
         }
         if now.commit > before.commit {
-            let before = (before.commit, before.last.index);
-            self.check_commit(member, raft, before, copies, has_data)?;
+            self.check_commit(member, raft, before.commit, before.last.index, copies, has_data)?;
         }
         self.truncated_memberships += u64::from(now.membership_at < before.membership_at);
         if now.last != before.last {
@@ -383,7 +382,8 @@ impl InvariantChecker {
         &mut self,
         member: NodeId,
         raft: &Raft,
-        (after, last_before): (Index, Index),
+        after: Index,
+        last_before: Index,
         copies: impl Fn(NodeId) -> Vec<&'a LogTerms>,
         has_data: impl Fn(NodeId) -> bool,
     ) -> Check {

@@ -3,7 +3,7 @@
 //! request as its reply.
 
 use crate::clock::WorldTime;
-use crate::member::Member;
+use crate::member::SimMember;
 use crate::network::Process;
 use crate::property::{Breach, ensure};
 use crate::random::Random;
@@ -54,7 +54,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
         }
         let random = &mut self.leader_requests.random;
         let pause_us = random.between(1, 2 * self.plan.think_us_max);
-        let running: Vec<Process> = self.members.values().filter_map(Member::process).collect();
+        let running: Vec<Process> = self.members.values().filter_map(SimMember::process).collect();
         let receiver = random.pick(&running).copied();
         self.after(pause_us, SimEvent::AskLeader);
         let Some(receiver) = receiver else { return };

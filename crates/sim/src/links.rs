@@ -2,7 +2,7 @@
 
 use crate::event_text::describe_message;
 use crate::fault::Sabotage;
-use crate::member::{DialTarget, Member};
+use crate::member::{DialTarget, SimMember};
 use crate::network::{Call, Connection, ConnectionId, End, Process, parse_addresses};
 use crate::property::{Breach, ensure};
 use crate::report::Situation;
@@ -63,7 +63,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
     fn accepting_process(&self, call: Call) -> Option<Process> {
         let from = call.from.member;
         let running = self.members[&from].running.as_ref()?;
-        let answers = |member: &Member<M>| {
+        let answers = |member: &SimMember<M>| {
             let cut = self.network.is_cut(from, member.id) || self.network.is_cut(member.id, from);
             member.process().filter(|_| !cut && member.id != from)
         };
@@ -158,7 +158,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
         let (now, number) = (self.now, self.network.next_frame());
         let observed = self.observing.is_some().then(|| frame.clone());
         let Some(connection) = self.network.get_mut(id) else { return false };
-        let is_in_flight = connection.send(reader, (number, frame), now, travel_us);
+        let is_in_flight = connection.send(reader, number, frame, now, travel_us);
         if let Some(frame) = observed {
             self.observe_frame(id, reader, number, &frame);
         }

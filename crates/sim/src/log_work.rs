@@ -1,7 +1,7 @@
 //! The log of a member: each batch takes virtual time and is executed at its end, so that a
 //! crash before then leaves it half done.
 
-use crate::member::{GROUP, Member, Running};
+use crate::member::{GROUP, Running, SimMember};
 use crate::network::Process;
 use crate::observer::EventKind;
 use crate::plan::Sabotage;
@@ -291,7 +291,7 @@ fn corrupt_completions(
 /// A member with a replaced disk must not vote before its own log contains a membership that
 /// names it as a voter with this disk.
 fn check_new_disk_vote<M: StateMachine>(
-    member: &Member<M>,
+    member: &SimMember<M>,
     raft: &Raft,
     votes: bool,
 ) -> Result<(), Breach> {

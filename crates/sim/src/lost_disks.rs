@@ -1,7 +1,7 @@
 //! Disks that are lost or restored from an old copy, and how their members rejoin.
 
 use crate::disk::SimDisk;
-use crate::member::{DiskCopy, Lost, Member};
+use crate::member::{DiskCopy, Lost, SimMember};
 use crate::observer::EventKind;
 use crate::operator::ChangeReason;
 use crate::plan::Sabotage;
@@ -21,7 +21,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
     /// yet.
     pub(crate) fn lost_disk_count(&self) -> usize {
         let membership = self.invariants.membership(&self.group.founding);
-        let is_whole = |member: &Member<M>, lost: Lost| {
+        let is_whole = |member: &SimMember<M>, lost: Lost| {
             let is_back = membership.readmitted.get(&member.id) == Some(&member.incarnation);
             let (id, voters) = (&member.id, &membership.voters);
             // The member votes only after this membership is on its disk.
@@ -30,7 +30,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
             let votes = voters.contains(id) && knows;
             !membership.contains(*id) || is_back && (votes || !lost.was_voter)
         };
-        let is_lost = |member: &&Member<M>| {
+        let is_lost = |member: &&SimMember<M>| {
             let is_unrecovered = member.lost.is_some_and(|lost| !is_whole(member, lost));
             !member.is_removed && (is_unrecovered || member.damage != DiskDamage::None)
         };
@@ -120,7 +120,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
     pub(crate) fn lose_disk(&mut self, id: NodeId, is_replacement: bool) {
         let member = &self.members[&id];
         let start_mode = member.start_mode;
-        let knows = |peer: &crate::member::Member<M>| member.known_by.contains_key(&peer.id);
+        let knows = |peer: &crate::member::SimMember<M>| member.known_by.contains_key(&peer.id);
         let mut others = self.members.values().filter(|peer| peer.id != id && !peer.is_removed);
         if !self.may_lose_disk(id) || !is_replacement && !others.all(knows) {
             self.log(|| {
@@ -141,7 +141,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
 
     /// Copies a disk, to restore the copy when its state is out of date.
     pub(crate) fn schedule_old_disk(&mut self, id: NodeId) {
-        // A copy of a single-voter group would continue by itself. An empty disk is not
+        // A copy of a single-voter cluster would continue by itself. An empty disk is not
         // copied: a new disk gets its own incarnation.
         let member = &self.members[&id];
         let is_empty = member.boots == 0;
@@ -232,7 +232,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
     }
 }
 
-/// Whether a group of this size tolerates the loss of one voter: a quorum must remain without
+/// Whether a cluster of this size tolerates the loss of one voter: a quorum must remain without
 /// counting the witnesses. A witness may hold the end of a log that no other member holds;
 /// then it neither leads nor votes for another member.
 pub(crate) fn tolerates_loss(voters: usize, witnesses: usize) -> bool {

@@ -35,7 +35,7 @@ pub(crate) const CLUSTER_ID: u64 = 0x0064_7269_6674;
 pub(crate) const GROUP: GroupId = GroupId(1);
 
 /// A simulated member.
-pub(crate) struct Member<M: StateMachine> {
+pub(crate) struct SimMember<M: StateMachine> {
     pub(crate) id: NodeId,
     pub(crate) disk: SimDisk,
     pub(crate) incarnation: u64,
@@ -68,7 +68,7 @@ pub(crate) struct Member<M: StateMachine> {
     pub(crate) damage: DiskDamage,
     /// Set while durable data is lost and the member has not recovered its role.
     pub(crate) lost: Option<Lost>,
-    /// It has stopped because it was removed from the group. It does not restart.
+    /// It has stopped because it was removed from the cluster. It does not restart.
     pub(crate) is_removed: bool,
     runs: u64,
     pub(crate) running: Option<Running<M>>,
@@ -149,7 +149,7 @@ pub(crate) enum SnapshotWork {
     Other(SnapshotJob),
 }
 
-impl<M: StateMachine> Member<M> {
+impl<M: StateMachine> SimMember<M> {
     /// Whether its disk may have lost any data.
     pub(crate) fn is_damaged(&self) -> bool {
         self.damage == DiskDamage::Disk
@@ -301,7 +301,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
         let has_snapshot = recovered.snapshot.as_ref().is_some_and(|meta| meta.last.index.0 > 0);
         let known = log.known_peers().clone();
         let moment = member.moment(self.now);
-        // The data directory is sufficient, unless a peer's address changed and the group
+        // The data directory is sufficient, unless a peer's address changed and the cluster
         // cannot report it.
         let is_known = |id| identity.cluster.addresses.contains_key(&id);
         let is_enough = process.run > 1
@@ -455,7 +455,7 @@ fn without_memberships(log_terms: &LogTerms, initial_membership: Membership) -> 
 }
 
 pub(crate) fn open<M: StateMachine>(
-    member: &Member<M>,
+    member: &SimMember<M>,
     plan: &Plan,
     membership: &Membership,
 ) -> Result<Opened<SimDisk>, OpenError> {

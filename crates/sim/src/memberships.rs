@@ -37,7 +37,7 @@ impl Memberships {
     }
 
     /// The newest committed membership, according to `is_committed` for entries up to
-    /// `commit`; `None` for the founding membership.
+    /// `commit`; `None` for the initial membership.
     pub(crate) fn committed(
         &self,
         commit: Index,
@@ -73,7 +73,7 @@ impl Memberships {
             here.iter().find(|(term, _)| valid(*term)).map(|(_, membership)| membership)
         });
         let wanted = newest.unwrap_or(initial);
-        // A member that joined with a snapshot taken before any change has the founding
+        // A member that joined with a snapshot taken before any change has the initial
         // membership.
         ensure!(
             log_terms.membership() == wanted || newest.is_none() && base > Index(0),

@@ -303,7 +303,8 @@ impl Connection {
     pub(crate) fn send(
         &mut self,
         reader: End,
-        (number, frame): (u64, Bytes),
+        number: u64,
+        frame: Bytes,
         now: WorldTime,
         travel_us: u64,
     ) -> bool {

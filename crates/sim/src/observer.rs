@@ -2,7 +2,7 @@
 //! observer cannot change the run, and a run without one does no work for it.
 
 use crate::clock::Clock;
-use crate::member::Member;
+use crate::member::SimMember;
 use crate::network::{ConnectionId, End, Network, Process};
 use crate::plan::{Fault, Target};
 use crate::property::Failure;
@@ -132,7 +132,7 @@ pub struct MemberView<'a> {
     pub node: Option<&'a Node>,
     /// Whether the process or its machine is paused.
     pub is_paused: bool,
-    /// Whether the member was removed from the group for good.
+    /// Whether the member was removed from the cluster for good.
     pub is_removed: bool,
     /// Whether the member lost durable data, and has not recovered its role.
     pub has_lost_data: bool,
@@ -164,7 +164,7 @@ impl MemberView<'_> {
     }
 }
 
-impl<M: StateMachine> Member<M> {
+impl<M: StateMachine> SimMember<M> {
     fn view(&self) -> MemberView<'_> {
         let running = self.running.as_ref();
         MemberView {
@@ -356,7 +356,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
             observing.observer.observe(now, Observation::Cut(&observing.cut));
         }
         let is_running = |process: Process| {
-            members.get(&process.member).and_then(Member::process) == Some(process)
+            members.get(&process.member).and_then(SimMember::process) == Some(process)
         };
         for number in observing.take_lost_frames(&self.network, is_running) {
             observing.observer.observe(now, Observation::FrameLost(number));

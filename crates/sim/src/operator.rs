@@ -5,7 +5,7 @@ use crate::address_changes::AddressChange;
 use crate::clock::WorldTime;
 use crate::fault::{RequestedChange, Target};
 use crate::lost_disks::tolerates_loss;
-use crate::member::Member;
+use crate::member::SimMember;
 use crate::network::{PeerAddress, Process};
 use crate::property::{Breach, Property, ensure};
 use crate::random::Random;
@@ -92,13 +92,13 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
         if newest.voters.is_empty() { self.group.founding.clone() } else { newest }
     }
 
-    /// A running member of the group that is not in `except`.
+    /// A running member of the cluster that is not in `except`.
     pub(crate) fn any_member(&self, pick: u64, except: &[NodeId]) -> Option<Process> {
         let membership = self.newest_membership();
         let running = self.members.values().filter(|member| {
             !except.contains(&member.id) && !member.is_removed && membership.contains(member.id)
         });
-        let running: Vec<Process> = running.filter_map(Member::process).collect();
+        let running: Vec<Process> = running.filter_map(SimMember::process).collect();
         Random::new(pick).pick(&running).copied()
     }
 
@@ -216,7 +216,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
             return None;
         }
         self.operator.next_member += 1;
-        let mut member = Member::new(id, &self.plan, StartMode::Join, self.random.split());
+        let mut member = SimMember::new(id, &self.plan, StartMode::Join, self.random.split());
         member.known_addresses = self.addresses();
         self.members.insert(id, member);
         if is_witness {
@@ -234,7 +234,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
         reason: ChangeReason,
         must_succeed: bool,
     ) {
-        // A new member is not connected before it is a member, so a group of one or two voters
+        // A new member is not connected before it is a member, so a cluster of one or two voters
         // adds it as a voter only if forced. Here all new members do start.
         let forced = must_succeed || reason != ChangeReason::LostDisk && self.random.chance(1, 4);
         let addresses = changes

@@ -42,7 +42,7 @@ pub struct Plan {
     /// Number of zones over which the members are spread. With more than one, an entry must be
     /// stored in two zones to be committed.
     pub zones: u64,
-    /// Idle time after which the group quiesces, if it does. Broken connections are detected
+    /// Idle time after which the cluster quiesces, if it does. Broken connections are detected
     /// then.
     pub quiesce_after_us: Option<u64>,
     /// The initial rate of each member's clock, in its microseconds per million microseconds

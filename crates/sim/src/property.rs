@@ -1,7 +1,5 @@
 //! The checked properties, and how a check reports a violation.
 
-use std::fmt;
-
 /// A property that every simulation checks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Property {
@@ -24,7 +22,7 @@ pub enum Property {
     /// A membership change that was reported as done is in effect, and no other change was
     /// made.
     ChangeIsDone,
-    /// A member that lost durable data does not vote until the group has re-admitted it.
+    /// A member that lost durable data does not vote until the cluster has re-admitted it.
     NoAmnesia,
     /// While a leader holds a lease, there is no leader in a later term.
     OneLease,
@@ -36,10 +34,10 @@ pub enum Property {
     DurableSurvives,
     /// A command is applied at most as often as it was requested.
     AppliedAtMostOnce,
-    /// In a group with a witness, an acknowledged write is on the disk of every data member
+    /// In a cluster with a witness, an acknowledged write is on the disk of every data member
     /// that is reachable.
     OnAllDataMembers,
-    /// A group with a witness elects a leader and commits writes after the loss of any one
+    /// A cluster with a witness elects a leader and commits writes after the loss of any one
     /// member, if the others were reachable and up to date.
     SurvivesOneLoss,
     /// Votes do not wait for entries that do not fit on a full disk.
@@ -65,7 +63,8 @@ pub enum Property {
 }
 
 /// A violated property.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{property:?} violated at {:.6} s: {detail}", *at_us as f64 / 1e6)]
 pub struct Failure {
     /// The property.
     pub property: Property,
@@ -74,15 +73,6 @@ pub struct Failure {
     /// Details.
     pub detail: String,
 }
-
-impl fmt::Display for Failure {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { property, at_us, detail } = self;
-        write!(f, "{property:?} violated at {:.6} s: {detail}", *at_us as f64 / 1e6)
-    }
-}
-
-impl std::error::Error for Failure {}
 
 /// The result of a check.
 pub(crate) type Check = Result<(), Breach>;

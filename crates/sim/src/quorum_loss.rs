@@ -1,11 +1,11 @@
-//! Permanent loss of a quorum: the product's own recovery function restores the group from one
+//! Permanent loss of a quorum: the product's own recovery function restores the cluster from one
 //! survivor, members that return later are refused, and new members are added.
 //!
 //! Recovery may lose acknowledged writes in general, but not if the survivor's log holds all
 //! committed entries. The simulation picks such a survivor, as the documentation recommends,
 //! so that all invariants still apply.
 
-use crate::member::{Member, open};
+use crate::member::{SimMember, open};
 use crate::observer::EventKind;
 use crate::operator::ChangeReason;
 use crate::plan::RequestedChange;
@@ -56,7 +56,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
         self.operator.possibly_removed = 0;
         self.count(Situation::QuorumLost);
         let others: Vec<NodeId> = membership.iter().filter(|id| *id != survivor).collect();
-        // One of them may return later; with more, they could form a quorum of the old group.
+        // One of them may return later; with more, they could form a quorum of the old cluster.
         let late = random.pick(&others).copied().filter(|_| random.chance(2, 3));
         for id in others {
             let member = self.member(id);
@@ -77,7 +77,8 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
     /// Whether recovery from `id` alone loses nothing: it holds all committed entries, no
     /// other member is in a later term, and no membership change is pending.
     fn can_recover_from(&self, id: NodeId, membership: &Membership) -> bool {
-        let newest_term = |member: &Member<M>| member.durable.requested_hard_state().current_term;
+        let newest_term =
+            |member: &SimMember<M>| member.durable.requested_hard_state().current_term;
         let newest = self.members.values().map(newest_term).max();
         let member = &self.members[&id];
         let Some(running) = &member.running else { return false };
@@ -126,7 +127,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
         if membership.voters.len() >= VOTERS_AFTER_RECOVERY || !self.operator.requests.is_empty() {
             return;
         }
-        let waits = |member: &&Member<M>| {
+        let waits = |member: &&SimMember<M>| {
             member.start_mode == StartMode::Join
                 && !member.is_removed
                 && !self.quorum_loss.excluded_members.contains(&member.id)

@@ -1,6 +1,6 @@
 //! Disks that return corrupted data.
 
-use crate::member::{GROUP, Member};
+use crate::member::{GROUP, SimMember};
 use crate::random::Random;
 use crate::report::Situation;
 use crate::workload::Workload;
@@ -82,7 +82,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
     }
 }
 
-impl<M: StateMachine> Member<M> {
+impl<M: StateMachine> SimMember<M> {
     /// Every `every`th committed command in its log, beginning with number `turn`.
     fn entries_in_turn(&self, turn: usize, every: usize) -> Vec<Entry> {
         let Some(running) = &self.running else { return Vec::new() };

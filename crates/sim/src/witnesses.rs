@@ -1,4 +1,4 @@
-//! Two data members and a witness: the group survives the loss of any one of them.
+//! Two data members and a witness: the cluster survives the loss of any one of them.
 //!
 //! Raft alone does not guarantee that. A witness votes by its log and cannot lead: if it holds an
 //! entry that only the lost data member has stored, no other member can be elected. The check needs
@@ -80,7 +80,7 @@ impl Plan {
 }
 
 impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
-    /// `id` loses power, if all members of a group with a witness are up to date.
+    /// `id` loses power, if all members of a cluster with a witness are up to date.
     pub(crate) fn lose_member_of_witness_group(&mut self, id: NodeId, for_us: u64) -> Check {
         let membership = self.group.committed.clone();
         if !membership.is_voter(id) || !self.is_healthy_witness_group(&membership) {
@@ -101,7 +101,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
         Ok(())
     }
 
-    /// Whether the group has a witness and a leader, and all its members have run for a while.
+    /// Whether the cluster has a witness and a leader, and all its members have run for a while.
     fn is_healthy_witness_group(&self, membership: &Membership) -> bool {
         let runs = |id: &NodeId| {
             let running = self.members.get(id).and_then(|member| member.running.as_ref());

@@ -13,7 +13,7 @@ use crate::history::History;
 use crate::invariants::InvariantChecker;
 use crate::leader_requests::LeaderRequests;
 use crate::linearizable::Model;
-use crate::member::Member;
+use crate::member::SimMember;
 use crate::network::{Call, ConnectionId, End, Network, PeerAddress, Process};
 use crate::observer::{EventKind, Observation, Observer, Observing};
 use crate::operator::Operator;
@@ -167,7 +167,7 @@ pub struct World<'a, M: StateMachine, W: Workload<M>> {
     pub(crate) now: WorldTime,
     pub(crate) phase: Phase,
     pub(crate) random: Random,
-    pub(crate) members: BTreeMap<NodeId, Member<M>>,
+    pub(crate) members: BTreeMap<NodeId, SimMember<M>>,
     pub(crate) group: Group,
     pub(crate) operator: Operator,
     pub(crate) quorum_loss: QuorumLoss,
@@ -186,7 +186,7 @@ pub struct World<'a, M: StateMachine, W: Workload<M>> {
     schedule: Schedule,
 }
 
-/// The memberships of the simulated group.
+/// The memberships of the simulated cluster.
 pub(crate) struct Group {
     pub(crate) founding: Membership,
     /// The newest committed membership.
@@ -220,7 +220,7 @@ impl<'a, M: StateMachine, W: Workload<M>> World<'a, M, W> {
         let client_random = random.split();
         let founding = Membership::of(ids.clone());
         let founder = |id| {
-            let mut member = Member::new(id, &plan, StartMode::Bootstrap, random.split());
+            let mut member = SimMember::new(id, &plan, StartMode::Bootstrap, random.split());
             let address = |member| (member, PeerAddress { member, moves: 0 }.to_string());
             member.known_addresses = founding.iter().map(address).collect();
             (id, member)

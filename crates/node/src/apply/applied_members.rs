@@ -6,7 +6,7 @@
 //! not. Everything that is reported to others, and everything that depends on a removal, uses the
 //! applied membership instead.
 
-use crate::comparison::tally::{ComparisonEntry, Tally};
+use crate::apply::tally::{ComparisonEntry, Tally};
 use bytes::{BufMut, BytesMut};
 use driftless_codec::wire::{DecodeError, Reader, put_bytes, put_membership};
 use driftless_codec::{Founders, Founding, PeerAddress, Version, Versions};
@@ -39,7 +39,7 @@ pub(crate) struct AppliedMembers {
     /// The versions that all members support and use.
     agreed: Versions,
     /// The comparison of the members' states.
-    pub(crate) tally: Tally,
+    tally: Tally,
 }
 
 impl AppliedMembers {
@@ -50,6 +50,10 @@ impl AppliedMembers {
 
     pub(crate) fn membership(&self) -> &Membership {
         &self.membership
+    }
+
+    pub(crate) fn tally(&self) -> &Tally {
+        &self.tally
     }
 
     pub(crate) fn is_founded(&self) -> bool {
@@ -70,7 +74,7 @@ impl AppliedMembers {
         self.addresses.get(&id).map(|address| address.text.as_str())
     }
 
-    /// The founding of the group, or [`Founding::UNKNOWN`] if the log does not contain it.
+    /// The identity of the cluster's bootstrap, or [`Founding::UNKNOWN`] if the log does not contain it.
     pub(crate) fn founding(&self) -> Founding {
         let id = Founding::id();
         let founding = self.address(id).and_then(|address| Founding::from_address(id, address));

@@ -1,6 +1,343 @@
-//! The replicated state of the node itself.
+//! The progress of applying entries, and the node's own part of the replicated state: the client
+//! sessions and the members.
 
 pub(crate) mod applied_members;
 pub(crate) mod restored_state;
 pub(crate) mod sessions;
 pub(crate) mod sidecar;
+pub(crate) mod tally;
+
+use crate::apply::applied_members::AppliedMembers;
+use crate::apply::sessions::{Admission, AdmittedCommand, Sessions};
+use crate::apply::tally::ComparisonEntry;
+use crate::envelope::{Envelope, OpenSession, SessionId};
+use crate::port::StopReason;
+use crate::storage::cache::entry_cost;
+use bytes::Bytes;
+use driftless_codec::{Entry, EntryKind, Founders, PeerAddress, Version, Versions};
+use driftless_log::SnapshotMeta;
+use driftless_raft::{Index, Membership, Position};
+use std::vec::IntoIter;
+
+/// The progress of applying entries.
+#[derive(Debug)]
+pub(crate) struct Applier {
+    /// The last applied entry.
+    applied: Position,
+    /// The last entry that may be applied, according to the Raft algorithm.
+    target: Index,
+    /// The batch that the state machine is applying.
+    outstanding: Option<(Position, Vec<AdmittedCommand>)>,
+    /// Whether entries are being read back from the log.
+    reading: bool,
+    /// The last reported membership.
+    reported_members: Membership,
+    /// Entries that were read from the log and follow the last batch. A batch may be short, and
+    /// reading the same entries again for every batch would take quadratic time.
+    read_ahead: IntoIter<Entry>,
+    sessions: Sessions,
+    members: AppliedMembers,
+}
+
+/// The effect of an entry on client sessions, if the state machine is not involved.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum SessionEvent {
+    /// A session was opened.
+    Opened(SessionId, OpenSession),
+    /// The command was applied before, or occurs earlier in the same batch.
+    Duplicate(AdmittedCommand),
+    /// The command's session is closed, so the command is never applied.
+    Rejected(SessionId, u64),
+}
+
+/// A batch of contiguous entries, prepared for the state machine.
+#[derive(Debug, Default)]
+pub(crate) struct Prepared {
+    /// The last entry.
+    pub(crate) through: Position,
+    /// The number of entries. `bytes` is their size.
+    pub(crate) entries: u64,
+    pub(crate) bytes: u64,
+    pub(crate) commands: Vec<Bytes>,
+    pub(crate) admitted: Vec<AdmittedCommand>,
+    pub(crate) session_events: Vec<SessionEvent>,
+    /// Whether members, addresses or agreed versions have changed.
+    pub(crate) members: bool,
+    /// Whether there is a step of a comparison among the entries.
+    pub(crate) comparison: bool,
+    /// The first entry that arrived without its data. Only witnesses may receive such entries.
+    pub(crate) placeholder: Option<Position>,
+}
+
+impl Applier {
+    pub(crate) fn new(applied: Position, sessions: Sessions, members: AppliedMembers) -> Self {
+        Self {
+            applied,
+            reported_members: members.membership().clone(),
+            sessions,
+            members,
+            target: applied.index,
+            outstanding: None,
+            reading: false,
+            read_ahead: IntoIter::default(),
+        }
+    }
+
+    /// The last applied entry.
+    pub(crate) fn applied(&self) -> Position {
+        self.applied
+    }
+
+    pub(crate) fn sessions(&self) -> &Sessions {
+        &self.sessions
+    }
+
+    pub(crate) fn members(&self) -> &AppliedMembers {
+        &self.members
+    }
+
+    /// The sessions and the members, for a snapshot.
+    pub(crate) fn sidecar(&self) -> Bytes {
+        sidecar::encode(&self.sessions, &self.members)
+    }
+
+    /// Whether the state machine is applying a batch.
+    pub(crate) fn is_busy(&self) -> bool {
+        self.outstanding.is_some()
+    }
+
+    /// The Raft algorithm allows to apply the entries up to `last`.
+    pub(crate) fn allow(&mut self, last: Index) {
+        self.target = self.target.max(last);
+    }
+
+    /// The first and last index to apply next; `None` if there is nothing to apply or applying must
+    /// wait.
+    pub(crate) fn next(&self) -> Option<(Index, Index)> {
+        let waits = self.outstanding.is_some() || self.reading || self.target <= self.applied.index;
+        if waits { None } else { Some((self.applied.index.next(), self.target)) }
+    }
+
+    /// The last entry that is applied or being applied.
+    fn last_begun(&self) -> Index {
+        self.outstanding.as_ref().map_or(self.applied.index, |(through, _)| through.index)
+    }
+
+    /// The first and last index of the entries after the current batch, unless they were read ahead.
+    pub(crate) fn after_batch(&self) -> Option<(Index, Index)> {
+        let is_needed = self.is_busy() && self.read_ahead.as_slice().is_empty();
+        is_needed.then(|| (self.last_begun().next(), self.target))
+    }
+
+    /// Entries are being read back from the log.
+    pub(crate) fn begin_reading(&mut self) {
+        self.reading = true;
+    }
+
+    /// The read of the entries from `first` on is done. Returns whether they can still be used.
+    pub(crate) fn end_reading(&mut self, first: Index) -> bool {
+        self.reading = false;
+        self.last_begun().next() == first
+    }
+
+    /// Keeps entries that were read from the log for the next batch.
+    pub(crate) fn keep_read_ahead(&mut self, entries: IntoIter<Entry>) {
+        self.read_ahead = entries;
+    }
+
+    /// The state machine begins a batch that ends at `through`.
+    pub(crate) fn begin_batch(&mut self, through: Position, admitted: Vec<AdmittedCommand>) {
+        self.outstanding = Some((through, admitted));
+    }
+
+    /// The state machine has returned `replies`. Stores them in the sessions, and returns the last
+    /// entry and the commands of the batch, if there was one.
+    pub(crate) fn end_batch(
+        &mut self,
+        replies: &[Bytes],
+    ) -> Result<Option<(Position, Vec<AdmittedCommand>)>, StopReason> {
+        let Some((through, admitted)) = self.outstanding.take() else { return Ok(None) };
+        let commands = admitted.iter().filter(|admitted| admitted.is_fresh).count();
+        if commands != replies.len() {
+            // The replies cannot be matched to the commands.
+            return Err(StopReason::WrongReplies { commands, replies: replies.len() });
+        }
+        self.sessions.settle(&admitted, replies);
+        Ok(Some((through, admitted)))
+    }
+
+    /// The entries up to `last` are applied.
+    pub(crate) fn advance_to(&mut self, last: Position) {
+        self.applied = last;
+    }
+
+    /// The membership, if it has changed since the last call.
+    pub(crate) fn take_changed_membership(&mut self) -> Option<Membership> {
+        let membership = self.members.membership();
+        (self.reported_members != *membership).then(|| {
+            self.reported_members.clone_from(membership);
+            membership.clone()
+        })
+    }
+
+    /// A snapshot has replaced the log of a witness, which receives only its membership.
+    pub(crate) fn restored_as_witness(&mut self, meta: &SnapshotMeta) {
+        self.members.jump_to(meta.membership.clone());
+        self.applied = meta.last;
+        self.allow(meta.last.index);
+    }
+
+    /// A snapshot up to `last` has replaced the state.
+    pub(crate) fn restored(&mut self, last: Position, sessions: Sessions, members: AppliedMembers) {
+        (self.applied, self.sessions, self.members) = (last, sessions, members);
+        self.allow(last.index);
+    }
+
+    /// Takes the entries that were read ahead, if they begin with entry `first`.
+    pub(crate) fn take_read_ahead(&mut self, first: Index) -> Option<IntoIter<Entry>> {
+        let entries = std::mem::take(&mut self.read_ahead);
+        let is_next = entries.as_slice().first().is_some_and(|entry| entry.position.index == first);
+        is_next.then_some(entries)
+    }
+
+    /// Prepares a batch from `entries`, which follow the last applied entry, and checks their
+    /// commands against the client sessions. `count` is the number of entries.
+    pub(crate) fn prepare<'a>(
+        &mut self,
+        entries: impl Iterator<Item = &'a Entry>,
+        count: usize,
+    ) -> Prepared {
+        let (sessions, applied_members) = (&mut self.sessions, &mut self.members);
+        let mut prepared = Prepared {
+            through: self.applied,
+            commands: Vec::with_capacity(count),
+            admitted: Vec::with_capacity(count),
+            ..Prepared::default()
+        };
+        for entry in entries {
+            // An entry that opens or ends sessions must begin a batch: see `sessions.rs`. So must
+            // an agreement on versions, because the state machine uses one version for all commands
+            // of a batch.
+            let begins_batch = matches!(
+                entry.kind,
+                EntryKind::Session | EntryKind::Membership | EntryKind::Versions
+            );
+            if begins_batch && prepared.entries > 0 {
+                break;
+            }
+            let next = prepared.through.index.next();
+            assert_eq!(entry.position.index, next, "entries are applied in log order");
+            prepared.through = entry.position;
+            prepared.entries += 1;
+            prepared.bytes += entry_cost(entry) as u64;
+            match entry.kind {
+                EntryKind::Noop => {
+                    let Some(step) = ComparisonEntry::decode(&entry.payload) else { continue };
+                    applied_members.apply_comparison(entry.position.index, step);
+                    prepared.comparison = true;
+                    // The state is frozen right after this entry.
+                    if applied_members.tally().at == entry.position.index {
+                        break;
+                    }
+                }
+                EntryKind::Placeholder => {
+                    prepared.placeholder = prepared.placeholder.or(Some(entry.position));
+                }
+                EntryKind::Membership | EntryKind::Versions => {
+                    prepared.members |= apply_member_entry(entry, applied_members);
+                    if ends_sessions(applied_members) {
+                        sessions.close_removed(applied_members.removed());
+                    }
+                }
+                EntryKind::PeerAddress | EntryKind::Founders => {
+                    prepared.members |= apply_member_entry(entry, applied_members);
+                }
+                EntryKind::Session => {
+                    // An entry that does not decode has no effect. No node writes such entries.
+                    if let Ok(open) = OpenSession::decode(&entry.payload)
+                        && !(ends_sessions(applied_members)
+                            && applied_members.is_removed(open.node))
+                    {
+                        let id = sessions.open(entry.position.index.0, open);
+                        prepared.session_events.push(SessionEvent::Opened(id, open));
+                    }
+                }
+                EntryKind::Command => {
+                    let Ok(envelope) = Envelope::decode(&entry.payload) else { continue };
+                    match sessions.admit(entry.position, &envelope) {
+                        Admission::Fresh(admitted) => {
+                            prepared.commands.push(envelope.command);
+                            prepared.admitted.push(admitted);
+                        }
+                        Admission::Duplicate(admitted) => {
+                            prepared.admitted.push(admitted);
+                            prepared.session_events.push(SessionEvent::Duplicate(admitted));
+                        }
+                        Admission::NoSession => {
+                            let Envelope { session, sequence, .. } = envelope;
+                            prepared.session_events.push(SessionEvent::Rejected(session, sequence));
+                        }
+                    }
+                }
+            }
+        }
+        prepared
+    }
+}
+
+/// Applies an entry about members, addresses or versions. Returns whether it has changed anything.
+/// (An entry that does not decode has no effect. No node writes such entries.)
+fn apply_member_entry(entry: &Entry, applied_members: &mut AppliedMembers) -> bool {
+    let before = applied_members.clone();
+    match entry.kind {
+        EntryKind::Membership => {
+            if let Some(entry) = entry.membership() {
+                applied_members.apply_membership(entry.membership);
+            }
+        }
+        EntryKind::Versions => {
+            if let Ok(versions) = Versions::decode(&entry.payload) {
+                applied_members.agree(versions);
+            }
+        }
+        EntryKind::Founders => {
+            if let Ok(founders) = Founders::decode(&entry.payload) {
+                applied_members.apply_founders(entry.position.index, founders);
+            }
+        }
+        _ => {
+            if let Ok(address) = PeerAddress::decode(&entry.payload) {
+                applied_members.apply_address(entry.position.index, address);
+            }
+        }
+    }
+    *applied_members != before
+}
+
+/// Whether the client sessions of a member end with its removal. The first release keeps them, and
+/// all members must have the same sessions.
+fn ends_sessions(applied_members: &AppliedMembers) -> bool {
+    applied_members.agreed().protocol >= Version::AGREEMENT
+}
+
+/// A copy of the node's replicated state, while a batch is being applied.
+#[derive(Clone)]
+pub(crate) struct PendingSidecar {
+    sessions: Sessions,
+    admitted: Vec<AdmittedCommand>,
+    members: AppliedMembers,
+}
+
+impl PendingSidecar {
+    pub(crate) fn of(applier: &Applier) -> Self {
+        let admitted = applier.outstanding.as_ref().map(|(_, admitted)| admitted.clone());
+        let (sessions, members) = (applier.sessions.clone(), applier.members.clone());
+        Self { sessions, admitted: admitted.unwrap_or_default(), members }
+    }
+
+    /// The sidecar as of the end of the batch.
+    pub(crate) fn sidecar_after(mut self, replies: &[Bytes]) -> Bytes {
+        self.sessions.settle(&self.admitted, replies);
+        sidecar::encode(&self.sessions, &self.members)
+    }
+}

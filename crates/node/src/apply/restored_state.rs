@@ -1,4 +1,4 @@
-//! The initial state of a group that is restored from a backup.
+//! The initial state of a cluster that is restored from a backup.
 //!
 //! Each member starts with a snapshot at the same position, as if all of them had committed it. So
 //! they need not exchange any data.
@@ -24,14 +24,14 @@ pub struct RestoredState {
     pub sidecar: Bytes,
     /// The record of the log that refers to the snapshot.
     pub record: Record,
-    /// The members' addresses and the founding, for the data directory.
+    /// The members' addresses and the identity of the bootstrap, for the data directory.
     pub cluster: KnownCluster,
 }
 
-/// Returns the initial state of a group with these members and their addresses.
+/// Returns the initial state of a cluster with these members and their addresses.
 ///
 /// `checksum` is a checksum of the state machine. Members with different ones belong to different
-/// foundings, and refuse each other. So they cannot start from different backups.
+/// bootstraps, and refuse each other. So they cannot start from different backups.
 pub fn restored_state(
     group: GroupId,
     addresses: &BTreeMap<NodeId, String>,
@@ -40,7 +40,7 @@ pub fn restored_state(
     restored_state_of(group, Membership::of(addresses.keys().copied()), addresses, checksum)
 }
 
-/// The same for a group whose members are not all voters with data.
+/// The same for a cluster whose members are not all voters with data.
 #[doc(hidden)]
 pub fn restored_state_of(
     group: GroupId,

@@ -7,7 +7,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use driftless_codec::Versions;
 use driftless_codec::wire::{DecodeError, Reader};
 
-/// The format that members of the first release read. It is used until the group has agreed on a
+/// The format that members of the first release read. It is used until the cluster has agreed on a
 /// version.
 const FIRST: u8 = 2;
 /// The same format, with the agreed versions.

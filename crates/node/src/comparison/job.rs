@@ -1,6 +1,5 @@
 //! The work of a comparison on a frozen state, which the environment does in the background.
 
-use crate::snapshots::snapshot_port::PIECE_BYTES;
 use driftless_log::Disk;
 use driftless_log::DiskFile as _;
 use driftless_machine::Snapshot;
@@ -8,6 +7,9 @@ use driftless_raft::Index;
 use std::hash::Hasher as _;
 use std::io;
 use twox_hash::XxHash64;
+
+/// The number of bytes to read from the state machine at once.
+const PIECE_BYTES: usize = 256 << 10;
 
 /// The files with states that differed begin with this.
 const ASIDE_PREFIX: &str = "corrupt-";

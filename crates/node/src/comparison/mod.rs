@@ -1,7 +1,7 @@
 //! Members compare their states, and a member that differs gets the state of the others (ADR 8).
 //!
 //! An entry begins a comparison. Each data member freezes its state right after that entry, computes
-//! a digest in the background, and writes the digest to the log. [`tally`] derives the verdict.
+//! a digest in the background, and writes the digest to the log. The [`Tally`] derives the verdict.
 //!
 //! A member that differs from the majority refuses requests and sends no snapshots. It writes its
 //! state to a file, and then recovers like a member whose snapshot is lost (`log_repair.rs`). It
@@ -9,18 +9,16 @@
 //! entries, because its log is not in doubt.
 
 mod job;
-pub(crate) mod tally;
 
 pub use job::{ComparisonDone, ComparisonJob};
 
-use crate::node::Node;
+use crate::apply::applied_members::AppliedMembers;
+use crate::apply::tally::{ComparisonEntry, Tally};
 use crate::port::{Action, Report};
-use driftless_codec::{EntryKind, Version};
 use driftless_machine::StateMachine;
-use driftless_raft::{Index, Moment, NodeId, Role, Time};
+use driftless_raft::{Index, NodeId, Time};
 use job::JobResult;
 use std::collections::BTreeSet;
-use tally::{ComparisonEntry, Tally};
 
 /// The pause after a digest is this many times as long as its computation, which therefore takes at
 /// most 0.5% of a core.
@@ -50,7 +48,7 @@ pub(crate) struct Comparer {
     interval_us: Option<u64>,
     /// The last comparison for which the state was frozen, unless a snapshot has replaced it since.
     joined: Option<Index>,
-    stage: Stage,
+    stage: ComparisonStage,
     /// When this member asks for the next comparison. The first one is due at the start.
     due_at: Time,
     /// When the state was last frozen, and the end of the pause after its digest.
@@ -62,11 +60,11 @@ pub(crate) struct Comparer {
     recoveries: u32,
     verdict: Comparison,
     /// Whether the tally may have changed since `verdict` was derived from it.
-    pub(crate) is_outdated: bool,
+    is_outdated: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-enum Stage {
+enum ComparisonStage {
     #[default]
     Idle,
     /// The environment computes the digest.
@@ -80,237 +78,204 @@ enum Stage {
     Recovering,
 }
 
-impl Node {
-    /// Lets this member take part in comparisons, if its state machine offers them. It asks for one
-    /// at its start, and `interval_us` after each. To be called before the first event. Afterwards,
-    /// call [`Node::freeze_for_comparison`] after each [`Node::flush`].
-    pub fn compare_states(&mut self, machine: &mut impl StateMachine, interval_us: u64) {
-        self.comparer.interval_us = machine.state_to_compare().map(|_| interval_us);
+/// The state of this member that decides when it asks for a comparison.
+pub(crate) struct Circumstances {
+    pub(crate) is_corrupt: bool,
+    pub(crate) is_low_on_space: bool,
+    /// If this member does not lead: how long it waits for the leader to ask.
+    pub(crate) follower_delay_us: Option<u64>,
+}
+
+impl Comparer {
+    /// Sets the interval between comparisons. `None`: the state machine offers nothing to compare.
+    pub(crate) fn set_interval(&mut self, interval_us: Option<u64>) {
+        self.interval_us = interval_us;
     }
 
-    /// What the comparisons have shown.
-    pub fn comparison(&self) -> &Comparison {
-        &self.comparer.verdict
+    pub(crate) fn is_enabled(&self) -> bool {
+        self.interval_us.is_some()
     }
 
-    /// Returns a job if the state must be frozen now. No entries are applied before that. Pass the
-    /// result to [`Node::comparison_done`].
-    pub fn freeze_for_comparison(
+    pub(crate) fn verdict(&self) -> &Comparison {
+        &self.verdict
+    }
+
+    /// The tally may have changed.
+    pub(crate) fn mark_outdated(&mut self) {
+        self.is_outdated = true;
+    }
+
+    /// Whether the current state was last frozen for the comparison at `at`.
+    pub(crate) fn has_joined(&self, at: Index) -> bool {
+        self.joined == Some(at)
+    }
+
+    /// Whether the state was replaced since this member last agreed with the majority.
+    pub(crate) fn has_recovered(&self) -> bool {
+        self.recoveries > 0
+    }
+
+    /// The state differs, and must be written to a file.
+    pub(crate) fn set_aside(&mut self) {
+        self.stage = ComparisonStage::MustSetAside(None);
+    }
+
+    pub(crate) fn is_setting_aside(&self) -> bool {
+        matches!(self.stage, ComparisonStage::MustSetAside(_) | ComparisonStage::SettingAside)
+    }
+
+    /// Whether the state is being set aside or replaced.
+    pub(crate) fn is_recovering(&self) -> bool {
+        self.is_setting_aside() || self.stage == ComparisonStage::Recovering
+    }
+
+    /// Freezes the state as of `applied`, for a digest or to set it aside.
+    pub(crate) fn freeze(
         &mut self,
-        moment: Moment,
+        now: Time,
+        applied: Index,
         machine: &mut impl StateMachine,
-        actions: &mut Vec<Action>,
     ) -> Option<ComparisonJob> {
-        if !self.is_paused_for_comparison()
-            || self.applier.outstanding.is_some()
-            || self.snapshots.loading.is_some()
-            || self.lifecycle.has_stopped()
-        {
-            return None;
-        }
-        let applied = self.applier.applied.index;
-        if self.has_new_verdict() {
-            self.comparer.stage = Stage::MustSetAside(None);
-            self.repair.discard_state(applied);
-        }
-        match self.comparer.stage {
-            Stage::MustSetAside(None) => {
-                self.comparer.stage = Stage::SettingAside;
+        match self.stage {
+            ComparisonStage::MustSetAside(None) => {
+                self.stage = ComparisonStage::SettingAside;
                 Some(ComparisonJob::set_aside(applied, machine.snapshot()))
             }
-            Stage::MustSetAside(Some(_)) | Stage::SettingAside | Stage::Recovering => None,
-            Stage::Idle | Stage::Digesting | Stage::Reporting(_) => {
+            ComparisonStage::MustSetAside(Some(_))
+            | ComparisonStage::SettingAside
+            | ComparisonStage::Recovering => None,
+            ComparisonStage::Idle | ComparisonStage::Digesting | ComparisonStage::Reporting(_) => {
                 let job = machine.state_to_compare().map(|it| ComparisonJob::digest(applied, it));
-                let comparer = &mut self.comparer;
-                comparer.stage = if job.is_some() { Stage::Digesting } else { Stage::Idle };
-                (comparer.joined, comparer.frozen_at) = (Some(applied), moment.now);
-                comparer.due_at = moment.now.after(comparer.interval_us.unwrap_or(u64::MAX));
-                self.pump(actions);
+                self.stage =
+                    if job.is_some() { ComparisonStage::Digesting } else { ComparisonStage::Idle };
+                (self.joined, self.frozen_at) = (Some(applied), now);
+                self.due_at = now.after(self.interval_us.unwrap_or(u64::MAX));
                 job
             }
         }
     }
 
-    /// Handles the result of a job, on which the environment has worked for `busy_us`. Call
-    /// [`Node::flush`] afterwards.
-    pub fn comparison_done(
+    /// Handles the result of a job. If the state was set aside, returns after how many heartbeat
+    /// intervals to request a snapshot.
+    pub(crate) fn job_done(
         &mut self,
-        moment: Moment,
+        now: Time,
+        member: NodeId,
         done: ComparisonDone,
         busy_us: u64,
         actions: &mut Vec<Action>,
-    ) {
-        let (comparer, now) = (&mut self.comparer, moment.now);
-        match (done.result, comparer.stage) {
-            (JobResult::Digest(result), Stage::Digesting) if comparer.joined == Some(done.at) => {
-                comparer.paused_until = now.after(busy_us.saturating_mul(PAUSE_FACTOR));
+    ) -> Option<u64> {
+        match (done.result, self.stage) {
+            (JobResult::Digest(result), ComparisonStage::Digesting) if self.has_joined(done.at) => {
+                self.paused_until = now.after(busy_us.saturating_mul(PAUSE_FACTOR));
                 match result {
                     Ok(digest) => {
-                        let (at, member) = (done.at, self.raft.id());
-                        comparer.stage =
-                            Stage::Reporting(ComparisonEntry::Digest { at, member, digest });
-                        comparer.propose_at = now;
+                        let entry = ComparisonEntry::Digest { at: done.at, member, digest };
+                        (self.stage, self.propose_at) = (ComparisonStage::Reporting(entry), now);
                     }
                     Err(why) => {
-                        comparer.stage = Stage::Idle;
-                        comparer.due_at = comparer.due_at.min(now.after(ASK_AGAIN_US));
+                        self.stage = ComparisonStage::Idle;
+                        self.due_at = self.due_at.min(now.after(ASK_AGAIN_US));
                         actions.push(Action::Report(Report::DigestFailed(why)));
                     }
                 }
             }
-            (JobResult::SetAside(Ok(file)), Stage::SettingAside) => {
-                comparer.stage = Stage::Recovering;
-                // The cause may be one that a snapshot does not remove.
-                let delay_us =
-                    self.options.raft.heartbeat_interval_us << comparer.recoveries.min(12);
-                self.repair.defer_request(now, delay_us);
+            (JobResult::SetAside(Ok(file)), ComparisonStage::SettingAside) => {
+                self.stage = ComparisonStage::Recovering;
                 actions.push(Action::Report(Report::StateSetAside { file }));
-                self.pump(actions);
+                // The cause may be one that a snapshot does not remove.
+                return Some(1 << self.recoveries.min(12));
             }
-            (JobResult::SetAside(Err(why)), Stage::SettingAside) => {
-                comparer.stage = Stage::MustSetAside(Some(now.after(WRITE_AGAIN_US)));
+            (JobResult::SetAside(Err(why)), ComparisonStage::SettingAside) => {
+                self.stage = ComparisonStage::MustSetAside(Some(now.after(WRITE_AGAIN_US)));
                 actions.push(Action::Report(Report::StateNotSetAside(why)));
             }
             _ => {}
         }
+        None
     }
 
-    fn tally(&self) -> &Tally {
-        &self.applied_members.tally
-    }
-
-    /// Whether the state of `member` differs from that of the majority, as far as the log shows.
-    pub(crate) fn differs(&self, member: NodeId) -> bool {
-        self.tally().differing.contains_key(&member)
-    }
-
-    /// Whether this member refuses requests because its state differs. Before its session is open,
-    /// it may only be replaying an old verdict.
-    pub(crate) fn is_corrupt(&self) -> bool {
-        self.differs(self.raft.id()) && self.proposals.session().is_some()
-    }
-
-    /// Whether snapshots of this member would spread a state that differs.
-    pub(crate) fn has_differing_state(&self) -> bool {
-        let is_replaced = self.comparer.recoveries > 0 && !self.repair.lacks_snapshot();
-        self.differs(self.raft.id()) && !is_replaced
-    }
-
-    /// Whether the state machine must stay as it is, until it is frozen or set aside.
-    pub(crate) fn is_paused_for_comparison(&self) -> bool {
-        let at = self.tally().at;
-        let must_join = at == self.applier.applied.index
-            && at > Index(0)
-            && self.comparer.joined != Some(at)
-            && self.takes_part_in_comparisons();
-        must_join
-            || self.has_new_verdict()
-            || matches!(self.comparer.stage, Stage::MustSetAside(_) | Stage::SettingAside)
-    }
-
-    /// Whether the state that this member has now was found to differ, and its recovery has not begun.
-    fn has_new_verdict(&self) -> bool {
-        let found_at = self.tally().differing.get(&self.raft.id()).copied();
-        found_at.is_some() && found_at == self.comparer.joined && !self.repair.lacks_snapshot()
-    }
-
-    /// Programs of different versions may encode one state differently, so only those of the agreed
-    /// versions take part. A member without a session is still replaying old comparisons.
-    fn takes_part_in_comparisons(&self) -> bool {
-        let versions = self.version_status();
-        self.comparer.interval_us.is_some()
-            && versions.agreed.protocol >= Version::COMPARISON
-            && versions.agreed == versions.supported
-            && self.proposals.session().is_some()
-            && !self.is_witness()
-            && !self.repair.lacks_snapshot()
-    }
-
-    /// When [`Node::advance_comparison`] has work.
-    pub(crate) fn comparison_deadline(&self) -> Option<Time> {
-        let comparer = &self.comparer;
-        let due_at = match comparer.stage {
-            Stage::MustSetAside(at) => return at,
-            Stage::Digesting | Stage::SettingAside | Stage::Recovering => return None,
-            _ if !self.takes_part_in_comparisons() || self.raft.leader().is_none() => return None,
-            Stage::Reporting(_) => Time(0),
-            Stage::Idle if self.is_corrupt() => {
-                comparer.due_at.min(comparer.frozen_at.after(ASK_AGAIN_US))
+    /// When to call [`Comparer::next_entry`]. `member` is `None` if this member cannot propose one.
+    pub(crate) fn deadline(&self, member: Option<Circumstances>) -> Option<Time> {
+        let due_at = match (self.stage, member) {
+            (ComparisonStage::MustSetAside(at), _) => return at,
+            (ComparisonStage::Reporting(_), Some(_)) => return Some(self.propose_at),
+            (ComparisonStage::Idle, Some(member)) if member.is_corrupt => {
+                self.due_at.min(self.frozen_at.after(ASK_AGAIN_US))
             }
             // The entries would use up the space that deletions need.
-            Stage::Idle if self.space.is_low() => return None,
-            // The leader asks first, so that the others need not.
-            Stage::Idle if self.raft.role() != Role::Leader && comparer.joined.is_some() => {
-                comparer
-                    .due_at
-                    .max(comparer.paused_until)
-                    .after(self.options.raft.election_timeout_us)
+            (ComparisonStage::Idle, Some(member)) if member.is_low_on_space => return None,
+            (ComparisonStage::Idle, Some(member)) => {
+                // The leader asks first, so that the others need not.
+                let delay_us = member.follower_delay_us.filter(|_| self.joined.is_some());
+                self.due_at.max(self.paused_until).after(delay_us.unwrap_or(0))
             }
-            Stage::Idle => comparer.due_at,
+            _ => return None,
         };
-        let paused_until =
-            if comparer.stage == Stage::Idle { comparer.paused_until } else { Time(0) };
-        Some(due_at.max(paused_until).max(comparer.propose_at))
+        Some(due_at.max(self.paused_until).max(self.propose_at))
     }
 
-    /// Reports a new verdict, and proposes the entry that is due.
-    pub(crate) fn advance_comparison(&mut self, moment: Moment, actions: &mut Vec<Action>) {
-        if self.comparer.is_outdated && self.proposals.session().is_some() {
-            self.comparer.is_outdated = false;
-            self.update_verdict(actions);
-        }
-        if self.comparison_deadline().is_none_or(|deadline| moment.now < deadline) {
+    /// The entry to propose at the deadline. There is no other one before `retry_at`.
+    pub(crate) fn next_entry(&mut self, tally: &Tally, retry_at: Time) -> Option<ComparisonEntry> {
+        let entry = match self.stage {
+            ComparisonStage::MustSetAside(_) => {
+                self.set_aside();
+                return None;
+            }
+            ComparisonStage::Reporting(entry) => entry,
+            _ => ComparisonEntry::Begin { after: tally.at },
+        };
+        self.propose_at = retry_at;
+        Some(entry)
+    }
+
+    /// Derives the verdict again if the tally has changed, and reports the differences.
+    pub(crate) fn update_verdict(
+        &mut self,
+        me: NodeId,
+        members: &AppliedMembers,
+        actions: &mut Vec<Action>,
+    ) {
+        if !std::mem::take(&mut self.is_outdated) {
             return;
         }
-        let entry = match self.comparer.stage {
-            Stage::MustSetAside(_) => return self.comparer.stage = Stage::MustSetAside(None),
-            Stage::Reporting(entry) => entry,
-            _ => ComparisonEntry::Begin { after: self.tally().at },
-        };
-        self.comparer.propose_at = moment.now.after(self.options.raft.election_timeout_us);
-        self.propose_own(moment, EntryKind::Noop, &[entry.encode()], actions);
-    }
-
-    fn update_verdict(&mut self, actions: &mut Vec<Action>) {
-        let (me, tally) = (self.raft.id(), &self.applied_members.tally);
-        let comparer = &mut self.comparer;
-        let has_joined = comparer.joined == Some(tally.at);
-        if matches!(comparer.stage, Stage::Reporting(_)) && (!has_joined || tally.has_digest_of(me))
+        let tally = members.tally();
+        let has_joined = self.joined == Some(tally.at);
+        if matches!(self.stage, ComparisonStage::Reporting(_))
+            && (!has_joined || tally.has_digest_of(me))
         {
-            comparer.stage = Stage::Idle;
+            self.stage = ComparisonStage::Idle;
         }
-        let agrees = has_joined && tally.confirms(me, self.applied_members.membership());
+        let agrees = has_joined && tally.confirms(me, members.membership());
         if agrees {
-            comparer.recoveries = 0;
+            self.recoveries = 0;
         }
-        let before = &comparer.verdict;
+        let before = &self.verdict;
         let now = Comparison {
             differing: tally.differing.keys().copied().collect(),
             is_undecided: tally.is_undecided,
             is_confirmed: before.is_confirmed || agrees,
         };
         let differs = |member: &NodeId| Report::StateDiffers { member: *member };
-        let is_member = |id: &&NodeId| self.applied_members.membership().contains(**id);
+        let is_member = |id: &&NodeId| members.membership().contains(**id);
         let agrees = |member: &NodeId| Report::StateAgrees { member: *member };
         let reports = (now.differing.difference(&before.differing).map(differs))
             .chain(before.differing.difference(&now.differing).filter(is_member).map(agrees))
             .chain((now.is_undecided && !before.is_undecided).then_some(Report::StatesUndecided));
         actions.extend(reports.map(Action::Report));
-        comparer.verdict = now;
+        self.verdict = now;
     }
 
     /// A snapshot has replaced the state, so earlier digests say nothing about it. Returns whether
     /// this was the recovery from a difference.
-    pub(crate) fn state_replaced(&mut self) -> bool {
-        let differs = self.differs(self.raft.id());
-        let comparer = &mut self.comparer;
-        let stage = std::mem::take(&mut comparer.stage);
-        if differs || stage != Stage::Idle {
-            (comparer.due_at, comparer.paused_until) = (Time(0), Time(0));
+    pub(crate) fn state_replaced(&mut self, differs: bool) -> bool {
+        let stage = std::mem::take(&mut self.stage);
+        if differs || stage != ComparisonStage::Idle {
+            (self.due_at, self.paused_until) = (Time(0), Time(0));
         }
-        comparer.joined = None;
-        comparer.is_outdated = true;
-        comparer.recoveries += u32::from(stage == Stage::Recovering);
-        stage == Stage::Recovering
+        self.joined = None;
+        self.is_outdated = true;
+        self.recoveries += u32::from(stage == ComparisonStage::Recovering);
+        stage == ComparisonStage::Recovering
     }
 }

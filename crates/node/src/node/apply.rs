@@ -1,279 +1,63 @@
 //! Applies committed entries to the state machine, and returns its replies to clients.
 
-use crate::apply::applied_members::AppliedMembers;
-use crate::apply::sessions::{Admission, AdmittedCommand, Outcome, Sessions};
-use crate::apply::sidecar;
-use crate::comparison::tally::ComparisonEntry;
-use crate::envelope::{Envelope, OpenSession, SessionId};
+use crate::apply::sessions::{AdmittedCommand, Outcome};
+use crate::apply::{Prepared, SessionEvent};
+use crate::envelope::SessionId;
 use crate::node::Node;
-use crate::node::clients::refuse_all;
-use crate::port::{
-    Action, Answer, ApplyJob, LogJob, Report, RequestError, SnapshotJob, StopReason,
-};
-use crate::replication::ReadPurpose;
-use crate::storage::cache::entry_cost;
+use crate::port::{Action, Answer, ApplyJob, Report, RequestError, SnapshotJob, StopReason};
+use crate::requests::refuse_all;
+use crate::storage::ReadPurpose;
 use bytes::Bytes;
-use driftless_codec::{Entry, EntryKind, Founders, PeerAddress, Version, Versions};
+use driftless_codec::Entry;
 use driftless_log::SnapshotMeta;
-use driftless_raft::{Index, Membership, Position};
+use driftless_raft::{Index, Position};
 use std::vec::IntoIter;
-
-/// The effect of an entry on client sessions, if the state machine is not involved.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum SessionEvent {
-    /// A session was opened.
-    Opened(SessionId, OpenSession),
-    /// The command was applied before, or occurs earlier in the same batch.
-    Duplicate(AdmittedCommand),
-    /// The command's session is closed, so the command is never applied.
-    Rejected(SessionId, u64),
-}
-
-/// The progress of applying entries.
-#[derive(Debug)]
-pub(crate) struct Applier {
-    /// The last applied entry.
-    pub(crate) applied: Position,
-    /// The last entry that may be applied, according to the Raft algorithm.
-    pub(crate) target: Index,
-    /// The batch that the state machine is applying.
-    pub(crate) outstanding: Option<(Position, Vec<AdmittedCommand>)>,
-    /// Whether entries are being read back from the log.
-    pub(crate) reading: bool,
-    /// The last reported membership.
-    reported_members: Membership,
-    /// Entries that were read from the log and follow the last batch. A batch may be short, and
-    /// reading the same entries again for every batch would take quadratic time.
-    read_ahead: IntoIter<Entry>,
-}
-
-/// A batch of contiguous entries, prepared for the state machine.
-#[derive(Debug, Default)]
-pub(crate) struct Prepared {
-    /// The last entry.
-    pub(crate) through: Position,
-    /// The number of entries. `bytes` is their size.
-    pub(crate) entries: u64,
-    pub(crate) bytes: u64,
-    pub(crate) commands: Vec<Bytes>,
-    pub(crate) admitted: Vec<AdmittedCommand>,
-    pub(crate) session_events: Vec<SessionEvent>,
-    /// Whether members, addresses or agreed versions have changed.
-    pub(crate) members: bool,
-    /// Whether there is a step of a comparison among the entries.
-    pub(crate) comparison: bool,
-    /// The first entry that arrived without its data. Only witnesses may receive such entries.
-    pub(crate) placeholder: Option<Position>,
-}
-
-/// Applies an entry about members, addresses or versions. Returns whether it has changed anything.
-/// (An entry that does not decode has no effect. No node writes such entries.)
-fn apply_member_entry(entry: &Entry, applied_members: &mut AppliedMembers) -> bool {
-    let before = applied_members.clone();
-    match entry.kind {
-        EntryKind::Membership => {
-            if let Some(entry) = entry.membership() {
-                applied_members.apply_membership(entry.membership);
-            }
-        }
-        EntryKind::Versions => {
-            if let Ok(versions) = Versions::decode(&entry.payload) {
-                applied_members.agree(versions);
-            }
-        }
-        EntryKind::Founders => {
-            if let Ok(founders) = Founders::decode(&entry.payload) {
-                applied_members.apply_founders(entry.position.index, founders);
-            }
-        }
-        _ => {
-            if let Ok(address) = PeerAddress::decode(&entry.payload) {
-                applied_members.apply_address(entry.position.index, address);
-            }
-        }
-    }
-    *applied_members != before
-}
-
-/// Whether the client sessions of a member end with its removal. The first release keeps them, and
-/// all members must have the same sessions.
-fn ends_sessions(applied_members: &AppliedMembers) -> bool {
-    applied_members.agreed().protocol >= Version::AGREEMENT
-}
-
-impl Applier {
-    pub(crate) fn new(applied: Position, members: Membership) -> Self {
-        Self {
-            applied,
-            reported_members: members,
-            target: applied.index,
-            outstanding: None,
-            reading: false,
-            read_ahead: IntoIter::default(),
-        }
-    }
-
-    /// The first and last index to apply next; `None` if there is nothing to apply or applying must
-    /// wait.
-    pub(crate) fn next(&self) -> Option<(Index, Index)> {
-        let waits = self.outstanding.is_some() || self.reading || self.target <= self.applied.index;
-        if waits { None } else { Some((self.applied.index.next(), self.target)) }
-    }
-
-    /// The last entry that is applied or being applied.
-    fn last_begun(&self) -> Index {
-        self.outstanding.as_ref().map_or(self.applied.index, |(through, _)| through.index)
-    }
-
-    /// Whether entries that were read from the log, beginning with entry `first`, can still be used.
-    pub(crate) fn continues_with(&self, first: Index) -> bool {
-        self.last_begun().next() == first
-    }
-
-    /// A snapshot up to `last` has replaced the state.
-    pub(crate) fn restored(&mut self, last: Position) {
-        self.applied = last;
-        self.target = self.target.max(last.index);
-    }
-
-    /// Takes the entries that were read ahead, if they begin with entry `first`.
-    fn take_read_ahead(&mut self, first: Index) -> Option<IntoIter<Entry>> {
-        let entries = std::mem::take(&mut self.read_ahead);
-        let is_next = entries.as_slice().first().is_some_and(|entry| entry.position.index == first);
-        is_next.then_some(entries)
-    }
-
-    /// Prepares a batch from `entries`, which follow the last applied entry, and checks their
-    /// commands against the client sessions. `count` is the number of entries.
-    pub(crate) fn prepare<'a>(
-        &self,
-        entries: impl Iterator<Item = &'a Entry>,
-        count: usize,
-        sessions: &mut Sessions,
-        applied_members: &mut AppliedMembers,
-    ) -> Prepared {
-        let mut prepared = Prepared {
-            through: self.applied,
-            commands: Vec::with_capacity(count),
-            admitted: Vec::with_capacity(count),
-            ..Prepared::default()
-        };
-        for entry in entries {
-            // An entry that opens or ends sessions must begin a batch: see `sessions.rs`. So must
-            // an agreement on versions, because the state machine uses one version for all commands
-            // of a batch.
-            let begins_batch = matches!(
-                entry.kind,
-                EntryKind::Session | EntryKind::Membership | EntryKind::Versions
-            );
-            if begins_batch && prepared.entries > 0 {
-                break;
-            }
-            let next = prepared.through.index.next();
-            assert_eq!(entry.position.index, next, "entries are applied in log order");
-            prepared.through = entry.position;
-            prepared.entries += 1;
-            prepared.bytes += entry_cost(entry) as u64;
-            match entry.kind {
-                EntryKind::Noop => {
-                    let Some(step) = ComparisonEntry::decode(&entry.payload) else { continue };
-                    applied_members.apply_comparison(entry.position.index, step);
-                    prepared.comparison = true;
-                    // The state is frozen right after this entry.
-                    if applied_members.tally.at == entry.position.index {
-                        break;
-                    }
-                }
-                EntryKind::Placeholder => {
-                    prepared.placeholder = prepared.placeholder.or(Some(entry.position));
-                }
-                EntryKind::Membership | EntryKind::Versions => {
-                    prepared.members |= apply_member_entry(entry, applied_members);
-                    if ends_sessions(applied_members) {
-                        sessions.close_removed(applied_members.removed());
-                    }
-                }
-                EntryKind::PeerAddress | EntryKind::Founders => {
-                    prepared.members |= apply_member_entry(entry, applied_members);
-                }
-                EntryKind::Session => {
-                    // An entry that does not decode has no effect. No node writes such entries.
-                    if let Ok(open) = OpenSession::decode(&entry.payload)
-                        && !(ends_sessions(applied_members)
-                            && applied_members.is_removed(open.node))
-                    {
-                        let id = sessions.open(entry.position.index.0, open);
-                        prepared.session_events.push(SessionEvent::Opened(id, open));
-                    }
-                }
-                EntryKind::Command => {
-                    let Ok(envelope) = Envelope::decode(&entry.payload) else { continue };
-                    match sessions.admit(entry.position, &envelope) {
-                        Admission::Fresh(admitted) => {
-                            prepared.commands.push(envelope.command);
-                            prepared.admitted.push(admitted);
-                        }
-                        Admission::Duplicate(admitted) => {
-                            prepared.admitted.push(admitted);
-                            prepared.session_events.push(SessionEvent::Duplicate(admitted));
-                        }
-                        Admission::NoSession => {
-                            let Envelope { session, sequence, .. } = envelope;
-                            prepared.session_events.push(SessionEvent::Rejected(session, sequence));
-                        }
-                    }
-                }
-            }
-        }
-        prepared
-    }
-}
 
 impl Node {
     /// Loads a snapshot, saves a snapshot and applies entries, as far as possible now.
-    pub(crate) fn pump(&mut self, actions: &mut Vec<Action>) {
-        if self.applier.outstanding.is_some()
-            || self.snapshots.loading.is_some()
+    pub(super) fn advance_state_machine(&mut self, actions: &mut Vec<Action>) {
+        if self.applier.is_busy()
+            || self.snapshots.is_loading()
             || !self.lifecycle.has_started()
             || self.is_paused_for_comparison()
         {
             return;
         }
-        if let Some(meta) = self.snapshots.to_load.take() {
+        if let Some(meta) = self.snapshots.take_due_load() {
             if !self.is_worth_loading(meta.last.index) {
-                self.pump(actions);
+                self.advance_state_machine(actions);
                 return;
             }
-            self.snapshots.loading = Some(meta.clone());
+            self.snapshots.begin_loading(meta.clone());
             actions.push(Action::Snapshot(SnapshotJob::Load { meta }));
             return;
         }
-        if self.repair.lacks_snapshot() {
+        if self.storage.repair.lacks_snapshot() {
             return;
         }
         if self.is_witness() {
             self.compact_as_witness(actions);
-        } else if self.snapshots.due(&self.options, self.space.is_low()) && self.knows_members() {
+        } else if self.snapshots.due(&self.options, self.storage.space.is_low())
+            && self.knows_members()
+        {
             self.snapshots.begin_saving();
-            let last = self.applier.applied;
+            let last = self.applier.applied();
             let membership = self.raft.log_terms().membership_at(last.index).clone();
             let meta = SnapshotMeta { last, membership };
-            let sidecar = sidecar::encode(&self.sessions, &self.applied_members);
-            let maker = self.links.incarnation();
+            let sidecar = self.applier.sidecar();
+            let maker = self.peers.incarnation();
             actions.push(Action::Snapshot(SnapshotJob::Save { meta, sidecar, maker }));
         }
         let Some((first, last)) = self.applier.next() else { return };
-        let last = self.repair.readable(last);
+        let last = self.storage.repair.readable(last);
         if last < first {
             return;
         }
         let bytes_max = self.options.apply_bytes_max;
         if let Some(entries) = self.applier.take_read_ahead(first) {
             self.apply_read(entries, actions);
-        } else if let Some(entries) = self.payloads.range(first, last, bytes_max) {
-            let (count, entries) = (entries.count(), entries.iter());
-            let prepared =
-                self.applier.prepare(entries, count, &mut self.sessions, &mut self.applied_members);
+        } else if let Some(entries) = self.storage.payloads.range(first, last, bytes_max) {
+            let prepared = self.applier.prepare(entries.iter(), entries.count());
             self.apply(prepared, actions);
         } else {
             self.read_to_apply(first, last, actions);
@@ -281,47 +65,41 @@ impl Node {
     }
 
     /// Whether a snapshot up to `last` is newer than the state, or as new as a state that is lost.
-    pub(crate) fn is_worth_loading(&self, last: Index) -> bool {
-        let applied = self.applier.applied.index;
-        last > applied || last == applied && self.repair.lacks_snapshot()
+    pub(super) fn is_worth_loading(&self, last: Index) -> bool {
+        let applied = self.applier.applied().index;
+        last > applied || last == applied && self.storage.repair.lacks_snapshot()
     }
 
     fn read_to_apply(&mut self, first: Index, last: Index, actions: &mut Vec<Action>) {
-        self.applier.reading = true;
-        let id = self.replication.begin_read(ReadPurpose::Apply { first });
+        self.applier.begin_reading();
         let bytes_max = self.options.apply_bytes_max;
-        actions.push(Action::Log(LogJob::Read { id, first, last, bytes_max }));
+        actions.push(self.storage.read(ReadPurpose::Apply { first }, first, last, bytes_max));
     }
 
     /// Reads the entries after the current batch while the state machine applies it, if they are
     /// needed and not in memory.
     fn read_next_batch(&mut self, actions: &mut Vec<Action>) {
-        let first = self.applier.last_begun().next();
-        let last = self.repair.readable(self.applier.target);
-        if self.applier.outstanding.is_some()
-            && self.applier.read_ahead.as_slice().is_empty()
-            && first <= last
-            && self.payloads.range(first, last, 0).is_none()
-        {
+        let Some((first, last)) = self.applier.after_batch() else { return };
+        let last = self.storage.repair.readable(last);
+        if first <= last && self.storage.payloads.range(first, last, 0).is_none() {
             self.read_to_apply(first, last, actions);
         }
     }
 
     /// Applies one batch of the entries that were read from the log, and keeps the rest for the
     /// next batch.
-    pub(crate) fn apply_read(&mut self, mut entries: IntoIter<Entry>, actions: &mut Vec<Action>) {
-        if self.applier.outstanding.is_some()
+    pub(super) fn apply_read(&mut self, mut entries: IntoIter<Entry>, actions: &mut Vec<Action>) {
+        if self.applier.is_busy()
             || self.is_paused_for_comparison()
-            || self.repair.lacks_snapshot()
+            || self.storage.repair.lacks_snapshot()
         {
-            self.applier.read_ahead = entries;
+            self.applier.keep_read_ahead(entries);
             return;
         }
         let read = entries.as_slice();
-        let (sessions, members) = (&mut self.sessions, &mut self.applied_members);
-        let prepared = self.applier.prepare(read.iter(), read.len(), sessions, members);
+        let prepared = self.applier.prepare(read.iter(), read.len());
         entries.by_ref().take(prepared.entries as usize).for_each(drop);
-        self.applier.read_ahead = entries;
+        self.applier.keep_read_ahead(entries);
         self.apply(prepared, actions);
         self.read_next_batch(actions);
     }
@@ -334,8 +112,8 @@ impl Node {
     /// before the first entry that names the members.
     fn knows_members(&self) -> bool {
         let log_terms = self.raft.log_terms();
-        self.applier.applied.index >= log_terms.base().index
-            && !log_terms.membership_at(self.applier.applied.index).voters.is_empty()
+        self.applier.applied().index >= log_terms.base().index
+            && !log_terms.membership_at(self.applier.applied().index).voters.is_empty()
     }
 
     fn apply(&mut self, prepared: Prepared, actions: &mut Vec<Action>) {
@@ -361,24 +139,26 @@ impl Node {
             actions.push(Action::Stop(StopReason::WithoutData(placeholder)));
             return;
         }
-        if self.is_too_old(actions) {
+        if self.changes.versions.is_too_old(self.agreed_versions(), actions) {
             return;
         }
         if members {
             self.members_changed(actions);
         }
-        self.comparer.is_outdated |= comparison || members;
+        if comparison || members {
+            self.comparer.mark_outdated();
+        }
         self.snapshots.count(entries, bytes);
         for event in session_events {
             match event {
-                SessionEvent::Opened(id, open) => self.proposals.opened(id, open),
+                SessionEvent::Opened(id, open) => self.requests.proposals.opened(id, open),
                 SessionEvent::Duplicate(AdmittedCommand {
                     position, session, sequence, ..
                 }) => {
                     self.answer_from_table(session, sequence, position, actions);
                 }
                 SessionEvent::Rejected(session, sequence) => {
-                    self.proposals.rejected(session, sequence);
+                    self.requests.proposals.rejected(session, sequence);
                 }
             }
         }
@@ -387,37 +167,33 @@ impl Node {
             self.applied_through(through, actions);
             return;
         }
-        self.applier.outstanding = Some((through, admitted));
+        self.applier.begin_batch(through, admitted);
         actions.push(Action::Apply(ApplyJob { through, commands }));
     }
 
     /// An applied entry or a snapshot has changed members, addresses or agreed versions.
-    pub(crate) fn members_changed(&mut self, actions: &mut Vec<Action>) {
-        self.links.due = true;
-        self.changes.due = true;
-        self.versions.due = true;
-        let members = self.applied_members.membership();
-        if self.applier.reported_members != *members {
-            self.applier.reported_members.clone_from(members);
-            actions.push(Action::Report(Report::Members(members.clone())));
+    pub(super) fn members_changed(&mut self, actions: &mut Vec<Action>) {
+        self.peers.mark_due();
+        self.changes.mark_due();
+        self.changes.versions.mark_due();
+        if let Some(members) = self.applier.take_changed_membership() {
+            actions.push(Action::Report(Report::Members(members)));
         }
         actions.push(Action::MembersChanged);
     }
 
-    pub(crate) fn applied(&mut self, replies: &[Bytes], actions: &mut Vec<Action>) {
-        let Some((through, admitted)) = self.applier.outstanding.take() else { return };
-        let commands = admitted.iter().filter(|admitted| admitted.is_fresh).count();
-        if commands != replies.len() {
-            // The replies cannot be matched to the commands.
-            let reason = StopReason::WrongReplies { commands, replies: replies.len() };
-            actions.push(Action::Stop(reason));
-            return;
-        }
-        self.sessions.settle(&admitted, replies);
+    pub(super) fn applied(&mut self, replies: &[Bytes], actions: &mut Vec<Action>) {
+        let (through, admitted) = match self.applier.end_batch(replies) {
+            Ok(Some(batch)) => batch,
+            Ok(None) => return,
+            Err(reason) => return actions.push(Action::Stop(reason)),
+        };
         let differs = self.differs(self.raft.id());
         let mut fresh = admitted.iter().filter(|admitted| admitted.is_fresh);
         for (admitted, reply) in fresh.by_ref().zip(replies) {
-            if let Some(token) = self.proposals.applied(admitted.session, admitted.sequence) {
+            if let Some(token) =
+                self.requests.proposals.applied(admitted.session, admitted.sequence)
+            {
                 let answer = if differs {
                     Answer::Refused(RequestError::ReplyLost)
                 } else {
@@ -430,28 +206,30 @@ impl Node {
     }
 
     fn applied_through(&mut self, through: Position, actions: &mut Vec<Action>) {
-        self.applier.applied = through;
-        self.changes.due |= !self.changes.is_idle();
-        self.payloads.mark_applied(through.index);
-        self.payloads.evict(through.index.min(self.raft.durable_index()));
+        self.applier.advance_to(through);
+        if !self.changes.is_idle() {
+            self.changes.mark_due();
+        }
+        self.storage.payloads.mark_applied(through.index);
+        self.storage.payloads.evict(through.index.min(self.raft.durable_index()));
         self.serve_reads(actions);
-        self.pump(actions);
+        self.advance_state_machine(actions);
     }
 
     /// Answers the commands of this member that were in entries which a snapshot has replaced.
-    pub(crate) fn answer_from_sessions(&mut self, actions: &mut Vec<Action>) {
-        let Some(session) = self.proposals.session() else { return };
-        let position = self.applier.applied;
-        if self.sessions.is_open(session) {
-            for sequence in self.proposals.unanswered() {
+    pub(super) fn answer_from_sessions(&mut self, actions: &mut Vec<Action>) {
+        let Some(session) = self.requests.proposals.session() else { return };
+        let position = self.applier.applied();
+        if self.applier.sessions().is_open(session) {
+            for sequence in self.requests.proposals.unanswered() {
                 self.answer_from_table(session, sequence, position, actions);
             }
-            self.proposals.requeue_all();
+            self.requests.proposals.requeue_all();
         } else {
             // An entry that the snapshot covers has closed the session, and the record of its
             // applied commands was deleted with it. If the commands were sent again in another
             // session, they could be applied twice.
-            let unknown = self.proposals.session_lost();
+            let unknown = self.requests.proposals.session_lost();
             refuse_all(unknown, actions);
         }
     }
@@ -464,12 +242,12 @@ impl Node {
         position: Position,
         actions: &mut Vec<Action>,
     ) {
-        let answer = match self.sessions.outcome(session, sequence) {
+        let answer = match self.applier.sessions().outcome(session, sequence) {
             Outcome::NotApplied => return,
             Outcome::Reply(reply) => Answer::Applied { position, reply },
             Outcome::ReplyLost => Answer::Refused(RequestError::ReplyLost),
         };
-        if let Some(token) = self.proposals.applied(session, sequence) {
+        if let Some(token) = self.requests.proposals.applied(session, sequence) {
             actions.push(Action::Answer { token, answer });
         }
     }

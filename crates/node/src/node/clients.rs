@@ -3,9 +3,11 @@
 //! deadline.
 
 use crate::envelope::{ENVELOPE_BYTES, OPEN_SESSION_BYTES};
-use crate::node::{HOUSEKEEPING_US, Node};
-use crate::port::{Action, Answer, ClientRequest, MESSAGE_PAYLOAD_MAX, RequestError, RequestToken};
+use crate::node::Node;
+use crate::port::{Action, Answer, ClientRequest, MESSAGE_PAYLOAD_MAX, RequestError};
 use crate::requests::proposals::TAKEN_MAX;
+use crate::requests::{refuse, refuse_all};
+use crate::retry::HOUSEKEEPING_US;
 use crate::storage::log_space::entry_bytes;
 use crate::storage::payloads::new_entry;
 use bytes::Bytes;
@@ -17,7 +19,7 @@ use driftless_raft::{Input, Moment, NodeId, Role, Time};
 const FORWARD_BYTES_MAX: u64 = 1 << 20;
 
 impl Node {
-    pub(crate) fn on_client_request(
+    pub(super) fn on_client_request(
         &mut self,
         moment: Moment,
         request: ClientRequest,
@@ -41,19 +43,19 @@ impl Node {
                 } else if self.has_no_space_for(&command, moment.now) {
                     Err(RequestError::DiskFull)
                 } else {
-                    self.proposals.submit(token, command, deadline)
+                    self.requests.proposals.submit(token, command, deadline)
                 };
                 if let Err(error) = taken {
                     refuse(token, error, actions);
                 }
             }
             ClientRequest::Read { token, deadline } => {
-                if let Err(error) = self.reads.submit(token, deadline) {
+                if let Err(error) = self.requests.reads.submit(token, deadline) {
                     refuse(token, error, actions);
                 }
             }
             ClientRequest::Change { token, change, deadline } => {
-                if let Err(error) = self.request_change(token, change, deadline) {
+                if let Err(error) = self.changes.submit(token, change, deadline) {
                     refuse(token, error, actions);
                 }
             }
@@ -82,8 +84,8 @@ impl Node {
     /// Whether a client's command is refused at once because a disk is full.
     fn has_no_space_for(&self, command: &Bytes, now: Time) -> bool {
         match self.raft.role() {
-            Role::Leader => self.is_out_of_space(now) && !self.space.frees_space(command),
-            _ => self.lags_for_space(now),
+            Role::Leader => self.is_out_of_space(now) && !self.storage.space.frees_space(command),
+            _ => self.storage.space.lags(now, self.raft.last().index),
         }
     }
 
@@ -97,39 +99,39 @@ impl Node {
     }
 
     /// As leader: proposes all waiting entries that the log has space for now.
-    pub(crate) fn propose(&mut self, moment: Moment, actions: &mut Vec<Action>) {
+    pub(super) fn propose(&mut self, moment: Moment, actions: &mut Vec<Action>) {
         while self.propose_some(moment, actions) {}
     }
 
     /// Makes one proposal from the waiting entries. Returns whether the proposal has reached its
     /// maximum size, in which case more entries may be waiting.
     fn propose_some(&mut self, moment: Moment, actions: &mut Vec<Action>) -> bool {
-        if self.forwarded.is_empty() && !self.proposals.is_waiting() {
+        if self.requests.forwarded.is_empty() && !self.requests.proposals.is_waiting() {
             return false;
         }
         let is_out_of_space = self.is_out_of_space(moment.now);
         if is_out_of_space {
             self.refuse_for_full_disk(actions);
         }
-        if self.payloads.unapplied_bytes() > self.options.pending_bytes_max {
+        if self.storage.payloads.unapplied_bytes() > self.options.pending_bytes_max {
             self.yield_while_loading(moment, actions);
             self.refuse_forwarded(ForwardRefusal::Busy, actions);
             return false;
         }
-        let budget = self.space.budget();
+        let budget = self.storage.space.budget();
         let mut free = if is_out_of_space { budget.freeing } else { budget.any };
         let mut entries: Vec<Entry> = Vec::new();
         if free >= entry_bytes(OPEN_SESSION_BYTES)
-            && let Some(open) = self.proposals.open_session(moment.now)
+            && let Some(open) = self.requests.proposals.open_session(moment.now)
         {
             free -= entry_bytes(open.len());
             entries.push(new_entry(EntryKind::Session, open));
         }
-        let forwarded = self.forwarded.take(&mut free);
+        let forwarded = self.requests.forwarded.take(&mut free);
         entries.extend(forwarded.iter().map(|(_, kind, bytes)| new_entry(*kind, bytes.clone())));
-        let space = &self.space;
+        let space = &self.storage.space;
         let is_allowed = |command: &Bytes| !is_out_of_space || space.frees_space(command);
-        let own = self.proposals.take_allowed(free, is_allowed);
+        let own = self.requests.proposals.take_allowed(free, is_allowed);
         let is_full = own.len() == TAKEN_MAX;
         let sequences: Vec<u64> = own.iter().map(|(sequence, _)| *sequence).collect();
         entries.extend(own.into_iter().map(|(_, payload)| new_entry(EntryKind::Command, payload)));
@@ -138,13 +140,13 @@ impl Node {
             return false;
         }
         let count = entries.len() as u64;
-        self.payloads.offer(entries.into());
+        self.storage.payloads.offer(entries.into());
         self.step(moment, Input::Propose { count }, actions);
         let is_refused = self.steps.take_refusal();
         if is_refused {
-            self.payloads.end_offer();
-            self.proposals.put_back(sequences.into_iter());
-            self.forwarded.put_back(forwarded);
+            self.storage.payloads.end_offer();
+            self.requests.proposals.put_back(sequences.into_iter());
+            self.requests.forwarded.put_back(forwarded);
             self.refuse_forwarded(ForwardRefusal::NotLeader, actions);
         }
         is_full && !is_refused
@@ -152,44 +154,46 @@ impl Node {
 
     /// Refuses all waiting commands except those that free space.
     fn refuse_for_full_disk(&mut self, actions: &mut Vec<Action>) {
-        let space = &self.space;
+        let space = &self.storage.space;
         let frees_space = |command: &Bytes| space.frees_space(command);
-        let answers = self.proposals.refuse_unsent_except(RequestError::DiskFull, frees_space);
+        let answers =
+            self.requests.proposals.refuse_unsent_except(RequestError::DiskFull, frees_space);
         refuse_all(answers, actions);
         let is_allowed = |kind, payload: &Bytes| space.is_allowed_when_full(kind, payload);
-        for (peer, frame) in self.forwarded.refuse_except(ForwardRefusal::DiskFull, is_allowed) {
-            self.links.send(peer, &frame, actions);
+        for (peer, frame) in
+            self.requests.forwarded.refuse_except(ForwardRefusal::DiskFull, is_allowed)
+        {
+            self.peers.send(peer, &frame, actions);
         }
     }
 
     /// The entries that are still waiting did not fit into the log. Asks the log for more space,
     /// and refuses forwarded entries if too many are waiting.
     fn claim_space(&mut self, actions: &mut Vec<Action>) {
-        let unfitting = self.forwarded.next_bytes().or_else(|| self.proposals.next_bytes());
-        if let Some(job) = unfitting.and_then(|bytes| self.space.request_claim(bytes)) {
+        let unfitting =
+            self.requests.forwarded.next_bytes().or_else(|| self.requests.proposals.next_bytes());
+        if let Some(job) = unfitting.and_then(|bytes| self.storage.space.request_claim(bytes)) {
             actions.push(Action::Log(job));
         }
-        if self.forwarded.bytes() > self.options.pending_bytes_max {
+        if self.requests.forwarded.bytes() > self.options.pending_bytes_max {
             self.refuse_forwarded(ForwardRefusal::Busy, actions);
         }
     }
 
     /// As follower: forwards all waiting commands to the leader.
-    pub(crate) fn forward(&mut self, moment: Moment, leader: NodeId, actions: &mut Vec<Action>) {
-        let paused = self.proposals.paused_until.is_some_and(|until| moment.now < until);
-        if !self.links.reaches(leader) || paused {
+    pub(super) fn forward(&mut self, moment: Moment, leader: NodeId, actions: &mut Vec<Action>) {
+        if !self.peers.reaches(leader) || !self.requests.proposals.may_forward(moment.now) {
             return;
         }
-        self.proposals.paused_until = None;
-        if self.proposals.session().is_none()
+        if self.requests.proposals.session().is_none()
             && !self.is_witness()
-            && let Some(open) = self.proposals.open_session(moment.now)
+            && let Some(open) = self.requests.proposals.open_session(moment.now)
         {
             let frame = PeerFrame::Forward { entries: vec![(EntryKind::Session, open)] };
             self.send_to_leader(moment, leader, &frame, actions);
         }
-        while let Some(bytes) = self.proposals.next_bytes() {
-            let own = self.proposals.take(FORWARD_BYTES_MAX.max(bytes));
+        while let Some(bytes) = self.requests.proposals.next_bytes() {
+            let own = self.requests.proposals.take(FORWARD_BYTES_MAX.max(bytes));
             if own.is_empty() {
                 break;
             }
@@ -199,39 +203,62 @@ impl Node {
         }
     }
 
-    /// Sends a request to the leader. If the group is quiesced, the Raft algorithm then expects to
+    /// Proposes entries that the node itself creates. If this member does not lead, they are
+    /// forwarded to the leader.
+    pub(super) fn propose_own(
+        &mut self,
+        moment: Moment,
+        kind: EntryKind,
+        payloads: &[Bytes],
+        actions: &mut Vec<Action>,
+    ) {
+        let me = self.raft.id();
+        match self.raft.leader() {
+            Some(leader) if leader == me => {
+                let entries = payloads.iter().map(|payload| (me, kind, payload.clone()));
+                self.requests.forwarded.add(entries);
+            }
+            Some(leader) => {
+                let entries = payloads.iter().map(|payload| (kind, payload.clone())).collect();
+                self.send_to_leader(moment, leader, &PeerFrame::Forward { entries }, actions);
+            }
+            None => {}
+        }
+    }
+
+    /// Sends a request to the leader. If the cluster is quiesced, the Raft algorithm then expects to
     /// hear from the leader again.
-    pub(crate) fn send_to_leader(
+    pub(super) fn send_to_leader(
         &mut self,
         moment: Moment,
         leader: NodeId,
         frame: &PeerFrame,
         actions: &mut Vec<Action>,
     ) {
-        self.links.send(leader, frame, actions);
+        self.peers.send(leader, frame, actions);
         self.end_quiescence(moment, actions);
     }
 
-    /// Tells the Raft algorithm about a request that it does not handle itself. If the group is
+    /// Tells the Raft algorithm about a request that it does not handle itself. If the cluster is
     /// quiesced, the leader sends heartbeats again, and a follower expects them.
-    pub(crate) fn end_quiescence(&mut self, moment: Moment, actions: &mut Vec<Action>) {
+    pub(super) fn end_quiescence(&mut self, moment: Moment, actions: &mut Vec<Action>) {
         if self.options.raft.quiesce_after_us.is_some() {
             self.step(moment, Input::Forwarded, actions);
         }
     }
 
     /// Refuses all forwarded entries, and tells the followers which of their commands are refused.
-    pub(crate) fn refuse_forwarded(&mut self, refusal: ForwardRefusal, actions: &mut Vec<Action>) {
+    pub(super) fn refuse_forwarded(&mut self, refusal: ForwardRefusal, actions: &mut Vec<Action>) {
         // Followers call this in every turn, usually without entries.
-        if self.forwarded.is_empty() {
+        if self.requests.forwarded.is_empty() {
             return;
         }
-        for (peer, frame) in self.forwarded.refuse(refusal) {
-            self.links.send(peer, &frame, actions);
+        for (peer, frame) in self.requests.forwarded.refuse(refusal) {
+            self.peers.send(peer, &frame, actions);
         }
     }
 
-    pub(crate) fn forward_refused(
+    pub(super) fn forward_refused(
         &mut self,
         moment: Moment,
         refusal: ForwardRefusal,
@@ -243,58 +270,16 @@ impl Node {
             ForwardRefusal::Busy => Some(RequestError::Busy),
             ForwardRefusal::DiskFull => Some(RequestError::DiskFull),
         };
-        refuse_all(self.proposals.refused(sequences, error), actions);
-        self.proposals.paused_until = Some(moment.now.after(HOUSEKEEPING_US));
+        refuse_all(self.requests.proposals.refused(sequences, error), actions);
+        self.requests.proposals.pause(moment.now.after(HOUSEKEEPING_US));
     }
 
-    pub(crate) fn serve_reads(&mut self, actions: &mut Vec<Action>) {
-        for token in self.reads.ready(self.applier.applied.index) {
+    pub(super) fn serve_reads(&mut self, actions: &mut Vec<Action>) {
+        for token in self.requests.reads.ready(self.applier.applied().index) {
             let differs = self.differs(self.raft.id());
             let answer =
                 if differs { Answer::Refused(RequestError::Corrupt) } else { Answer::ReadReady };
             actions.push(Action::Answer { token, answer });
         }
-    }
-
-    pub(crate) fn wake(&mut self, moment: Moment, actions: &mut Vec<Action>) {
-        let deadline = self.raft.deadline().filter(|_| !self.is_repairing());
-        if deadline.is_some_and(|deadline| deadline <= moment.now) {
-            self.step(moment, Input::Wake, actions);
-            self.serve_reads(actions);
-        }
-        self.send_due_notices(moment.now, actions);
-        self.check_disk_stall(moment, actions);
-        self.advance_comparison(moment, actions);
-        if self.lifecycle.housekeeping_at.is_some_and(|at| at <= moment.now) {
-            self.lifecycle.housekeeping_at = None;
-            self.changes.due = true;
-            self.links.due = true;
-            let no_answer = match self.raft.leader() {
-                Some(_) => RequestError::TimedOut,
-                None => RequestError::NoLeader,
-            };
-            refuse_all(self.proposals.expire(moment.now), actions);
-            refuse_all(self.reads.expire(moment.now, no_answer), actions);
-            refuse_all(self.leader_requests.expire(moment.now), actions);
-            if self.snapshots.retry_at.is_some_and(|at| at <= moment.now) {
-                self.snapshots.retry_at = None;
-                self.pump(actions);
-            }
-            self.stop_yielding(moment, actions);
-            let stall_us = self.options.raft.snapshot_stall_us;
-            for (to, term) in self.snapshots.stalled(moment.now, stall_us) {
-                self.sending_failed(moment, to, term, "the follower timed out".into(), actions);
-            }
-        }
-    }
-}
-
-pub(crate) fn refuse(token: RequestToken, error: RequestError, actions: &mut Vec<Action>) {
-    actions.push(Action::Answer { token, answer: Answer::Refused(error) });
-}
-
-pub(crate) fn refuse_all(answers: Vec<(RequestToken, RequestError)>, actions: &mut Vec<Action>) {
-    for (token, error) in answers {
-        refuse(token, error, actions);
     }
 }

@@ -1,21 +1,21 @@
 //! Carries out the effects of the Raft algorithm.
 
-use crate::node::snapshots::SnapshotRequest;
-use crate::node::{HOUSEKEEPING_US, Node};
-use crate::port::{Action, LogJob, StopReason};
-use crate::replication::{Permission, ReadPurpose};
+use crate::node::Node;
+use crate::port::{Action, StopReason};
+use crate::replication::Permission;
+use crate::retry::HOUSEKEEPING_US;
+use crate::snapshots::SnapshotRequest;
+use crate::storage::ReadPurpose;
 use crate::storage::cache::cost;
 use driftless_codec::frame::AppendHead;
 use driftless_codec::{Entry, PeerFrame};
 use driftless_log::SnapshotMeta;
-use driftless_raft::{
-    Effect, Index, Input, Message, Moment, NodeId, Persist, SnapshotOutcome, Term, Time,
-};
+use driftless_raft::{Effect, Index, Input, Message, Moment, NodeId, SnapshotOutcome, Term, Time};
 
 impl Node {
     /// Passes `input` to the Raft algorithm and carries out its effects, until no further inputs
     /// result from them.
-    pub(crate) fn step(&mut self, moment: Moment, input: Input, actions: &mut Vec<Action>) {
+    pub(super) fn step(&mut self, moment: Moment, input: Input, actions: &mut Vec<Action>) {
         let mut input = self.steps.begin(input);
         loop {
             let mut effects = self.steps.take_effects();
@@ -32,12 +32,18 @@ impl Node {
 
     fn carry_out(&mut self, moment: Moment, effect: Effect, actions: &mut Vec<Action>) {
         match effect {
-            Effect::Persist(persist) => self.persist(moment.now, &persist, actions),
+            Effect::Persist(persist) => {
+                actions.push(self.storage.append(
+                    moment.now,
+                    &persist,
+                    self.applier.applied().index,
+                ));
+            }
             Effect::Send { to, message } => {
                 for message in
                     self.replication.notices.send(to, message, moment.now).into_iter().flatten()
                 {
-                    self.links.send(to, &PeerFrame::Raft(message), actions);
+                    self.peers.send(to, &PeerFrame::Raft(message), actions);
                 }
             }
             Effect::SendEntries {
@@ -62,14 +68,14 @@ impl Node {
                 self.begin_sending_snapshot(moment, request, actions);
             }
             Effect::Accept { count, .. } => {
-                assert_eq!(count, self.payloads.offered() as u64, "accepted as proposed");
+                assert_eq!(count, self.storage.payloads.offered() as u64, "accepted as proposed");
             }
             Effect::Refuse { .. } => self.steps.refuse_proposal(),
             Effect::StopSnapshot { to, .. } => {
-                self.snapshots.sending.remove(&to);
+                self.snapshots.end_sending(to);
             }
-            Effect::AcceptChange { at, .. } => self.changes.result = Some(Ok(at.index)),
-            Effect::RefuseChange { reason } => self.changes.result = Some(Err(reason)),
+            Effect::AcceptChange { at, .. } => self.changes.set_result(Ok(at.index)),
+            Effect::RefuseChange { reason } => self.changes.set_result(Err(reason)),
             Effect::MembershipChanged { membership } => {
                 let me = self.raft.id();
                 if self.lifecycle.joins_as_witness
@@ -78,20 +84,20 @@ impl Node {
                 {
                     // This member has received entries without their data, or has lost its data. It
                     // cannot be a data member.
-                    let at = self.applier.applied;
+                    let at = self.applier.applied();
                     actions.push(Action::Stop(StopReason::WithoutData(at)));
                 }
-                self.links.due = true;
-                self.changes.due = true;
+                self.peers.mark_due();
+                self.changes.mark_due();
             }
             Effect::RefuseTransfer { reason } => self.changes.transfers.refuse(reason),
             Effect::TransferEnded { to, outcome } => {
-                self.changes.due = true;
+                self.changes.mark_due();
                 self.changes.transfers.ended(to, outcome);
             }
             Effect::Apply { through } => {
-                self.applier.target = self.applier.target.max(through);
-                self.pump(actions);
+                self.applier.allow(through);
+                self.advance_state_machine(actions);
             }
             Effect::Restore { snapshot } => {
                 let membership = self.raft.log_terms().membership_at(snapshot.index).clone();
@@ -99,44 +105,34 @@ impl Node {
                 if self.is_witness() {
                     self.witness_restored(meta, actions);
                 } else {
-                    self.snapshots.to_load = Some(meta);
-                    self.pump(actions);
+                    self.snapshots.request_load(meta);
+                    self.advance_state_machine(actions);
                 }
             }
-            Effect::ReadReady { id, index } => self.reads.confirmed(id, index),
+            Effect::ReadReady { id, index } => self.requests.reads.confirmed(id, index),
             Effect::ReadRefused { id, .. } => {
-                self.reads.refused(id, moment.now.after(HOUSEKEEPING_US));
+                self.requests.reads.refused(id, moment.now.after(HOUSEKEEPING_US));
             }
             Effect::RoleChanged { leader, .. } => {
                 if leader.is_some() {
-                    self.proposals.requeue_all();
-                    self.reads.abandon();
-                    self.leader_requests.requeue_all();
+                    self.requests.requeue_all();
                 }
-                self.changes.due = true;
-                self.changes.transfers.role_changed_at = moment.now;
-                self.versions.due = true;
-                self.links.due = true;
+                self.changes.mark_due();
+                self.changes.transfers.role_changed(moment.now);
+                self.changes.versions.mark_due();
+                self.peers.mark_due();
                 actions.push(Action::StatusChanged);
             }
         }
     }
 
     /// Sends the commit notices that no entries have replaced in time.
-    pub(crate) fn send_due_notices(&mut self, now: Time, actions: &mut Vec<Action>) {
+    pub(super) fn send_due_notices(&mut self, now: Time, actions: &mut Vec<Action>) {
         if self.replication.notices.deadline().is_some_and(|deadline| deadline <= now) {
             for (to, message) in self.replication.notices.take_all() {
-                self.links.send(to, &PeerFrame::Raft(message), actions);
+                self.peers.send(to, &PeerFrame::Raft(message), actions);
             }
         }
-    }
-
-    fn persist(&mut self, now: Time, persist: &Persist, actions: &mut Vec<Action>) {
-        let ticket = persist.ticket;
-        self.stalls.submitted(ticket, now);
-        let record = self.payloads.record(persist, self.applier.applied.index);
-        self.space.begin_append(ticket, &record);
-        actions.push(Action::Log(LogJob::Append { ticket, record }));
     }
 
     fn send_entries(
@@ -147,49 +143,53 @@ impl Node {
         bytes_max: u64,
         actions: &mut Vec<Action>,
     ) {
-        let Permission { to, head, witness } = permission;
+        let Permission { to, head, .. } = permission;
         let (term, first) = (head.term, head.prev_log.index.next());
-        if !self.links.reaches(to) || !self.replication.begin(to, (term, first), moment.now) {
+        if !self.peers.reaches(to) || !self.replication.begin(to, term, first, moment.now) {
             // The algorithm tries again when the follower responds.
             self.steps.then(Input::Unreadable { to, term });
             return;
         }
-        if let Some(entries) = self.payloads.range(first, last_max, bytes_max) {
+        if let Some(entries) = self.storage.payloads.range(first, last_max, bytes_max) {
             let last = Index(head.prev_log.index.0 + entries.count() as u64);
             let bytes = entries.bytes();
-            let frame = self.replication.frame((head, last, witness), entries.iter());
-            self.links.send_frame(to, frame, actions);
-            self.replication.notices.entries_sent(to, (term, head.round), moment.now);
+            let frame = self.replication.frame(&permission, last, entries.iter());
+            self.peers.send_frame(to, frame, actions);
+            self.replication.notices.entries_sent(to, term, head.round, moment.now);
             self.steps.then(Input::Sent { to, term, last, bytes });
         } else {
-            let id = self.replication.begin_read(ReadPurpose::Send(permission));
-            actions.push(Action::Log(LogJob::Read { id, first, last: last_max, bytes_max }));
+            actions.push(self.storage.read(
+                ReadPurpose::Send(permission),
+                first,
+                last_max,
+                bytes_max,
+            ));
         }
     }
 
     /// Sends entries that were read from the log.
-    pub(crate) fn send_read_entries(
+    pub(super) fn send_read_entries(
         &mut self,
         permission: &Permission,
         entries: &[Entry],
         actions: &mut Vec<Action>,
     ) {
-        let &Permission { to, head, witness } = permission;
+        let &Permission { to, head, .. } = permission;
         let last = Index(head.prev_log.index.0 + entries.len() as u64);
         let bytes = cost(entries) as u64;
-        let frame = self.replication.frame((head, last, witness), entries.iter());
-        self.links.send_frame(to, frame, actions);
+        let frame = self.replication.frame(permission, last, entries.iter());
+        self.peers.send_frame(to, frame, actions);
         self.steps.then(Input::Sent { to, term: head.term, last, bytes });
     }
 
     /// Informs a witness of the newest snapshot. A witness does not need its data.
     fn send_snapshot_to_witness(&mut self, to: NodeId, term: Term, actions: &mut Vec<Action>) {
-        let newest = self.snapshots.newest.clone().filter(|_| self.links.reaches(to));
+        let newest = self.snapshots.newest().cloned().filter(|_| self.peers.reaches(to));
         let outcome = match newest {
             Some(SnapshotMeta { last, membership }) => {
                 let (leader, membership) = (self.raft.id(), Box::new(membership));
                 let message = Message::InstallSnapshot { term, leader, last, membership };
-                self.links.send(to, &PeerFrame::Raft(message), actions);
+                self.peers.send(to, &PeerFrame::Raft(message), actions);
                 SnapshotOutcome::Delivered
             }
             None => SnapshotOutcome::Failed,

@@ -9,14 +9,14 @@ use driftless_raft::{Input, Moment, Role, Time};
 /// A member whose state differs must leave leadership to others. But they may need its entries
 /// before they can be elected, or send it a snapshot. So it may lead in every second period.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct WhileCorrupt {
+pub(super) struct WhileCorrupt {
     may_lead: bool,
     until: Time,
 }
 
 impl Node {
     /// Begins the next period of [`WhileCorrupt`], or ends them.
-    pub(crate) fn yield_while_corrupt(&mut self, moment: Moment, actions: &mut Vec<Action>) {
+    pub(super) fn yield_while_corrupt(&mut self, moment: Moment, actions: &mut Vec<Action>) {
         let may_lead = match self.while_corrupt {
             _ if !self.is_corrupt() => {
                 if self.while_corrupt.take().is_some() {
@@ -40,42 +40,42 @@ impl Node {
     /// Whether this member can lead, provided that its disk responds.
     fn could_lead(&self) -> bool {
         let has_state = match self.while_corrupt {
-            None => !self.repair.lacks_snapshot(),
+            None => !self.storage.repair.lacks_snapshot(),
             Some(WhileCorrupt { may_lead, .. }) => may_lead,
         };
-        !self.is_repairing()
+        !self.storage.repair.is_repairing()
             && has_state
-            && !self.snapshots.yields
-            && self.space.yielded_at.is_none()
+            && !self.yields_while_loading
+            && !self.storage.space.is_yielding()
     }
 
     /// Gives up leadership if writes have to wait because this leader's state machine is loading a
     /// snapshot. To the Raft algorithm, the disk is stalled, so that another member can lead.
-    pub(crate) fn yield_while_loading(&mut self, moment: Moment, actions: &mut Vec<Action>) {
-        if self.snapshots.must_load() && !self.snapshots.yields {
-            self.snapshots.yields = true;
+    pub(super) fn yield_while_loading(&mut self, moment: Moment, actions: &mut Vec<Action>) {
+        if self.snapshots.must_load() && !self.yields_while_loading {
+            self.yields_while_loading = true;
             self.step(moment, Input::DiskStalled, actions);
         }
     }
 
     /// Allows this member to lead again when no snapshot remains to be loaded.
-    pub(crate) fn stop_yielding(&mut self, moment: Moment, actions: &mut Vec<Action>) {
-        if self.snapshots.yields && !self.snapshots.must_load() {
-            self.snapshots.yields = false;
+    pub(super) fn stop_yielding(&mut self, moment: Moment, actions: &mut Vec<Action>) {
+        if self.yields_while_loading && !self.snapshots.must_load() {
+            self.yields_while_loading = false;
             self.allow_leading(moment, actions);
         }
     }
 
     /// Allows this member to lead again, unless there is another reason against it.
-    pub(crate) fn allow_leading(&mut self, moment: Moment, actions: &mut Vec<Action>) {
-        if self.could_lead() && !self.stalls.is_stalled() {
+    pub(super) fn allow_leading(&mut self, moment: Moment, actions: &mut Vec<Action>) {
+        if self.could_lead() && !self.storage.stalls.is_stalled() {
             self.step(moment, Input::DiskRecovered, actions);
         }
     }
 
     /// Tells the Raft algorithm when the disk stalls and when it responds again.
-    pub(crate) fn check_disk_stall(&mut self, moment: Moment, actions: &mut Vec<Action>) {
-        if let Some(input) = self.stalls.disk(moment.now) {
+    pub(super) fn check_disk_stall(&mut self, moment: Moment, actions: &mut Vec<Action>) {
+        if let Some(input) = self.storage.stalls.disk(moment.now) {
             let is_stalled = input == Input::DiskStalled;
             actions.push(Action::Report(Report::Disk { is_stalled }));
             if self.could_lead() {

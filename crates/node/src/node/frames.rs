@@ -1,12 +1,12 @@
 //! Handles the frames of peers.
 
-use crate::comparison::tally::ComparisonEntry;
+use crate::apply::tally::ComparisonEntry;
 use crate::envelope::{ENVELOPE_BYTES, OpenSession};
 use crate::node::Node;
 use crate::peers::LinkChange;
 use crate::peers::dialling::MembershipView;
-use crate::port::{Action, FrameFault, LinkId};
-use crate::snapshots::Sender;
+use crate::port::{Action, FrameFault, LinkId, SnapshotChunk};
+use crate::snapshots::{ChunkAck, ChunkSender};
 use bytes::Bytes;
 use driftless_codec::frame::{ForwardRefusal, Setup};
 use driftless_codec::{Entry, EntryKind, PeerAddress, PeerFrame};
@@ -14,31 +14,31 @@ use driftless_log::SnapshotMeta;
 use driftless_raft::{Index, Input, Message, Moment, NodeId, Role, Term, Zone};
 
 impl Node {
-    pub(crate) fn frame(
+    pub(super) fn frame(
         &mut self,
         moment: Moment,
         link: LinkId,
         frame: Bytes,
         actions: &mut Vec<Action>,
     ) {
-        if !self.links.is_open(link) {
+        if !self.peers.is_open(link) {
             return;
         }
         let change = match PeerFrame::decode_owned(frame) {
-            Ok((group, _)) if group != self.links.group() => {
-                self.links.close(link, FrameFault::WrongGroup(group), actions)
+            Ok((group, _)) if group != self.peers.group() => {
+                self.peers.close(link, FrameFault::WrongGroup(group), actions)
             }
             Ok((_, frame)) => {
-                if let Some(peer) = self.links.sender(link) {
+                if let Some(peer) = self.peers.sender(link) {
                     self.peer_frame(moment, link, peer, frame, actions);
                     return;
                 }
                 // The hello may come from a member that must be re-admitted.
-                self.changes.due = true;
-                let view = MembershipView::of(&self.raft, &self.applied_members, &self.options);
-                self.links.on_handshake(link, &frame, view, actions)
+                self.changes.mark_due();
+                let view = MembershipView::of(&self.raft, self.applier.members(), &self.options);
+                self.peers.on_handshake(link, &frame, view, actions)
             }
-            Err(error) => self.links.close(link, FrameFault::Malformed(error), actions),
+            Err(error) => self.peers.close(link, FrameFault::Malformed(error), actions),
         };
         self.links_changed(moment, change, actions);
     }
@@ -51,13 +51,13 @@ impl Node {
         frame: PeerFrame,
         actions: &mut Vec<Action>,
     ) {
-        if self.is_repairing() && !is_allowed_during_repair(&frame) {
+        if self.storage.repair.is_repairing() && !is_allowed_during_repair(&frame) {
             return;
         }
         let other = match frame.into_message() {
             Ok((Message::InstallSnapshot { .. }, _)) if !self.may_be_witness() => {
                 // A data member must receive the chunks of the snapshot first.
-                let change = self.links.close(link, FrameFault::OutOfTurn, actions);
+                let change = self.peers.close(link, FrameFault::OutOfTurn, actions);
                 self.links_changed(moment, change, actions);
                 return;
             }
@@ -72,13 +72,13 @@ impl Node {
         match other {
             PeerFrame::Forward { entries } => {
                 if !entries.iter().all(|(kind, payload)| may_forward(peer, *kind, payload)) {
-                    let change = self.links.close(link, FrameFault::OutOfTurn, actions);
+                    let change = self.peers.close(link, FrameFault::OutOfTurn, actions);
                     self.links_changed(moment, change, actions);
                     return;
                 }
                 self.replication.notices.forwarded(peer, moment.now);
                 let entries = entries.into_iter();
-                self.forwarded.add(entries.map(|(kind, payload)| (peer, kind, payload)));
+                self.requests.forwarded.add(entries.map(|(kind, payload)| (peer, kind, payload)));
                 if self.raft.role() != Role::Leader {
                     self.refuse_forwarded(ForwardRefusal::NotLeader, actions);
                 }
@@ -86,7 +86,7 @@ impl Node {
             PeerFrame::ForwardRefused { refusal: ForwardRefusal::DiskFull, sequences }
                 if sequences.is_empty() =>
             {
-                self.peer_is_full(moment.now, peer);
+                self.storage.space.peer_is_full(moment.now, peer);
             }
             PeerFrame::ForwardRefused { refusal, sequences } => {
                 self.forward_refused(moment, refusal, &sequences, actions);
@@ -102,27 +102,33 @@ impl Node {
                 bytes,
             } => {
                 let meta = SnapshotMeta { last, membership };
-                let (sender, piece) =
-                    (Sender { from: peer, term, leader }, (maker, offset, bytes, done));
-                self.chunk_arrived(moment, sender, meta, piece, actions);
+                let chunk = SnapshotChunk { meta, maker, offset, bytes, done };
+                self.chunk_arrived(
+                    moment,
+                    ChunkSender { from: peer, term, leader },
+                    chunk,
+                    actions,
+                );
             }
             PeerFrame::SnapshotAck { term, last, received, done } => {
-                self.chunk_acknowledged(moment, (peer, term), (last, received), done, actions);
+                let ack = ChunkAck { term, last, received, done };
+                self.chunk_acknowledged(moment, peer, ack, actions);
             }
             PeerFrame::AskChange { request, changes, forced } => {
-                self.on_change_request(moment, (peer, request), changes, forced, actions);
+                self.on_change_request(moment, peer, request, changes, forced, actions);
             }
             PeerFrame::ChangeAnswer { request, answer } => {
-                self.on_change_reply(moment, request, answer, actions);
+                let applied = self.applier.applied().index;
+                actions.extend(self.changes.on_reply(moment.now, applied, request, answer));
             }
             PeerFrame::AskEntries { first, last } => {
-                self.on_repair_request(peer, (first, last), actions);
+                self.on_repair_request(peer, first, last, actions);
             }
             PeerFrame::GiveEntries { first, given } => {
-                self.on_repair_reply(moment, peer, (first, given), actions);
+                self.on_repair_reply(moment, peer, first, given, actions);
             }
             PeerFrame::AskSnapshot { term, least } => {
-                self.on_snapshot_request(moment, peer, (term, least), actions);
+                self.on_snapshot_request(moment, peer, term, least, actions);
             }
             PeerFrame::LeaderRequests { requests } => {
                 self.on_leader_requests(moment, peer, requests, actions);
@@ -131,12 +137,12 @@ impl Node {
                 self.on_leader_replies(moment.now, peer, replies, actions);
             }
             PeerFrame::HelloReply(reply) => {
-                let view = MembershipView::of(&self.raft, &self.applied_members, &self.options);
-                let change = self.links.refused_by_caller(link, &reply, view, actions);
+                let view = MembershipView::of(&self.raft, self.applier.members(), &self.options);
+                let change = self.peers.refused_by_caller(link, &reply, view, actions);
                 self.links_changed(moment, change, actions);
             }
             _ => {
-                let change = self.links.close(link, FrameFault::OutOfTurn, actions);
+                let change = self.peers.close(link, FrameFault::OutOfTurn, actions);
                 self.links_changed(moment, change, actions);
             }
         }
@@ -150,7 +156,8 @@ impl Node {
         mut entries: Vec<Entry>,
         actions: &mut Vec<Action>,
     ) {
-        if matches!(message, Message::TimeoutNow { .. }) && self.stalls.has_just_resumed(moment.now)
+        if matches!(message, Message::TimeoutNow { .. })
+            && self.storage.stalls.has_just_resumed(moment.now)
         {
             // The sender has given up this transfer long ago, and still leads. If it has not, it
             // repeats the request with its next heartbeat.
@@ -158,12 +165,12 @@ impl Node {
         }
         self.drop_unfitting(moment.now, from, &mut message, &mut entries, actions);
         let acknowledged = self.acknowledged_by(&message);
-        self.payloads.offer(entries.into());
+        self.storage.payloads.offer(entries.into());
         self.step(moment, Input::Receive { from, message }, actions);
-        self.payloads.end_offer();
-        if let Some(acknowledged) = acknowledged {
+        self.storage.payloads.end_offer();
+        if let Some((term, stored)) = acknowledged {
             let commit_index = self.raft.commit_index();
-            self.links.peer_identities.record_acknowledged(from, acknowledged, commit_index);
+            self.peers.identities.record_acknowledged(from, term, stored, commit_index);
         }
         self.serve_reads(actions);
     }
@@ -184,7 +191,7 @@ impl Node {
     }
 
     /// Whether this member is a witness, or may be one without knowing it yet.
-    pub(crate) fn may_be_witness(&self) -> bool {
+    pub(super) fn may_be_witness(&self) -> bool {
         self.is_witness() || !self.raft.membership().contains(self.raft.id())
     }
 
@@ -201,7 +208,7 @@ impl Node {
         }
     }
 
-    pub(crate) fn links_changed(
+    pub(super) fn links_changed(
         &mut self,
         moment: Moment,
         change: LinkChange,
@@ -210,12 +217,12 @@ impl Node {
         match change {
             LinkChange::None => {}
             LinkChange::Called(peer) => {
-                self.links.due = true;
+                self.peers.mark_due();
                 if self.raft.leader() == Some(peer) {
                     // Replies may have been lost with the previous link.
-                    self.leader_requests.requeue_all();
+                    self.requests.leader_requests.requeue_all();
                 }
-                let Some(Setup { promise_us, zone }) = self.links.setup_of(peer) else { return };
+                let Some(Setup { promise_us, zone }) = self.peers.setup_of(peer) else { return };
                 if self.options.raft.lease_drift_ppm.is_some() {
                     self.step(moment, Input::Promises { peer, promise_us }, actions);
                 }
@@ -223,25 +230,23 @@ impl Node {
             }
             LinkChange::PeerLostDisk(peer) => self.set_zone(moment, peer, None, actions),
             LinkChange::Reached(peer) => {
-                self.links.reached.insert(peer, moment.now);
+                self.peers.mark_reached(moment.now, peer);
                 actions.push(Action::ReachedChanged);
-                self.changes.due = true;
-                self.versions.due = true;
-                self.links.due = true;
+                self.changes.mark_due();
+                self.changes.versions.mark_due();
+                self.peers.mark_due();
                 self.replication.reconnected(peer);
-                self.repair.request_now(moment.now);
+                self.storage.repair.request_now(moment.now);
                 if self.raft.leader() == Some(peer) {
-                    self.proposals.requeue_all();
-                    self.reads.abandon();
-                    self.leader_requests.requeue_all();
+                    self.requests.requeue_all();
                 }
             }
             LinkChange::Lost(peer) => {
-                if !self.links.reaches(peer) && self.links.reached.remove(&peer).is_some() {
+                if self.peers.mark_lost(peer) {
                     actions.push(Action::ReachedChanged);
                 }
-                self.links.due = true;
-                if let Some(term) = self.snapshots.sending.get(&peer).map(|sending| sending.term) {
+                self.peers.mark_due();
+                if let Some(term) = self.snapshots.sending_to(peer).map(|request| request.term) {
                     let why = "the connection was lost".into();
                     self.sending_failed(moment, peer, term, why, actions);
                 }

@@ -4,15 +4,15 @@ use driftless_raft::Time;
 
 /// The phase of a node, and what it will do later.
 #[derive(Debug, Default)]
-pub(crate) struct Lifecycle {
+pub(super) struct Lifecycle {
     phase: Phase,
     /// When to check deadlines and retries next; `None` if there are none.
-    pub(crate) housekeeping_at: Option<Time>,
+    pub(super) housekeeping_at: Option<Time>,
     /// When this member stops because it was removed.
-    pub(crate) stops_at: Option<Time>,
+    pub(super) stops_at: Option<Time>,
     /// Whether this member has received data in the form for witnesses, before it knew that it is a
     /// witness.
-    pub(crate) joins_as_witness: bool,
+    pub(super) joins_as_witness: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -26,7 +26,7 @@ enum Phase {
 
 impl Lifecycle {
     /// Starts the node. Returns false if it has been started before.
-    pub(crate) fn start(&mut self) -> bool {
+    pub(super) fn start(&mut self) -> bool {
         let is_new = self.phase == Phase::New;
         if is_new {
             self.phase = Phase::Running;
@@ -34,15 +34,15 @@ impl Lifecycle {
         is_new
     }
 
-    pub(crate) fn stop(&mut self) {
+    pub(super) fn stop(&mut self) {
         self.phase = Phase::Stopped;
     }
 
-    pub(crate) fn has_started(&self) -> bool {
+    pub(super) fn has_started(&self) -> bool {
         self.phase != Phase::New
     }
 
-    pub(crate) fn has_stopped(&self) -> bool {
+    pub(super) fn has_stopped(&self) -> bool {
         self.phase == Phase::Stopped
     }
 }

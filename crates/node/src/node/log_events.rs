@@ -4,18 +4,18 @@ use crate::node::Node;
 use crate::node::snapshots::remove_older_snapshots;
 use crate::peers::dialling::MembershipView;
 use crate::port::{Action, LogDone, ReadFailure, Report, StopReason};
-use crate::replication::{Permission, ReadPurpose};
+use crate::replication::Permission;
+use crate::storage::ReadPurpose;
 use crate::storage::cache::follows;
 use driftless_codec::Entry;
 use driftless_codec::frame::AppendHead;
 use driftless_raft::{Input, Moment, Role};
 
 impl Node {
-    pub(crate) fn log_done(&mut self, moment: Moment, done: LogDone, actions: &mut Vec<Action>) {
+    pub(super) fn log_done(&mut self, moment: Moment, done: LogDone, actions: &mut Vec<Action>) {
         match done {
             LogDone::Appended { ticket, room } => {
-                self.space.stored(ticket);
-                self.stalls.completed(ticket);
+                self.storage.appended(ticket);
                 self.check_disk_stall(moment, actions);
                 self.on_space_report(moment, room, actions);
                 self.step(moment, Input::Persisted { ticket }, actions);
@@ -26,8 +26,8 @@ impl Node {
             LogDone::Mended { positions } => self.on_entries_repaired(moment, &positions, actions),
             LogDone::Compacted { snapshot } => remove_older_snapshots(snapshot, actions),
             LogDone::PeerRemembered { peer, known } => {
-                let view = MembershipView::of(&self.raft, &self.applied_members, &self.options);
-                for change in self.links.peer_persisted(peer, known, view, actions) {
+                let view = MembershipView::of(&self.raft, self.applier.members(), &self.options);
+                for change in self.peers.peer_persisted(peer, known, view, actions) {
                     self.links_changed(moment, change, actions);
                 }
             }
@@ -42,10 +42,10 @@ impl Node {
     /// example while it loads a snapshot. The entries are read from the log when they are applied.
     fn evict_unapplied(&mut self) {
         let leads = self.raft.role() == Role::Leader;
-        if !leads && self.payloads.unapplied_bytes() > self.options.cache_bytes_max {
+        if !leads && self.storage.payloads.unapplied_bytes() > self.options.cache_bytes_max {
             let durable = self.raft.durable_index();
-            self.payloads.mark_applied(durable);
-            self.payloads.evict(durable);
+            self.storage.payloads.mark_applied(durable);
+            self.storage.payloads.evict(durable);
         }
     }
 
@@ -56,7 +56,7 @@ impl Node {
         entries: Result<Vec<Entry>, ReadFailure>,
         actions: &mut Vec<Action>,
     ) {
-        match (self.replication.end_read(id), entries) {
+        match (self.storage.end_read(id), entries) {
             (None, _) => {}
             (Some(ReadPurpose::Send(permission)), entries) => {
                 let Permission { to, head: AppendHead { term, prev_log: prev, .. }, .. } =
@@ -105,10 +105,9 @@ impl Node {
                 Err(ReadFailure::Gone | ReadFailure::Damaged(_)) => {}
             },
             (Some(ReadPurpose::Apply { first }), entries) => {
-                self.applier.reading = false;
                 // A snapshot may have replaced these entries in the meantime.
-                if !self.applier.continues_with(first) || self.snapshots.must_load() {
-                    self.pump(actions);
+                if !self.applier.end_reading(first) || self.snapshots.must_load() {
+                    self.advance_state_machine(actions);
                     return;
                 }
                 match entries {

@@ -7,78 +7,53 @@
 use crate::apply::sidecar;
 use crate::node::Node;
 use crate::port::{Action, LogJob, Report, SnapshotChunk, SnapshotDone, SnapshotJob, StopReason};
-use crate::snapshots::{Sender, Sending};
+use crate::snapshots::{ChunkAck, ChunkSender, SnapshotRequest};
 use bytes::Bytes;
 use driftless_codec::PeerFrame;
 use driftless_log::SnapshotMeta;
 use driftless_raft::{Index, Input, Message, Moment, NodeId, Position, SnapshotOutcome, Term};
 
-/// A request to send a snapshot.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct SnapshotRequest {
-    pub(crate) to: NodeId,
-    pub(crate) term: Term,
-    pub(crate) leader: NodeId,
-    pub(crate) least: Index,
-    pub(crate) resume: Option<(Position, u64)>,
-}
-
 impl Node {
     /// Starts to send a snapshot, as the leader or as its delegate.
-    pub(crate) fn begin_sending_snapshot(
+    pub(super) fn begin_sending_snapshot(
         &mut self,
         moment: Moment,
         request: SnapshotRequest,
         actions: &mut Vec<Action>,
     ) {
-        let SnapshotRequest { to, term, leader, least, resume } = request;
-        let has = self.snapshots.to_send().is_some_and(|newest| newest.last.index >= least);
+        let SnapshotRequest { to, term, least, resume, .. } = request;
+        let has = self.snapshots.can_send(least);
         // The receiver must be able to acknowledge the chunks. It has a link to its leader, but
         // may not have dialled members that it does not know yet.
-        if !self.links.is_connected_both_ways(to) || !has && !self.can_take_snapshot(least) {
+        if !self.peers.is_connected_both_ways(to) || !has && !self.can_take_snapshot(least) {
             let outcome = SnapshotOutcome::Failed;
             self.steps.then(Input::SnapshotSent { to, term, outcome });
             return;
         }
-        let sending = Sending {
-            term,
-            leader,
-            least,
-            last_ack: moment.now,
-            waits: !has,
-            is_requested: false,
-            received: 0,
-        };
-        self.snapshots.sending.insert(to, sending);
+        self.snapshots.begin_sending(moment.now, request);
         if has {
-            self.read_chunk(to, resume.unwrap_or_default(), actions);
+            let (snapshot, offset) = resume.unwrap_or_default();
+            self.read_chunk(to, snapshot, offset, actions);
         } else {
-            self.snapshots.wanted = !self.snapshots.saving;
-            self.pump(actions);
+            self.advance_state_machine(actions);
         }
     }
 
     /// Whether this member can take a snapshot that covers `least`, without much cost for others.
     fn can_take_snapshot(&self, least: Index) -> bool {
         !self.is_witness()
-            && !self.space.is_low()
-            && !self.snapshots.must_load()
-            && self.snapshots.retry_at.is_none()
-            && self.applier.applied.index >= least
+            && !self.storage.space.is_low()
+            && !self.snapshots.is_paused()
+            && self.applier.applied().index >= least
     }
 
     /// A snapshot was saved or has failed. Starts the transfers that wait for it, or lets them
     /// fail.
     fn begin_waiting_transfers(&mut self, moment: Moment, actions: &mut Vec<Action>) {
-        let waiting = self.snapshots.sending.iter().filter(|(_, sending)| sending.waits);
-        let waiting: Vec<(NodeId, Term, Index)> =
-            waiting.map(|(to, sending)| (*to, sending.term, sending.least)).collect();
-        for (to, term, least) in waiting {
-            if self.snapshots.to_send().is_some_and(|newest| newest.last.index >= least) {
-                if let Some(sending) = self.snapshots.sending.get_mut(&to) {
-                    (sending.waits, sending.last_ack) = (false, moment.now);
-                }
-                self.read_chunk(to, (Position::ZERO, 0), actions);
+        for SnapshotRequest { to, term, least, .. } in self.snapshots.waiting() {
+            if self.snapshots.can_send(least) {
+                self.snapshots.end_waiting(moment.now, to);
+                self.read_chunk(to, Position::ZERO, 0, actions);
             } else {
                 let why = "there is no snapshot that is recent enough".into();
                 self.sending_failed(moment, to, term, why, actions);
@@ -87,17 +62,12 @@ impl Node {
     }
 
     /// Reads the next chunk for a follower.
-    fn read_chunk(
-        &self,
-        to: NodeId,
-        (snapshot, offset): (Position, u64),
-        actions: &mut Vec<Action>,
-    ) {
+    fn read_chunk(&self, to: NodeId, snapshot: Position, offset: u64, actions: &mut Vec<Action>) {
         let bytes_max = self.options.snapshot_chunk_bytes;
         actions.push(Action::Snapshot(SnapshotJob::ReadChunk { to, snapshot, offset, bytes_max }));
     }
 
-    pub(crate) fn sending_failed(
+    pub(super) fn sending_failed(
         &mut self,
         moment: Moment,
         to: NodeId,
@@ -105,7 +75,7 @@ impl Node {
         why: String,
         actions: &mut Vec<Action>,
     ) {
-        let Some(sending) = self.snapshots.sending.remove(&to) else { return };
+        let Some(sending) = self.snapshots.end_sending(to) else { return };
         let for_leader = self.other_than_me(sending.leader).filter(|leader| *leader != to);
         actions.push(Action::Report(Report::SnapshotNotSent { to, for_leader, why }));
         let outcome = SnapshotOutcome::Failed;
@@ -116,25 +86,19 @@ impl Node {
         Some(leader).filter(|&leader| leader != self.raft.id())
     }
 
-    /// The follower `from` has `received` bytes of the snapshot up to `last`.
-    pub(crate) fn chunk_acknowledged(
+    /// The follower `from` has acknowledged a chunk.
+    pub(super) fn chunk_acknowledged(
         &mut self,
         moment: Moment,
-        (from, term): (NodeId, Term),
-        (last, received): (Position, u64),
-        done: bool,
+        from: NodeId,
+        ack: ChunkAck,
         actions: &mut Vec<Action>,
     ) {
-        let Some(sending) = self.snapshots.sending.get_mut(&from) else { return };
-        if sending.waits {
-            return; // The acknowledgement belongs to an earlier transfer.
-        }
+        let ChunkAck { term, last, received, done } = ack;
+        // While a transfer waits for its snapshot, acknowledgements belong to an earlier one.
+        let Some(sending) = self.snapshots.sending_chunks_to(from) else { return };
         let (ours, leader) = (sending.term, sending.leader);
-        sending.last_ack = moment.now;
-        // If two members send snapshots, each makes the receiver discard the chunks of the other.
-        // The transfer that the leader requested continues.
-        let is_crossed = sending.is_requested && received < sending.received;
-        sending.received = received;
+        let is_crossed = self.snapshots.acknowledged(moment.now, from, received);
         if term > ours {
             let why = format!("the follower is already in term {term}");
             self.sending_failed(moment, from, ours, why, actions);
@@ -142,46 +106,44 @@ impl Node {
             let why = "another member also sends it a snapshot".into();
             self.sending_failed(moment, from, ours, why, actions);
         } else if done {
-            self.snapshots.sending.remove(&from);
+            self.snapshots.end_sending(from);
             let for_leader = self.other_than_me(leader).filter(|leader| *leader != from);
             actions.push(Action::Report(Report::SnapshotSent { to: from, for_leader }));
             let outcome = SnapshotOutcome::Delivered;
             self.step(moment, Input::SnapshotSent { to: from, term: ours, outcome }, actions);
         } else {
-            self.read_chunk(from, (last, received), actions);
+            self.read_chunk(from, last, received, actions);
             let input = Input::SnapshotProgress { to: from, term: ours, snapshot: last, received };
             self.step(moment, input, actions);
         }
     }
 
     /// A chunk of a snapshot arrived (Figure 13, receiver).
-    pub(crate) fn chunk_arrived(
+    pub(super) fn chunk_arrived(
         &mut self,
         moment: Moment,
-        sender: Sender,
-        meta: SnapshotMeta,
-        (maker, offset, bytes, done): (u64, u64, Bytes, bool),
+        sender: ChunkSender,
+        chunk: SnapshotChunk,
         actions: &mut Vec<Action>,
     ) {
+        let SnapshotChunk { meta, maker, offset, bytes, done } = chunk;
         let current_term = self.raft.term();
-        self.repair.defer_request(moment.now, self.options.raft.snapshot_stall_us);
+        self.storage.repair.defer_request(moment.now, self.options.raft.snapshot_stall_us);
         if sender.term < current_term {
             // Reply immediately, as the algorithm does for the whole snapshot (IS.1).
             let (last, received) = (meta.last, 0);
             let ack = PeerFrame::SnapshotAck { term: current_term, last, received, done: false };
-            self.links.send(sender.from, &ack, actions);
-        } else if self.raft.commit_index() >= meta.last.index && !self.repair.needs(meta.last.index)
+            self.peers.send(sender.from, &ack, actions);
+        } else if self.raft.commit_index() >= meta.last.index
+            && !self.storage.repair.needs(meta.last.index)
         {
             // This member already has all entries that the snapshot covers. The algorithm reports
             // this to the leader.
             self.snapshot_arrived(moment, sender, &meta, offset, actions);
-        } else if self.snapshots.writing.is_none() && !self.snapshots.saving {
+        } else if self.snapshots.begin_writing(sender, meta.last) {
             // `SnapshotPort` follows the rules IS.2, IS.3 and IS.5, which concern the file.
-            self.snapshots.writing = Some(sender);
             let job = SnapshotJob::WriteChunk { meta, maker, offset, bytes, done };
             actions.push(Action::Snapshot(job));
-        } else if self.snapshots.saving || self.snapshots.writing != Some(sender) {
-            self.snapshots.refused_chunk = Some((sender, meta.last));
         }
     }
 
@@ -189,13 +151,10 @@ impl Node {
     /// writing another sender's chunk. Otherwise, its sender would wait until the transfer times
     /// out.
     fn request_refused_chunk(&mut self, actions: &mut Vec<Action>) {
-        if self.snapshots.saving {
-            return;
-        }
-        if let Some((Sender { from, term, .. }, last)) = self.snapshots.refused_chunk.take() {
+        if let Some((ChunkSender { from, term, .. }, last)) = self.snapshots.take_refused_chunk() {
             // From the beginning: the next acknowledgement says how much this member really has.
             let ack = PeerFrame::SnapshotAck { term, last, received: 0, done: false };
-            self.links.send(from, &ack, actions);
+            self.peers.send(from, &ack, actions);
         }
     }
 
@@ -203,15 +162,15 @@ impl Node {
     fn snapshot_arrived(
         &mut self,
         moment: Moment,
-        sender: Sender,
+        sender: ChunkSender,
         meta: &SnapshotMeta,
         received: u64,
         actions: &mut Vec<Action>,
     ) {
-        let Sender { from, term, leader } = sender;
+        let ChunkSender { from, term, leader } = sender;
         let SnapshotMeta { last, membership } = meta.clone();
         let ack = PeerFrame::SnapshotAck { term, last, received, done: true };
-        self.links.send(from, &ack, actions);
+        self.peers.send(from, &ack, actions);
         if self.adopt_snapshot(moment, meta, actions) {
             return;
         }
@@ -221,7 +180,7 @@ impl Node {
         self.forget_covered_damage(moment, actions);
     }
 
-    pub(crate) fn snapshot_done(
+    pub(super) fn snapshot_done(
         &mut self,
         moment: Moment,
         done: SnapshotDone,
@@ -236,20 +195,20 @@ impl Node {
             SnapshotDone::Loaded { result } => self.loaded(moment, result, actions),
             SnapshotDone::Chunk { to, result } => self.chunk_read(moment, to, result, actions),
             SnapshotDone::Written { meta, received, done } => {
-                let Some(sender) = self.snapshots.writing.take() else { return };
+                let Some(sender) = self.snapshots.end_writing() else { return };
                 // Rule IS.4: reply and wait for more data chunks, unless this was the last one.
                 if done {
                     self.snapshot_arrived(moment, sender, &meta, received, actions);
                 } else {
-                    let (last, Sender { from, term, .. }) = (meta.last, sender);
+                    let (last, ChunkSender { from, term, .. }) = (meta.last, sender);
                     let ack = PeerFrame::SnapshotAck { term, last, received, done: false };
-                    self.links.send(from, &ack, actions);
+                    self.peers.send(from, &ack, actions);
                 }
                 self.request_refused_chunk(actions);
             }
             SnapshotDone::WriteFailed { error, .. } => {
                 // The sender gets no answer, and the leader tries again.
-                self.snapshots.writing = None;
+                self.snapshots.end_writing();
                 actions.push(Action::Report(Report::SnapshotFailed(error)));
                 self.request_refused_chunk(actions);
             }
@@ -264,10 +223,10 @@ impl Node {
         result: Result<SnapshotChunk, String>,
         actions: &mut Vec<Action>,
     ) {
-        let Some(sending) = self.snapshots.sending.get(&to).filter(|sending| !sending.waits) else {
+        let Some(sending) = self.snapshots.sending_chunks_to(to) else {
             return;
         };
-        let &Sending { term, leader, least, .. } = sending;
+        let SnapshotRequest { term, leader, least, .. } = sending;
         match result {
             Ok(_) if self.has_differing_state() => {
                 let why = "the state of this member differs from that of the majority".into();
@@ -289,14 +248,14 @@ impl Node {
                     done: chunk.done,
                     bytes: chunk.bytes,
                 };
-                self.links.send(to, &frame, actions);
+                self.peers.send(to, &frame, actions);
             }
             Err(why) => {
                 if self.snapshots.lose_newest() {
                     actions.push(Action::Report(Report::SnapshotLost(why.clone())));
                 }
                 self.sending_failed(moment, to, term, why, actions);
-                self.pump(actions);
+                self.advance_state_machine(actions);
             }
         }
     }
@@ -311,24 +270,24 @@ impl Node {
         let meta = match result {
             Ok(meta) => meta,
             Err(why) => {
-                self.snapshots.failed(moment.now, &self.options, self.space.is_low());
+                self.snapshots.failed(moment.now, &self.options, self.storage.space.is_low());
                 actions.push(Action::Report(Report::SnapshotFailed(why)));
                 return;
             }
         };
-        let frees_space = self.snapshots.saved_for_space(moment.now, self.space.is_low());
-        let before = self.snapshots.newest.as_ref().map_or(Index(0), |newest| newest.last.index);
+        let frees_space = self.snapshots.saved_for_space(moment.now, self.storage.space.is_low());
+        let before = self.snapshots.newest().map_or(Index(0), |newest| newest.last.index);
         if before > meta.last.index {
             return; // A newer snapshot from a leader was installed meanwhile.
         }
         actions.push(Action::Report(Report::SnapshotSaved { last: meta.last }));
         let retained = if frees_space { 0 } else { self.options.retained_entries };
         let keep_from = Index(meta.last.index.0.saturating_sub(retained));
-        self.snapshots.newest = Some(meta);
+        self.snapshots.set_newest(meta);
         // Entries from before the previous snapshot are not kept: they may be large, and only the
         // entries between two snapshots are limited in size. The exception is for followers that
         // answer and are not far behind. Without these entries, they would need a snapshot.
-        let needed = if self.space.is_low() {
+        let needed = if self.storage.space.is_low() {
             Index(u64::MAX)
         } else {
             self.raft.log_needed_from(moment.now).previous()
@@ -337,8 +296,8 @@ impl Node {
     }
 
     /// Removes the log up to `through`, which the newest snapshot covers.
-    pub(crate) fn compact(&mut self, moment: Moment, through: Index, actions: &mut Vec<Action>) {
-        let Some(snapshot) = self.snapshots.newest.clone() else { return };
+    pub(super) fn compact(&mut self, moment: Moment, through: Index, actions: &mut Vec<Action>) {
+        let Some(snapshot) = self.snapshots.newest().cloned() else { return };
         let log_terms = self.raft.log_terms();
         let through = log_terms.position_at(through).unwrap_or(log_terms.base());
         if through > Position::ZERO {
@@ -348,38 +307,37 @@ impl Node {
     }
 
     /// A witness does not need the entries that it has applied.
-    pub(crate) fn compact_as_witness(&mut self, actions: &mut Vec<Action>) {
-        if !self.snapshots.due_as_witness(&self.options, self.space.is_low()) {
+    pub(super) fn compact_as_witness(&mut self, actions: &mut Vec<Action>) {
+        if !self.snapshots.due_as_witness(&self.options, self.storage.space.is_low()) {
             return;
         }
         self.snapshots.begin_saving();
         self.snapshots.saved();
-        let last = self.applier.applied;
+        let last = self.applier.applied();
         let membership = self.raft.log_terms().membership_at(last.index).clone();
         let snapshot = SnapshotMeta { last, membership };
-        self.snapshots.newest = Some(snapshot.clone());
+        self.snapshots.set_newest(snapshot.clone());
         actions.push(Action::Log(LogJob::Compact { snapshot, through: last }));
         self.steps.then(Input::Compacted { through: last });
     }
 
     /// A snapshot has replaced the log of a witness, which has nothing to load.
-    pub(crate) fn witness_restored(&mut self, meta: SnapshotMeta, actions: &mut Vec<Action>) {
-        self.applier.restored(meta.last);
-        self.payloads.mark_applied(meta.last.index);
-        self.applied_members.jump_to(meta.membership.clone());
-        self.snapshots.newest = Some(meta);
+    pub(super) fn witness_restored(&mut self, meta: SnapshotMeta, actions: &mut Vec<Action>) {
+        self.applier.restored_as_witness(&meta);
+        self.storage.payloads.mark_applied(meta.last.index);
+        self.snapshots.set_newest(meta);
         self.members_changed(actions);
     }
 
     /// The disk has become nearly full. Removes the entries that were kept for followers that
     /// lag. The next snapshot, which is due sooner now, removes others.
-    pub(crate) fn save_space(&mut self, moment: Moment, actions: &mut Vec<Action>) {
+    pub(super) fn save_space(&mut self, moment: Moment, actions: &mut Vec<Action>) {
         self.compact_covered(moment, actions);
-        self.pump(actions);
+        self.advance_state_machine(actions);
     }
 
     /// Removes all entries that the newest snapshot covers.
-    pub(crate) fn compact_covered(&mut self, moment: Moment, actions: &mut Vec<Action>) {
+    pub(super) fn compact_covered(&mut self, moment: Moment, actions: &mut Vec<Action>) {
         let covered = self.snapshots.to_send().map(|newest| newest.last.index);
         if let Some(covered) = covered
             && covered > self.raft.log_terms().base().index
@@ -396,14 +354,14 @@ impl Node {
         result: Result<Option<Bytes>, String>,
         actions: &mut Vec<Action>,
     ) {
-        let Some(meta) = self.snapshots.loading.take() else { return };
+        let Some(meta) = self.snapshots.end_loading() else { return };
         if result == Ok(None) && self.may_be_witness() {
             // A data member has the snapshot on disk before its log refers to it. So this member
             // received the snapshot as a witness, and the process stopped before the log said
             // that it is one.
             self.lifecycle.joins_as_witness = true;
             self.witness_restored(meta, actions);
-            self.pump(actions);
+            self.advance_state_machine(actions);
             return;
         }
         let own = result.and_then(|sidecar| {
@@ -411,10 +369,8 @@ impl Node {
             let own = sidecar::decode(&sidecar).map_err(|error| format!("bad sidecar: {error}"))?;
             own.ok_or_else(|| "its sidecar is empty".to_owned())
         });
-        match own {
-            Ok((sessions, applied_members)) => {
-                (self.sessions, self.applied_members) = (sessions, applied_members);
-            }
+        let (sessions, members) = match own {
+            Ok(own) => own,
             Err(why) => {
                 let is_replaceable = self.begin_snapshot_repair(moment, meta.last.index, actions);
                 actions.push(if is_replaceable {
@@ -424,16 +380,16 @@ impl Node {
                 });
                 return;
             }
-        }
+        };
         let last = meta.last;
-        self.applier.restored(last);
-        self.payloads.mark_applied(last.index);
+        self.applier.restored(last, sessions, members);
+        self.storage.payloads.mark_applied(last.index);
         if !self.snapshots.covers(last.index) {
-            self.snapshots.newest = Some(meta);
+            self.snapshots.set_newest(meta);
         }
         actions.push(Action::Report(Report::SnapshotInstalled { last }));
         // The log may not refer to a requested snapshot yet. Older ones are removed when it does.
-        if !self.repair.lacks_snapshot() {
+        if !self.storage.repair.lacks_snapshot() {
             remove_older_snapshots(last, actions);
         }
         self.on_snapshot_replaced(moment, actions);
@@ -441,12 +397,12 @@ impl Node {
         self.members_changed(actions);
         self.answer_from_sessions(actions);
         self.serve_reads(actions);
-        self.pump(actions);
+        self.advance_state_machine(actions);
     }
 }
 
 /// The log durably refers to the snapshot at `keep`, so older ones can be removed. (There may
 /// already be a newer one that the log does not refer to yet.)
-pub(crate) fn remove_older_snapshots(keep: Position, actions: &mut Vec<Action>) {
+pub(super) fn remove_older_snapshots(keep: Position, actions: &mut Vec<Action>) {
     actions.push(Action::Snapshot(SnapshotJob::RemoveOlder { keep }));
 }

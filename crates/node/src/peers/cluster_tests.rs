@@ -1,16 +1,16 @@
-//! Groups with the same name that were founded separately.
+//! Clusters with the same name that were bootstrapped separately.
 
 use super::tests::{A, B, Group, SETUP, call, hello, is_accepted, split};
 use super::*;
 use driftless_codec::Founding;
 use driftless_raft::Membership;
 
-/// A member of the group that these members founded.
-fn founder(id: NodeId, incarnation: u64, founders: &[NodeId], random: u64) -> Links {
+/// A member of the cluster that these members founded.
+fn founder(id: NodeId, incarnation: u64, founders: &[NodeId], random: u64) -> Peers {
     let mut identity = Identity::new(9, id, incarnation);
     let members = Membership::of(founders.iter().copied());
     identity.cluster.founding = Founding::by(&members).completed(random);
-    Links::new(identity, (0, SETUP), GroupId(1), BTreeMap::new())
+    Peers::new(identity, 0, SETUP, GroupId(1), BTreeMap::new())
 }
 
 #[test]
@@ -50,7 +50,7 @@ fn members_of_two_foundings_refuse_each_other() {
 }
 
 #[test]
-fn a_refusal_by_another_founding_does_not_stop_a_member() {
+fn a_refusal_by_another_bootstrap_does_not_stop_a_member() {
     // B knows another data directory of A, from an earlier cluster.
     let mut a = founder(A, 11, &[A, B], 1);
     let mut b = founder(B, 22, &[A, B], 2);
@@ -63,7 +63,7 @@ fn a_refusal_by_another_founding_does_not_stop_a_member() {
 }
 
 /// A connects to B, which refuses it.
-fn call_refused(a: &mut Links, b: &mut Links, group: &Group) -> (Vec<Action>, Vec<Action>) {
+fn call_refused(a: &mut Peers, b: &mut Peers, group: &Group) -> (Vec<Action>, Vec<Action>) {
     let mut actions = Vec::new();
     a.connected(LinkId(1), B, group.view(A), &mut actions);
     let (hello, _) = split(&mut actions);

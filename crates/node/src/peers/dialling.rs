@@ -103,7 +103,7 @@ pub(crate) struct Dialling {
     /// at which their links are closed.
     leaving: BTreeMap<NodeId, Time>,
     /// Addresses of peers whose IDs are not known, separated by commas.
-    pub(crate) unassigned: String,
+    pub(super) unassigned: String,
 }
 
 impl Dialling {

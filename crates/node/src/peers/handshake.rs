@@ -1,10 +1,10 @@
 //! The peer handshake: a hello from the member that opens the link, and the reply of the other.
 //!
 //! Each of the two stores the incarnation of the other's data directory durably before it accepts
-//! any other frame. Later, it refuses a member with another incarnation, unless the group has
+//! any other frame. Later, it refuses a member with another incarnation, unless the cluster has
 //! re-admitted the member with it.
 
-use super::{LinkChange, Links, Stage};
+use super::{LinkChange, LinkStage, Peers};
 use crate::peers::dialling::MembershipView;
 use crate::port::{Action, FrameFault, LinkId, LogJob, Report, StopReason};
 use driftless_codec::frame::{DiskId, DiskOrigin, Hello, HelloRefusal, HelloReply};
@@ -13,7 +13,7 @@ use driftless_log::{Identity, KnownPeer};
 use driftless_raft::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
 
-impl Links {
+impl Peers {
     pub(crate) fn connected(
         &mut self,
         link: LinkId,
@@ -21,7 +21,7 @@ impl Links {
         view: MembershipView<'_>,
         actions: &mut Vec<Action>,
     ) {
-        self.stages.insert(link, Stage::ReplyDue { peer });
+        self.stages.insert(link, LinkStage::ReplyDue { peer });
         let hello = PeerFrame::Hello(Hello {
             cluster_id: self.identity.cluster_id,
             node_id: self.identity.node_id,
@@ -57,14 +57,14 @@ impl Links {
         actions: &mut Vec<Action>,
     ) -> LinkChange {
         match (self.stages.get(&link), frame) {
-            (Some(Stage::HelloDue), PeerFrame::Hello(hello)) => {
+            (Some(LinkStage::HelloDue), PeerFrame::Hello(hello)) => {
                 self.on_hello(link, hello, view, actions)
             }
-            (Some(Stage::HelloDue), PeerFrame::Lookup { address }) => {
+            (Some(LinkStage::HelloDue), PeerFrame::Lookup { address }) => {
                 self.on_lookup(link, address, view, actions);
                 LinkChange::None
             }
-            (Some(Stage::ReplyDue { peer }), PeerFrame::HelloReply(reply)) => {
+            (Some(LinkStage::ReplyDue { peer }), PeerFrame::HelloReply(reply)) => {
                 let peer = *peer;
                 self.on_reply(link, peer, reply, view, actions)
             }
@@ -80,8 +80,8 @@ impl Links {
         actions: &mut Vec<Action>,
     ) -> LinkChange {
         let caller = hello.node_id;
-        let is_other_founding = self.cluster.is_other_founding(caller, hello.disk.incarnation);
-        let refusal = if hello.cluster_id != self.identity.cluster_id || is_other_founding {
+        let is_other_bootstrap = self.cluster.is_other_bootstrap(caller, hello.disk.incarnation);
+        let refusal = if hello.cluster_id != self.identity.cluster_id || is_other_bootstrap {
             Some(HelloRefusal::Cluster)
         } else if hello.to != view.me {
             Some(HelloRefusal::NotMe)
@@ -92,15 +92,14 @@ impl Links {
         } else {
             // Callers that are not members may belong to a membership that this member does not
             // have yet (§6: a server accepts entries from a leader that it does not know).
-            let refusal = self.peer_identities.check_disk(caller, hello.disk, view);
+            let refusal = self.identities.check_disk(caller, hello.disk, view);
             // (This check is only possible for callers. The peer's state in a reply may be older
             // than what the peer has acknowledged since.)
-            let is_older =
-                refusal.is_none() && self.peer_identities.lacks_acknowledged_state(hello);
+            let is_older = refusal.is_none() && self.identities.lacks_acknowledged_state(hello);
             if is_older { Some(HelloRefusal::OlderDisk) } else { refusal }
         };
         if refusal.is_none() && hello.version < view.applied_members.agreed().protocol {
-            self.refuse_older(link, (caller, hello.version), view, actions);
+            self.refuse_older(link, caller, hello.version, view, actions);
             return LinkChange::None;
         }
         if let Some(refusal) = refusal {
@@ -108,7 +107,7 @@ impl Links {
             self.reply(link, Some(refusal), hello.version, view, actions);
             actions.push(Action::Close { link });
             self.stages.remove(&link);
-            let has_lost_disk = self.peer_identities.has_lost_its_disk(caller);
+            let has_lost_disk = self.identities.has_lost_its_disk(caller);
             return if has_lost_disk { LinkChange::PeerLostDisk(caller) } else { LinkChange::None };
         }
         self.dialling.set_reported_address(caller, &hello.address);
@@ -129,19 +128,19 @@ impl Links {
             actions.push(Action::Report(Report::MajorityInOtherCluster));
         }
         if reply.cluster_id == self.identity.cluster_id
-            && !self.cluster.accepts_founding(peer, reply)
+            && !self.cluster.accepts_bootstrap(peer, reply)
         {
-            return self.disconnect_other_founding(link, peer, reply, view, actions);
+            return self.disconnect_other_bootstrap(link, peer, reply, view, actions);
         }
         if reply.is_too_old {
             return self.refused_as_older(link, reply, actions);
         }
         if let Some(refusal) = reply.refusal {
-            return self.refused(link, (peer, reply.cluster_id), refusal, view, actions);
+            return self.refused(link, peer, reply.cluster_id, refusal, view, actions);
         }
         let same_cluster = reply.cluster_id == self.identity.cluster_id;
         let right = reply.node_id == peer && same_cluster;
-        let fault = right.then(|| self.peer_identities.check_disk(peer, reply.disk, view));
+        let fault = right.then(|| self.identities.check_disk(peer, reply.disk, view));
         if fault != Some(None) {
             actions.push(Action::Report(match fault {
                 Some(Some(HelloRefusal::OlderDisk)) => Report::PeerHasAnOlderDisk { peer },
@@ -161,7 +160,7 @@ impl Links {
             return LinkChange::None;
         }
         if reply.version < view.applied_members.agreed().protocol {
-            self.refuse_older(link, (peer, reply.version), view, actions);
+            self.refuse_older(link, peer, reply.version, view, actions);
             return LinkChange::None;
         }
         let machine = reply.machine_version.unwrap_or_default();
@@ -173,7 +172,8 @@ impl Links {
     pub(super) fn refused(
         &mut self,
         link: LinkId,
-        (peer, cluster_id): (NodeId, u64),
+        peer: NodeId,
+        cluster_id: u64,
         refusal: HelloRefusal,
         view: MembershipView<'_>,
         actions: &mut Vec<Action>,
@@ -211,7 +211,8 @@ impl Links {
     fn refuse_older(
         &mut self,
         link: LinkId,
-        (peer, supported): (NodeId, Version),
+        peer: NodeId,
+        supported: Version,
         view: MembershipView<'_>,
         actions: &mut Vec<Action>,
     ) {
@@ -260,11 +261,11 @@ impl Links {
         }
         if reply.refusal == Some(HelloRefusal::Cluster) && self.sender(link) == Some(reply.node_id)
         {
-            return self.refused_by_other_founding(link, reply, actions);
+            return self.refused_by_other_bootstrap(link, reply, actions);
         }
         match (self.sender(link), reply.refusal.filter(is_about_disk)) {
             (Some(peer), Some(refusal)) if peer == reply.node_id && is_accepted(peer) => {
-                self.refused(link, (peer, reply.cluster_id), refusal, view, actions)
+                self.refused(link, peer, reply.cluster_id, refusal, view, actions)
             }
             _ => self.close(link, FrameFault::OutOfTurn, actions),
         }
@@ -312,11 +313,11 @@ impl Links {
         view: MembershipView<'_>,
         actions: &mut Vec<Action>,
     ) -> LinkChange {
-        if let Some(known) = self.peer_identities.register(peer, disk) {
+        if let Some(known) = self.identities.register(peer, disk) {
             actions.push(Action::Log(LogJob::RememberPeer { peer, known }));
         }
-        if self.peer_identities.is_unpersisted(peer) {
-            self.stages.insert(link, Stage::Persisting { peer, inbound });
+        if self.identities.is_unpersisted(peer) {
+            self.stages.insert(link, LinkStage::Persisting { peer, inbound });
             return LinkChange::None;
         }
         self.open(link, peer, inbound, view, actions)
@@ -330,14 +331,14 @@ impl Links {
         view: MembershipView<'_>,
         actions: &mut Vec<Action>,
     ) -> Vec<LinkChange> {
-        if !self.peer_identities.persisted(peer, known) {
+        if !self.identities.persisted(peer, known) {
             return Vec::new();
         }
         let waiting: Vec<(LinkId, bool)> = self
             .stages
             .iter()
             .filter_map(|(link, stage)| match stage {
-                Stage::Persisting { peer: p, inbound } if *p == peer => Some((*link, *inbound)),
+                LinkStage::Persisting { peer: p, inbound } if *p == peer => Some((*link, *inbound)),
                 _ => None,
             })
             .collect();
@@ -353,7 +354,8 @@ impl Links {
         view: MembershipView<'_>,
         actions: &mut Vec<Action>,
     ) -> LinkChange {
-        let stage = if inbound { Stage::Inbound { peer } } else { Stage::Outbound { peer } };
+        let stage =
+            if inbound { LinkStage::Inbound { peer } } else { LinkStage::Outbound { peer } };
         self.stages.insert(link, stage);
         self.refused_by.remove(&peer);
         let current = if inbound { &mut self.inbound } else { &mut self.outbound };

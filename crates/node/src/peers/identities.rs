@@ -45,7 +45,7 @@ impl PeerIdentities {
             self.lost.insert(id, disk.incarnation);
             return Some(HelloRefusal::Incarnation);
         }
-        // The group has re-admitted the peer with this disk, perhaps by an entry that is still
+        // The cluster has re-admitted the peer with this disk, perhaps by an entry that is still
         // missing here. If this member knows of another re-admitted disk, the later of the two
         // counts. The side that knows more of the committed log knows which one that is.
         let is_ahead = match disk.origin {
@@ -94,7 +94,8 @@ impl PeerIdentities {
     pub(crate) fn record_acknowledged(
         &mut self,
         id: NodeId,
-        (term, stored): (Term, Index),
+        term: Term,
+        stored: Index,
         commit_index: Index,
     ) {
         let Some(known) = self.known.get_mut(&id) else { return };

@@ -1,4 +1,4 @@
-//! Tests of `peer_identities.rs`, through the handshake: which data directories of a peer are
+//! Tests of `identities.rs`, through the handshake: which data directories of a peer are
 //! accepted.
 
 use super::tests::{A, B, Group, HISTORY, call, hello, is_accepted, known_peer, links, split};
@@ -80,7 +80,7 @@ fn a_member_with_a_new_data_directory_stops_if_a_caller_refuses_it() {
 }
 
 /// A connects to B. Returns the actions of A, and the frames that it writes after B's reply.
-fn call_and_refuse(a: &mut Links, b: &mut Links) -> (Vec<Action>, Vec<PeerFrame>, LinkChange) {
+fn call_and_refuse(a: &mut Peers, b: &mut Peers) -> (Vec<Action>, Vec<PeerFrame>, LinkChange) {
     let (group, mut actions) = (Group::new(), Vec::new());
     a.connected(LinkId(1), B, group.view(A), &mut actions);
     let (hello, _) = split(&mut actions);
@@ -151,16 +151,16 @@ fn an_older_copy_of_a_data_directory_is_refused() {
     assert!(call(6, 2).0);
 }
 
-/// A member with a new disk is accepted only after the group has re-admitted it as a learner.
+/// A member with a new disk is accepted only after the cluster has re-admitted it as a learner.
 #[test]
 fn a_replaced_disk_is_accepted_after_its_readmission() {
     let (mut b, mut group) = (links(B, 22, &[(A, 11)]), Group::new());
-    let call_with = |b: &mut Links, group: &Group, incarnation, origin| {
+    let call_with = |b: &mut Peers, group: &Group, incarnation, origin| {
         let mut hello = hello(incarnation);
         hello.disk.origin = origin;
         is_accepted(b, group, hello)
     };
-    let call = |b: &mut Links, group: &Group, origin| call_with(b, group, 12, origin);
+    let call = |b: &mut Peers, group: &Group, origin| call_with(b, group, 12, origin);
     let readmitted = |index| DiskOrigin::Readmitted { as_of: Position::new(1, index) };
     let readmit = |group: &mut Group, incarnation, index| {
         let readmit = driftless_raft::Change::Readmit { id: A, incarnation };
@@ -168,10 +168,10 @@ fn a_replaced_disk_is_accepted_after_its_readmission() {
         group.in_force_at = Position::new(1, index);
     };
     assert!(!call(&mut b, &group, DiskOrigin::Replacement));
-    assert_eq!(b.peer_identities.lost(&group.in_force), [(A, 12)], "the leader can re-admit it");
+    assert_eq!(b.identities.lost(&group.in_force), [(A, 12)], "the leader can re-admit it");
     assert!(!call(&mut b, &group, DiskOrigin::First), "it does not report a replacement");
     readmit(&mut group, 12, 5);
-    assert!(b.peer_identities.lost(&group.in_force).is_empty());
+    assert!(b.identities.lost(&group.in_force).is_empty());
     assert!(call(&mut b, &group, DiskOrigin::Replacement));
 
     // A member without that entry may have to receive it from A itself.
@@ -212,15 +212,14 @@ fn a_readmitted_member_stops_only_if_no_quorum_can_accept_it() {
         // C accepts the member after it has learned of the re-admission.
         (&[C, B], false),
     ] {
-        let mut a =
-            Links::new(identity.clone(), (0, Setup::default()), GroupId(1), BTreeMap::new());
+        let mut a = Peers::new(identity.clone(), 0, Setup::default(), GroupId(1), BTreeMap::new());
         let mut actions = Vec::new();
         for (at, &peer) in refusals.iter().enumerate() {
             if at > 0 && refusals[0] == C {
                 a.open(LinkId(9), C, false, group.view(A), &mut actions);
             }
             let refusal = HelloRefusal::Incarnation;
-            a.refused(LinkId(at as u64), (peer, 9), refusal, group.view(A), &mut actions);
+            a.refused(LinkId(at as u64), peer, 9, refusal, group.view(A), &mut actions);
         }
         let stop = |it: &Action| matches!(it, Action::Stop(StopReason::UnknownIncarnation { .. }));
         assert_eq!(actions.iter().any(stop), stops, "{refusals:?}: {actions:?}");
@@ -235,11 +234,16 @@ fn a_copy_that_lacks_acknowledged_state_is_refused() {
         let (mut b, group) = (links(B, 22, &[(A, 11)]), Group::new());
         for &((term, stored), commit_index) in acknowledged {
             let acknowledged = (Term(term), Index(stored));
-            b.peer_identities.record_acknowledged(A, acknowledged, Index(commit_index));
+            b.identities.record_acknowledged(
+                A,
+                acknowledged.0,
+                acknowledged.1,
+                Index(commit_index),
+            );
         }
         // The acknowledged state survives a restart of B.
-        let known = b.peer_identities.disconnected(A).expect("B knows A");
-        b.peer_identities = PeerIdentities::new([(A, known)].into());
+        let known = b.identities.disconnected(A).expect("B knows A");
+        b.identities = PeerIdentities::new([(A, known)].into());
         let mut hello = hello(11);
         (hello.disk.boots, hello.term, hello.last) = (2, Term(term), Index(last));
         let mut actions = Vec::new();
@@ -265,7 +269,7 @@ fn a_copy_that_lacks_acknowledged_state_is_refused() {
 #[test]
 fn acknowledged_state_is_kept_when_a_peer_reconnects() {
     let (mut b, group) = (links(B, 22, &[(A, 11)]), Group::new());
-    b.peer_identities.record_acknowledged(A, (Term(3), Index(8)), Index(8));
+    b.identities.record_acknowledged(A, Term(3), Index(8), Index(8));
     let mut call = |boots, last| {
         let mut hello = hello(11);
         (hello.disk.boots, hello.last) = (boots, Index(last));
@@ -284,7 +288,7 @@ fn a_known_peer_can_reconnect_before_its_state_is_persisted() {
         b.accepted(link);
         b.on_handshake(link, &PeerFrame::Hello(hello(11)), group.view(B), &mut actions);
         assert_eq!(b.sender(link), Some(A));
-        b.peer_identities.record_acknowledged(A, (Term(3), Index(link.0)), Index(0));
+        b.identities.record_acknowledged(A, Term(3), Index(link.0), Index(0));
         actions.clear();
         b.closed(link, &mut actions);
         assert!(matches!(actions[..], [Action::Log(LogJob::RememberPeer { peer: A, .. })]));

@@ -1,13 +1,14 @@
-//! The links (connections) to other members, and the state of their handshakes.
+//! The other members: the links (connections) to them, their handshakes and their identities.
 //!
 //! Each member connects to every other member, and sends only on the links that it has opened
 //! itself. The other end only reads from such a link, except that it replies to the hello.
 
+mod cluster;
 pub(crate) mod dialling;
 mod handshake;
-pub(crate) mod identities;
+mod identities;
 
-use crate::node::bootstrap::ClusterView;
+use crate::peers::cluster::ClusterView;
 use crate::peers::dialling::{Dialling, MembershipView};
 use crate::peers::identities::PeerIdentities;
 use crate::port::{Action, Frame, FrameFault, LinkId, LogJob, Report};
@@ -19,7 +20,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The state of a link's handshake.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Stage {
+enum LinkStage {
     /// The peer has opened the link, and must send its hello.
     HelloDue,
     /// This member has opened the link, and waits for the reply to its hello.
@@ -33,7 +34,7 @@ enum Stage {
 }
 
 #[derive(Debug)]
-pub(crate) struct Links {
+pub(crate) struct Peers {
     identity: Identity,
     /// Distinguishes this process from others that use the same data directory.
     nonce: u64,
@@ -42,24 +43,24 @@ pub(crate) struct Links {
     /// The settings of peers, from their hellos.
     setups: BTreeMap<NodeId, Setup>,
     /// The newest version that this member's state machine supports. Replies to a hello contain it.
-    pub(crate) machine_version: u32,
+    machine_version: u32,
     /// The newest versions that peers support, from their replies.
     versions: BTreeMap<NodeId, Versions>,
     /// The newest version that callers support, from their hellos.
     callers: BTreeMap<NodeId, Version>,
     group: GroupId,
     /// The peers that frames can be sent to, and since when.
-    pub(crate) reached: BTreeMap<NodeId, Time>,
+    reached: BTreeMap<NodeId, Time>,
     /// Whether members or addresses may have changed, so that links must be updated.
-    pub(crate) due: bool,
-    pub(crate) cluster: ClusterView,
-    pub(crate) peer_identities: PeerIdentities,
-    pub(crate) dialling: Dialling,
+    due: bool,
+    cluster: ClusterView,
+    pub(crate) identities: PeerIdentities,
+    dialling: Dialling,
     /// The address of this member that its hellos contain.
     own_address: String,
     /// Links on which an earlier address was sent.
     outdated: BTreeSet<LinkId>,
-    stages: BTreeMap<LinkId, Stage>,
+    stages: BTreeMap<LinkId, LinkStage>,
     outbound: BTreeMap<NodeId, LinkId>,
     inbound: BTreeMap<NodeId, LinkId>,
     /// Peers that have refused this member's data directory and have not accepted it since.
@@ -81,10 +82,11 @@ pub(crate) enum LinkChange {
     PeerLostDisk(NodeId),
 }
 
-impl Links {
+impl Peers {
     pub(crate) fn new(
         identity: Identity,
-        (nonce, setup): (u64, Setup),
+        nonce: u64,
+        setup: Setup,
         group: GroupId,
         known: BTreeMap<NodeId, KnownPeer>,
     ) -> Self {
@@ -100,7 +102,7 @@ impl Links {
             group,
             reached: BTreeMap::new(),
             due: true,
-            peer_identities: PeerIdentities::new(known),
+            identities: PeerIdentities::new(known),
             dialling: Dialling::default(),
             own_address: String::new(),
             outdated: BTreeSet::new(),
@@ -111,8 +113,40 @@ impl Links {
         }
     }
 
+    pub(crate) fn set_machine_version(&mut self, version: u32) {
+        self.machine_version = version;
+    }
+
+    /// Sets addresses of peers whose IDs are not known.
+    pub(crate) fn set_unassigned_addresses(&mut self, addresses: &[String]) {
+        self.dialling.unassigned = addresses.join(",");
+    }
+
+    /// Members or addresses may have changed, so that the links must be updated.
+    pub(crate) fn mark_due(&mut self) {
+        self.due = true;
+    }
+
+    pub(crate) fn take_due(&mut self) -> bool {
+        std::mem::take(&mut self.due)
+    }
+
+    /// The peers that frames can be sent to, and since when.
+    pub(crate) fn reached(&self) -> &BTreeMap<NodeId, Time> {
+        &self.reached
+    }
+
+    pub(crate) fn mark_reached(&mut self, now: Time, peer: NodeId) {
+        self.reached.insert(peer, now);
+    }
+
+    /// A link with `peer` has closed. Returns whether that has changed [`Peers::reached`].
+    pub(crate) fn mark_lost(&mut self, peer: NodeId) -> bool {
+        !self.reaches(peer) && self.reached.remove(&peer).is_some()
+    }
+
     pub(crate) fn accepted(&mut self, link: LinkId) {
-        self.stages.insert(link, Stage::HelloDue);
+        self.stages.insert(link, LinkStage::HelloDue);
     }
 
     /// Opens and closes links according to the members and their addresses. Returns the changes
@@ -125,8 +159,10 @@ impl Links {
         actions: &mut Vec<Action>,
     ) -> Vec<LinkChange> {
         // Include peers whose identity is not persisted yet.
-        let caller = |stage: &Stage| match stage {
-            Stage::Inbound { peer } | Stage::Persisting { peer, inbound: true } => Some(*peer),
+        let caller = |stage: &LinkStage| match stage {
+            LinkStage::Inbound { peer } | LinkStage::Persisting { peer, inbound: true } => {
+                Some(*peer)
+            }
             _ => None,
         };
         let callers = self.stages.values().filter_map(caller).collect();
@@ -148,17 +184,17 @@ impl Links {
     fn outdated_links(&mut self, own_address: String) -> Vec<LinkId> {
         if own_address != self.own_address {
             self.own_address = own_address;
-            let dialled = |stage: &Stage| match stage {
-                Stage::ReplyDue { .. } | Stage::Outbound { .. } => true,
-                Stage::Persisting { inbound, .. } => !inbound,
-                Stage::HelloDue | Stage::Inbound { .. } => false,
+            let dialled = |stage: &LinkStage| match stage {
+                LinkStage::ReplyDue { .. } | LinkStage::Outbound { .. } => true,
+                LinkStage::Persisting { inbound, .. } => !inbound,
+                LinkStage::HelloDue | LinkStage::Inbound { .. } => false,
             };
             let links = self.stages.iter().filter(|(_, stage)| dialled(stage));
             self.outdated.extend(links.map(|(link, _)| *link));
         }
         self.outdated.retain(|link| self.stages.contains_key(link));
         let cannot_reply = |link: &&LinkId| match self.stages.get(link) {
-            Some(Stage::Outbound { peer }) => !self.inbound.contains_key(peer),
+            Some(LinkStage::Outbound { peer }) => !self.inbound.contains_key(peer),
             _ => false,
         };
         self.outdated.iter().filter(cannot_reply).copied().collect()
@@ -182,7 +218,7 @@ impl Links {
     /// The peer that sends frames on this link, once the handshake is complete.
     pub(crate) fn sender(&self, link: LinkId) -> Option<NodeId> {
         match self.stages.get(&link) {
-            Some(Stage::Inbound { peer }) => Some(*peer),
+            Some(LinkStage::Inbound { peer }) => Some(*peer),
             _ => None,
         }
     }
@@ -248,26 +284,26 @@ impl Links {
 
     fn peer(&self, link: LinkId) -> Option<NodeId> {
         match self.stages.get(&link)? {
-            Stage::HelloDue => None,
-            Stage::ReplyDue { peer }
-            | Stage::Persisting { peer, .. }
-            | Stage::Inbound { peer }
-            | Stage::Outbound { peer } => Some(*peer),
+            LinkStage::HelloDue => None,
+            LinkStage::ReplyDue { peer }
+            | LinkStage::Persisting { peer, .. }
+            | LinkStage::Inbound { peer }
+            | LinkStage::Outbound { peer } => Some(*peer),
         }
     }
 
     /// Handles the end of a link.
     pub(crate) fn closed(&mut self, link: LinkId, actions: &mut Vec<Action>) -> LinkChange {
         match self.stages.remove(&link) {
-            Some(Stage::Inbound { peer }) => {
+            Some(LinkStage::Inbound { peer }) => {
                 self.inbound.remove(&peer);
-                if let Some(known) = self.peer_identities.disconnected(peer) {
+                if let Some(known) = self.identities.disconnected(peer) {
                     actions.push(Action::Log(LogJob::RememberPeer { peer, known }));
                 }
                 LinkChange::Lost(peer)
             }
             // Only outbound links are reported when they open.
-            Some(Stage::Outbound { peer }) => {
+            Some(LinkStage::Outbound { peer }) => {
                 self.outbound.remove(&peer);
                 actions.push(Action::Report(Report::PeerLost { peer }));
                 LinkChange::Lost(peer)

@@ -12,12 +12,12 @@ pub(super) const A: NodeId = NodeId(1);
 pub(super) const B: NodeId = NodeId(2);
 pub(super) const SETUP: Setup = Setup { promise_us: 1_000_000, zone: Zone(3) };
 
-pub(super) fn links(node_id: NodeId, incarnation: u64, known_peers: &[(NodeId, u64)]) -> Links {
+pub(super) fn links(node_id: NodeId, incarnation: u64, known_peers: &[(NodeId, u64)]) -> Peers {
     let identity = Identity::new(9, node_id, incarnation);
     let known = |&(id, incarnation): &(NodeId, u64)| {
         (id, KnownPeer { incarnation, boots: 1, ..known_peer() })
     };
-    Links::new(identity, (0, SETUP), GroupId(1), known_peers.iter().map(known).collect())
+    Peers::new(identity, 0, SETUP, GroupId(1), known_peers.iter().map(known).collect())
 }
 
 /// A peer that has acknowledged nothing.
@@ -25,7 +25,7 @@ pub(super) fn known_peer() -> KnownPeer {
     KnownPeer::default()
 }
 
-/// The members of the group of A and B, as one of them knows them.
+/// The members of the cluster of A and B, as one of them knows them.
 pub(super) struct Group {
     pub(super) in_force: Membership,
     pub(super) in_force_at: Position,
@@ -74,7 +74,7 @@ pub(super) fn hello(incarnation: u64) -> Hello {
 }
 
 /// Whether B accepts this hello of A. The link is closed again.
-pub(super) fn is_accepted(b: &mut Links, group: &Group, hello: Hello) -> bool {
+pub(super) fn is_accepted(b: &mut Peers, group: &Group, hello: Hello) -> bool {
     let mut actions = Vec::new();
     b.accepted(LinkId(5));
     b.on_handshake(LinkId(5), &PeerFrame::Hello(hello), group.view(B), &mut actions);
@@ -105,7 +105,7 @@ pub(super) fn split(actions: &mut Vec<Action>) -> (Vec<PeerFrame>, Vec<Action>) 
 }
 
 /// A connects to B. The link has the number 1 at A, and the number 5 at B.
-pub(super) fn call(a: &mut Links, b: &mut Links) -> (Vec<Action>, Vec<Action>, LinkChange) {
+pub(super) fn call(a: &mut Peers, b: &mut Peers) -> (Vec<Action>, Vec<Action>, LinkChange) {
     let group = Group::new();
     let mut actions = Vec::new();
     a.connected(LinkId(1), B, group.view(A), &mut actions);
@@ -180,7 +180,7 @@ fn an_unexpected_frame_closes_the_link() {
 fn a_peer_with_an_outdated_address_is_connected_to_again() {
     let (mut a, mut group) = (links(A, 11, &[(B, 22)]), Group::new());
     group.named = [(A, "a:1".into()), (B, "b:1".into())].into();
-    let call = |a: &mut Links, group: &Group, link| {
+    let call = |a: &mut Peers, group: &Group, link| {
         let mut actions = Vec::new();
         a.connected(link, B, group.view(A), &mut actions);
         let disk = DiskId {
@@ -207,7 +207,7 @@ fn a_peer_with_an_outdated_address_is_connected_to_again() {
         let [PeerFrame::Hello(hello)] = &frames[..] else { panic!("{frames:?}") };
         hello.address.clone()
     };
-    let update = |a: &mut Links, group: &Group| {
+    let update = |a: &mut Peers, group: &Group| {
         let mut actions = Vec::new();
         let lost = a.update(Time(0), 0, group.view(A), &mut actions);
         let closed = actions.iter().any(|it| matches!(it, Action::Close { link: LinkId(1) }));
@@ -256,7 +256,7 @@ fn a_former_leader_connects_to_its_callers() {
         b.peer_persisted(peer, known, group.view(B), &mut actions);
     }
     assert_eq!(b.sender(LinkId(5)), Some(A));
-    let dials = |b: &mut Links, leads| {
+    let dials = |b: &mut Peers, leads| {
         let mut actions = Vec::new();
         b.update(Time(0), 0, MembershipView { leads, ..group.view(B) }, &mut actions);
         actions.iter().any(|it| matches!(it, Action::Dial { peer: A, address } if address == "a:1"))

@@ -3,7 +3,6 @@
 use super::members::MemberChange;
 use bytes::Bytes;
 use driftless_raft::{ChangeRefusal, NodeId, Position, Time, TransferRefusal};
-use std::fmt;
 
 /// Identifies a request until it is answered. The environment chooses it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -107,12 +106,14 @@ pub enum Answer {
 }
 
 /// Why a request failed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum RequestError {
     /// Too many requests are in progress. Nothing was done. Retry in a moment.
+    #[error("too many requests are in flight; try again in a moment")]
     Busy,
     /// The command is larger than this cluster accepts. Nothing was done.
+    #[error("the command has {bytes} bytes, the limit is {bytes_max}")]
     TooLarge {
         /// Its size in bytes.
         bytes: usize,
@@ -121,48 +122,72 @@ pub enum RequestError {
     },
     /// The disk of the leader is full, or so many disks are full that no quorum could store the
     /// command. Nothing was done. Reads still work.
+    #[error("the leader's disk is full, or too many others are: free space; reads still work")]
     DiskFull,
     /// The deadline passed before a leader was asked. Nothing was done.
+    #[error("no leader was found before the deadline")]
     NoLeader,
     /// The deadline passed after the command was sent. The command may still be applied, or
     /// never. For a read, this only means that it was not confirmed in time.
+    #[error("no answer before the deadline; the outcome is unknown")]
     TimedOut,
     /// The command was applied, but its reply is no longer stored.
+    #[error("the command was applied; its reply is no longer stored")]
     ReplyLost,
     /// This member fell so far behind that the outcome of the command is no longer stored. The
     /// command was applied, or never will be.
+    #[error("this member was too far behind; the outcome of the command is unknown")]
     SessionLost,
     /// The node is stopping. A command that was sent may still be applied.
+    #[error("the node is stopping")]
     Stopped,
     /// The change of members was refused. The membership is unchanged, but new addresses in the
     /// same request may have been applied.
+    #[error("{0}")]
     Change(ChangeRefusal),
     /// A member with this ID was removed. IDs are never reused, because late messages of the
     /// removed member could be taken for messages of the new one.
+    #[error("member {0} was removed from the cluster: add it under a new name")]
     IdRemoved(NodeId),
     /// This member is a witness, which stores no data and accepts no commands. Use another
     /// member.
+    #[error("this member is a witness and stores no data: use another member")]
     Witness,
     /// The addresses of this member are longer than allowed.
+    #[error("the addresses of member {0} are too long")]
     AddressTooLong(NodeId),
     /// Only the leader accepts this request. Nothing was done.
+    #[error("this member is not the leader{}", leader.map_or(", and knows no leader".into(), |id| format!(": use member {id}")))]
     NotLeader {
         /// The leader, if it is known.
         leader: Option<NodeId>,
     },
     /// Leadership was not transferred.
+    #[error("{0}")]
     Transfer(TransferRefusal),
     /// The application on the leader answers no requests: it has registered no handler, or it
     /// uses an older version of Driftless. The one on an earlier leader may have got the request.
+    #[error(
+        "the application on the leader, member {leader}, answers no requests: register a \
+         handler there, or upgrade it"
+    )]
     NoHandler {
         /// The leader.
         leader: NodeId,
     },
     /// The application on the leader did not answer the request: its handler panicked, or its
     /// reply was larger than a command may be.
+    #[error(
+        "the application on the leader did not answer: its handler panicked, or its reply \
+         was too large"
+    )]
     HandlerFailed,
     /// The state of this member differs from that of the majority, and it has not recovered yet.
     /// Nothing was done. Use another member.
+    #[error(
+        "the state of this member differs from that of the majority: use another member \
+         until it has recovered"
+    )]
     Corrupt,
 }
 
@@ -181,58 +206,3 @@ impl RequestError {
         )
     }
 }
-
-impl fmt::Display for RequestError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Busy => f.write_str("too many requests are in flight; try again in a moment"),
-            Self::TooLarge { bytes, bytes_max } => {
-                write!(f, "the command has {bytes} bytes, the limit is {bytes_max}")
-            }
-            Self::DiskFull => f.write_str(
-                "the leader's disk is full, or too many others are: free space; reads still work",
-            ),
-            Self::NoLeader => f.write_str("no leader was found before the deadline"),
-            Self::TimedOut => f.write_str("no answer before the deadline; the outcome is unknown"),
-            Self::ReplyLost => {
-                f.write_str("the command was applied; its reply is no longer stored")
-            }
-            Self::SessionLost => {
-                f.write_str("this member was too far behind; the outcome of the command is unknown")
-            }
-            Self::Stopped => f.write_str("the node is stopping"),
-            Self::Change(refusal) => refusal.fmt(f),
-            Self::IdRemoved(id) => {
-                write!(f, "member {id} was removed from the cluster: add it under a new name")
-            }
-            Self::Witness => {
-                f.write_str("this member is a witness and stores no data: use another member")
-            }
-            Self::AddressTooLong(id) => {
-                write!(f, "the addresses of member {id} are too long")
-            }
-            Self::NotLeader { leader: Some(leader) } => {
-                write!(f, "this member is not the leader: use member {leader}")
-            }
-            Self::NotLeader { leader: None } => {
-                f.write_str("this member is not the leader, and knows no leader")
-            }
-            Self::Transfer(refusal) => refusal.fmt(f),
-            Self::NoHandler { leader } => write!(
-                f,
-                "the application on the leader, member {leader}, answers no requests: register a \
-                 handler there, or upgrade it"
-            ),
-            Self::Corrupt => f.write_str(
-                "the state of this member differs from that of the majority: use another member \
-                 until it has recovered",
-            ),
-            Self::HandlerFailed => f.write_str(
-                "the application on the leader did not answer: its handler panicked, or its reply \
-                 was too large",
-            ),
-        }
-    }
-}
-
-impl std::error::Error for RequestError {}

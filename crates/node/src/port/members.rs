@@ -1,4 +1,4 @@
-//! The members of a group, and changes of them.
+//! The members of a cluster, and changes of them.
 
 use driftless_raft::{Change, Membership, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -6,11 +6,11 @@ use std::collections::{BTreeMap, BTreeSet};
 /// How a member without data starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StartMode {
-    /// As a founding member of a new group.
+    /// As an initial member of a new cluster.
     Bootstrap,
-    /// As a new member, which is added to a running group.
+    /// As a new member, which is added to a running cluster.
     Join,
-    /// As a member that lost its disk. It does not vote before the group has re-admitted it.
+    /// As a member that lost its disk. It does not vote before the cluster has re-admitted it.
     ReplaceDisk,
 }
 
@@ -54,12 +54,12 @@ pub struct Member {
     pub address: Option<String>,
 }
 
-/// The members of a group, as of the last entry that a node has applied.
+/// The members of a cluster, as of the last entry that a node has applied.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Members {
     /// The members, by ID.
     pub members: BTreeMap<NodeId, Member>,
-    /// Whether the membership is joint. The group leaves it by itself.
+    /// Whether the membership is joint. The cluster leaves it by itself.
     pub joint: bool,
     /// The removed members. Their IDs are never reused.
     pub removed: BTreeSet<NodeId>,

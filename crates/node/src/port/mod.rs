@@ -17,7 +17,7 @@ pub use leader_request::{LeaderReply, LeaderRequestRefusal, ReplyTo};
 pub use members::{Member, MemberChange, MemberKind, Members, StartMode};
 pub use report::{FrameFault, Report, Status, StopReason, VersionStatus};
 pub(crate) use settings::MESSAGE_PAYLOAD_MAX;
-pub use settings::{SettingError, check_log_options};
+pub use settings::{SettingError, StartError, check_log_options};
 
 use bytes::Bytes;
 use driftless_raft::NodeId;

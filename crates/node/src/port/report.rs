@@ -151,8 +151,8 @@ pub enum Report {
         /// The cluster of the member that answered.
         cluster_id: u64,
     },
-    /// `peer` belongs to a cluster with the same name that was founded separately. The members of
-    /// the two clusters refuse each other.
+    /// `peer` belongs to a cluster with the same name that was bootstrapped separately. The members
+    /// of the two clusters refuse each other.
     FoundedSeparately {
         /// The peer.
         peer: NodeId,
@@ -226,7 +226,7 @@ pub enum Report {
     /// An entry is damaged on this disk. A snapshot that covers it replaces it.
     EntryDamaged(Position),
     /// Entries are damaged on this disk, and are requested from the other members. A member that
-    /// finds the damage at its start takes no part in the group until all of it is repaired.
+    /// finds the damage at its start takes no part in the cluster until all of it is repaired.
     Mending {
         /// The first damaged entry.
         first: Position,
@@ -287,7 +287,7 @@ pub enum FrameFault {
     Malformed(FrameError),
     /// It is not allowed at this point of the connection.
     OutOfTurn,
-    /// It is for a group that this node does not host.
+    /// It is for a cluster that this node does not host.
     WrongGroup(GroupId),
 }
 
@@ -483,7 +483,7 @@ fn list<'a>(
     Ok(())
 }
 
-/// The status of a node, and of its group as far as the node knows.
+/// The status of a node, and of its cluster as far as the node knows.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Status {
     /// This member.
@@ -512,7 +512,7 @@ pub struct Status {
     pub is_witness: bool,
 }
 
-/// The versions of the group and of one member.
+/// The versions of the cluster and of one member.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct VersionStatus {

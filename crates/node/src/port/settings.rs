@@ -3,16 +3,63 @@
 
 use super::NodeOptions;
 use crate::envelope::ENVELOPE_BYTES;
-use crate::node::StartError;
+
 use driftless_codec::ADDRESS_BYTES_MAX;
 use driftless_codec::frame::FIRST_FRAME_BYTES_MAX;
 use driftless_codec::record::RECORD_BYTES_MAX;
-use driftless_raft::{Config, RestartError};
-use std::fmt;
+use driftless_raft::{Config, NodeId, Position, RestartError};
+
+/// Why a node does not start.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum StartError {
+    /// The data directory belongs to another member than the options.
+    #[error(
+        "the data directory belongs to member {directory}, not {options}: check the \
+         directory"
+    )]
+    AnotherMember {
+        /// The member according to the options.
+        options: NodeId,
+        /// The member according to the data directory.
+        directory: NodeId,
+    },
+    /// The recovered state is inconsistent, or the heartbeat interval does not fit the election
+    /// timeout.
+    #[error("{0}")]
+    Restart(RestartError),
+    /// A durable entry is damaged, and no other member can supply it. A witness also fails with
+    /// this error, because it stores no data that is worth a repair.
+    #[error(
+        "entry {0} is damaged on this disk, and no other member can supply it: \
+         restart a witness with an empty directory; if this member is the only one, \
+         restore its directory from a backup"
+    )]
+    EntryDamaged(Position),
+    /// The sidecar of the state machine is missing or cannot be decoded, or the state machine is
+    /// ahead of the log.
+    #[error("the state machine cannot be used: {0}")]
+    Machine(&'static str),
+    /// An option exceeds the size of a message between members.
+    #[error(
+        "{option} exceeds the size of a message between members: set at most {bytes_max} \
+         bytes"
+    )]
+    TooLarge {
+        /// The option.
+        option: &'static str,
+        /// The largest value.
+        bytes_max: u64,
+    },
+    /// A setting has a value that does not work.
+    #[error("{0}")]
+    Setting(SettingError),
+}
 
 /// A setting with a value that does not work.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
+#[error("the setting {setting} is {value}: {reason}")]
 pub struct SettingError {
     /// The name of the setting: a field of [`NodeOptions`], or with the prefix `raft.` or `log.`
     /// a setting of the Raft algorithm or of the log.
@@ -22,14 +69,6 @@ pub struct SettingError {
     /// What is wrong with the value, and which values work.
     pub reason: &'static str,
 }
-
-impl fmt::Display for SettingError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "the setting {} is {}: {}", self.setting, self.value, self.reason)
-    }
-}
-
-impl std::error::Error for SettingError {}
 
 /// The space for data in a message that members of every release accept.
 pub(crate) const MESSAGE_PAYLOAD_MAX: u64 = (FIRST_FRAME_BYTES_MAX - (64 << 10)) as u64;
@@ -54,7 +93,7 @@ fn check(rules: impl IntoIterator<Item = Rule>) -> Result<(), SettingError> {
 
 impl NodeOptions {
     /// The largest value of `command_bytes_max`. A command of this size and the reserve of the
-    /// log fit into one record. While the group has members of the first release, commands are
+    /// log fit into one record. While the cluster has members of the first release, commands are
     /// limited to slightly less than 16 MiB.
     pub const COMMAND_BYTES_LIMIT: usize = RECORD_BYTES_MAX / 2 - (64 << 10);
 

@@ -57,9 +57,9 @@ impl CommitNotices {
     }
 
     /// Entries were sent with the current commit index. They replace a held notice.
-    pub(crate) fn entries_sent(&mut self, to: NodeId, round: (Term, Round), now: Time) {
+    pub(crate) fn entries_sent(&mut self, to: NodeId, term: Term, round: Round, now: Time) {
         let follower = self.followers.entry(to).or_default();
-        follower.round = Some(round);
+        follower.round = Some((term, round));
         if let Some(at) = follower.noticed_at.take() {
             let is_close = now.since(at) <= FOLLOWED_US;
             follower.streak = if is_close { follower.streak.saturating_add(1) } else { 0 };

@@ -1,5 +1,5 @@
-//! Entries for followers: when they were sent, reads of them from the log, and the frame that
-//! several followers share.
+//! Entries for followers: when they were sent, the commit notices that are held back, and the frame
+//! that several followers share.
 
 pub(crate) mod commit_notices;
 
@@ -22,32 +22,24 @@ pub(crate) struct Permission {
     pub(crate) witness: bool,
 }
 
-/// Why entries are read from the log.
-#[derive(Debug)]
-pub(crate) enum ReadPurpose {
-    /// To send them to a follower.
-    Send(Permission),
-    /// To repair the log of another member, whose copy is damaged.
-    Repair { to: NodeId },
-    /// To apply them.
-    Apply { first: Index },
-}
-
 /// See the module documentation.
 #[derive(Debug)]
 pub(crate) struct Replication {
     group: GroupId,
     /// The term and the first entry of the last message to each follower, and when it was sent.
     last_sent: BTreeMap<NodeId, (Term, Index, Time)>,
-    reads: BTreeMap<u64, ReadPurpose>,
-    last_read: u64,
     encoded: Option<Encoded>,
     pub(crate) notices: CommitNotices,
 }
 
 /// Identifies the content of a frame with entries, which is the same for all followers that keep
 /// up.
-type Contents = (AppendHead, Index, bool);
+#[derive(Debug, PartialEq)]
+struct Contents {
+    head: AppendHead,
+    last: Index,
+    witness: bool,
+}
 
 /// The frame that was encoded last.
 #[derive(Debug)]
@@ -58,21 +50,14 @@ struct Encoded {
 
 impl Replication {
     pub(crate) fn new(group: GroupId) -> Self {
-        Self {
-            group,
-            last_sent: BTreeMap::new(),
-            reads: BTreeMap::new(),
-            last_read: 0,
-            encoded: None,
-            notices: CommitNotices::default(),
-        }
+        Self { group, last_sent: BTreeMap::new(), encoded: None, notices: CommitNotices::default() }
     }
 
     /// Whether the entries from `first` on may be sent to `to` now. If so, they count as sent.
     ///
     /// A follower without space for the entries still answers every round, and every read starts
     /// a round. Without this check, each round would send the same entries again.
-    pub(crate) fn begin(&mut self, to: NodeId, (term, first): (Term, Index), now: Time) -> bool {
+    pub(crate) fn begin(&mut self, to: NodeId, term: Term, first: Index, now: Time) -> bool {
         let is_too_soon = self.last_sent.get(&to).is_some_and(|(of, from, at)| {
             (*of, *from) == (term, first) && now.since(*at) < RESEND_AFTER_US
         });
@@ -87,16 +72,18 @@ impl Replication {
         self.last_sent.remove(&peer);
     }
 
-    /// Returns the message with these entries. `contents` names the last one.
+    /// Returns the message with these entries, which end at `last`.
     pub(crate) fn frame<'a>(
         &mut self,
-        contents: Contents,
+        permission: &Permission,
+        last: Index,
         entries: impl Iterator<Item = &'a Entry> + Clone,
     ) -> Frame {
+        let &Permission { head, witness, .. } = permission;
+        let contents = Contents { head, last, witness };
         if let Some(same) = self.encoded.as_ref().filter(|last| last.contents == contents) {
             return same.frame.clone();
         }
-        let (head, _, witness) = contents;
         let parts = if witness {
             let placeholders: Vec<Entry> = entries.map(Entry::for_witness).collect();
             head.encode(self.group, placeholders.iter())
@@ -111,17 +98,5 @@ impl Replication {
     /// The algorithm's step is done. The log may have changed before the next one.
     pub(crate) fn end_step(&mut self) {
         self.encoded = None;
-    }
-
-    /// Registers a read from the log. Returns its number.
-    pub(crate) fn begin_read(&mut self, purpose: ReadPurpose) -> u64 {
-        self.last_read += 1;
-        self.reads.insert(self.last_read, purpose);
-        self.last_read
-    }
-
-    /// A read is done. Returns its purpose.
-    pub(crate) fn end_read(&mut self, id: u64) -> Option<ReadPurpose> {
-        self.reads.remove(&id)
     }
 }

@@ -4,13 +4,11 @@
 //! changes or a link breaks. The request is then sent again with a new number, so that a late reply
 //! of an earlier leader is ignored.
 
-use crate::node::clients::refuse_all;
-use crate::node::{HOUSEKEEPING_US, Node};
-use crate::port::{Action, Answer, LeaderReply, LeaderRequestRefusal, RequestError, RequestToken};
+use crate::port::{Answer, LeaderReply, LeaderRequestRefusal, RequestError, RequestToken};
 use crate::requests::byte_limit::{ByteLimit, memory_of};
+use crate::retry::HOUSEKEEPING_US;
 use bytes::Bytes;
-use driftless_codec::{PeerFrame, Version};
-use driftless_raft::{Moment, NodeId, Time};
+use driftless_raft::{NodeId, Time};
 use std::collections::{BTreeMap, VecDeque};
 
 /// The maximum size of the requests that are sent and not answered yet. Larger amounts would delay
@@ -18,7 +16,7 @@ use std::collections::{BTreeMap, VecDeque};
 const UNANSWERED_BYTES_MAX: usize = 4 << 20;
 
 #[derive(Debug)]
-struct Pending {
+struct PendingRequest {
     token: RequestToken,
     request: Bytes,
     deadline: Time,
@@ -31,9 +29,9 @@ struct Pending {
 pub(crate) struct LeaderRequests {
     next_number: u64,
     /// The requests that are to be sent, or sent again.
-    waiting: VecDeque<Pending>,
+    waiting: VecDeque<PendingRequest>,
     /// The requests that the leader has, by their numbers.
-    unanswered: BTreeMap<u64, Pending>,
+    unanswered: BTreeMap<u64, PendingRequest>,
     /// The size of all requests.
     size: ByteLimit,
     /// The size of the requests that the leader has.
@@ -56,7 +54,7 @@ impl LeaderRequests {
         }
     }
 
-    fn submit(
+    pub(crate) fn submit(
         &mut self,
         token: RequestToken,
         request: Bytes,
@@ -65,8 +63,12 @@ impl LeaderRequests {
         if !self.size.reserve(memory_of(&request)) {
             return Err(RequestError::Busy);
         }
-        self.waiting.push_back(Pending { token, request, deadline, sent: 0 });
+        self.waiting.push_back(PendingRequest { token, request, deadline, sent: 0 });
         Ok(())
+    }
+
+    pub(crate) fn is_waiting(&self) -> bool {
+        !self.waiting.is_empty()
     }
 
     pub(crate) fn is_idle(&self) -> bool {
@@ -74,7 +76,7 @@ impl LeaderRequests {
     }
 
     /// Takes the requests to send now, with their numbers.
-    fn take(&mut self, now: Time) -> Vec<(u64, Bytes)> {
+    pub(crate) fn take(&mut self, now: Time) -> Vec<(u64, Bytes)> {
         let mut taken = Vec::new();
         if self.paused_until.is_some_and(|until| now < until) {
             return taken;
@@ -104,7 +106,7 @@ impl LeaderRequests {
 
     /// Handles the leader's reply to the request with this number. Returns the answer for the
     /// client, unless the request is sent again.
-    fn replied(
+    pub(crate) fn replied(
         &mut self,
         now: Time,
         leader: NodeId,
@@ -154,11 +156,11 @@ impl LeaderRequests {
     /// Removes the requests for which `error_of` returns an error, and returns these errors.
     fn refuse(
         &mut self,
-        error_of: impl Fn(&Pending) -> Option<RequestError>,
+        error_of: impl Fn(&PendingRequest) -> Option<RequestError>,
     ) -> Vec<(RequestToken, RequestError)> {
         let mut answers = Vec::new();
         let (size, unanswered_size) = (&mut self.size, &mut self.unanswered_size);
-        let mut is_kept = |pending: &Pending| {
+        let mut is_kept = |pending: &PendingRequest| {
             let Some(error) = error_of(pending) else { return true };
             size.release(memory_of(&pending.request));
             answers.push((pending.token, error));
@@ -173,61 +175,5 @@ impl LeaderRequests {
             is_kept
         });
         answers
-    }
-}
-
-impl Node {
-    pub(crate) fn request_from_application(
-        &mut self,
-        token: RequestToken,
-        request: Bytes,
-        deadline: Time,
-    ) -> Result<(), RequestError> {
-        let (bytes, bytes_max) = (request.len(), self.options.command_bytes_max);
-        if bytes > bytes_max {
-            return Err(RequestError::TooLarge { bytes, bytes_max });
-        }
-        self.leader_requests.submit(token, request, deadline)
-    }
-
-    /// Sends the waiting requests to the leader, if it is known and connected.
-    pub(crate) fn send_leader_requests(&mut self, moment: Moment, actions: &mut Vec<Action>) {
-        if self.leader_requests.waiting.is_empty() {
-            return;
-        }
-        let Some(leader) = self.raft.leader() else { return };
-        let leads = leader == self.raft.id();
-        if !leads {
-            let Some(versions) = self.links.versions_of(leader) else { return };
-            if versions.protocol < Version::LEADER_REQUESTS {
-                let error = RequestError::NoHandler { leader };
-                refuse_all(self.leader_requests.stop(error), actions);
-                return;
-            }
-        }
-        let requests = self.leader_requests.take(moment.now);
-        if requests.is_empty() {
-            return;
-        }
-        if leads {
-            self.on_leader_requests(moment, leader, requests, actions);
-        } else {
-            let frame = PeerFrame::LeaderRequests { requests };
-            self.send_to_leader(moment, leader, &frame, actions);
-        }
-    }
-
-    /// Handles replies of the leader.
-    pub(crate) fn on_leader_replies(
-        &mut self,
-        now: Time,
-        leader: NodeId,
-        replies: impl IntoIterator<Item = (u64, LeaderReply)>,
-        actions: &mut Vec<Action>,
-    ) {
-        for (number, reply) in replies {
-            let answer = self.leader_requests.replied(now, leader, number, reply);
-            actions.extend(answer.map(|(token, answer)| Action::Answer { token, answer }));
-        }
     }
 }

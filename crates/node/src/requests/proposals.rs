@@ -22,7 +22,7 @@ const OPEN_RETRY_US: u64 = 300_000;
 pub(crate) const TAKEN_MAX: usize = 1024;
 
 #[derive(Debug)]
-struct Pending {
+struct PendingCommand {
     token: RequestToken,
     command: Bytes,
     deadline: Time,
@@ -33,7 +33,7 @@ struct Pending {
     queued: bool,
 }
 
-impl Pending {
+impl PendingCommand {
     fn entry_bytes(&self) -> u64 {
         log_space::entry_bytes(self.command.len() + ENVELOPE_BYTES)
     }
@@ -46,13 +46,13 @@ pub(crate) struct Proposals {
     session: Option<SessionId>,
     open_requested: Option<Time>,
     /// The unanswered requests. The first one has the sequence number `lowest`.
-    pending: VecDeque<Option<Pending>>,
+    pending: VecDeque<Option<PendingCommand>>,
     lowest: u64,
     queue: VecDeque<u64>,
     bytes: usize,
     bytes_max: usize,
     /// Nothing is forwarded before this time, because the last commands were refused.
-    pub(crate) paused_until: Option<Time>,
+    paused_until: Option<Time>,
 }
 
 impl Proposals {
@@ -86,7 +86,7 @@ impl Proposals {
         }
         self.bytes += bytes;
         let sequence = self.lowest + self.pending.len() as u64;
-        self.pending.push_back(Some(Pending {
+        self.pending.push_back(Some(PendingCommand {
             token,
             command,
             deadline,
@@ -154,6 +154,16 @@ impl Proposals {
     /// Whether there may be something to send: a command, or the request for a session.
     pub(crate) fn is_waiting(&self) -> bool {
         self.session.is_none() || !self.queue.is_empty()
+    }
+
+    /// Pauses forwarding, because the leader has refused commands.
+    pub(crate) fn pause(&mut self, until: Time) {
+        self.paused_until = Some(until);
+    }
+
+    /// Whether commands may be forwarded now.
+    pub(crate) fn may_forward(&self, now: Time) -> bool {
+        self.paused_until.is_none_or(|until| until <= now)
     }
 
     pub(crate) fn is_idle(&self) -> bool {
@@ -355,7 +365,7 @@ impl Proposals {
         self.pending.drain(..).flatten().map(|pending| (pending.token, error)).collect()
     }
 
-    fn pending_mut(&mut self, sequence: u64) -> Option<&mut Pending> {
+    fn pending_mut(&mut self, sequence: u64) -> Option<&mut PendingCommand> {
         let at = sequence.checked_sub(self.lowest)?;
         self.pending.get_mut(at as usize)?.as_mut()
     }

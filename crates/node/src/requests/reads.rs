@@ -10,7 +10,7 @@ use std::collections::VecDeque;
 const WAITING_MAX: usize = 100_000;
 
 #[derive(Clone, Copy, Debug)]
-struct Waiting {
+struct WaitingRead {
     token: RequestToken,
     deadline: Time,
 }
@@ -26,14 +26,14 @@ pub(crate) struct Reads {
     retry_after_us: u64,
     /// The number of unanswered reads, in all stages.
     unanswered: usize,
-    waiting: Vec<Waiting>,
-    requested: Option<(ReadId, Time, Vec<Waiting>)>,
+    waiting: Vec<WaitingRead>,
+    requested: Option<(ReadId, Time, Vec<WaitingRead>)>,
     /// Confirmed reads that wait until the state machine has applied the index.
-    confirmed: VecDeque<(Index, Vec<Waiting>)>,
+    confirmed: VecDeque<(Index, Vec<WaitingRead>)>,
     /// No batch is requested before this time, because the last one was refused.
     paused_until: Option<Time>,
     /// The number of reads that were confirmed by a lease, without any message.
-    pub(crate) by_lease: u64,
+    by_lease: u64,
     /// The last confirmed batch, and its size.
     confirmed_last: Option<(ReadId, u64)>,
 }
@@ -63,7 +63,7 @@ impl Reads {
             return Err(RequestError::Busy);
         }
         self.unanswered += 1;
-        self.waiting.push(Waiting { token, deadline });
+        self.waiting.push(WaitingRead { token, deadline });
         Ok(())
     }
 
@@ -97,6 +97,11 @@ impl Reads {
             self.confirmed_last = Some((id, batch.len() as u64));
             self.confirmed.push_back((index, batch));
         }
+    }
+
+    /// The number of reads that a lease has confirmed.
+    pub(crate) fn by_lease(&self) -> u64 {
+        self.by_lease
     }
 
     /// The algorithm held a lease when this batch was requested. If it confirmed the batch
@@ -156,7 +161,7 @@ impl Reads {
             self.abandon();
         }
         let mut answers = Vec::new();
-        let mut check = |batch: &mut Vec<Waiting>| {
+        let mut check = |batch: &mut Vec<WaitingRead>| {
             batch.retain(|waiting| {
                 let late = waiting.deadline <= now;
                 if late {

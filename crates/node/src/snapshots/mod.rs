@@ -16,27 +16,45 @@ const DOUBLED_WHILE_LOW: u32 = 3;
 /// While the disk is nearly full, a witness compacts its log this many times as often.
 const LOW_SPACE_FACTOR: u64 = 16;
 
-/// A snapshot that is being sent to a follower, one chunk at a time.
-#[derive(Debug)]
-pub(crate) struct Sending {
+/// A request to send a snapshot.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct SnapshotRequest {
+    pub(crate) to: NodeId,
     pub(crate) term: Term,
     /// The leader of that term: this member, or the leader that delegated the transfer. If the
     /// receiver requested the snapshot, the receiver.
     pub(crate) leader: NodeId,
     /// The lowest index that the snapshot must cover.
     pub(crate) least: Index,
-    pub(crate) last_ack: Time,
+    /// The snapshot and the offset at which an interrupted transfer continues.
+    pub(crate) resume: Option<(Position, u64)>,
+}
+
+/// A snapshot that is being sent to a follower, one chunk at a time.
+#[derive(Debug)]
+struct Sending {
+    request: SnapshotRequest,
+    last_ack: Time,
     /// Whether the transfer waits for a snapshot that is still being saved.
-    pub(crate) waits: bool,
+    waits: bool,
     /// Whether the receiver requested the snapshot, and not the algorithm.
-    pub(crate) is_requested: bool,
+    is_requested: bool,
     /// The number of bytes that the receiver has acknowledged.
+    received: u64,
+}
+
+/// The acknowledgement of a chunk: its receiver has `received` bytes of the snapshot up to `last`.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ChunkAck {
+    pub(crate) term: Term,
+    pub(crate) last: Position,
     pub(crate) received: u64,
+    pub(crate) done: bool,
 }
 
 /// The sender of received chunks, and its term.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Sender {
+pub(crate) struct ChunkSender {
     pub(crate) from: NodeId,
     pub(crate) term: Term,
     /// The leader of that term: the sender, or the leader that delegated the transfer. If this
@@ -49,27 +67,25 @@ pub(crate) struct Sender {
 #[expect(clippy::struct_excessive_bools, reason = "they are independent")]
 pub(crate) struct Snapshots {
     /// The newest durable snapshot.
-    pub(crate) newest: Option<SnapshotMeta>,
+    newest: Option<SnapshotMeta>,
     /// Whether a snapshot is being saved.
-    pub(crate) saving: bool,
+    saving: bool,
     /// The snapshot that must be loaded before the state machine does anything else.
-    pub(crate) to_load: Option<SnapshotMeta>,
+    to_load: Option<SnapshotMeta>,
     /// The snapshot that the state machine is loading. A newer one may already be waiting.
-    pub(crate) loading: Option<SnapshotMeta>,
-    pub(crate) sending: BTreeMap<NodeId, Sending>,
+    loading: Option<SnapshotMeta>,
+    sending: BTreeMap<NodeId, Sending>,
     /// The sender of the chunk that is being written.
-    pub(crate) writing: Option<Sender>,
+    writing: Option<ChunkSender>,
     /// A chunk that was not accepted, because a snapshot or another sender's chunk was being
     /// written: its sender, and the last entry of its snapshot.
-    pub(crate) refused_chunk: Option<(Sender, Position)>,
+    refused_chunk: Option<(ChunkSender, Position)>,
     /// Whether a follower needs a newer snapshot than the newest.
-    pub(crate) wanted: bool,
-    /// Whether this member does not lead, because its state machine is loading a snapshot.
-    pub(crate) yields: bool,
+    wanted: bool,
     /// Whether the newest snapshot cannot be read, and must be replaced.
     newest_is_lost: bool,
     /// No snapshot is taken before this time: the last one failed, or was taken to free space.
-    pub(crate) retry_at: Option<Time>,
+    retry_at: Option<Time>,
     failures: u32,
     /// Whether the log needs a snapshot, to shrink before the disk is full.
     is_wanted_by_log: bool,
@@ -90,7 +106,6 @@ impl Snapshots {
             writing: None,
             refused_chunk: None,
             wanted: false,
-            yields: false,
             newest_is_lost: false,
             retry_at: None,
             failures: 0,
@@ -99,6 +114,50 @@ impl Snapshots {
             bytes_since: 0,
             entries_since: 0,
         }
+    }
+
+    pub(crate) fn newest(&self) -> Option<&SnapshotMeta> {
+        self.newest.as_ref()
+    }
+
+    pub(crate) fn set_newest(&mut self, meta: SnapshotMeta) {
+        self.newest = Some(meta);
+    }
+
+    /// Whether there is no transfer that may time out, and no pause that must end.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.sending.is_empty() && self.retry_at.is_none()
+    }
+
+    /// Whether no snapshot can be taken for some time.
+    pub(crate) fn is_paused(&self) -> bool {
+        self.must_load() || self.retry_at.is_some()
+    }
+
+    /// Returns whether the pause after the last snapshot ends now.
+    pub(crate) fn end_pause(&mut self, now: Time) -> bool {
+        self.retry_at.take_if(|at| *at <= now).is_some()
+    }
+
+    /// The state machine must load this snapshot before it does anything else.
+    pub(crate) fn request_load(&mut self, meta: SnapshotMeta) {
+        self.to_load = Some(meta);
+    }
+
+    pub(crate) fn take_due_load(&mut self) -> Option<SnapshotMeta> {
+        self.to_load.take()
+    }
+
+    pub(crate) fn begin_loading(&mut self, meta: SnapshotMeta) {
+        self.loading = Some(meta);
+    }
+
+    pub(crate) fn is_loading(&self) -> bool {
+        self.loading.is_some()
+    }
+
+    pub(crate) fn end_loading(&mut self) -> Option<SnapshotMeta> {
+        self.loading.take()
     }
 
     /// Whether a snapshot must replace the state of the state machine.
@@ -129,7 +188,7 @@ impl Snapshots {
         // On a full disk, deletions free space in the state machine. Only a snapshot frees it on
         // disk.
         let may_shrink = self.entries_since > 0 && (low_space || self.is_wanted_by_log);
-        let may = !self.saving && !self.must_load() && self.retry_at.is_none();
+        let may = !self.saving && !self.is_paused();
         let enough = may_shrink || self.is_interval_over(options, 1);
         may && (enough || self.newest_is_lost || self.wanted)
     }
@@ -208,6 +267,86 @@ impl Snapshots {
     pub(crate) fn stalled(&self, now: Time, stall_us: u64) -> Vec<(NodeId, Term)> {
         let silent = |sending: &Sending| now.since(sending.last_ack) >= stall_us;
         let silent = self.sending.iter().filter(|(_, sending)| silent(sending));
-        silent.map(|(to, sending)| (*to, sending.term)).collect()
+        silent.map(|(to, sending)| (*to, sending.request.term)).collect()
+    }
+
+    /// Whether a snapshot that covers `least` can be sent now.
+    pub(crate) fn can_send(&self, least: Index) -> bool {
+        self.to_send().is_some_and(|newest| newest.last.index >= least)
+    }
+
+    /// Begins a transfer. If no snapshot is recent enough, it waits for the next one.
+    pub(crate) fn begin_sending(&mut self, now: Time, request: SnapshotRequest) {
+        let waits = !self.can_send(request.least);
+        if waits {
+            self.wanted = !self.saving;
+        }
+        let sending = Sending { request, last_ack: now, waits, is_requested: false, received: 0 };
+        self.sending.insert(request.to, sending);
+    }
+
+    /// Records that `to` itself has requested its transfer. Returns false if there is none.
+    pub(crate) fn mark_requested(&mut self, to: NodeId) -> bool {
+        self.sending.get_mut(&to).map(|sending| sending.is_requested = true).is_some()
+    }
+
+    /// The transfer to `to`, even if it waits for a snapshot.
+    pub(crate) fn sending_to(&self, to: NodeId) -> Option<SnapshotRequest> {
+        self.sending.get(&to).map(|sending| sending.request)
+    }
+
+    /// The transfer to `to`, unless it waits for a snapshot.
+    pub(crate) fn sending_chunks_to(&self, to: NodeId) -> Option<SnapshotRequest> {
+        self.sending.get(&to).filter(|sending| !sending.waits).map(|sending| sending.request)
+    }
+
+    /// The transfers that wait for a snapshot.
+    pub(crate) fn waiting(&self) -> Vec<SnapshotRequest> {
+        self.sending
+            .values()
+            .filter(|sending| sending.waits)
+            .map(|sending| sending.request)
+            .collect()
+    }
+
+    pub(crate) fn end_waiting(&mut self, now: Time, to: NodeId) {
+        if let Some(sending) = self.sending.get_mut(&to) {
+            (sending.waits, sending.last_ack) = (false, now);
+        }
+    }
+
+    /// `from` has `received` bytes. Returns whether this transfer must give way to another one.
+    ///
+    /// If two members send snapshots, each makes the receiver discard the chunks of the other. The
+    /// transfer that the leader requested continues.
+    pub(crate) fn acknowledged(&mut self, now: Time, from: NodeId, received: u64) -> bool {
+        let Some(sending) = self.sending.get_mut(&from) else { return false };
+        let is_crossed = sending.is_requested && received < sending.received;
+        (sending.last_ack, sending.received) = (now, received);
+        is_crossed
+    }
+
+    pub(crate) fn end_sending(&mut self, to: NodeId) -> Option<SnapshotRequest> {
+        self.sending.remove(&to).map(|sending| sending.request)
+    }
+
+    /// Returns whether a received chunk of the snapshot up to `last` can be written now.
+    pub(crate) fn begin_writing(&mut self, sender: ChunkSender, last: Position) -> bool {
+        let is_free = self.writing.is_none() && !self.saving;
+        if is_free {
+            self.writing = Some(sender);
+        } else if self.saving || self.writing != Some(sender) {
+            self.refused_chunk = Some((sender, last));
+        }
+        is_free
+    }
+
+    pub(crate) fn end_writing(&mut self) -> Option<ChunkSender> {
+        self.writing.take()
+    }
+
+    /// The chunk that was not accepted, if it can be accepted now.
+    pub(crate) fn take_refused_chunk(&mut self) -> Option<(ChunkSender, Position)> {
+        self.refused_chunk.take_if(|_| !self.saving)
     }
 }

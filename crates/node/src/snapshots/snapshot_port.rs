@@ -17,7 +17,7 @@ use std::io::{self, Read};
 mod tests;
 
 /// The number of bytes to read from a state machine or a file at once.
-pub(crate) const PIECE_BYTES: usize = 256 << 10;
+const PIECE_BYTES: usize = 256 << 10;
 /// A longer sidecar is not valid.
 const SIDECAR_BYTES_MAX: u64 = 1 << 30;
 

@@ -56,10 +56,6 @@ pub struct CachedEntries<'a> {
     bytes: usize,
 }
 
-/// The former name of [`CachedEntries`].
-#[deprecated(note = "renamed to `CachedEntries`")]
-pub type Stretch<'a> = CachedEntries<'a>;
-
 impl<'a> CachedEntries<'a> {
     /// The number of entries, at least one.
     pub fn count(&self) -> usize {

@@ -6,19 +6,17 @@
 //! addition, the log has a reserve for votes, terms and the empty entries of new leaders, so that
 //! elections and reads work even if nothing else does.
 //!
-//! A group must be able to recover from full disks. While the disk is nearly full, part of the
+//! A cluster must be able to recover from full disks. While the disk is nearly full, part of the
 //! claimed bytes is kept for entries that free space (deletions, compaction, the removal of a
 //! member), and only those are appended. A leader without space transfers leadership to a member
 //! with space.
 
 use crate::envelope::Envelope;
-use crate::node::Node;
-use crate::port::{Action, LogJob, Report};
+use crate::port::LogJob;
 use bytes::Bytes;
-use driftless_codec::frame::ForwardRefusal;
-use driftless_codec::{Entry, EntryKind, PeerFrame};
+use driftless_codec::{Entry, EntryKind};
 use driftless_log::{Record, Room};
-use driftless_raft::{Index, Input, Message, Moment, NodeId, Role, Ticket, Time};
+use driftless_raft::{Index, Membership, NodeId, Ticket, Time};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// The maximum size of a record on disk, without its entries.
@@ -61,7 +59,7 @@ pub struct FullDisks {
     /// The members whose disks are nearly full: this one, and those that reported it to this one.
     /// The leader knows all of them. A follower knows only its own disk and the leader's report.
     pub members: BTreeSet<NodeId>,
-    /// Whether this member refuses commands: the group accepts only commands that free space, or
+    /// Whether this member refuses commands: the cluster accepts only commands that free space, or
     /// this member is behind because its disk is full.
     pub refuses_writes: bool,
 }
@@ -94,7 +92,7 @@ pub(crate) struct LogSpace {
     /// since when.
     blocked_since: Option<(Index, Time)>,
     /// When this member gave up its leadership for that reason.
-    pub(crate) yielded_at: Option<Time>,
+    yielded_at: Option<Time>,
 }
 
 /// The size of the entries that may be handed to the log now, in one record.
@@ -150,7 +148,7 @@ impl LogSpace {
     }
 
     /// A record was handed to the log.
-    pub(crate) fn begin_append(&mut self, ticket: Ticket, record: &Record) {
+    pub(super) fn begin_append(&mut self, ticket: Ticket, record: &Record) {
         let entries = &record.entries;
         let bytes =
             RECORD_BYTES + entries.payload_bytes() as u64 + entries.len() as u64 * ENTRY_BYTES;
@@ -159,7 +157,7 @@ impl LogSpace {
     }
 
     /// All records up to `ticket` are stored.
-    pub(crate) fn stored(&mut self, ticket: Ticket) {
+    pub(super) fn stored(&mut self, ticket: Ticket) {
         while let Some(&(earlier, bytes)) = self.in_flight.front()
             && earlier <= ticket
         {
@@ -169,7 +167,7 @@ impl LogSpace {
     }
 
     /// The log reports its space for new records.
-    fn update(&mut self, space: Room) {
+    pub(crate) fn update(&mut self, space: Room) {
         let was_low = self.is_low();
         self.reported = space;
         self.is_claim_pending = false;
@@ -192,216 +190,9 @@ impl LogSpace {
         self.is_claim_pending = true;
         Some(LogJob::Claim { bytes: bytes + RECORD_BYTES })
     }
-}
 
-impl Node {
-    /// Sets the function that recognises commands that free space, such as deletions. These
-    /// commands are replicated while disks are nearly full. To be called before the first event.
-    /// All members should use the same function.
-    pub fn set_frees_space(&mut self, frees_space: FreesSpace) {
-        self.space.frees_space = Some(frees_space);
-    }
-
-    /// The disks that are nearly full, as far as this member knows.
-    pub fn full_disks(&self, now: Time) -> FullDisks {
-        let space = &self.space;
-        let reported = space.full_peers.keys().copied();
-        let mut members: BTreeSet<NodeId> =
-            reported.filter(|peer| space.is_full(*peer, now, REPORT_LASTS_US)).collect();
-        let refuses_writes = match self.raft.leader() {
-            Some(leader) if leader == self.raft.id() => self.is_out_of_space(now),
-            Some(leader) => members.contains(&leader) || self.lags_for_space(now),
-            None => false,
-        };
-        if space.is_low() {
-            members.insert(self.raft.id());
-        }
-        FullDisks { members, refuses_writes }
-    }
-
-    /// The log reports its free space.
-    pub(crate) fn on_space_report(
-        &mut self,
-        moment: Moment,
-        space: Room,
-        actions: &mut Vec<Action>,
-    ) {
-        let was_low = self.space.is_low();
-        self.snapshots.set_low_space(space.low_space);
-        self.space.update(space);
-        if space.low_space != was_low {
-            actions.push(Action::Report(Report::DiskSpace { is_low: space.low_space }));
-        }
-        if space.low_space && !was_low {
-            self.save_space(moment, actions);
-        }
-    }
-
-    /// The log needs a snapshot, to shrink before the disk is full.
-    pub(crate) fn snapshot_wanted(&mut self, actions: &mut Vec<Action>) {
-        if self.snapshots.request_by_log() {
-            self.pump(actions);
-        }
-    }
-
-    /// A peer reports a full disk. The peer is a follower that discards entries or is about to,
-    /// or a leader that refuses writes.
-    pub(crate) fn peer_is_full(&mut self, now: Time, peer: NodeId) {
-        self.space.full_peers.insert(peer, now);
-    }
-
-    /// Whether only commands that free space are accepted: the disk of this leader is nearly full
-    /// and no other member can take over, or so many disks are full that no quorum could store an
-    /// entry.
-    pub(crate) fn is_out_of_space(&self, now: Time) -> bool {
-        !self.a_quorum_has_space(now) || self.space.is_low() && !self.will_hand_over(now)
-    }
-
-    /// Whether this follower cannot answer its clients' commands. It answers a command when it
-    /// applies it, and its disk has no space for the entries before.
-    pub(crate) fn lags_for_space(&self, now: Time) -> bool {
-        let lags =
-            |(first, at): (Index, Time)| now.since(at) < LAGS_US && self.raft.last().index < first;
-        self.space.is_low() && self.space.dropped.is_some_and(lags)
-    }
-
-    fn will_hand_over(&self, now: Time) -> bool {
-        let since = self.space.full_leader_since.unwrap_or(now);
-        now.since(since) < HAND_OVER_WITHIN_US && self.transfer_target(now).is_some()
-    }
-
-    /// Returns a member that can become the leader, if a quorum without this member has space for
-    /// the entries.
-    fn transfer_target(&self, now: Time) -> Option<NodeId> {
-        let me = self.raft.id();
-        let has_space = |id| id != me && !self.space.is_full(id, now, HAS_SPACE_AFTER_US);
-        let membership = self.raft.membership();
-        let can_lead =
-            |id: &NodeId| has_space(*id) && membership.may_lead(*id) && self.links.reaches(*id);
-        let mut voters = membership.voters.iter().copied();
-        voters.find(can_lead).filter(|_| membership.is_quorum(has_space))
-    }
-
-    fn a_quorum_has_space(&self, now: Time) -> bool {
-        self.space.full_peers.is_empty()
-            || self.raft.membership().is_quorum(|id| !self.space.is_full(id, now, REPORT_LASTS_US))
-    }
-
-    /// Keeps the group available if some disks are full and others have space. Called with every
-    /// batch of events.
-    pub(crate) fn manage_full_disks(&mut self, moment: Moment, actions: &mut Vec<Action>) {
-        let now = moment.now;
-        if self.raft.role() != Role::Leader {
-            (self.space.full_leader_since, self.space.blocked_since) = (None, None);
-            let pause_us = 2 * self.options.raft.election_timeout_us;
-            // By then, the others have elected another leader, if they can.
-            if self.space.yielded_at.take_if(|at| now.since(*at) >= pause_us).is_some() {
-                self.allow_leading(moment, actions);
-            }
-            return;
-        }
-        if self.is_out_of_space(now) {
-            self.report_refusal(now, actions);
-        }
-        if self.space.is_low() {
-            self.hand_over_for_space(moment, actions);
-        } else {
-            self.space.full_leader_since = None;
-        }
-        self.give_up_blocked_entries(moment, actions);
-    }
-
-    /// Reports to the followers that this leader refuses writes. They show it to their own
-    /// operators, and learn it only from the leader.
-    fn report_refusal(&mut self, now: Time, actions: &mut Vec<Action>) {
-        if self.space.is_report_due(now) {
-            let peers: Vec<NodeId> = self.links.reached.keys().copied().collect();
-            for peer in peers {
-                self.links.send(peer, &disk_is_full(), actions);
-            }
-        }
-    }
-
-    fn hand_over_for_space(&mut self, moment: Moment, actions: &mut Vec<Action>) {
-        let now = moment.now;
-        let since = *self.space.full_leader_since.get_or_insert(now);
-        // By then, the others have reported whether their disks are full as well.
-        if now.since(since) < REPORT_LASTS_US || now < self.space.hand_over_at {
-            return;
-        }
-        if let Some(to) = self.transfer_target(now) {
-            self.space.hand_over_at = now.after(HAND_OVER_EVERY_US);
-            actions.push(Action::Report(Report::HandsOverForSpace { to }));
-            let deadline = now.after(self.options.raft.election_timeout_us);
-            self.step(moment, Input::TransferLeadership { to, deadline }, actions);
-            // A refusal would otherwise answer the next request of an operator.
-            self.changes.transfers.take_refusal();
-        }
-    }
-
-    /// Gives up leadership if entries have waited too long because no quorum has space for them.
-    /// A new leader without these entries truncates them, and the members whose clients sent them
-    /// propose them again.
-    fn give_up_blocked_entries(&mut self, moment: Moment, actions: &mut Vec<Action>) {
-        let now = moment.now;
-        let committed = self.raft.commit_index();
-        if committed == self.raft.last().index || self.a_quorum_has_space(now) {
-            self.space.blocked_since = None;
-            return;
-        }
-        let me = self.raft.id();
-        let others = self.raft.membership().is_quorum(|id| id != me && self.links.reaches(id));
-        match self.space.blocked_since {
-            Some((at, since)) if at == committed => {
-                if others && now.since(since) >= BLOCKED_MAX_US {
-                    self.space.yielded_at = Some(now);
-                    self.step(moment, Input::DiskStalled, actions);
-                }
-            }
-            _ => self.space.blocked_since = Some((committed, now)),
-        }
-    }
-
-    /// Discards the entries of a received append that do not fit into this member's log, and
-    /// reports the full disk. Without entries the append is a heartbeat, so the leader keeps its
-    /// quorum. The leader sends the entries again when it learns that they are missing.
-    ///
-    /// A member whose disk is nearly full reports it before it discards anything. Entries that
-    /// the leader has already sent still fit then, and deletions after them can be stored.
-    pub(crate) fn drop_unfitting(
-        &mut self,
-        now: Time,
-        from: NodeId,
-        message: &mut Message,
-        entries: &mut Vec<Entry>,
-        actions: &mut Vec<Action>,
-    ) {
-        let Message::Append { prev_log, runs, memberships, leader_commit, .. } = message else {
-            return;
-        };
-        let first_missing = self.raft.log_terms().first_missing(runs);
-        let held =
-            first_missing.map_or(entries.len(), |first| (first.0 - prev_log.index.0 - 1) as usize);
-        let fitting = held + self.space.fitting(&entries[held..]);
-        if self.space.is_low() && (self.space.is_report_due(now) || fitting < entries.len()) {
-            self.links.send(from, &disk_is_full(), actions);
-        }
-        let Some(unfitting) = entries.get(fitting) else { return };
-        if let Some(job) = self.space.request_claim(entry_bytes(unfitting.payload.len())) {
-            actions.push(Action::Log(job));
-        }
-        entries.truncate(fitting);
-        let last = Index(prev_log.index.0 + fitting as u64);
-        self.space.dropped = Some((last.next(), now));
-        runs.cut_after(last);
-        memberships.cut_after(last);
-        *leader_commit = (*leader_commit).min(last);
-    }
-}
-
-impl LogSpace {
     /// Whether a report of a full disk is due. If so, it counts as sent now.
-    fn is_report_due(&mut self, now: Time) -> bool {
+    pub(crate) fn is_report_due(&mut self, now: Time) -> bool {
         let is_due = self.reported_at.is_none_or(|at| now.since(at) >= REPORT_EVERY_US);
         if is_due {
             self.reported_at = Some(now);
@@ -411,7 +202,7 @@ impl LogSpace {
 
     /// The number of `entries`, from the first on, that fit. Empty entries use the reserve of the
     /// log.
-    fn fitting(&self, entries: &[Entry]) -> usize {
+    pub(crate) fn fitting(&self, entries: &[Entry]) -> usize {
         let mut budget = self.budget();
         let fits = |entry: &&Entry| {
             let frees_space = || self.is_allowed_when_full(entry.kind, &entry.payload);
@@ -419,11 +210,91 @@ impl LogSpace {
         };
         entries.iter().take_while(fits).count()
     }
-}
 
-/// The report of a full disk: a refusal without commands.
-fn disk_is_full() -> PeerFrame {
-    PeerFrame::ForwardRefused { refusal: ForwardRefusal::DiskFull, sequences: Vec::new() }
+    pub(crate) fn set_frees_space(&mut self, frees_space: FreesSpace) {
+        self.frees_space = Some(frees_space);
+    }
+
+    /// A peer reports a full disk. The peer is a follower that discards entries or is about to,
+    /// or a leader that refuses writes.
+    pub(crate) fn peer_is_full(&mut self, now: Time, peer: NodeId) {
+        self.full_peers.insert(peer, now);
+    }
+
+    /// The peers whose reports of a full disk are still valid.
+    pub(crate) fn full_peers(&self, now: Time) -> BTreeSet<NodeId> {
+        let reported = self.full_peers.keys().copied();
+        reported.filter(|peer| self.is_full(*peer, now, REPORT_LASTS_US)).collect()
+    }
+
+    pub(crate) fn a_quorum_has_space(&self, now: Time, members: &Membership) -> bool {
+        self.full_peers.is_empty()
+            || members.is_quorum(|id| !self.is_full(id, now, REPORT_LASTS_US))
+    }
+
+    /// Whether `peer` has had space for long enough to become the leader.
+    pub(crate) fn has_space_to_lead(&self, now: Time, peer: NodeId) -> bool {
+        !self.is_full(peer, now, HAS_SPACE_AFTER_US)
+    }
+
+    /// The entries of an append were discarded, from `first` on.
+    pub(crate) fn dropped(&mut self, now: Time, first: Index) {
+        self.dropped = Some((first, now));
+    }
+
+    /// Whether this follower, whose log ends at `last`, cannot answer its clients' commands. It
+    /// answers a command when it applies it, and its disk has no space for the entries before.
+    pub(crate) fn lags(&self, now: Time, last: Index) -> bool {
+        self.is_low()
+            && self.dropped.is_some_and(|(first, at)| now.since(at) < LAGS_US && last < first)
+    }
+
+    /// Whether this leader still waits for another member to take over, before it refuses commands.
+    pub(crate) fn waits_for_hand_over(&self, now: Time) -> bool {
+        now.since(self.full_leader_since.unwrap_or(now)) < HAND_OVER_WITHIN_US
+    }
+
+    /// As leader: whether to attempt a transfer of leadership now.
+    pub(crate) fn is_hand_over_due(&mut self, now: Time) -> bool {
+        if !self.is_low() {
+            self.full_leader_since = None;
+            return false;
+        }
+        let since = *self.full_leader_since.get_or_insert(now);
+        // By then, the others have reported whether their disks are full as well.
+        now.since(since) >= REPORT_LASTS_US && now >= self.hand_over_at
+    }
+
+    pub(crate) fn begin_hand_over(&mut self, now: Time) {
+        self.hand_over_at = now.after(HAND_OVER_EVERY_US);
+    }
+
+    /// As leader: returns whether entries have waited too long for space. `blocked_at` is the commit
+    /// index while they wait.
+    pub(crate) fn is_blocked_too_long(&mut self, now: Time, blocked_at: Option<Index>) -> bool {
+        match self.blocked_since {
+            Some((at, since)) if Some(at) == blocked_at => now.since(since) >= BLOCKED_MAX_US,
+            _ => {
+                self.blocked_since = blocked_at.map(|at| (at, now));
+                false
+            }
+        }
+    }
+
+    /// This member gives up leadership because entries are blocked.
+    pub(crate) fn begin_yielding(&mut self, now: Time) {
+        self.yielded_at = Some(now);
+    }
+
+    pub(crate) fn is_yielding(&self) -> bool {
+        self.yielded_at.is_some()
+    }
+
+    /// This member does not lead. Returns true once, when it has yielded for `pause_us`.
+    pub(crate) fn not_leading(&mut self, now: Time, pause_us: u64) -> bool {
+        (self.full_leader_since, self.blocked_since) = (None, None);
+        self.yielded_at.take_if(|at| now.since(*at) >= pause_us).is_some()
+    }
 }
 
 /// The maximum size on disk of an entry with a payload of this length.

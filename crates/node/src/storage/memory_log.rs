@@ -24,7 +24,7 @@ pub struct MemoryLog {
 }
 
 impl MemoryLog {
-    /// Creates an empty log for a group with this membership.
+    /// Creates an empty log for a cluster with this membership.
     pub fn new(group: GroupId, membership: Membership) -> Self {
         Self {
             group,

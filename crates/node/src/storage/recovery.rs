@@ -1,4 +1,4 @@
-//! The last resort: recovery from one survivor, which becomes the only member of a group that has
+//! The last resort: recovery from one survivor, which becomes the only member of a cluster that has
 //! lost its quorum for good.
 
 use driftless_codec::membership::encode_membership;
@@ -6,7 +6,6 @@ use driftless_codec::{Entry, EntryKind, Founders};
 use driftless_log::{Identity, Record, Recovered as Found};
 use driftless_raft::{HardState, Index, Membership, NodeId, Position};
 use std::collections::BTreeSet;
-use std::fmt;
 
 /// The result of a recovery.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,45 +29,24 @@ pub struct Recovered {
 }
 
 /// Why a member cannot be the survivor.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum NoSurvivor {
     /// This entry is damaged, and no other member is left to supply it.
+    #[error("entry {0} is damaged on this disk: recover from another survivor")]
     Damaged(Position),
     /// This member is a witness, which stores no data.
+    #[error("member {0} is a witness and holds no data: recover from another survivor")]
     Witness(NodeId),
-    /// This member does not belong to the group, according to its log.
+    /// This member does not belong to the cluster, according to its log.
+    #[error("member {0} does not belong to its cluster: recover from a member that does")]
     NotAMember(NodeId),
     /// This member is the only voter already, and needs no recovery.
+    #[error("member {0} is the only voter already, so start it without a recovery")]
     Alone(NodeId),
 }
 
-impl fmt::Display for NoSurvivor {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Damaged(position) => {
-                write!(f, "entry {position} is damaged on this disk: recover from another survivor")
-            }
-            Self::Witness(id) => write!(
-                f,
-                "member {id} is a witness and holds no data: recover from another survivor"
-            ),
-            Self::NotAMember(id) => {
-                write!(
-                    f,
-                    "member {id} does not belong to its group: recover from a member that does"
-                )
-            }
-            Self::Alone(id) => {
-                write!(f, "member {id} is the only voter already, so start it without a recovery")
-            }
-        }
-    }
-}
-
-impl std::error::Error for NoSurvivor {}
-
-/// Returns the record that makes the member with this log the only one of its group, and the
+/// Returns the record that makes the member with this log the only one of its cluster, and the
 /// result of the recovery. The record takes effect when it is durable at the end of the log.
 ///
 /// With this record, the member votes for itself in the next term, and changes the membership

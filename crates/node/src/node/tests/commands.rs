@@ -143,7 +143,7 @@ fn a_command_is_applied_once_if_its_session_ends_right_after_it() {
     node.flush(moment, &mut actions);
     // A late request for a session of an earlier boot.
     let open = OpenSession { node: NodeId(1), boot: 99 };
-    node.forwarded.add([(NodeId(1), EntryKind::Session, open.encode())]);
+    node.requests.forwarded.add([(NodeId(1), EntryKind::Session, open.encode())]);
     node.flush(moment, &mut actions);
     cluster.carry_out(1, actions);
     // One sync made both durable.

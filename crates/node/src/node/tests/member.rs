@@ -32,7 +32,7 @@ pub(super) struct Disk {
     maker: u64,
     /// The snapshot that the log refers to. A witness has no file of it.
     pub(super) base: Option<SnapshotMeta>,
-    /// The members' addresses and the founding, as the data directory stores them.
+    /// The members' addresses and the bootstrap, as the data directory stores them.
     pub(super) cluster: KnownCluster,
     /// How often it was opened.
     pub(super) boots: u64,
@@ -43,7 +43,7 @@ pub(super) struct Disk {
 pub(super) const AMPLE: Room = Room { claimed_bytes: 1 << 40, low_space: false };
 
 #[expect(clippy::struct_excessive_bools, reason = "each is a fault of its own")]
-pub(super) struct Member {
+pub(super) struct TestMember {
     pub(super) node: Option<Node>,
     pub(super) machine: Tally,
     pub(super) disk: Disk,
@@ -79,7 +79,7 @@ pub(super) struct Member {
     pub(super) asked: VecDeque<(Bytes, ReplyTo)>,
 }
 
-impl Member {
+impl TestMember {
     pub(super) fn new(id: u64, joined: bool) -> Self {
         Self {
             node: None,
@@ -107,7 +107,7 @@ impl Member {
     }
 }
 
-pub(super) fn log_job(member: &mut Member, job: LogJob) -> LogDone {
+pub(super) fn log_job(member: &mut TestMember, job: LogJob) -> LogDone {
     let disk = &mut member.disk;
     match job {
         LogJob::Append { ticket, record } => {
@@ -164,7 +164,7 @@ pub(super) fn log_job(member: &mut Member, job: LogJob) -> LogDone {
     }
 }
 
-pub(super) fn snapshot_job(member: &mut Member, job: SnapshotJob) -> Option<SnapshotDone> {
+pub(super) fn snapshot_job(member: &mut TestMember, job: SnapshotJob) -> Option<SnapshotDone> {
     let disk = &mut member.disk;
     Some(match job {
         SnapshotJob::RemoveOlder { .. } => return None,

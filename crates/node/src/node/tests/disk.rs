@@ -95,7 +95,7 @@ fn a_member_knows_its_log_space_from_the_start() {
     cluster.isolated.push(follower);
     cluster.start(follower);
     let node = cluster.members[&follower].node.as_ref().expect("it runs");
-    assert!(node.space.budget().any > 0);
+    assert!(node.storage.space.budget().any > 0);
 }
 
 #[test]

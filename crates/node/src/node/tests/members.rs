@@ -30,18 +30,16 @@ impl Cluster {
     fn voters(&self, id: u64) -> Vec<u64> {
         let node = self.members[&id].node.as_ref().expect("it runs");
         assert!(!node.members().joint);
-        node.applied_members.membership().voters.iter().map(|id| id.0).collect()
+        node.applier.members().membership().voters.iter().map(|id| id.0).collect()
     }
 
     /// No member has sessions of the removed members, and all have the same sessions.
     #[track_caller]
     fn assert_no_sessions_of(&self, removed: &[u64]) {
         let nodes: Vec<_> = self.members.values().filter_map(|it| it.node.as_ref()).collect();
-        let kept = |node: &crate::Node| {
-            crate::apply::sidecar::encode(&node.sessions, &node.applied_members)
-        };
+        let kept = |node: &crate::Node| node.applier.sidecar();
         for node in &nodes {
-            let has_session = |id: &u64| node.sessions.has_session_of(NodeId(*id));
+            let has_session = |id: &u64| node.applier.sessions().has_session_of(NodeId(*id));
             assert_eq!(removed.iter().copied().find(has_session), None);
             assert_eq!(kept(node), kept(nodes[0]));
         }
@@ -235,7 +233,7 @@ fn a_joint_membership_is_completed_after_a_restart() {
     for id in 1..=5 {
         assert_eq!(cluster.voters(id), [1, 2, 3, 4, 5], "at member {id}");
         let node = cluster.members[&id].node.as_ref().expect("it runs");
-        assert_eq!(node.applied_members.address(NodeId(5)), Some("5"), "at member {id}");
+        assert_eq!(node.applier.members().address(NodeId(5)), Some("5"), "at member {id}");
     }
     cluster.propose(5, 1, "one");
     cluster.advance(1_000_000);
@@ -263,7 +261,7 @@ fn snapshots_contain_addresses_and_removed_members() {
     cluster.advance(2_000_000);
     assert!(cluster.members[&4].loads > 0, "it received no snapshot");
     let applied_members =
-        |id: u64| cluster.members[&id].node.as_ref().expect("it runs").applied_members.clone();
+        |id: u64| cluster.members[&id].node.as_ref().expect("it runs").applier.members().clone();
     assert_eq!(applied_members(4), applied_members(leader));
     assert!(applied_members(4).is_removed(NodeId(gone)));
     assert_eq!(applied_members(4).address(NodeId(4)), Some("4"));
@@ -418,7 +416,7 @@ fn snapshots_of_a_joining_member_contain_the_membership() {
 }
 
 /// The only member of a zone is lost, so no entry can be stored in two zones. An operator removes
-/// the member, which is the first membership change of the group.
+/// the member, which is the first membership change of the cluster.
 #[test]
 fn the_first_membership_change_can_remove_a_lost_zone() {
     let mut cluster = elected(3, |id| {
@@ -472,7 +470,7 @@ fn removed_members_do_not_count_towards_the_limit_of_unknown_peers() {
 }
 
 /// A change begins with a request to the leader. From then on, the follower expects heartbeats, and
-/// replaces a leader that hangs while the group is quiesced.
+/// replaces a leader that hangs while the cluster is quiesced.
 #[test]
 fn a_membership_change_detects_a_hung_quiesced_leader() {
     let mut cluster = elected(3, |id| {

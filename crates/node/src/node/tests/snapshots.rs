@@ -7,7 +7,7 @@ use crate::port::{
     Action, Answer, ClientRequest, Event, LogDone, NodeOptions, Report, RequestError, RequestToken,
     SnapshotDone, SnapshotJob,
 };
-use crate::snapshots::Sender;
+use crate::snapshots::ChunkSender;
 use bytes::Bytes;
 use driftless_codec::EntryKind;
 use driftless_log::SnapshotMeta;
@@ -89,7 +89,7 @@ fn a_chunk_refused_while_a_snapshot_is_saved_is_requested_again() {
     let node =
         |cluster: &mut Cluster| cluster.members.get_mut(&follower).and_then(|m| m.node.take());
     let mut busy = node(&mut cluster).expect("it runs");
-    busy.snapshots.saving = true;
+    busy.snapshots.begin_saving();
     cluster.members.get_mut(&follower).expect("a member").node = Some(busy);
     cluster.advance(300_000);
     assert_eq!(cluster.members[&follower].loads, 0, "it is saving its own snapshot");
@@ -159,7 +159,7 @@ fn a_command_is_not_retried_if_a_snapshot_covers_the_end_of_its_session() {
     let (mut cluster, follower) = covered_by_a_snapshot(|leader, follower| {
         // A late request for a session of an earlier boot of the follower.
         let open = OpenSession { node: follower, boot: 99 };
-        leader.forwarded.add([(follower, EntryKind::Session, open.encode())]);
+        leader.requests.forwarded.add([(follower, EntryKind::Session, open.encode())]);
     });
     let lost = Answer::Refused(RequestError::SessionLost);
     assert_eq!(cluster.answer(follower, 2), Some(&lost));
@@ -181,7 +181,7 @@ fn a_snapshot_received_while_another_is_loaded_is_loaded_after_it() {
     let membership = node.raft().membership().clone();
     let meta =
         |index| SnapshotMeta { last: Position::new(1, index), membership: membership.clone() };
-    let sidecar = crate::apply::sidecar::encode(&node.sessions, &node.applied_members);
+    let sidecar = node.applier.sidecar();
     let loads = |actions: &mut Vec<Action>| -> Vec<u64> {
         let jobs = actions.drain(..).filter_map(|action| match action {
             Action::Snapshot(SnapshotJob::Load { meta }) => Some(meta.last.index.0),
@@ -190,10 +190,10 @@ fn a_snapshot_received_while_another_is_loaded_is_loaded_after_it() {
         jobs.collect()
     };
     let mut actions = Vec::new();
-    node.snapshots.to_load = Some(meta(100));
-    node.pump(&mut actions);
-    node.snapshots.to_load = Some(meta(200));
-    node.pump(&mut actions);
+    node.snapshots.request_load(meta(100));
+    node.advance_state_machine(&mut actions);
+    node.snapshots.request_load(meta(200));
+    node.advance_state_machine(&mut actions);
     assert_eq!(loads(&mut actions), [100]);
     for (loaded, then) in [(100, vec![200]), (200, vec![])] {
         let done = SnapshotDone::Loaded { result: Ok(Some(sidecar.clone())) };
@@ -293,11 +293,11 @@ fn a_chunk_refused_while_another_is_written_is_requested_again() {
     }
     cluster.start(follower);
     let term = cluster.members[&leader].node.as_ref().expect("it runs").raft().term();
-    let sender = Sender { from: other, term, leader: NodeId(leader) };
+    let sender = ChunkSender { from: other, term, leader: NodeId(leader) };
     let node =
         |cluster: &mut Cluster| cluster.members.get_mut(&follower).and_then(|m| m.node.take());
     let mut busy = node(&mut cluster).expect("it runs");
-    busy.snapshots.writing = Some(sender);
+    assert!(busy.snapshots.begin_writing(sender, Position::new(1, 9)));
     cluster.members.get_mut(&follower).expect("a member").node = Some(busy);
     cluster.advance(300_000);
     assert_eq!(cluster.members[&follower].loads, 0, "it is writing the other chunk");

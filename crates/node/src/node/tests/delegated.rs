@@ -142,7 +142,7 @@ fn a_delegated_transfer_ends_if_the_leader_crashes() {
     cluster.kill(leader);
     let node = |cluster: &Cluster, id: u64| {
         let node = cluster.members[&id].node.as_ref().expect("it runs");
-        (node.status().role, node.snapshots.sending.is_empty())
+        (node.status().role, node.snapshots.is_idle())
     };
     assert!(node(&cluster, other).1, "the delegate has stopped");
     cluster.advance(10_000_000);

@@ -1,6 +1,6 @@
 //! A cluster whose links and disks execute every job immediately.
 
-use super::member::{Member, Tally, log_job, snapshot_job};
+use super::member::{Tally, TestMember, log_job, snapshot_job};
 use crate::Node;
 use crate::port::{Action, Answer, ClientRequest, Event, LinkId, NodeOptions, RequestToken};
 use bytes::Bytes;
@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, VecDeque};
 pub(super) struct Cluster {
     pub(super) now: u64,
     pub(super) random: u64,
-    pub(super) members: BTreeMap<u64, Member>,
+    pub(super) members: BTreeMap<u64, TestMember>,
     /// Undelivered events, and the receiver of each.
     pub(super) queue: VecDeque<(u64, Event)>,
     /// The members at the two ends of each link.
@@ -52,7 +52,7 @@ impl Cluster {
             options,
         };
         for id in 1..=size {
-            cluster.members.insert(id, Member::new(id, false));
+            cluster.members.insert(id, TestMember::new(id, false));
         }
         for id in 1..=size {
             cluster.start(id);
@@ -62,7 +62,7 @@ impl Cluster {
 
     /// Starts a joining member.
     pub(super) fn join(&mut self, id: u64) {
-        self.members.insert(id, Member::new(id, true));
+        self.members.insert(id, TestMember::new(id, true));
         self.start(id);
     }
 
@@ -149,7 +149,7 @@ impl Cluster {
 
     /// The same, without delivering any event.
     fn open_missing_links(&mut self) {
-        let wants = |(id, member): (&u64, &Member)| {
+        let wants = |(id, member): (&u64, &TestMember)| {
             let node = member.node.as_ref().filter(|_| member.stopped.is_none());
             let dials = member.dials.iter().filter(|_| node.is_some());
             dials.map(|peer| (*id, *peer)).collect::<Vec<_>>()
@@ -181,7 +181,7 @@ impl Cluster {
 
     pub(super) fn unlink(&mut self, id: u64) {
         let gone: Vec<(u64, (u64, u64))> = self
-            .links
+            .peers
             .iter()
             .filter(|(_, (from, to))| *from == id || *to == id)
             .map(|(link, ends)| (*link, *ends))
@@ -233,7 +233,7 @@ impl Cluster {
                 return;
             }
             if self.queue.is_empty() {
-                let wants = |(id, member): (&u64, &Member)| {
+                let wants = |(id, member): (&u64, &TestMember)| {
                     Some((member.node.as_ref()?.deadline()?.0, *id))
                 };
                 let next = self.members.iter().filter_map(wants).min();
@@ -343,7 +343,7 @@ impl Cluster {
     }
 
     pub(super) fn leader(&self) -> u64 {
-        let leads = |member: &Member| {
+        let leads = |member: &TestMember| {
             member.node.as_ref().is_some_and(|node| node.status().role == Role::Leader)
         };
         *self.members.iter().find(|(_, member)| leads(member)).expect("there is a leader").0

@@ -1,4 +1,4 @@
-//! The founding of the cluster and the addresses of its members, in the log and in the data
+//! The bootstrap of the cluster and the addresses of its members, in the log and in the data
 //! directories.
 
 use super::cluster::{Cluster, elected, options};
@@ -19,7 +19,7 @@ fn with_snapshots(id: NodeId) -> NodeOptions {
     NodeOptions { snapshot_every_entries: 5, retained_entries: 0, ..named(id) }
 }
 
-/// All data directories contain the same founding, and these addresses.
+/// All data directories contain the same bootstrap, and these addresses.
 #[track_caller]
 fn assert_known(cluster: &Cluster, addresses: &BTreeMap<NodeId, String>) {
     let founding = cluster.members[&1].disk.cluster.founding;

@@ -135,7 +135,9 @@ fn a_damaged_entry_is_dropped_if_another_was_committed_at_its_index() {
     damage(&mut cluster, leader, [last.index.0]);
     cluster.start(leader);
     cluster.advance(3_000_000);
-    assert!(!cluster.members[&leader].node.as_ref().expect("it runs").is_repairing());
+    assert!(
+        !cluster.members[&leader].node.as_ref().expect("it runs").storage.repair.is_repairing()
+    );
     assert_eq!(cluster.members[&leader].machine.seen.len(), 5);
     cluster.assert_same_state();
 }
@@ -250,7 +252,7 @@ fn a_lost_snapshot_is_replaced_without_a_leader() {
     assert_repaired(&mut cluster, leader);
 }
 
-/// Its state machine waits for a snapshot that no member can read, while the group accepts
+/// Its state machine waits for a snapshot that no member can read, while the cluster accepts
 /// commands.
 #[test]
 fn a_lagging_state_machine_does_not_keep_entries_in_memory() {
@@ -266,5 +268,5 @@ fn a_lagging_state_machine_does_not_keep_entries_in_memory() {
     }
     let node = cluster.members[&followers[0]].node.as_ref().expect("it runs");
     assert!(node.status().applied_index < node.status().durable_index, "{:?}", node.status());
-    assert_eq!(node.payloads.unapplied_bytes(), 0);
+    assert_eq!(node.storage.payloads.unapplied_bytes(), 0);
 }

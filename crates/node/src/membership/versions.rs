@@ -1,0 +1,119 @@
+//! The versions that the cluster has agreed on, and agreements on newer ones.
+//!
+//! While members run different versions of the program, they use only what all of them support.
+//! Once every member (voter, learner or witness) has announced support for a newer version, the
+//! leader writes an entry of kind `Versions`. From that entry on, all members use
+//! the new version: see `Node::agreed_version`, or `AppliedMembers::agreed` where entries are
+//! applied. This is etcd's cluster version, extended to the application's state machine.
+//!
+//! A program of the first release cannot store that entry, and therefore no entry after it. So
+//! its state does not diverge, whenever it is started. The other members refuse it, with the
+//! reason.
+
+use crate::membership::ChangeContext;
+use crate::port::{Action, Report, StopReason};
+use crate::retry::HOUSEKEEPING_US;
+use driftless_codec::{Version, Versions};
+use driftless_raft::{Index, NodeId, Role, Time};
+
+/// If a proposed agreement is not applied within this time, it is proposed again.
+const PROPOSE_RETRY_US: u64 = 10 * HOUSEKEEPING_US;
+
+/// The versions that this member supports, and the state of the next agreement.
+#[derive(Debug)]
+pub(crate) struct VersionAgreement {
+    supported: Versions,
+    /// Whether a newer agreement may be possible: a peer has announced its versions, or the
+    /// leader or the members have changed.
+    due: bool,
+    retry_at: Time,
+    /// The last agreement that was reported.
+    reported: Versions,
+    /// The commit index when this member started. Agreements up to there were reported before.
+    committed_at_start: Index,
+}
+
+impl VersionAgreement {
+    /// For a member whose state machine has only one version.
+    pub(crate) fn new(committed_at_start: Index) -> Self {
+        Self {
+            supported: Versions { protocol: Version::NEWEST, machine: 0 },
+            due: true,
+            retry_at: Time(0),
+            reported: Versions::default(),
+            committed_at_start,
+        }
+    }
+
+    /// Whether there is no agreement to check or to propose again.
+    pub(crate) fn is_idle(&self) -> bool {
+        !self.due
+    }
+
+    /// A newer agreement may be possible.
+    pub(crate) fn mark_due(&mut self) {
+        self.due = true;
+    }
+
+    pub(crate) fn supported(&self) -> Versions {
+        self.supported
+    }
+
+    pub(crate) fn set_machine_version(&mut self, version: u32) {
+        self.supported.machine = version;
+    }
+
+    /// Reports a new agreement. As leader, also returns the versions that all members support,
+    /// if they are newer and must be proposed.
+    pub(crate) fn advance(
+        &mut self,
+        context: ChangeContext<'_>,
+        actions: &mut Vec<Action>,
+    ) -> Option<Versions> {
+        let ChangeContext { now, raft, applier, .. } = context;
+        let agreed = applier.members().agreed();
+        if self.reported != agreed {
+            self.reported = agreed;
+            if applier.applied().index > self.committed_at_start {
+                actions.push(Action::Report(Report::Agreed(agreed)));
+            }
+        }
+        if !self.due || raft.role() != Role::Leader {
+            self.due = false;
+            return None;
+        }
+        // Entries of an earlier leader, before the first one of this term, may contain an
+        // agreement.
+        let has_applied_own_term = applier.applied().term == raft.term();
+        if !has_applied_own_term || self.retry_at > now {
+            return None;
+        }
+        let common = self.supported_by_all(context).unwrap_or_default().max(agreed);
+        self.due = common != agreed;
+        if self.due {
+            self.retry_at = now.after(PROPOSE_RETRY_US);
+        }
+        self.due.then_some(common)
+    }
+
+    /// The newest versions that every member supports. `None` if a member is not connected.
+    fn supported_by_all(&self, context: ChangeContext<'_>) -> Option<Versions> {
+        let ChangeContext { raft, applier, peers, .. } = context;
+        let me = raft.id();
+        let (in_force, applied) = (raft.membership(), applier.members().membership());
+        let mut others = in_force.iter().chain(applied.iter()).filter(|id| *id != me);
+        let older = |common: Versions, id: NodeId| Some(common.min(peers.versions_of(id)?));
+        others.try_fold(self.supported, older)
+    }
+
+    /// Stops this member if its program is too old for the agreed versions, because it would
+    /// apply commands differently than the others. Returns whether it is too old.
+    pub(crate) fn is_too_old(&self, agreed: Versions, actions: &mut Vec<Action>) -> bool {
+        let supported = self.supported;
+        let is_too_old = !supported.covers(agreed);
+        if is_too_old {
+            actions.push(Action::Stop(StopReason::OlderProgram { supported, agreed }));
+        }
+        is_too_old
+    }
+}

@@ -1,0 +1,184 @@
+//! What a member does while disks are full. `storage/log_space.rs` explains the rules.
+
+use crate::node::Node;
+use crate::port::{Action, Report};
+use crate::storage::log_space::{FreesSpace, FullDisks, entry_bytes};
+use driftless_codec::frame::ForwardRefusal;
+use driftless_codec::{Entry, PeerFrame};
+use driftless_log::Room;
+use driftless_raft::{Index, Input, Message, Moment, NodeId, Role, Time};
+
+impl Node {
+    /// Sets the function that recognises commands that free space, such as deletions. These
+    /// commands are replicated while disks are nearly full. To be called before the first event.
+    /// All members should use the same function.
+    pub fn set_frees_space(&mut self, frees_space: FreesSpace) {
+        self.storage.space.set_frees_space(frees_space);
+    }
+
+    /// The disks that are nearly full, as far as this member knows.
+    pub fn full_disks(&self, now: Time) -> FullDisks {
+        let mut members = self.storage.space.full_peers(now);
+        let refuses_writes = match self.raft.leader() {
+            Some(leader) if leader == self.raft.id() => self.is_out_of_space(now),
+            Some(leader) => {
+                members.contains(&leader) || self.storage.space.lags(now, self.raft.last().index)
+            }
+            None => false,
+        };
+        if self.storage.space.is_low() {
+            members.insert(self.raft.id());
+        }
+        FullDisks { members, refuses_writes }
+    }
+
+    /// The log reports its free space.
+    pub(super) fn on_space_report(
+        &mut self,
+        moment: Moment,
+        space: Room,
+        actions: &mut Vec<Action>,
+    ) {
+        let was_low = self.storage.space.is_low();
+        self.snapshots.set_low_space(space.low_space);
+        self.storage.space.update(space);
+        if space.low_space != was_low {
+            actions.push(Action::Report(Report::DiskSpace { is_low: space.low_space }));
+        }
+        if space.low_space && !was_low {
+            self.save_space(moment, actions);
+        }
+    }
+
+    /// The log needs a snapshot, to shrink before the disk is full.
+    pub(super) fn snapshot_wanted(&mut self, actions: &mut Vec<Action>) {
+        if self.snapshots.request_by_log() {
+            self.advance_state_machine(actions);
+        }
+    }
+
+    /// Whether only commands that free space are accepted: the disk of this leader is nearly full
+    /// and no other member can take over, or so many disks are full that no quorum could store an
+    /// entry.
+    pub(super) fn is_out_of_space(&self, now: Time) -> bool {
+        let space = &self.storage.space;
+        let will_hand_over =
+            || space.waits_for_hand_over(now) && self.transfer_target(now).is_some();
+        !space.a_quorum_has_space(now, self.raft.membership())
+            || space.is_low() && !will_hand_over()
+    }
+
+    /// Returns a member that can become the leader, if a quorum without this member has space for
+    /// the entries.
+    fn transfer_target(&self, now: Time) -> Option<NodeId> {
+        let me = self.raft.id();
+        let has_space = |id| id != me && self.storage.space.has_space_to_lead(now, id);
+        let membership = self.raft.membership();
+        let can_lead =
+            |id: &NodeId| has_space(*id) && membership.may_lead(*id) && self.peers.reaches(*id);
+        let mut voters = membership.voters.iter().copied();
+        voters.find(can_lead).filter(|_| membership.is_quorum(has_space))
+    }
+
+    /// Keeps the cluster available if some disks are full and others have space. Called with every
+    /// batch of events.
+    pub(super) fn manage_full_disks(&mut self, moment: Moment, actions: &mut Vec<Action>) {
+        let now = moment.now;
+        if self.raft.role() != Role::Leader {
+            let pause_us = 2 * self.options.raft.election_timeout_us;
+            // By then, the others have elected another leader, if they can.
+            if self.storage.space.not_leading(now, pause_us) {
+                self.allow_leading(moment, actions);
+            }
+            return;
+        }
+        if self.is_out_of_space(now) {
+            self.report_refusal(now, actions);
+        }
+        self.hand_over_for_space(moment, actions);
+        self.give_up_blocked_entries(moment, actions);
+    }
+
+    /// Reports to the followers that this leader refuses writes. They show it to their own
+    /// operators, and learn it only from the leader.
+    fn report_refusal(&mut self, now: Time, actions: &mut Vec<Action>) {
+        if self.storage.space.is_report_due(now) {
+            for &peer in self.peers.reached().keys() {
+                self.peers.send(peer, &disk_is_full(), actions);
+            }
+        }
+    }
+
+    fn hand_over_for_space(&mut self, moment: Moment, actions: &mut Vec<Action>) {
+        let now = moment.now;
+        if self.storage.space.is_hand_over_due(now)
+            && let Some(to) = self.transfer_target(now)
+        {
+            self.storage.space.begin_hand_over(now);
+            actions.push(Action::Report(Report::HandsOverForSpace { to }));
+            let deadline = now.after(self.options.raft.election_timeout_us);
+            self.step(moment, Input::TransferLeadership { to, deadline }, actions);
+            // A refusal would otherwise answer the next request of an operator.
+            self.changes.transfers.take_refusal();
+        }
+    }
+
+    /// Gives up leadership if entries have waited too long because no quorum has space for them.
+    /// A new leader without these entries truncates them, and the members whose clients sent them
+    /// propose them again.
+    fn give_up_blocked_entries(&mut self, moment: Moment, actions: &mut Vec<Action>) {
+        let (now, members, committed) =
+            (moment.now, self.raft.membership(), self.raft.commit_index());
+        let is_blocked = committed != self.raft.last().index
+            && !self.storage.space.a_quorum_has_space(now, members);
+        if self.storage.space.is_blocked_too_long(now, is_blocked.then_some(committed))
+            && members.is_quorum(|id| id != self.raft.id() && self.peers.reaches(id))
+        {
+            self.storage.space.begin_yielding(now);
+            self.step(moment, Input::DiskStalled, actions);
+        }
+    }
+
+    /// Discards the entries of a received append that do not fit into this member's log, and
+    /// reports the full disk. Without entries the append is a heartbeat, so the leader keeps its
+    /// quorum. The leader sends the entries again when it learns that they are missing.
+    ///
+    /// A member whose disk is nearly full reports it before it discards anything. Entries that
+    /// the leader has already sent still fit then, and deletions after them can be stored.
+    pub(super) fn drop_unfitting(
+        &mut self,
+        now: Time,
+        from: NodeId,
+        message: &mut Message,
+        entries: &mut Vec<Entry>,
+        actions: &mut Vec<Action>,
+    ) {
+        let Message::Append { prev_log, runs, memberships, leader_commit, .. } = message else {
+            return;
+        };
+        let first_missing = self.raft.log_terms().first_missing(runs);
+        let held =
+            first_missing.map_or(entries.len(), |first| (first.0 - prev_log.index.0 - 1) as usize);
+        let fitting = held + self.storage.space.fitting(&entries[held..]);
+        if self.storage.space.is_low()
+            && (self.storage.space.is_report_due(now) || fitting < entries.len())
+        {
+            self.peers.send(from, &disk_is_full(), actions);
+        }
+        let Some(unfitting) = entries.get(fitting) else { return };
+        if let Some(job) = self.storage.space.request_claim(entry_bytes(unfitting.payload.len())) {
+            actions.push(Action::Log(job));
+        }
+        entries.truncate(fitting);
+        let last = Index(prev_log.index.0 + fitting as u64);
+        self.storage.space.dropped(now, last.next());
+        runs.cut_after(last);
+        memberships.cut_after(last);
+        *leader_commit = (*leader_commit).min(last);
+    }
+}
+
+/// The report of a full disk: a refusal without commands.
+fn disk_is_full() -> PeerFrame {
+    PeerFrame::ForwardRefused { refusal: ForwardRefusal::DiskFull, sequences: Vec::new() }
+}

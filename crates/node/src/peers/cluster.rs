@@ -1,0 +1,232 @@
+//! The identity of the cluster and the addresses of its members, which every member copies from the
+//! log to its data directory.
+//!
+//! The first leader writes the initial members, their addresses and the identity of the bootstrap
+//! ([`Founding`]) to the log. With the copy in its data directory, a member finds its peers
+//! whatever its options contain. Members that join receive the same data. Members of two clusters
+//! that were bootstrapped separately under one name refuse each other.
+
+use crate::peers::dialling::MembershipView;
+use crate::peers::{LinkChange, Peers};
+use crate::port::{Action, LinkId, LogJob, Report};
+use crate::retry::RETRY_AFTER_US;
+use driftless_codec::frame::{HelloRefusal, HelloReply};
+use driftless_codec::{Founders, Founding, PeerAddress};
+use driftless_log::{KnownCluster, KnownPeer};
+use driftless_raft::{Index, Membership, NodeId, Raft, Time};
+use std::collections::BTreeMap;
+
+/// The information about the cluster that this member has before it has applied any entry.
+#[derive(Debug, Default)]
+pub(super) struct ClusterView {
+    /// The content of the data directory, including a write that is in progress.
+    pub(super) known: KnownCluster,
+    /// The random half of the bootstrap, in case this member has to add it as leader.
+    random: u64,
+    /// The bootstraps that peers have reported in their replies.
+    reported_by_peers: BTreeMap<NodeId, Founding>,
+    /// Peers of another bootstrap, with the incarnations of their data directories.
+    other_bootstraps: BTreeMap<NodeId, u64>,
+    /// Peers that have replied as members of another cluster, with its ID and its bootstrap.
+    foreign: BTreeMap<NodeId, (u64, u64)>,
+    /// Whether this member, as leader, is adding missing data about the cluster to the log.
+    pub(super) is_publishing: bool,
+    /// The earliest time to propose that data again.
+    publish_at: Time,
+}
+
+impl ClusterView {
+    pub(super) fn new(known: KnownCluster, random: u64) -> Self {
+        Self { known, random, ..Self::default() }
+    }
+
+    /// Notes the cluster of `peer`. Returns whether a quorum of `members` belongs to one cluster that
+    /// is not this member's. Only then is it clear which side is wrong.
+    pub(super) fn is_outvoted(
+        &mut self,
+        peer: NodeId,
+        reply: &HelloReply,
+        cluster_id: u64,
+        members: &Membership,
+    ) -> bool {
+        let theirs = (reply.cluster_id, reply.founding);
+        if theirs.0 == cluster_id && !Founding(theirs.1).differs_from(self.known.founding) {
+            self.foreign.remove(&peer);
+            return false;
+        }
+        self.foreign.insert(peer, theirs);
+        !members.voters.is_empty() && members.is_quorum(|id| self.foreign.get(&id) == Some(&theirs))
+    }
+
+    /// Whether `peer`, with this data directory, is known to belong to another bootstrap.
+    pub(super) fn is_other_bootstrap(&self, peer: NodeId, incarnation: u64) -> bool {
+        self.other_bootstraps.get(&peer) == Some(&incarnation)
+    }
+
+    /// Whether `peer`, which has sent this reply, belongs to the same bootstrap, as far as both know
+    /// it.
+    pub(super) fn accepts_bootstrap(&mut self, peer: NodeId, reply: &HelloReply) -> bool {
+        let founding = Founding(reply.founding);
+        self.reported_by_peers.insert(peer, founding);
+        let is_admitted = !founding.differs_from(self.known.founding);
+        if is_admitted {
+            self.other_bootstraps.remove(&peer);
+        } else {
+            self.other_bootstraps.insert(peer, reply.disk.incarnation);
+        }
+        is_admitted
+    }
+}
+
+impl Peers {
+    /// Closes the link to a peer of another bootstrap. Neither of the two may accept the log of the
+    /// other.
+    pub(super) fn disconnect_other_bootstrap(
+        &mut self,
+        link: LinkId,
+        peer: NodeId,
+        reply: &HelloReply,
+        view: MembershipView<'_>,
+        actions: &mut Vec<Action>,
+    ) -> LinkChange {
+        actions.push(Action::Report(Report::FoundedSeparately { peer }));
+        if reply.refusal.is_none() {
+            // The peer has accepted this member, so it does not know yet that the bootstraps differ.
+            self.reply(link, Some(HelloRefusal::Cluster), reply.version, view, actions);
+        }
+        self.forget_peer(peer, actions);
+        actions.push(Action::Close { link });
+        self.closed(link, actions)
+    }
+
+    /// Closes the link of a caller that has refused this member's reply because it belongs to
+    /// another bootstrap.
+    pub(super) fn refused_by_other_bootstrap(
+        &mut self,
+        link: LinkId,
+        reply: &HelloReply,
+        actions: &mut Vec<Action>,
+    ) -> LinkChange {
+        let peer = reply.node_id;
+        self.cluster.other_bootstraps.insert(peer, reply.disk.incarnation);
+        actions.push(Action::Report(Report::FoundedSeparately { peer }));
+        self.forget_peer(peer, actions);
+        actions.push(Action::Close { link });
+        self.closed(link, actions)
+    }
+
+    fn forget_peer(&mut self, peer: NodeId, actions: &mut Vec<Action>) {
+        if self.identities.forget(peer) {
+            let known = KnownPeer::default();
+            actions.push(Action::Log(LogJob::RememberPeer { peer, known }));
+        }
+    }
+
+    /// Updates the data directory from the entries up to `applied`.
+    pub(crate) fn update_cluster(
+        &mut self,
+        view: MembershipView<'_>,
+        raft: &Raft,
+        applied: Index,
+        actions: &mut Vec<Action>,
+    ) {
+        let (known, before) = (self.current_cluster(view, raft, applied), &self.cluster.known);
+        if (known.founding, &known.addresses) != (before.founding, &before.addresses) {
+            self.cluster.known = known.clone();
+            actions.push(Action::Log(LogJob::KnowCluster(known)));
+        }
+    }
+
+    /// Sets whether this member, as leader, is adding missing data about the cluster to the log.
+    pub(crate) fn set_publishing(&mut self, is_publishing: bool) {
+        self.cluster.is_publishing = is_publishing;
+    }
+
+    /// Returns whether such data may be proposed now, because none was recently. If so, it counts
+    /// as proposed.
+    pub(crate) fn begin_publishing(&mut self, now: Time) -> bool {
+        let is_due = self.cluster.publish_at <= now;
+        if is_due {
+            self.cluster.publish_at = now.after(RETRY_AFTER_US);
+        }
+        is_due
+    }
+
+    /// The entry that names the founders.
+    pub(crate) fn founders(&self, view: MembershipView<'_>) -> Founders {
+        let membership = view.applied_members.membership().clone();
+        let mut addresses: Vec<_> =
+            membership.iter().filter_map(|id| self.peer_address(view, id)).collect();
+        addresses.push(self.bootstrap_to_publish().to_peer_address());
+        Founders { membership, contacts: addresses }
+    }
+
+    fn current_cluster(
+        &self,
+        view: MembershipView<'_>,
+        raft: &Raft,
+        applied: Index,
+    ) -> KnownCluster {
+        let ClusterView { known: before, reported_by_peers, .. } = &self.cluster;
+        // A member that has stored entries of a leader has accepted that leader's log.
+        let leader = raft.leader().filter(|_| raft.last().term == raft.term());
+        let leaders = leader.and_then(|leader| reported_by_peers.get(&leader)).copied();
+        let founding =
+            before.founding.or(view.applied_members.founding()).or(leaders.unwrap_or_default());
+        let mut now = KnownCluster { founding, ..before.clone() };
+        // The data directory includes entries that are not applied yet, which may contain newer
+        // addresses.
+        if applied < before.through {
+            return now;
+        }
+        now.through = applied;
+        let named = view.named;
+        let address = |id: NodeId| {
+            let applied_members = view.applied_members.address(id).map(str::to_owned);
+            let known = || before.addresses.get(&id).or_else(|| named.get(&id)).cloned();
+            Some((id, applied_members.or_else(known)?))
+        };
+        let (applied, in_force) = (view.applied_members.membership(), view.in_force);
+        now.addresses = if applied.iter().chain(in_force.iter()).next().is_none() {
+            // A joining member knows only the addresses in its options, and may be restarted
+            // without them.
+            named.clone().into_iter().chain(before.addresses.clone()).collect()
+        } else {
+            applied.iter().chain(in_force.iter()).filter_map(address).collect()
+        };
+        now
+    }
+
+    /// The addresses and the bootstrap that this member knows and that are missing in the log. In a
+    /// cluster of the first release, the log contains none of them until the members change.
+    pub(crate) fn missing_addresses(&self, view: MembershipView<'_>) -> Vec<PeerAddress> {
+        let members = view.applied_members.membership().iter();
+        let lacking = members.filter(|id| view.applied_members.address(*id).is_none());
+        let mut missing: Vec<PeerAddress> =
+            lacking.filter_map(|id| self.peer_address(view, id)).collect();
+        if !view.applied_members.founding().is_complete() {
+            missing.push(self.bootstrap_to_publish().to_peer_address());
+        }
+        missing
+    }
+
+    fn bootstrap_to_publish(&self) -> Founding {
+        let ClusterView { known, random, .. } = &self.cluster;
+        known.founding.completed(*random)
+    }
+
+    /// The address of `id` from the applied entries, or else from the data directory or the
+    /// options.
+    pub(crate) fn address<'a>(&'a self, view: MembershipView<'a>, id: NodeId) -> Option<&'a str> {
+        let known = self.cluster.known.addresses.get(&id);
+        let elsewhere = || known.or_else(|| view.named.get(&id)).map(String::as_str);
+        view.applied_members.address(id).or_else(elsewhere)
+    }
+
+    /// The address of `id` as an entry for the log. If it is not known otherwise, it is the one
+    /// that `id` reported when it connected.
+    fn peer_address(&self, view: MembershipView<'_>, id: NodeId) -> Option<PeerAddress> {
+        let address = self.address(view, id).or_else(|| self.dialling.reported_address(id))?;
+        Some(PeerAddress { node_id: id, address: address.to_owned() })
+    }
+}
