@@ -2,7 +2,7 @@
 //! and for those of a [`LocalCluster`](crate::LocalCluster).
 
 use crate::clock::Clock;
-use crate::consensus::Shard;
+use crate::consensus::Consensus;
 use crate::consensus::views::views;
 use crate::error::{NodeFailure, StartError};
 use crate::handle::{Handle, Shared};
@@ -37,7 +37,7 @@ pub(crate) type Stored = (Identity, Recovered, BTreeMap<NodeId, KnownPeer>);
 /// A member that is ready to run.
 pub(crate) struct Assembled<M: StateMachine> {
     /// Runs the member.
-    pub(crate) shard: Shard<Node, M>,
+    pub(crate) consensus: Consensus<Node, M>,
     /// Its interface for the application.
     pub(crate) handle: Handle<M>,
     /// Notifies the handles when the member has ended, and of the reason.
@@ -77,7 +77,8 @@ impl Assembly {
     /// Connects the node and its state machine with the threads for log and snapshots.
     pub(crate) fn finish<M: StateMachine>(
         self,
-        (node, machine): (Node, M),
+        node: Node,
+        machine: M,
         log: impl Into<LogWorker>,
         snapshots: SnapshotThread<M>,
         dialler: Dialler,
@@ -85,7 +86,7 @@ impl Assembly {
         let Self { inbox, counters, clock, random } = self;
         let reader = machine.reader();
         let (publishers, views) = views(&node);
-        let shard = Shard::new(
+        let consensus = Consensus::new(
             node,
             machine,
             inbox.clone(),
@@ -99,6 +100,6 @@ impl Assembly {
         );
         let (ended, ended_view) = watch::channel(None);
         let shared = Shared { inbox, clock, reader, views, counters, ended: ended_view };
-        Assembled { shard, handle: Handle::new(shared), ended }
+        Assembled { consensus, handle: Handle::new(shared), ended }
     }
 }

@@ -1,6 +1,7 @@
 //! Starting a member.
 
 use crate::assembly::{Assembled, Assembly, COMPARE_EVERY};
+use crate::cluster_id::ClusterId;
 use crate::consensus::report_logger::{Hints, ReportLogger};
 use crate::error::StartError;
 use crate::links::{Dialler, LinkContext, LinkLimits};
@@ -22,24 +23,6 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime;
-
-/// Identifies a cluster. Members with different IDs refuse each other.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ClusterId(pub u64);
-
-impl From<u64> for ClusterId {
-    fn from(id: u64) -> Self {
-        Self(id)
-    }
-}
-
-impl From<&str> for ClusterId {
-    /// The cluster with this token (its 64-bit FNV-1a hash).
-    fn from(token: &str) -> Self {
-        let step = |hash: u64, byte: u8| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
-        Self(token.bytes().fold(0xcbf2_9ce4_8422_2325, step))
-    }
-}
 
 /// The configuration of a member, for starting it.
 ///
@@ -185,16 +168,6 @@ impl<M: StateMachine> Builder<M> {
         self
     }
 
-    #[doc(hidden)]
-    #[deprecated(note = "renamed to `hints`")]
-    #[must_use]
-    pub fn advice(
-        self,
-        hints: impl Fn(&Report, &Status) -> Option<&'static str> + Send + 'static,
-    ) -> Self {
-        self.hints(hints)
-    }
-
     /// Encrypts connections between members. Changed certificates are loaded while the member runs.
     ///
     /// An address with the scheme `https` is encrypted, and one with `http` is not. An address
@@ -317,12 +290,12 @@ impl<M: StateMachine> Builder<M> {
         let links = LinkContext::new(inbox, counters, LinkLimits::default(), self.security);
         let links = Arc::new(links);
         let dialler = Dialler::new(links.clone());
-        let Assembled { shard, handle, ended } =
-            assembly.finish((node, self.machine), log, snapshots, dialler);
-        let shard = shard.log_reports_with(ReportLogger::new(self.hints));
+        let Assembled { consensus, handle, ended } =
+            assembly.finish(node, self.machine, log, snapshots, dialler);
+        let consensus = consensus.log_reports_with(ReportLogger::new(self.hints));
         let running = Running { handle, node_id, peer_address, runtime };
         let node = async move {
-            let outcome = run(shard, links, listener, release).await;
+            let outcome = run(consensus, links, listener, release).await;
             ended.send_replace(Some(outcome));
         };
         Ok((running, node))

@@ -1,12 +1,11 @@
 //! The application's interface to a node.
 
 use crate::clock::Clock;
-use crate::consensus::application::RequestHandler;
+
 use crate::consensus::views::StatusReceivers;
 use crate::error::NodeFailure;
-use crate::inbox::answers::answer_channel;
-use crate::inbox::outbox::submit;
-use crate::inbox::{Inbox, Message};
+
+use crate::inbox::{Inbox, Message, Operation, RequestHandler};
 use crate::metrics::{Counters, Metrics, PendingProposal};
 use bytes::Bytes;
 use driftless_node::machine::StateMachine;
@@ -68,15 +67,28 @@ impl<M: StateMachine> Handle<M> {
         command: Bytes,
         deadline: Instant,
     ) -> Result<Applied, RequestError> {
+        self.propose_via(command, deadline, None).await
+    }
+
+    /// The same for a task on `runtime`, which serves many clients on another thread than the node.
+    /// The node wakes that runtime once for all answers of a turn, and not once for each.
+    #[doc(hidden)]
+    pub async fn propose_via(
+        &self,
+        command: Bytes,
+        deadline: Instant,
+        runtime: Option<runtime::Handle>,
+    ) -> Result<Applied, RequestError> {
         let mut pending = PendingProposal::begin(&self.shared.counters);
-        match submit(&self.shared.inbox, Some(command), deadline.into_std()).await {
-            Ok(Answer::Applied { position, reply }) => {
+        match self
+            .submit(Operation::Propose { command, deadline: deadline.into_std() }, runtime)
+            .await?
+        {
+            Answer::Applied { position, reply } => {
                 pending.is_done = true;
                 Ok(Applied { position, reply })
             }
-            Ok(Answer::Refused(error)) => Err(error),
-            Ok(_) => unreachable!("a proposal is answered as one"),
-            Err(_) => Err(RequestError::Stopped),
+            answer => unreachable!("a proposal is answered as one, not {answer:?}"),
         }
     }
 
@@ -84,11 +96,19 @@ impl<M: StateMachine> Handle<M> {
     /// member before this call. Reads with
     /// [`reader`](Self::reader) after `Ok` are therefore linearizable.
     pub async fn read_barrier(&self, deadline: Instant) -> Result<(), RequestError> {
-        match submit(&self.shared.inbox, None, deadline.into_std()).await {
-            Ok(Answer::ReadReady) => Ok(()),
-            Ok(Answer::Refused(error)) => Err(error),
-            Ok(_) => unreachable!("a read is answered as one"),
-            Err(_) => Err(RequestError::Stopped),
+        self.read_barrier_via(deadline, None).await
+    }
+
+    /// The same for a task on `runtime`. See [`propose_via`](Self::propose_via).
+    #[doc(hidden)]
+    pub async fn read_barrier_via(
+        &self,
+        deadline: Instant,
+        runtime: Option<runtime::Handle>,
+    ) -> Result<(), RequestError> {
+        match self.submit(Operation::Read { deadline: deadline.into_std() }, runtime).await? {
+            Answer::ReadReady => Ok(()),
+            answer => unreachable!("a read is answered as one, not {answer:?}"),
         }
     }
 
@@ -101,6 +121,7 @@ impl<M: StateMachine> Handle<M> {
     /// Wakes the node if one of its timers is due, and returns whether one is. A task on the node's
     /// [own thread](crate::Builder::start_on_current) should then yield. Otherwise, a heartbeat waits
     /// for all tasks that are ready.
+    #[doc(hidden)]
     pub fn wake_if_due(&self) -> bool {
         self.shared.inbox.wake_if_due(self.shared.clock.now())
     }
@@ -325,10 +346,15 @@ impl<M: StateMachine> Handle<M> {
         bytes: usize,
         request: impl FnOnce(RequestToken) -> ClientRequest + Send + 'static,
     ) -> Result<Answer, RequestError> {
-        let (answer, answered) = answer_channel();
-        let request = Box::new(request);
-        self.shared.inbox.push_request(bytes, Message::Request { request, answer })?;
-        match answered.await {
+        self.submit(Operation::Other { bytes, request: Box::new(request) }, None).await
+    }
+
+    async fn submit(
+        &self,
+        operation: Operation,
+        runtime: Option<runtime::Handle>,
+    ) -> Result<Answer, RequestError> {
+        match self.shared.inbox.submit(operation, runtime)?.await {
             Ok(Answer::Refused(error)) => Err(error),
             Ok(answer) => Ok(answer),
             Err(_) => Err(RequestError::Stopped),

@@ -26,7 +26,7 @@
 //!
 //! # Threads
 //!
-//! Each member has a *shard* (a task on one tokio thread that owns the node, the state machine and
+//! Each member has a *consensus thread* (one tokio task on it owns the node, the state machine and
 //! the links), a thread for the log and a thread for snapshot files. Each of them takes everything
 //! that is waiting as one batch. So a slow disk or network causes larger batches, and no message
 //! waits for a batch to fill.
@@ -48,8 +48,10 @@
 mod assembly;
 mod builder;
 mod clock;
+mod cluster_id;
 mod consensus;
 mod error;
+mod former_names;
 mod handle;
 mod inbox;
 mod links;
@@ -59,9 +61,9 @@ mod net;
 mod running;
 mod storage;
 
-pub use builder::{Builder, ClusterId};
+pub use builder::Builder;
 pub use bytes::Bytes;
-pub use consensus::application::RequestHandler;
+pub use cluster_id::ClusterId;
 pub use driftless_node::StartError as NodeStartError;
 pub use driftless_node::codec::frame::HelloRefusal;
 pub use driftless_node::codec::{Version, Versions};
@@ -75,21 +77,30 @@ pub use driftless_node::{
 #[cfg(feature = "tls")]
 pub use driftless_tls::{LoadError, Tls, TlsOptions};
 pub use error::{NodeFailure, StartError};
+#[doc(hidden)]
+pub use former_names::*;
 pub use handle::{Applied, Handle};
-pub use inbox::answers::deliver_answers;
+pub use inbox::RequestHandler;
 pub use local::LocalCluster;
 pub use metrics::{Histogram, Metrics, PeerMetrics};
+#[doc(hidden)]
 pub use net::failure_log::FailureLog;
+#[doc(hidden)]
 pub use net::listen::Binder;
 #[cfg(feature = "tls")]
 pub use net::lookup::lookup_with_tls;
 pub use net::lookup::{Found, LookupError, lookup};
+#[doc(hidden)]
 pub use net::unix_socket::bind_unix;
 pub use running::Running;
+#[doc(hidden)]
 pub use storage::disk::{RealDisk, RealFile};
+#[doc(hidden)]
 pub use storage::owner_of;
 pub use storage::recover::{RecoverError, recover};
-pub use storage::restore::{RestoreMemberError, Restoring, restore_member};
+#[doc(hidden)]
+pub use storage::restore::Restoring;
+pub use storage::restore::{RestoreMemberError, restore_member};
 
 /// The log target of changes of the leader.
 pub const LEADERSHIP_LOG_TARGET: &str = "driftless::leadership";

@@ -1,12 +1,13 @@
 //! A cluster in memory, within one process: for the tests of applications.
 
 use crate::assembly::{Assembled, Assembly, COMPARE_EVERY};
+use crate::cluster_id::GROUP;
 use crate::error::{NodeFailure, StartError};
 use crate::handle::Handle;
 use crate::links::{Dialler, LocalNetwork};
+use crate::storage::Snapshots;
 use crate::storage::log_worker::LogWorker;
 use crate::storage::snapshot_thread::SnapshotThread;
-use crate::storage::{GROUP, Snapshots};
 use driftless_node::log::Identity;
 use driftless_node::log::memory::MemoryDisk;
 use driftless_node::machine::StateMachine;
@@ -68,7 +69,7 @@ use tokio::sync::oneshot;
 /// # Ok(()) }
 /// ```
 pub struct LocalCluster<M: StateMachine> {
-    members: BTreeMap<NodeId, Member<M>>,
+    members: BTreeMap<NodeId, LocalMember<M>>,
     options: Box<dyn Fn(NodeId) -> NodeOptions + Send>,
     runtime: runtime::Handle,
     network: LocalNetwork,
@@ -77,7 +78,7 @@ pub struct LocalCluster<M: StateMachine> {
 }
 
 /// A member and its data.
-struct Member<M: StateMachine> {
+struct LocalMember<M: StateMachine> {
     identity: Identity,
     log: Arc<Mutex<MemoryLog>>,
     snapshots: MemoryDisk,
@@ -85,7 +86,7 @@ struct Member<M: StateMachine> {
     handle: Option<Handle<M>>,
 }
 
-impl<M: StateMachine> Member<M> {
+impl<M: StateMachine> LocalMember<M> {
     fn new(id: NodeId, membership: Membership) -> Self {
         Self {
             identity: Identity::new(0, id, id.0),
@@ -97,7 +98,7 @@ impl<M: StateMachine> Member<M> {
 
     /// Its handle, if it runs.
     fn running(&self) -> Option<&Handle<M>> {
-        // The shard has the other end of the channel.
+        // The consensus thread has the other end of the channel.
         self.handle.as_ref().filter(|handle| handle.watch_status().has_changed().is_ok())
     }
 }
@@ -164,7 +165,7 @@ impl<M: StateMachine> LocalCluster<M> {
     ) -> Result<Self, StartError> {
         let ids = || (1..=members).map(NodeId);
         let mut cluster = Self {
-            members: ids().map(|id| (id, Member::new(id, Membership::of(ids())))).collect(),
+            members: ids().map(|id| (id, LocalMember::new(id, Membership::of(ids())))).collect(),
             options: Box::new(options),
             runtime,
             network: LocalNetwork::new(),
@@ -183,7 +184,7 @@ impl<M: StateMachine> LocalCluster<M> {
     /// If there is a member with this ID.
     pub fn join_member(&mut self, id: NodeId, machine: M) -> Result<(), StartError> {
         assert!(!self.members.contains_key(&id), "member {id} already exists");
-        self.members.insert(id, Member::new(id, Membership::default()));
+        self.members.insert(id, LocalMember::new(id, Membership::default()));
         self.start_member(id, machine)
     }
 
@@ -212,15 +213,16 @@ impl<M: StateMachine> LocalCluster<M> {
         let snapshots = Snapshots::open(member.snapshots.clone()).map_err(StartError::System)?;
         let name = format!("snapshots-{id}");
         let snapshots = SnapshotThread::start(name, snapshots, inbox.clone());
-        let Assembled { shard, handle, ended } = assembly.finish(
-            (node, machine),
+        let Assembled { consensus, handle, ended } = assembly.finish(
+            node,
+            machine,
             LogWorker::Memory(member.log.clone()),
             snapshots.map_err(StartError::System)?,
             Dialler::local(self.network.dialler(inbox.clone())),
         );
         let registration = self.network.register(id, inbox);
         self.runtime.spawn(async move {
-            let outcome = shard.run().await.map_err(NodeFailure::Stopped);
+            let outcome = consensus.run().await.map_err(NodeFailure::Stopped);
             drop(registration);
             ended.send_replace(Some(outcome));
         });
@@ -253,7 +255,7 @@ impl<M: StateMachine> LocalCluster<M> {
     /// If no member runs.
     pub async fn leader(&self) -> Handle<M> {
         loop {
-            let mut running = self.members.values().filter_map(Member::running);
+            let mut running = self.members.values().filter_map(LocalMember::running);
             let mut status = running.next().expect("a member that runs").watch_status();
             let leader = |leader: Option<NodeId>| self.members.get(&leader?)?.running();
             // If this member ends meanwhile, another one is asked.

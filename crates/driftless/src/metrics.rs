@@ -19,7 +19,7 @@ pub struct Metrics {
     pub disk_bytes_written: u64,
     /// Number of records in each batch of the log.
     pub records_per_turn: Histogram,
-    /// Number of messages in each batch of the shard.
+    /// Number of messages in each batch of the consensus thread.
     pub messages_per_turn: Histogram,
     /// Commands from clients of this node.
     pub proposals: u64,

@@ -1,6 +1,6 @@
 //! Running a node until it stops.
 
-use crate::consensus::Shard;
+use crate::consensus::Consensus;
 use crate::error::NodeFailure;
 use crate::handle::Handle;
 use crate::links::{LinkContext, accept};
@@ -78,14 +78,14 @@ const RELEASE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Runs the node until it stops, then waits until its port and its directory are free, unless
 /// it failed and its disk does not respond.
 pub(crate) async fn run<M: StateMachine>(
-    shard: Shard<Node, M>,
+    consensus: Consensus<Node, M>,
     links: Arc<LinkContext>,
     listener: PeerListener,
     directory: LockRelease,
 ) -> Result<(), NodeFailure> {
     let mut tasks = JoinSet::new();
     tasks.spawn(accept(links, listener));
-    let ended = match catch_panic(shard.run()).await {
+    let ended = match catch_panic(consensus.run()).await {
         Some(ended) => ended.map_err(NodeFailure::Stopped),
         None => Err(NodeFailure::Panicked),
     };
@@ -93,7 +93,7 @@ pub(crate) async fn run<M: StateMachine>(
     tasks.shutdown().await;
     match &ended {
         Ok(()) => directory.wait().await,
-        // The shard has already waited for its threads.
+        // The consensus thread has already waited for its threads.
         Err(NodeFailure::Stopped(_)) => {
             let _ = timeout(RELEASE_TIMEOUT / 10, directory.wait()).await;
         }

@@ -10,8 +10,10 @@ use driftless::{
     VersionStatus,
 };
 use driftless_kv::{Reader, Store};
+use std::cell::RefCell;
 use std::future::Future;
 use std::time::Duration;
+use tokio::runtime;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
@@ -122,13 +124,23 @@ pub trait Backend: Clone + Send + Sync + 'static {
     fn metrics(&self) -> driftless::Metrics;
 }
 
+thread_local! {
+    /// The runtime of a client thread. The node passes it all answers of a turn with one wake-up.
+    /// Connections on the consensus thread need none, and receive their answers directly.
+    pub(crate) static CLIENT_RUNTIME: RefCell<Option<runtime::Handle>> = const { RefCell::new(None) };
+}
+
+fn client_runtime() -> Option<runtime::Handle> {
+    CLIENT_RUNTIME.with_borrow(Clone::clone)
+}
+
 impl Backend for Handle<Store> {
     async fn propose(&self, command: Bytes, deadline: Instant) -> Result<Applied, RequestError> {
-        while_busy(deadline, || Self::propose(self, command.clone(), deadline)).await
+        while_busy(deadline, || self.propose_via(command.clone(), deadline, client_runtime())).await
     }
 
     async fn read_barrier(&self, deadline: Instant) -> Result<(), RequestError> {
-        while_busy(deadline, || Self::read_barrier(self, deadline)).await
+        while_busy(deadline, || self.read_barrier_via(deadline, client_runtime())).await
     }
 
     fn wake_if_due(&self) -> bool {

@@ -1,21 +1,16 @@
 //! Requests that the application on this member answers while the member leads.
 //!
-//! The handler runs on the runtime of the application, outside of the shard's turn. So a slow
-//! answer does not delay the node.
+//! The handler runs on the runtime of the application, outside of the consensus thread's turn. So a
+//! slow answer does not delay the node.
 
-use crate::inbox::{Inbox, Message};
+use crate::inbox::{Inbox, Message, RequestHandler};
 use bytes::Bytes;
 use driftless_node::{Event, LeaderReply, LeaderRequestRefusal, ReplyTo};
-use std::pin::Pin;
+
 use std::sync::Arc;
 use tokio::runtime;
 
-/// Answers requests to the leader: see
-/// [`Handle::answer_requests`](crate::Handle::answer_requests).
-pub type RequestHandler =
-    Arc<dyn Fn(Bytes) -> Pin<Box<dyn Future<Output = Bytes> + Send>> + Send + Sync>;
-
-/// The application, as the shard uses it.
+/// The application, as the consensus thread uses it.
 pub(crate) struct Application {
     inbox: Arc<Inbox>,
     /// The handler and its runtime, if the application has registered one.

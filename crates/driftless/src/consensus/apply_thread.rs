@@ -1,5 +1,5 @@
-//! The thread for batches that the state machine declines to apply on the shard, because they could
-//! take long. The state machine moves to this thread and back.
+//! The thread for batches that the state machine declines to apply on the consensus thread, because
+//! they could take long. The state machine moves to this thread and back.
 
 use crate::inbox::{Inbox, PanicGuard};
 use driftless_node::Event;
@@ -10,7 +10,7 @@ use tokio::sync::oneshot;
 /// Applies a batch, and returns the event with the replies.
 pub(crate) type ApplyWork<M> = Box<dyn FnOnce(&mut M) -> Event + Send>;
 
-/// The shard's side of the thread. Dropping it ends the thread.
+/// The consensus thread's side of the thread. Dropping it ends the thread.
 pub(crate) struct ApplyThread<M> {
     work: mpsc::Sender<(M, ApplyWork<M>)>,
     returned: mpsc::Receiver<M>,
@@ -28,7 +28,8 @@ impl<M: Send + 'static> ApplyThread<M> {
             let _guard = PanicGuard { inbox: inbox.clone(), thread: "the state machine" };
             for (mut machine, work) in waiting {
                 let applied = work(&mut machine);
-                // Before the event, after which the shard takes it. Fails if the shard has ended.
+                // Before the event, after which the consensus thread takes it. Fails if the
+                // consensus thread has ended.
                 let _ = back.send(machine);
                 inbox.push_events(std::iter::once(applied));
             }
@@ -38,7 +39,7 @@ impl<M: Send + 'static> ApplyThread<M> {
 
     /// Submits a batch.
     pub(crate) fn submit(&self, machine: M, work: ApplyWork<M>) {
-        // Fails only if the thread panicked, which the shard learns from the inbox.
+        // Fails only if the thread panicked, which the consensus thread learns from the inbox.
         let _ = self.work.send((machine, work));
     }
 

@@ -1,4 +1,4 @@
-//! Wakes the shard at the node's deadline.
+//! Wakes the consensus thread at the node's deadline.
 
 use crate::clock::Clock;
 use driftless_node::raft::Time;

@@ -1,4 +1,4 @@
-//! The interface between the shard and the node.
+//! The interface between the consensus thread and the node.
 
 use crate::consensus::apply_thread::ApplyWork;
 use driftless_node::machine::StateMachine;
@@ -9,7 +9,7 @@ use driftless_node::{
 };
 use std::collections::BTreeMap;
 
-/// A node. The tests of the shard use a scripted one.
+/// A node. The tests of the consensus thread use a scripted one.
 pub(crate) trait Host: Send + 'static {
     /// Handles one event.
     fn handle(&mut self, moment: Moment, event: Event, actions: &mut Vec<Action>);

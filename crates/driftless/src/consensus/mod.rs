@@ -1,11 +1,11 @@
-//! The shard: the task that owns a node, its state machine and its links.
+//! The loop of the consensus thread: the task that owns a node, its state machine and its links.
 //!
 //! In each turn, it waits for a message, lets all other ready tasks run, takes all messages,
 //! passes them to the node, lets the node handle them as one batch, and executes its actions.
 //! The log and the peers get their work first; commands are applied while they work.
 
-pub(crate) mod application;
-pub(crate) mod apply_thread;
+mod application;
+mod apply_thread;
 mod deadline_timer;
 pub(crate) mod host;
 pub(crate) mod report_logger;
@@ -18,7 +18,7 @@ use crate::consensus::deadline_timer::DeadlineTimer;
 use crate::consensus::host::Host;
 use crate::consensus::report_logger::{ReportLogger, log_leadership};
 use crate::consensus::views::StatusPublishers;
-use crate::inbox::answers::{AnsweredThreads, Waiting};
+use crate::inbox::answers::{Answers, Clients};
 use crate::inbox::{Inbox, Message, PeerLink};
 use crate::links::Dialler;
 use crate::metrics::{Counters, add};
@@ -47,8 +47,8 @@ const APPLY_TIME_MAX: Duration = Duration::from_millis(2);
 
 const PRESENT: &str = "the node does not use the state machine before its last job is done";
 
-/// The state of a shard.
-pub(crate) struct Shard<H, M> {
+/// The state of a consensus thread.
+pub(crate) struct Consensus<H, M> {
     host: H,
     /// `None` while it loads a snapshot or applies a long batch on another thread.
     machine: Option<M>,
@@ -68,8 +68,8 @@ pub(crate) struct Shard<H, M> {
     /// Links with frames that were queued in this turn.
     unflushed: Vec<LinkId>,
     /// The waiting clients, by token.
-    clients: Slab<Waiting>,
-    answered: AnsweredThreads,
+    clients: Slab<Clients>,
+    answers: Answers,
     application: Application,
     /// Commands to apply and snapshot jobs, in order, to execute after the turn's writes.
     deferred: VecDeque<Action>,
@@ -83,7 +83,7 @@ pub(crate) struct Shard<H, M> {
     log_done: Vec<LogDone>,
 }
 
-/// The result of the shard's task.
+/// The result of the consensus thread's task.
 pub(crate) type Ended = Result<(), StopReason>;
 
 /// Whether to continue after a turn.
@@ -92,7 +92,7 @@ enum Turn {
     Stop(Ended),
 }
 
-impl<H: Host, M: StateMachine> Shard<H, M> {
+impl<H: Host, M: StateMachine> Consensus<H, M> {
     #[expect(clippy::too_many_arguments, reason = "one owner of everything, made in one place")]
     pub(crate) fn new(
         host: H,
@@ -123,7 +123,7 @@ impl<H: Host, M: StateMachine> Shard<H, M> {
             links: BTreeMap::new(),
             unflushed: Vec::new(),
             clients: Slab::new(),
-            answered: AnsweredThreads::default(),
+            answers: Answers::default(),
             deferred: VecDeque::new(),
             status_changed: true,
             report_logger: ReportLogger::default(),
@@ -162,9 +162,9 @@ impl<H: Host, M: StateMachine> Shard<H, M> {
         }
         drop(closing);
         for (_, waiting) in std::mem::take(&mut self.clients) {
-            waiting.send(Answer::Refused(RequestError::Stopped), &mut self.answered);
+            self.answers.send(waiting, Answer::Refused(RequestError::Stopped));
         }
-        self.answered.wake();
+        self.answers.flush();
         for link in self.links.values() {
             link.close();
         }
@@ -256,22 +256,22 @@ impl<H: Host, M: StateMachine> Shard<H, M> {
                 self.links.insert(link.id(), link);
                 self.handle_event(now.time, event);
             }
-            Message::Propose { command, deadline, answer } => {
+            Message::Propose { command, deadline, client } => {
                 add(&self.counters.proposals, 1);
-                let token = RequestToken(self.clients.insert(Waiting::One(answer)) as u64);
+                let token = RequestToken(self.clients.insert(Clients::One(client)) as u64);
                 let deadline = now.at(deadline);
                 let request = ClientRequest::Propose { token, command, deadline };
                 self.handle_event(now.time, Event::Client(request));
             }
-            Message::Reads { deadline, answers } => {
-                let readers = Waiting::Readers(answers);
+            Message::Reads { deadline, clients } => {
+                let readers = Clients::Readers(clients);
                 add(&self.counters.reads, readers.count());
                 let token = RequestToken(self.clients.insert(readers) as u64);
                 let deadline = now.at(deadline);
                 self.handle_event(now.time, Event::Client(ClientRequest::Read { token, deadline }));
             }
-            Message::Request { request, answer } => {
-                let token = RequestToken(self.clients.insert(Waiting::One(answer)) as u64);
+            Message::Request { request, client } => {
+                let token = RequestToken(self.clients.insert(Clients::One(client)) as u64);
                 self.handle_event(now.time, Event::Client(request(token)));
             }
             Message::Handler(handler, runtime) => self.application.register(handler, runtime),
@@ -325,7 +325,7 @@ impl<H: Host, M: StateMachine> Shard<H, M> {
                     link.flush();
                 }
             }
-            self.answered.wake();
+            self.answers.flush();
             if stop.is_some() || began.elapsed() > APPLY_TIME_MAX {
                 break;
             }
@@ -360,10 +360,10 @@ impl<H: Host, M: StateMachine> Shard<H, M> {
             Action::Answer { token, answer } => {
                 let waiting = self.clients.try_remove(token.0 as usize);
                 if matches!(answer, Answer::Refused(_)) {
-                    add(&self.counters.refused, waiting.as_ref().map_or(1, Waiting::count));
+                    add(&self.counters.refused, waiting.as_ref().map_or(1, Clients::count));
                 }
                 if let Some(waiting) = waiting {
-                    waiting.send(answer, &mut self.answered);
+                    self.answers.send(waiting, answer);
                 }
             }
             Action::PassRequest { request, reply_to } => self.application.pass(request, reply_to),

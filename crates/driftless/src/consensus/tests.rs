@@ -1,4 +1,4 @@
-//! The shard's event loop, with a scripted node.
+//! The consensus thread's event loop, with a scripted node.
 
 use super::*;
 use crate::consensus::apply_thread::ApplyWork;
@@ -230,13 +230,13 @@ impl SnapshotFiles<Echo> for Files {
     }
 }
 
-struct TestShard {
+struct TestNode {
     handle: Handle<Echo>,
     disk: std::sync::mpsc::Sender<()>,
     woken: Arc<AtomicU64>,
 }
 
-fn start(client_bytes_max: usize) -> TestShard {
+fn start(client_bytes_max: usize) -> TestNode {
     let inbox = Arc::new(Inbox::new(client_bytes_max));
     let counters = Arc::<Counters>::default();
     let clock = Clock::start();
@@ -247,7 +247,7 @@ fn start(client_bytes_max: usize) -> TestShard {
     let host = ScriptedNode::default();
     let woken = host.woken.clone();
     let (publishers, views) = views(&host);
-    let shard = Shard::new(
+    let node = Consensus::new(
         host,
         Echo::default(),
         inbox.clone(),
@@ -260,12 +260,12 @@ fn start(client_bytes_max: usize) -> TestShard {
         Dialler::local(LocalNetwork::new().dialler(inbox.clone())),
     );
     tokio::spawn(async move {
-        let ended = shard.run().await.map_err(NodeFailure::Stopped);
+        let ended = node.run().await.map_err(NodeFailure::Stopped);
         ended_out.send_replace(Some(ended));
     });
     let ended = ended_in;
     let shared = Shared { inbox, clock, reader: (), views, counters, ended };
-    TestShard { handle: Handle::new(shared), disk, woken }
+    TestNode { handle: Handle::new(shared), disk, woken }
 }
 
 fn soon() -> tokio::time::Instant {
@@ -274,39 +274,39 @@ fn soon() -> tokio::time::Instant {
 
 #[tokio::test]
 async fn requests_that_arrive_during_disk_work_form_one_batch() {
-    let shard = start(1 << 20);
+    let node = start(1 << 20);
     let propose = |n: u32| {
-        let handle = shard.handle.clone();
+        let handle = node.handle.clone();
         tokio::spawn(async move { handle.propose(n.to_string().into(), soon()).await })
     };
     let first = propose(0);
-    while shard.handle.metrics().proposals < 1 {
+    while node.handle.metrics().proposals < 1 {
         tokio::task::yield_now().await;
     }
     let others: Vec<_> = (1..=100).map(propose).collect();
-    while shard.handle.metrics().proposals < 101 {
+    while node.handle.metrics().proposals < 101 {
         tokio::task::yield_now().await;
     }
-    shard.disk.send(()).unwrap();
-    shard.disk.send(()).unwrap();
+    node.disk.send(()).unwrap();
+    node.disk.send(()).unwrap();
     assert_eq!(first.await.unwrap().unwrap().reply, "1 0");
     for (n, other) in (1..).zip(others) {
         assert_eq!(other.await.unwrap().unwrap().reply, format!("{} {n}", n + 1));
     }
-    let metrics = shard.handle.metrics();
+    let metrics = node.handle.metrics();
     assert_eq!(metrics.records_per_turn.count(), 2, "one write for the first, one for the rest");
     assert_eq!(metrics.applied, 101);
-    shard.handle.read_barrier(soon()).await.unwrap();
-    assert_eq!(shard.handle.metrics().reads, 1);
+    node.handle.read_barrier(soon()).await.unwrap();
+    assert_eq!(node.handle.metrics().reads, 1);
 }
 
 #[tokio::test]
 async fn handles_work_from_other_threads_and_runtimes() {
-    let shard = start(1 << 20);
+    let node = start(1 << 20);
     for _ in 0..100 {
-        shard.disk.send(()).unwrap();
+        node.disk.send(()).unwrap();
     }
-    let handle = shard.handle.clone();
+    let handle = node.handle.clone();
     let other = std::thread::spawn(move || {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         runtime.block_on(async {
@@ -324,71 +324,71 @@ async fn handles_work_from_other_threads_and_runtimes() {
 
 #[tokio::test]
 async fn the_machine_is_unavailable_while_it_loads_a_snapshot() {
-    let shard = start(1 << 20);
-    let reply = shard.handle.propose("load".into(), soon()).await.unwrap().reply;
+    let node = start(1 << 20);
+    let reply = node.handle.propose("load".into(), soon()).await.unwrap().reply;
     assert_eq!(reply, "1001 load");
-    assert_eq!(shard.handle.metrics().snapshots_loaded, 1);
+    assert_eq!(node.handle.metrics().snapshots_loaded, 1);
 }
 
 #[tokio::test]
 async fn a_read_waits_for_the_next_turn_while_the_node_confirms_others() {
-    let shard = start(1 << 20);
+    let node = start(1 << 20);
     let propose = |command: &'static str| {
-        let handle = shard.handle.clone();
+        let handle = node.handle.clone();
         tokio::spawn(async move { handle.propose(command.into(), soon()).await })
     };
     propose("wake");
-    while shard.handle.metrics().proposals < 1 {
+    while node.handle.metrics().proposals < 1 {
         tokio::task::yield_now().await;
     }
-    let handle = shard.handle.clone();
+    let handle = node.handle.clone();
     let read = tokio::spawn(async move { handle.read_barrier(soon()).await });
-    // The shard runs on this thread too.
+    // The consensus thread runs on this thread too.
     for _ in 0..100 {
         tokio::task::yield_now().await;
     }
     assert!(!read.is_finished());
     propose("other");
     read.await.unwrap().unwrap();
-    assert_eq!(shard.woken.load(Ordering::Relaxed), 0, "the read did not wait for the deadline");
+    assert_eq!(node.woken.load(Ordering::Relaxed), 0, "the read did not wait for the deadline");
 }
 
 #[tokio::test]
 async fn the_node_is_woken_at_its_deadline() {
-    let shard = start(1 << 20);
+    let node = start(1 << 20);
     let at = tokio::time::Instant::now() + Duration::from_millis(30);
-    shard.handle.propose("wake".into(), at).await.unwrap();
+    node.handle.propose("wake".into(), at).await.unwrap();
     assert!(tokio::time::Instant::now() >= at);
-    assert_eq!(shard.woken.load(Ordering::Relaxed), 1);
+    assert_eq!(node.woken.load(Ordering::Relaxed), 1);
 }
 
 #[tokio::test]
 async fn excess_requests_are_refused_at_once() {
-    let shard = start(10_000);
-    let big = || shard.handle.propose(vec![0; 6_000].into(), soon());
-    // The first request is queued, and the shard has not run since.
+    let node = start(10_000);
+    let big = || node.handle.propose(vec![0; 6_000].into(), soon());
+    // The first request is queued, and the consensus thread has not run since.
     let mut one = Box::pin(big());
     assert!(poll_fn(|context| Poll::Ready(one.as_mut().poll(context))).await.is_pending());
     let two = big().await;
-    shard.disk.send(()).unwrap();
+    node.disk.send(()).unwrap();
     let one = one.await;
     assert!(one.is_ok());
     assert_eq!(two, Err(RequestError::Busy));
-    shard.disk.send(()).unwrap();
+    node.disk.send(()).unwrap();
     assert!(big().await.is_ok(), "the queue has space again");
 }
 
 #[tokio::test]
 async fn stopping_answers_all_requests() {
-    let shard = start(1 << 20);
-    let handle = shard.handle.clone();
+    let node = start(1 << 20);
+    let handle = node.handle.clone();
     let waiting = tokio::spawn(async move { handle.propose("slow".into(), soon()).await });
-    while shard.handle.metrics().proposals < 1 {
+    while node.handle.metrics().proposals < 1 {
         tokio::task::yield_now().await;
     }
-    drop(shard.disk);
-    let handle = shard.handle.clone();
-    shard.handle.stop().await;
+    drop(node.disk);
+    let handle = node.handle.clone();
+    node.handle.stop().await;
     assert_eq!(waiting.await.unwrap(), Err(RequestError::Stopped));
     assert_eq!(handle.propose("late".into(), soon()).await, Err(RequestError::Stopped));
     assert_eq!(handle.ended().await, Ok(()));
@@ -396,8 +396,8 @@ async fn stopping_answers_all_requests() {
 
 #[tokio::test]
 async fn a_node_that_stops_reports_the_reason() {
-    let shard = start(1 << 20);
-    let handle = shard.handle.clone();
+    let node = start(1 << 20);
+    let handle = node.handle.clone();
     assert_eq!(handle.propose("stop".into(), soon()).await, Err(RequestError::Stopped));
     let why = NodeFailure::Stopped(StopReason::LogFailed("scripted".into()));
     assert_eq!(handle.ended().await, Err(why));
@@ -405,13 +405,13 @@ async fn a_node_that_stops_reports_the_reason() {
 
 #[tokio::test]
 async fn a_panic_in_a_node_ends_all_requests() {
-    let shard = start(1 << 20);
-    let handle = shard.handle.clone();
+    let node = start(1 << 20);
+    let handle = node.handle.clone();
     let waiting = tokio::spawn(async move { handle.propose("slow".into(), soon()).await });
-    while shard.handle.metrics().proposals < 1 {
+    while node.handle.metrics().proposals < 1 {
         tokio::task::yield_now().await;
     }
-    assert_eq!(shard.handle.propose("panic".into(), soon()).await, Err(RequestError::Stopped));
+    assert_eq!(node.handle.propose("panic".into(), soon()).await, Err(RequestError::Stopped));
     assert_eq!(waiting.await.unwrap(), Err(RequestError::Stopped));
-    assert_eq!(shard.handle.ended().await, Err(NodeFailure::Panicked));
+    assert_eq!(node.handle.ended().await, Err(NodeFailure::Panicked));
 }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use tokio::sync::watch;
 
-/// The shard's side.
+/// The consensus thread's side.
 pub(crate) struct StatusPublishers {
     pub(crate) status: watch::Sender<Status>,
     pub(crate) members: watch::Sender<Members>,

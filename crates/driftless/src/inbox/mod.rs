@@ -1,25 +1,31 @@
-//! The node's inbox: a queue that tasks and threads fill, and that the shard empties at once.
+//! The node's inbox: a queue that tasks and threads fill, and that the consensus thread empties at
+//! once.
 //!
 //! All messages that are waiting form one batch; nothing waits for a batch to fill. Only the
-//! first message in an empty queue wakes the shard, so a burst causes one wake-up. Reads cause none
-//! while the node confirms earlier ones.
+//! first message in an empty queue wakes the consensus thread, so a burst causes one wake-up. Reads
+//! cause none while the node confirms earlier ones.
 
 pub(crate) mod answers;
-pub(crate) mod outbox;
 
-use crate::consensus::application::RequestHandler;
-use crate::inbox::answers::AnswerSender;
+use crate::inbox::answers::Client;
 use bytes::Bytes;
 use driftless_node::raft::Time;
-use driftless_node::{ClientRequest, Event, Frame, LinkId, RequestError, RequestToken};
+use driftless_node::{Answer, ClientRequest, Event, Frame, LinkId, RequestError, RequestToken};
 use parking_lot::Mutex;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::task::{Context, Poll, Waker};
 use std::time::{Duration, Instant};
 use tokio::runtime;
+use tokio::sync::oneshot;
 
-/// A link to a peer, as the shard uses it.
+/// Answers requests to the leader: see
+/// [`Handle::answer_requests`](crate::Handle::answer_requests).
+pub type RequestHandler =
+    Arc<dyn Fn(Bytes) -> Pin<Box<dyn Future<Output = Bytes> + Send>> + Send + Sync>;
+
+/// A link to a peer, as the consensus thread uses it.
 pub(crate) trait PeerLink: Send + Sync {
     fn id(&self) -> LinkId;
 
@@ -36,18 +42,18 @@ pub(crate) trait PeerLink: Send + Sync {
     fn close(&self);
 }
 
-/// A message for the shard.
+/// A message for the consensus thread.
 pub(crate) enum Message {
     /// An event. (Boxed to keep the more frequent requests small.)
     Event(Box<Event>),
     /// A new link. The event contains its direction.
     Opened(Box<(Arc<dyn PeerLink>, Event)>),
     /// A client's command.
-    Propose { command: Bytes, deadline: Instant, answer: AnswerSender },
+    Propose { command: Bytes, deadline: Instant, client: Client },
     /// Reads of clients, which are confirmed together.
-    Reads { deadline: Instant, answers: Vec<AnswerSender> },
+    Reads { deadline: Instant, clients: Vec<Client> },
     /// A less frequent request of a client.
-    Request { request: MakeRequest, answer: AnswerSender },
+    Request { request: MakeRequest, client: Client },
     /// The application's handler for requests to the leader, and the runtime for it.
     Handler(RequestHandler, runtime::Handle),
     /// The result of a job for a comparison, and the time that the work on it took.
@@ -70,46 +76,56 @@ impl Message {
     }
 }
 
-/// A command of a client, or a read if there is no command.
-pub(crate) struct Request {
-    pub(crate) command: Option<Bytes>,
-    pub(crate) deadline: Instant,
-    pub(crate) answer: AnswerSender,
+/// The request of a client.
+pub(crate) enum Operation {
+    Propose {
+        command: Bytes,
+        deadline: Instant,
+    },
+    Read {
+        deadline: Instant,
+    },
+    /// A less frequent request, with a payload of `bytes`.
+    Other {
+        bytes: usize,
+        request: MakeRequest,
+    },
 }
 
-/// Creates a request with the token that the shard assigns.
+/// Creates a request with the token that the consensus thread assigns.
 pub(crate) type MakeRequest = Box<dyn FnOnce(RequestToken) -> ClientRequest + Send>;
 
 /// The queue.
 pub(crate) struct Inbox {
-    state: Mutex<State>,
+    state: Mutex<Queue>,
     client_bytes_max: usize,
     /// The node's deadline at the end of its last turn; `u64::MAX`: none.
     deadline: AtomicU64,
 }
 
-struct State {
+struct Queue {
     messages: Vec<Message>,
     /// The position of the last [`Message::Reads`], which further reads can join.
     reads_at: Option<usize>,
-    /// The number of [`Message::Reads`], and whether they wait until the shard wakes for another reason.
+    /// The number of [`Message::Reads`], and whether they wait until the consensus thread wakes for
+    /// another reason.
     read_messages: usize,
     defers_reads: bool,
     /// The size of the commands in `messages`, including the overhead of each request.
     client_bytes: usize,
     /// The size of the peers' frames in `messages`.
     link_bytes: usize,
-    /// The waker of the shard while it waits.
-    shard: Option<Waker>,
+    /// The waker of the consensus thread while it waits.
+    waker: Option<Waker>,
     closed: bool,
 }
 
 /// The memory that a request needs in addition to its command.
 const REQUEST_OVERHEAD_BYTES: usize = 256;
 
-/// Whether reads with these deadlines are confirmed together. An outbox and the inbox both combine
-/// reads, so a read can fail 5 ms too early or too late.
-pub(crate) fn can_share_read(one: Instant, other: Instant) -> bool {
+/// Whether reads with these deadlines are confirmed together. A read can fail this much too early or
+/// too late.
+fn can_share_read(one: Instant, other: Instant) -> bool {
     one.max(other) - one.min(other) <= Duration::from_micros(2_500)
 }
 
@@ -118,17 +134,17 @@ const LINK_BYTES_MAX: usize = 32 << 20;
 
 impl Inbox {
     /// An empty queue that accepts `client_bytes_max` of requests between two turns of the
-    /// shard.
+    /// consensus thread.
     pub(crate) fn new(client_bytes_max: usize) -> Self {
         Self {
-            state: Mutex::new(State {
+            state: Mutex::new(Queue {
                 messages: Vec::new(),
                 reads_at: None,
                 read_messages: 0,
                 defers_reads: false,
                 client_bytes: 0,
                 link_bytes: 0,
-                shard: None,
+                waker: None,
                 closed: false,
             }),
             client_bytes_max,
@@ -168,32 +184,31 @@ impl Inbox {
         });
     }
 
-    /// Adds commands and reads with one wake-up. Those that do not fit are answered with an error.
-    pub(crate) fn push_requests(&self, requests: impl IntoIterator<Item = Request>) {
-        let mut refused = Vec::new();
-        self.change(|state| {
-            for Request { command, deadline, answer } in requests {
-                let bytes = command.as_ref().map_or(0, Bytes::len);
-                match (state.check_space(bytes, self.client_bytes_max), command) {
-                    (Err(error), _) => refused.push((answer, error)),
-                    (Ok(()), None) => state.add_read(deadline, answer),
-                    (Ok(()), Some(command)) => {
-                        state.messages.push(Message::Propose { command, deadline, answer });
-                    }
-                }
-            }
-        });
-        for (answer, error) in refused {
-            answer.refuse(error);
-        }
-    }
-
-    /// Adds a client's request of `bytes`, unless the queue is full.
-    pub(crate) fn push_request(&self, bytes: usize, message: Message) -> Result<(), RequestError> {
+    /// Adds a client's request, unless the queue is full. `runtime` delivers the answer.
+    pub(crate) fn submit(
+        &self,
+        operation: Operation,
+        runtime: Option<runtime::Handle>,
+    ) -> Result<oneshot::Receiver<Answer>, RequestError> {
+        let (channel, answered) = oneshot::channel();
+        let client = Client { channel, runtime };
+        let bytes = match &operation {
+            Operation::Propose { command, .. } => command.len(),
+            Operation::Read { .. } => 0,
+            Operation::Other { bytes, .. } => *bytes,
+        };
         self.change(|state| {
             state.check_space(bytes, self.client_bytes_max)?;
-            state.messages.push(message);
-            Ok(())
+            match operation {
+                Operation::Propose { command, deadline } => {
+                    state.messages.push(Message::Propose { command, deadline, client });
+                }
+                Operation::Read { deadline } => state.add_read(deadline, client),
+                Operation::Other { request, .. } => {
+                    state.messages.push(Message::Request { request, client });
+                }
+            }
+            Ok(answered)
         })
     }
 
@@ -202,7 +217,7 @@ impl Inbox {
         self.state.lock().link_bytes > LINK_BYTES_MAX
     }
 
-    /// Sets whether reads may wait until the shard wakes for another reason.
+    /// Sets whether reads may wait until the consensus thread wakes for another reason.
     pub(crate) fn defer_reads(&self, defers_reads: bool) {
         self.state.lock().defers_reads = defers_reads;
     }
@@ -213,7 +228,7 @@ impl Inbox {
         if self.needs_turn(&state) {
             return Poll::Ready(());
         }
-        match &mut state.shard {
+        match &mut state.waker {
             Some(waker) => waker.clone_from(context.waker()),
             none => *none = Some(context.waker().clone()),
         }
@@ -225,14 +240,14 @@ impl Inbox {
         self.deadline.store(deadline.map_or(u64::MAX, |deadline| deadline.0), Relaxed);
     }
 
-    /// Wakes the shard if the node's deadline has passed. Returns whether it has.
+    /// Wakes the consensus thread if the node's deadline has passed. Returns whether it has.
     pub(crate) fn wake_if_due(&self, now: Time) -> bool {
         if now.0 < self.deadline.load(Relaxed) {
             return false;
         }
-        let shard = self.state.lock().shard.take();
-        if let Some(shard) = shard {
-            shard.wake();
+        let waker = self.state.lock().waker.take();
+        if let Some(waker) = waker {
+            waker.wake();
         }
         true
     }
@@ -258,40 +273,39 @@ impl Inbox {
         drop(dropped);
     }
 
-    fn needs_turn(&self, state: &State) -> bool {
+    fn needs_turn(&self, state: &Queue) -> bool {
         // Deferred reads must leave space for other requests.
         let may_defer = state.defers_reads && state.client_bytes < self.client_bytes_max / 2;
         state.messages.len() > if may_defer { state.read_messages } else { 0 }
     }
 
-    fn change<R>(&self, change: impl FnOnce(&mut State) -> R) -> R {
-        let (result, shard) = {
+    fn change<R>(&self, change: impl FnOnce(&mut Queue) -> R) -> R {
+        let (result, waker) = {
             let mut state = self.state.lock();
             let result = change(&mut state);
-            let shard = if self.needs_turn(&state) { state.shard.take() } else { None };
-            (result, shard)
+            let waker = if self.needs_turn(&state) { state.waker.take() } else { None };
+            (result, waker)
         };
-        if let Some(shard) = shard {
-            shard.wake();
+        if let Some(waker) = waker {
+            waker.wake();
         }
         result
     }
 }
 
-impl State {
-    /// The shard determines the read index after it has taken the message, so one read index is valid
-    /// for all reads in it.
-    fn add_read(&mut self, deadline: Instant, answer: AnswerSender) {
-        self.client_bytes += (answer.count() as usize - 1) * REQUEST_OVERHEAD_BYTES;
+impl Queue {
+    /// The consensus thread determines the read index after it has taken the message, so one read
+    /// index is valid for all reads in it.
+    fn add_read(&mut self, deadline: Instant, client: Client) {
         if let Some(at) = self.reads_at
-            && let Some(Message::Reads { deadline: common, answers }) = self.messages.get_mut(at)
+            && let Some(Message::Reads { deadline: common, clients }) = self.messages.get_mut(at)
             && can_share_read(*common, deadline)
         {
-            answers.push(answer);
+            clients.push(client);
         } else {
             self.reads_at = Some(self.messages.len());
             self.read_messages += 1;
-            self.messages.push(Message::Reads { deadline, answers: vec![answer] });
+            self.messages.push(Message::Reads { deadline, clients: vec![client] });
         }
     }
 
@@ -310,7 +324,7 @@ impl State {
     }
 }
 
-/// Notifies the shard if the thread that owns this value panics.
+/// Notifies the consensus thread if the thread that owns this value panics.
 pub(crate) struct PanicGuard {
     pub(crate) inbox: Arc<Inbox>,
     pub(crate) thread: &'static str,
@@ -327,24 +341,29 @@ impl Drop for PanicGuard {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::inbox::answers::answer_channel;
+
     use std::future::poll_fn;
 
-    fn push(inbox: &Inbox, command: Option<Bytes>, timeout_s: u64) {
+    fn read(inbox: &Inbox, timeout_s: u64) -> Option<RequestError> {
         let deadline = Instant::now() + Duration::from_secs(timeout_s);
-        inbox.push_requests([Request { command, deadline, answer: answer_channel().0 }]);
+        inbox.submit(Operation::Read { deadline }, None).err()
     }
 
-    /// Whether `action` wakes a shard that waits.
-    async fn wakes(inbox: &Arc<Inbox>, action: impl FnOnce()) -> bool {
+    fn propose(inbox: &Inbox) -> Option<RequestError> {
+        let (command, deadline) = ("a command".into(), Instant::now());
+        inbox.submit(Operation::Propose { command, deadline }, None).err()
+    }
+
+    /// Whether `action` wakes a consensus thread that waits.
+    async fn wakes(inbox: &Arc<Inbox>, action: impl FnOnce() -> Option<RequestError>) -> bool {
         let shared = Arc::clone(inbox);
-        let shard = tokio::spawn(poll_fn(move |context| shared.poll_waiting(context)));
+        let waiting = tokio::spawn(poll_fn(move |context| shared.poll_waiting(context)));
         tokio::task::yield_now().await;
-        assert!(!shard.is_finished(), "the shard waits");
-        action();
+        assert!(!waiting.is_finished(), "the task waits");
+        assert_eq!(action(), None);
         tokio::task::yield_now().await;
-        let is_woken = shard.is_finished();
-        shard.abort();
+        let is_woken = waiting.is_finished();
+        waiting.abort();
         is_woken
     }
 
@@ -353,24 +372,52 @@ mod tests {
         let inbox = Arc::new(Inbox::new(1 << 20));
         inbox.defer_reads(true);
         for _ in 0..2 {
-            assert!(!wakes(&inbox, || (1..=3).for_each(|s| push(&inbox, None, s))).await);
-            assert!(wakes(&inbox, || push(&inbox, Some("command".into()), 1)).await);
+            assert!(!wakes(&inbox, || (1..=3).find_map(|s| read(&inbox, s))).await);
+            assert!(wakes(&inbox, || propose(&inbox)).await);
             let mut batch = Vec::new();
             inbox.take(&mut batch);
             assert_eq!(batch.len(), 4);
         }
-        assert!(!wakes(&inbox, || push(&inbox, None, 1)).await);
+        assert!(!wakes(&inbox, || read(&inbox, 1)).await);
         inbox.defer_reads(false);
         assert!(inbox.poll_waiting(&mut Context::from_waker(Waker::noop())).is_ready());
         inbox.take(&mut Vec::new());
-        assert!(wakes(&inbox, || push(&inbox, None, 1)).await);
+        assert!(wakes(&inbox, || read(&inbox, 1)).await);
     }
 
     #[tokio::test]
     async fn deferred_reads_do_not_fill_the_inbox() {
         let inbox = Arc::new(Inbox::new(20 * REQUEST_OVERHEAD_BYTES));
         inbox.defer_reads(true);
-        assert!(!wakes(&inbox, || (0..9).for_each(|_| push(&inbox, None, 1))).await);
-        assert!(wakes(&inbox, || push(&inbox, None, 1)).await);
+        assert!(!wakes(&inbox, || (0..9).find_map(|_| read(&inbox, 1))).await);
+        assert!(wakes(&inbox, || read(&inbox, 1)).await);
+    }
+
+    #[test]
+    fn reads_with_close_deadlines_share_a_message_until_it_is_taken() {
+        let (inbox, now) = (Inbox::new(1 << 20), Instant::now());
+        let readers = |deadlines: &[Instant]| -> Vec<usize> {
+            for &deadline in deadlines {
+                inbox.submit(Operation::Read { deadline }, None).unwrap();
+            }
+            let mut batch = Vec::new();
+            inbox.take(&mut batch);
+            let count = |message: &Message| match message {
+                Message::Reads { clients, .. } => clients.len(),
+                _ => 0,
+            };
+            batch.iter().map(count).collect()
+        };
+        assert_eq!(readers(&[now, now, now, now + Duration::from_secs(1)]), [3, 1]);
+        assert_eq!(readers(&[now]), [1], "a later read needs a later read index");
+    }
+
+    #[test]
+    fn a_full_or_closed_inbox_refuses_requests() {
+        let inbox = Inbox::new(10);
+        assert_eq!(propose(&inbox), None);
+        assert_eq!([propose(&inbox), read(&inbox, 1)], [Some(RequestError::Busy); 2]);
+        inbox.close();
+        assert_eq!(read(&inbox, 1), Some(RequestError::Stopped));
     }
 }

@@ -1,4 +1,5 @@
-//! The two halves of a link's connection. The task of the link reads, and the shard writes.
+//! The two halves of a link's connection. The task of the link reads, and the consensus thread
+//! writes.
 
 use crate::net::security::{Connection, SecureStream};
 use parking_lot::Mutex;
@@ -30,7 +31,7 @@ type SharedStream = Arc<Mutex<SharedState>>;
 pub(super) struct SharedState {
     stream: Box<dyn SecureStream>,
     /// Wakes the task of the link when the socket accepts more data. A socket remembers only the last
-    /// waker, so the shard must use the same one.
+    /// waker, so the consensus thread must use the same one.
     writer: Waker,
 }
 

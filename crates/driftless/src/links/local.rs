@@ -1,5 +1,5 @@
-//! Links between members of one process. Frames are encoded as for a socket, but the sending shard
-//! adds them directly to the inbox of the other one, without a system call.
+//! Links between members of one process. Frames are encoded as for a socket, but the sending
+//! consensus thread adds them directly to the inbox of the other one, without a system call.
 //!
 //! As with sockets, a link that ended is dialled again while the peer runs, until the node hangs
 //! up.
@@ -151,7 +151,7 @@ impl Drop for OpenLink {
     }
 }
 
-/// One end of a link, as its shard uses it.
+/// One end of a link, as its consensus thread uses it.
 pub(crate) struct LocalLink {
     id: LinkId,
     remote: Arc<Inbox>,
@@ -201,8 +201,8 @@ impl PeerLink for LocalLink {
 }
 
 impl Drop for LocalLink {
-    /// Closes the link if the shard panicked, or never received this end. (The inbox may be locked
-    /// at this moment, so the dialling task notifies both ends.)
+    /// Closes the link if the consensus thread panicked, or never received this end. (The inbox may
+    /// be locked at this moment, so the dialling task notifies both ends.)
     fn drop(&mut self) {
         self.state.close();
     }

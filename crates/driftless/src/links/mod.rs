@@ -4,9 +4,9 @@
 //! accepting node only reads from the link, except for its reply to the hello. The node performs
 //! the handshake and interprets the frames. This module transports them and enforces limits.
 //!
-//! The shard queues frames with [`Link::queue`], and writes them at the end of its turn with
-//! [`Link::flush`]: many frames with one system call, and without a task switch. Each link also has
-//! a task, which reads, and which writes while the send buffer of the socket is full.
+//! The consensus thread queues frames with [`Link::queue`], and writes them at the end of its turn
+//! with [`Link::flush`]: many frames with one system call, and without a task switch. Each link
+//! also has a task, which reads, and which writes while the send buffer of the socket is full.
 
 mod accept;
 mod dial;
@@ -102,7 +102,7 @@ impl LinkContext {
     }
 }
 
-/// An open link, as the shard uses it.
+/// An open link, as the consensus thread uses it.
 pub(crate) struct Link {
     id: LinkId,
     write: WriteHalf,
@@ -266,7 +266,7 @@ impl Link {
         }
     }
 
-    /// Writes the frames that the shard could not write, until the link ends.
+    /// Writes the frames that the consensus thread could not write, until the link ends.
     async fn write_when_full(&self, stall_max: Duration) -> LinkEnd {
         loop {
             self.changed.notified().await;
@@ -306,7 +306,7 @@ enum Direction {
     Dialled(driftless_node::raft::NodeId),
 }
 
-/// Runs a link until it ends. Notifies the shard when it opens and when it closes.
+/// Runs a link until it ends. Notifies the consensus thread when it opens and when it closes.
 async fn run_link(
     context: &LinkContext,
     connection: Connection,
@@ -327,7 +327,7 @@ async fn run_link(
         Direction::Accepted => Event::Accepted { link: id },
         Direction::Dialled(peer) => Event::Connected { link: id, peer },
     };
-    // Notifies the shard of the end, even if this future is dropped.
+    // Notifies the consensus thread of the end, even if this future is dropped.
     let closing = Closing { context, link: link.clone() };
     context.inbox.push(Message::opened(link.clone(), event));
     let mut hello_received = false;
@@ -414,7 +414,7 @@ async fn read_frames(
 
 /// Sets the options of a new connection. Small writes are sent without delay. A peer whose machine
 /// failed or is unreachable is detected after about five seconds, even if no frames are sent.
-/// (Missing heartbeats are detected earlier, but a quiesced group sends none.)
+/// (Missing heartbeats are detected earlier, but a quiesced cluster sends none.)
 ///
 /// TCP keepalive sends probes only if all data is acknowledged. Otherwise, the kernel would
 /// retransmit the data for a quarter of an hour, at growing intervals, and notice late that the

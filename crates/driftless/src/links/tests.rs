@@ -8,13 +8,13 @@ use driftless_node::raft::NodeId;
 use std::future::poll_fn;
 use tokio::io::AsyncWriteExt;
 
-/// Receives the messages of links, in place of a shard.
-struct TestShard {
+/// Receives the messages of links, in place of a consensus thread.
+struct TestNode {
     context: Arc<LinkContext>,
     messages: VecDeque<Message>,
 }
 
-impl TestShard {
+impl TestNode {
     fn new(limits: LinkLimits) -> Self {
         let inbox = Arc::new(Inbox::new(1 << 20));
         let context = Arc::new(LinkContext::new(inbox, Arc::default(), limits, None));
@@ -88,8 +88,8 @@ fn wire(body: &[u8]) -> Vec<u8> {
 
 #[tokio::test]
 async fn frames_arrive_in_order_with_few_system_calls() {
-    let mut caller = TestShard::new(limits());
-    let mut callee = TestShard::new(limits());
+    let mut caller = TestNode::new(limits());
+    let mut callee = TestNode::new(limits());
     let (address, _accepting) = callee.listen();
     tokio::spawn(dial(caller.context.clone(), NodeId(2), address.to_string()));
     let out = caller.opened().await;
@@ -119,8 +119,8 @@ async fn frames_arrive_in_order_with_few_system_calls() {
 
 #[tokio::test]
 async fn queued_frames_are_delivered_before_a_link_closes() {
-    let mut caller = TestShard::new(limits());
-    let mut callee = TestShard::new(limits());
+    let mut caller = TestNode::new(limits());
+    let mut callee = TestNode::new(limits());
     let (address, _accepting) = callee.listen();
     let dialling = tokio::spawn(dial(caller.context.clone(), NodeId(2), address.to_string()));
     let out = caller.opened().await;
@@ -138,8 +138,8 @@ async fn queued_frames_are_delivered_before_a_link_closes() {
 
 #[tokio::test]
 async fn an_unreachable_listener_is_redialled() {
-    let mut caller = TestShard::new(limits());
-    let mut callee = TestShard::new(limits());
+    let mut caller = TestNode::new(limits());
+    let mut callee = TestNode::new(limits());
     let (address, accepting) = callee.listen();
     tokio::spawn(dial(caller.context.clone(), NodeId(2), address.to_string()));
     let out = caller.opened().await;
@@ -158,7 +158,7 @@ async fn an_unreachable_listener_is_redialled() {
 
 #[tokio::test]
 async fn an_invalid_frame_closes_the_link_after_earlier_frames_are_delivered() {
-    let mut callee = TestShard::new(limits());
+    let mut callee = TestNode::new(limits());
     let (address, _accepting) = callee.listen();
     let mut client = TcpStream::connect(address).await.unwrap();
     let link = callee.opened().await;
@@ -175,7 +175,7 @@ async fn an_invalid_frame_closes_the_link_after_earlier_frames_are_delivered() {
 
 #[tokio::test]
 async fn a_truncated_frame_is_discarded() {
-    let mut callee = TestShard::new(limits());
+    let mut callee = TestNode::new(limits());
     let (address, _accepting) = callee.listen();
     let mut client = TcpStream::connect(address).await.unwrap();
     let link = callee.opened().await;
@@ -188,7 +188,7 @@ async fn a_truncated_frame_is_discarded() {
 #[tokio::test]
 async fn a_link_without_a_complete_hello_times_out() {
     let mut callee =
-        TestShard::new(LinkLimits { handshake_max: Duration::from_millis(20), ..limits() });
+        TestNode::new(LinkLimits { handshake_max: Duration::from_millis(20), ..limits() });
     let (address, _accepting) = callee.listen();
     let mut client = TcpStream::connect(address).await.unwrap();
     let link = callee.opened().await;
@@ -198,7 +198,7 @@ async fn a_link_without_a_complete_hello_times_out() {
 
 #[tokio::test]
 async fn links_beyond_the_limit_are_refused_until_one_ends() {
-    let mut callee = TestShard::new(LinkLimits { accepted_max: 2, ..limits() });
+    let mut callee = TestNode::new(LinkLimits { accepted_max: 2, ..limits() });
     let (address, _accepting) = callee.listen();
     let first = TcpStream::connect(address).await.unwrap();
     let one = callee.opened().await;
@@ -227,7 +227,7 @@ async fn a_link_whose_peer_stops_reading_is_closed() {
     let stall = LinkLimits { stall_max: Duration::from_millis(50), ..limits() };
     let full = LinkLimits { queue_bytes_max: 8 << 20, ..limits() };
     for limits in [stall, full] {
-        let mut callee = TestShard::new(limits);
+        let mut callee = TestNode::new(limits);
         let (address, _accepting) = callee.listen();
         let _stranger = TcpStream::connect(address).await.unwrap();
         let link = callee.opened().await;
@@ -258,7 +258,7 @@ async fn unacknowledged_data_times_out_within_five_seconds() {
 async fn a_peer_that_connects_is_dialled_immediately() {
     let pause = Duration::from_secs(3600);
     let limits = LinkLimits { redial_min: pause, redial_max: pause, ..limits() };
-    let member = TestShard::new(limits);
+    let member = TestNode::new(limits);
     let (address, _accepting) = member.listen();
     let peer = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let peers_address = peer.local_addr().unwrap().to_string();

@@ -1,7 +1,6 @@
 //! Addresses of members: `host:port` or a URL, or several separated by commas. Only the scheme, the
 //! host and the port of a URL are used.
 
-use crate::net::security::Security;
 use crate::net::unix_socket::unix_path;
 use driftless_url::{Scheme, split_scheme};
 
@@ -37,8 +36,8 @@ impl<'a> Address<'a> {
 
     /// Whether connections to this address are encrypted. Without a scheme, they are if this member
     /// has a certificate.
-    pub(crate) fn uses_tls(&self, security: Option<&dyn Security>) -> bool {
-        self.requires_tls.unwrap_or_else(|| security.is_some_and(Security::has_certificate))
+    pub(crate) fn uses_tls(&self, has_certificate: bool) -> bool {
+        self.requires_tls.unwrap_or(has_certificate)
     }
 
     /// The name that the certificate of the member must have: `host:port`, or the path of a Unix
@@ -56,7 +55,7 @@ mod tests {
     fn only_scheme_host_and_port_of_a_url_are_used() {
         let all = |addresses| {
             parse(addresses)
-                .map(|address| (address.host, address.uses_tls(None)))
+                .map(|address| (address.host, address.uses_tls(false)))
                 .collect::<Vec<_>>()
         };
         assert_eq!(all("10.0.0.1:7000"), [("10.0.0.1:7000", false)]);

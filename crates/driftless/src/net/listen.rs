@@ -137,7 +137,7 @@ impl PeerListener {
         let mut unix_listeners = Vec::new();
         for address in &parsed {
             let failed = |error| StartError::Listen { address: address.host.to_owned(), error };
-            let uses_tls = address.uses_tls(security);
+            let uses_tls = address.uses_tls(security.is_some_and(Security::has_certificate));
             if uses_tls && !security.is_some_and(Security::has_certificate) {
                 return Err(failed(no_tls(address)));
             }

@@ -1,18 +1,17 @@
 //! Lookup of a cluster by address: determines the cluster ID, the members, and the caller's
 //! own member ID.
 
-use crate::builder::ClusterId;
+use crate::cluster_id::{ClusterId, GROUP};
 use crate::net::address::{self, Address};
 use crate::net::resolve::connect;
 use crate::net::security::{Connection, Security};
-use crate::storage::GROUP;
 use driftless_node::Members;
 use driftless_node::codec::PeerFrame;
 use driftless_node::codec::frame::{HEADER_BYTES, frame_len};
 use driftless_node::raft::NodeId;
+use std::io;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
-use std::{fmt, io};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -35,12 +34,17 @@ pub struct Found {
 }
 
 /// Why the lookup failed.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum LookupError {
     /// No address was given.
+    #[error("no peer address of the cluster was given")]
     NoAddress,
     /// No member answered. Contains the last error.
+    #[error(
+        "no member of the cluster answers ({address}: {error}); \
+         check the peer addresses and that the cluster runs"
+    )]
     NoAnswer {
         /// The last address.
         address: String,
@@ -48,21 +52,6 @@ pub enum LookupError {
         error: io::Error,
     },
 }
-
-impl fmt::Display for LookupError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::NoAddress => f.write_str("no peer address of the cluster was given"),
-            Self::NoAnswer { address, error } => write!(
-                f,
-                "no member of the cluster answers ({address}: {error}); \
-                 check the peer addresses and that the cluster runs"
-            ),
-        }
-    }
-}
-
-impl std::error::Error for LookupError {}
 
 /// Asks the members at `addresses` (in the format of [`Builder::member`](crate::Builder)) in
 /// turn until one answers. `own` is the caller's own peer address.

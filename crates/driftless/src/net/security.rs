@@ -46,7 +46,7 @@ impl Connection {
         address: &Address<'_>,
         security: Option<&dyn Security>,
     ) -> io::Result<Self> {
-        if !address.uses_tls(security) {
+        if !address.uses_tls(security.is_some_and(Security::has_certificate)) {
             return Ok(Self::Plain(stream));
         }
         let Some(security) = security else { return Err(no_tls(address)) };

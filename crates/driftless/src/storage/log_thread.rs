@@ -24,7 +24,7 @@ pub(crate) trait LogWork: Send + 'static {
     fn idle(&mut self, done: &mut Vec<LogDone>) -> Duration;
 }
 
-/// The shard's side of the thread. Dropping it ends the thread after all submitted jobs.
+/// The consensus thread's side of the thread. Dropping it ends the thread after all submitted jobs.
 pub(crate) struct LogThread {
     queue: Arc<Queue>,
     ended: Option<oneshot::Receiver<()>>,
@@ -32,12 +32,12 @@ pub(crate) struct LogThread {
 
 #[derive(Default)]
 struct Queue {
-    waiting: Mutex<Waiting>,
+    waiting: Mutex<WaitingJobs>,
     changed: Condvar,
 }
 
 #[derive(Default)]
-struct Waiting {
+struct WaitingJobs {
     jobs: VecDeque<LogJob>,
     closed: bool,
 }

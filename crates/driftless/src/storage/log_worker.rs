@@ -1,5 +1,5 @@
-//! Executes the log jobs of a shard: with a thread that writes and syncs, or immediately if
-//! the log is in memory.
+//! Executes the log jobs of a consensus thread: with a thread that writes and syncs, or immediately
+//! if the log is in memory.
 
 use crate::storage::log_thread::LogThread;
 use driftless_node::{LogDone, LogJob, MemoryLog};

@@ -9,7 +9,7 @@ pub(crate) mod release;
 pub(crate) mod restore;
 pub(crate) mod snapshot_thread;
 
-use crate::builder::ClusterId;
+use crate::cluster_id::{ClusterId, GROUP};
 use crate::error::StartError;
 use crate::metrics::Counters;
 use crate::storage::disk::RealDisk;
@@ -19,7 +19,7 @@ use crate::storage::snapshot_thread::{SnapshotFiles, SnapshotOutcome, SnapshotWo
 use driftless_node::log::{Disk, SnapshotStore};
 use driftless_node::log::{Identity, KnownPeer, Log, OpenError, Opened, Options, Owner, Recovered};
 use driftless_node::machine::StateMachine;
-use driftless_node::raft::{GroupId, Membership, NodeId};
+use driftless_node::raft::{Membership, NodeId};
 use driftless_node::{
     ComparisonDone, ComparisonJob, LogDone, LogJob, SnapshotDone, SnapshotJob, SnapshotPort,
     run_log_jobs,
@@ -32,9 +32,6 @@ use std::time::{Duration, Instant};
 
 #[cfg(test)]
 mod tests;
-
-/// The only group of a node.
-pub(crate) const GROUP: GroupId = GroupId(1);
 
 /// The real disk with counters.
 pub(crate) type CountedDisk = Metered<RealDisk>;

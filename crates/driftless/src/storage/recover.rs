@@ -1,17 +1,18 @@
-//! Recovery from one survivor, after the quorum of a group is lost for good.
+//! Recovery from one survivor, after the quorum of a cluster is lost for good.
 
-use crate::storage::GROUP;
+use crate::cluster_id::GROUP;
 use crate::storage::disk::RealDisk;
 use driftless_node::log::{Log, OpenError, Opened, Options};
 use driftless_node::{NoSurvivor, Recovered, recovery};
+use std::io;
 use std::path::{Path, PathBuf};
-use std::{fmt, io};
 
 /// Why a recovery failed.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum RecoverError {
     /// The data directory does not exist, is invalid, or is in use.
+    #[error("{}: {error}", directory.display())]
     Open {
         /// The directory.
         directory: PathBuf,
@@ -19,24 +20,14 @@ pub enum RecoverError {
         error: OpenError,
     },
     /// This member cannot be the survivor.
+    #[error("{0}")]
     NoSurvivor(NoSurvivor),
     /// Writing the new membership failed.
+    #[error("the log cannot be written: {0}")]
     Write(io::Error),
 }
 
-impl fmt::Display for RecoverError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Open { directory, error } => write!(f, "{}: {error}", directory.display()),
-            Self::NoSurvivor(why) => why.fmt(f),
-            Self::Write(error) => write!(f, "the log cannot be written: {error}"),
-        }
-    }
-}
-
-impl std::error::Error for RecoverError {}
-
-/// Makes the member with the data in `directory` the only member of its group, after a quorum
+/// Makes the member with the data in `directory` the only member of its cluster, after a quorum
 /// is lost for good. The member must not be running. The change takes effect at its next
 /// start.
 ///

@@ -1,5 +1,5 @@
 //! Waits until a data directory is unlocked. The threads of the log and of the snapshots hold
-//! the lock, and continue for a while if the shard panics.
+//! the lock, and continue for a while if the consensus thread panics.
 
 use crate::storage::log_thread::LogWork;
 use crate::storage::snapshot_thread::{SnapshotFiles, SnapshotOutcome, SnapshotWork};

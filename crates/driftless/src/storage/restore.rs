@@ -1,7 +1,6 @@
 //! Creates the data directory of a member from a backup.
 
-use crate::builder::ClusterId;
-use crate::storage::GROUP;
+use crate::cluster_id::{ClusterId, GROUP};
 use crate::storage::disk::{LOCK, RESTORING, RealDisk, SNAPSHOTS};
 use driftless_node::log::{Disk as _, Identity, Log, OpenError, Opened, Options, SnapshotStore};
 use driftless_node::machine::StateMachine;
@@ -9,17 +8,20 @@ use driftless_node::raft::{Membership, NodeId};
 use driftless_node::{SnapshotDone, SnapshotPort, restored_state_of};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::{fmt, fs, io};
+use std::{fs, io};
 
 /// Why a data directory was not created.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum RestoreMemberError {
     /// The directory exists and is not empty.
+    #[error("the data directory {} is not empty: choose another one", .0.display())]
     NotEmpty(PathBuf),
     /// The members do not include this one.
+    #[error("member {0} is not among the given members")]
     NotAMember(NodeId),
     /// Creating the log failed.
+    #[error("{}: {error}", directory.display())]
     Open {
         /// The directory.
         directory: PathBuf,
@@ -27,6 +29,7 @@ pub enum RestoreMemberError {
         error: OpenError,
     },
     /// A write failed.
+    #[error("cannot write to {}: {error}", directory.display())]
     Write {
         /// The directory.
         directory: PathBuf,
@@ -34,25 +37,6 @@ pub enum RestoreMemberError {
         error: io::Error,
     },
 }
-
-impl fmt::Display for RestoreMemberError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::NotEmpty(directory) => write!(
-                f,
-                "the data directory {} is not empty: choose another one",
-                directory.display()
-            ),
-            Self::NotAMember(id) => write!(f, "member {id} is not among the given members"),
-            Self::Open { directory, error } => write!(f, "{}: {error}", directory.display()),
-            Self::Write { directory, error } => {
-                write!(f, "cannot write to {}: {error}", directory.display())
-            }
-        }
-    }
-}
-
-impl std::error::Error for RestoreMemberError {}
 
 /// Creates the data directory of one member of a new cluster, whose state machine starts with the state
 /// of `machine`. Call it for each member, with the same state and the same members with their peer

@@ -1,8 +1,8 @@
-//! The thread for snapshot files, whose long reads and writes must not delay the shard or the
-//! log.
+//! The thread for snapshot files, whose long reads and writes must not delay the consensus thread
+//! or the log.
 //!
 //! To load a snapshot, the state machine moves to this thread and back. The node applies no
-//! commands meanwhile, but the shard still serves its peers.
+//! commands meanwhile, but the consensus thread still serves its peers.
 //!
 //! The digest for a comparison is computed in steps between the other jobs.
 
@@ -46,7 +46,7 @@ pub(crate) trait SnapshotFiles<M>: Send + 'static {
     fn compare(&mut self, job: &mut ComparisonJob) -> Option<ComparisonDone>;
 }
 
-/// The shard's side of the thread. Dropping it ends the thread.
+/// The consensus thread's side of the thread. Dropping it ends the thread.
 pub(crate) struct SnapshotThread<M> {
     work: mpsc::Sender<SnapshotWork<M>>,
     cancel: CancelOnDrop,
@@ -77,7 +77,7 @@ impl<M: Send + 'static> SnapshotThread<M> {
                 comparing.take_if(|_| matches!(work, SnapshotWork::Load { .. }));
                 let SnapshotOutcome { done, machine } = files.run(work);
                 if machine.is_some() {
-                    // Before the event, after which the shard takes it.
+                    // Before the event, after which the consensus thread takes it.
                     *back.lock() = machine;
                 }
                 inbox.push_events(done.into_iter().map(Event::Snapshot));
@@ -95,7 +95,7 @@ impl<M: Send + 'static> SnapshotThread<M> {
             }
             other => other,
         };
-        // Fails only if the thread panicked, which the shard learns from the inbox.
+        // Fails only if the thread panicked, which the consensus thread learns from the inbox.
         let _ = self.work.send(work);
     }
 
@@ -139,7 +139,7 @@ fn next_work<M>(
     waiting.recv().ok()
 }
 
-/// Cancels the current snapshot when it is dropped, even if the shard panics.
+/// Cancels the current snapshot when it is dropped, even if the consensus thread panics.
 #[derive(Default)]
 struct CancelOnDrop(Arc<AtomicBool>);
 

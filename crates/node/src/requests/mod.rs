@@ -20,6 +20,7 @@ const READ_RETRY_US_MIN: u64 = 500_000;
 
 /// See the module documentation.
 #[derive(Debug)]
+#[expect(clippy::struct_field_names, reason = "one kind of requests is named so")]
 pub(crate) struct Requests {
     pub(crate) proposals: Proposals,
     pub(crate) forwarded: Forwarded,

@@ -1,6 +1,7 @@
 //! The threads that serve clients. Consensus has its own thread, so that requests of clients do not
 //! delay it.
 
+use crate::backend::CLIENT_RUNTIME;
 use crate::edge::{FastPath, Runtimes};
 use std::io;
 use std::num::NonZero;
@@ -53,7 +54,7 @@ impl ClientThread {
         let handle = runtime.handle().clone();
         let (end, ended) = oneshot::channel();
         std::thread::Builder::new().name(format!("clients-{number}")).spawn(move || {
-            runtime.spawn(driftless::deliver_answers());
+            CLIENT_RUNTIME.set(Some(runtime.handle().clone()));
             // Returns an error when the sender is dropped.
             let _ = runtime.block_on(ended);
             runtime.shutdown_background();

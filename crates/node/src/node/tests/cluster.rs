@@ -181,7 +181,7 @@ impl Cluster {
 
     pub(super) fn unlink(&mut self, id: u64) {
         let gone: Vec<(u64, (u64, u64))> = self
-            .peers
+            .links
             .iter()
             .filter(|(_, (from, to))| *from == id || *to == id)
             .map(|(link, ends)| (*link, *ends))
