@@ -7,9 +7,10 @@ use std::sync::Arc;
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Refusal {
-    #[error("{}", .0.as_ref().map_or("it has no common name, and some are required".to_owned(), |name| {
-        format!("its common name `{name}` is not allowed")
-    }))]
+    #[error("{}", match .0 {
+        Some(name) => format!("its common name `{name}` is not allowed"),
+        None => "it has no common name, and some are required".to_owned(),
+    })]
     CommonName(Option<String>),
     #[error("it is not valid for any of the allowed host names")]
     HostName,
@@ -20,7 +21,9 @@ pub(crate) enum Refusal {
     #[error("{VERSION_1}")]
     Version1,
     /// A certificate of the path has a flaw. `issuer` is its subject; `None` for the leaf.
-    #[error("{} {flaw}", .issuer.as_ref().map_or("it".to_owned(), |name| format!("its issuer `{name}`")))]
+    #[error("{} {flaw}", .issuer.as_ref().map_or("it".to_owned(), |name| {
+        format!("its issuer `{name}`")
+    }))]
     Path { issuer: Option<String>, flaw: Flaw },
 }
 

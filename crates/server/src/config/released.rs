@@ -157,10 +157,13 @@ impl TryFrom<MemberConfig> for ServeConfig {
             return Err(unsupported(options::LISTEN_PEER_URLS.name, listen_peer_url));
         }
         Ok(convert!(config => Self {
-            listen_client_urls: tcp_alone(options::LISTEN_CLIENT_URLS.name, &config.listen_client_urls)?,
-            advertise_client_urls: tcp_alone(options::ADVERTISE_CLIENT_URLS.name, &config.advertise_client_urls)?,
+            listen_client_urls:
+                tcp_alone(options::LISTEN_CLIENT_URLS.name, &config.listen_client_urls)?,
+            advertise_client_urls:
+                tcp_alone(options::ADVERTISE_CLIENT_URLS.name, &config.advertise_client_urls)?,
             listen_peer_url: listen_peer_url.clone(),
-            listen_metrics_urls: tcp_alone(options::LISTEN_METRICS_URLS.name, &config.listen_metrics_urls)?,
+            listen_metrics_urls:
+                tcp_alone(options::LISTEN_METRICS_URLS.name, &config.listen_metrics_urls)?,
             initial_cluster: bootstrap.cluster,
             existing: bootstrap.existing,
         }))

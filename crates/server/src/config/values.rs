@@ -10,7 +10,10 @@ use std::time::Duration;
 /// Implements [`ValueType`]: the type in a declaration, the type of its value, its [`Kind`], the name
 /// of the value in the help, and the parser.
 macro_rules! value_types {
-    ($($type:ty => $value:ty, $kind:ident, $name:literal, |$flag:pat_param, $text:ident| $parse:expr;)*) => {$(
+    ($(
+        $type:ty => $value:ty, $kind:ident, $name:literal,
+        |$flag:pat_param, $text:ident| $parse:expr;
+    )*) => {$(
         impl ValueType for $type {
             type Value = $value;
             const KIND: Kind = Kind::$kind;
@@ -31,8 +34,9 @@ value_types! {
     usize => usize, Text, "", |flag, text| integer(flag, text, flag.expected);
     Millis => Duration, Text, "MS", |flag, text|
         integer(flag, text, "a number of milliseconds").map(Duration::from_millis);
-    Duration => Duration, Duration, "TIME", |flag, text|
-        parse_duration(text).filter(|_| !text.starts_with('-')).ok_or_else(|| flag.invalid(text, DURATION));
+    Duration => Self, Duration, "TIME", |flag, text| parse_duration(text)
+        .filter(|_| !text.starts_with('-'))
+        .ok_or_else(|| flag.invalid(text, DURATION));
     NegativeIsZero => Duration, Duration, "TIME", |flag, text|
         parse_duration(text).ok_or_else(|| flag.invalid(text, DURATION));
     String => String, Text, "", |_, text| Ok(text.to_owned());
