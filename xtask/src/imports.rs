@@ -119,7 +119,7 @@ const PACKAGES: &[PackageRule] = &[
         name: "driftless-client",
         folder: "crates/client",
         what: "a client: connections, failover, retries, the watch without gaps, leases",
-        imports: &["driftless-api", "driftless-tls"],
+        imports: &["driftless-api", "driftless-tls", "driftless-url"],
     },
     PackageRule {
         name: "driftless-backup",

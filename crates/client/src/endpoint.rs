@@ -1,5 +1,6 @@
 //! [`Endpoint`]: the address of a member.
 
+use driftless_url::{Malformed, Scheme, host_and_port, split_scheme};
 use std::fmt;
 use std::str::FromStr;
 
@@ -52,21 +53,17 @@ impl FromStr for Endpoint {
 
     fn from_str(text: &str) -> Result<Self, InvalidEndpoint> {
         let text = text.trim();
-        let (authority, requires_tls) = match text.split_once("://") {
-            Some(("https", rest)) => (rest, Some(true)),
-            Some(("http", rest)) => (rest, Some(false)),
+        let (authority, requires_tls) = match split_scheme(text) {
+            (Scheme::Tcp { tls }, rest) => (rest, Some(tls)),
             _ => (text, None),
         };
         let authority = authority.trim_end_matches('/');
-        let (host, port) = authority.rsplit_once(':').ok_or(InvalidEndpoint::Form)?;
-        let is_bare_ipv6 = host.contains(':') && !host.starts_with('[');
-        if host.is_empty() || host.contains(['/', '@']) || is_bare_ipv6 {
-            return Err(InvalidEndpoint::Form);
+        match host_and_port(authority) {
+            Ok((_, 1..)) => Ok(Self { address: authority.to_owned(), requires_tls }),
+            Ok((_, 0)) => Err(InvalidEndpoint::Port("0".to_owned())),
+            Err(Malformed::Port(port)) => Err(InvalidEndpoint::Port(port.to_owned())),
+            Err(Malformed::NoPort | Malformed::Host) => Err(InvalidEndpoint::Form),
         }
-        if port.parse::<u16>().map_or(true, |port| port == 0) {
-            return Err(InvalidEndpoint::Port(port.to_owned()));
-        }
-        Ok(Self { address: authority.to_owned(), requires_tls })
     }
 }
 
