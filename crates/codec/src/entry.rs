@@ -20,7 +20,7 @@ pub enum EntryKind {
     Membership = 3,
     /// Changes the address of a member (see [`PeerAddress`](crate::PeerAddress)).
     PeerAddress = 4,
-    /// The founding members, for members that join later (see [`Founders`](crate::Founders)).
+    /// The initial members, for members that join later (see [`Founders`](crate::Founders)).
     Founders = 5,
     /// A placeholder in a witness's log for an entry with data.
     Placeholder = 6,

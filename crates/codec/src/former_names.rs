@@ -23,3 +23,7 @@ pub type Lives = BootHistory;
 #[doc(hidden)]
 #[deprecated(note = "renamed to `DiskOrigin`")]
 pub type Standing = DiskOrigin;
+
+// A re-export, because a type alias cannot be used as a constructor.
+#[doc(hidden)]
+pub use crate::bootstrap_id::BootstrapId as Founding;

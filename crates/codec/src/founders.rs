@@ -1,4 +1,4 @@
-//! The founding members and their addresses: the payload of an entry of kind
+//! The initial members and their addresses: the payload of an entry of kind
 //! [`Founders`](crate::EntryKind).
 //!
 //! It contains the words of the membership, then the addresses as [`PeerAddress`]es.
@@ -15,7 +15,7 @@ mod tests;
 /// The first members, for members that join later.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Founders {
-    /// The founding members.
+    /// The initial members.
     pub membership: Membership,
     /// Their addresses, as the writer of the entry knew them when it started. Entries of kind
     /// [`PeerAddress`](crate::EntryKind) take precedence.

@@ -38,7 +38,7 @@ pub const HEADER_BYTES: usize = 20;
 /// client at the wrong port is recognised.
 pub const FRAME_BYTES_MAX: usize = 1 << 29;
 /// The longest frame that members of the first release accept. Longer frames are sent once the
-/// group has agreed on a newer version.
+/// cluster has agreed on a newer version.
 pub const FIRST_FRAME_BYTES_MAX: usize = 16 << 20;
 
 /// Why bytes are not a valid frame.

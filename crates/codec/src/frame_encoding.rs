@@ -18,7 +18,7 @@ use crate::wire::{DecodeError, Reader, put_membership, put_position};
 use bytes::{BufMut, Bytes, BytesMut};
 use driftless_raft::{GroupId, Index, NodeId, Term};
 
-/// A member of the first release that is too old for the group gets a reply in this format. It
+/// A member of the first release that is too old for the cluster gets a reply in this format. It
 /// then reports that the frame has format 2, and to run matching versions.
 const REFUSED_FRAME_VERSION: u8 = 2;
 /// Payloads of at least this size are shared with the frame and not copied.

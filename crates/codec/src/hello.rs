@@ -57,9 +57,9 @@ pub enum DiskOrigin {
     /// It is the first, as far as it knows.
     #[default]
     First,
-    /// It replaces a lost one, and the group has not re-admitted the member yet.
+    /// It replaces a lost one, and the cluster has not re-admitted the member yet.
     Replacement,
-    /// It replaces a lost one, and the group has re-admitted the member with it.
+    /// It replaces a lost one, and the cluster has re-admitted the member with it.
     Readmitted {
         /// The member knows that the log is committed up to this entry, and that no other disk
         /// of it was re-admitted up to there.
@@ -146,7 +146,7 @@ pub struct HelloReply {
     pub disk: DiskId,
     /// `None`: the hello was accepted.
     pub refusal: Option<HelloRefusal>,
-    /// The caller's version is older than the one that the group has agreed on. (This is not a
+    /// The caller's version is older than the one that the cluster has agreed on. (This is not a
     /// [`HelloRefusal`], because a member of the first release cannot decode an unknown one.)
     pub is_too_old: bool,
     /// The newest version that the replying member supports. It is in the frame's header.
@@ -154,7 +154,7 @@ pub struct HelloReply {
     /// The newest version that its state machine supports. Sent only to callers that support
     /// [`Version::AGREEMENT`].
     pub machine_version: Option<u32>,
-    /// The founding that the replying member descends from; 0 if it does not know. Sent
+    /// The bootstrap ID of the replying member; 0 if it does not know. Sent
     /// together with `machine_version`.
     pub founding: u64,
 }

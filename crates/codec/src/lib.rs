@@ -4,12 +4,12 @@
 #![forbid(unsafe_code)]
 
 mod append;
+mod bootstrap_id;
 mod change;
 pub mod entries;
 pub mod entry;
 mod former_names;
 mod founders;
-mod founding;
 pub mod frame;
 mod frame_encoding;
 mod hello;
@@ -22,13 +22,13 @@ mod repair_reply;
 mod version;
 pub mod wire;
 
+pub use bootstrap_id::BootstrapId;
 pub use bytes::Bytes;
 pub use driftless_raft as raft;
 pub use entries::Entries;
 pub use entry::{Entry, EntryKind};
 pub use former_names::*;
 pub use founders::Founders;
-pub use founding::Founding;
 pub use frame::PeerFrame;
 pub use peer_address::{ADDRESS_BYTES_MAX, PeerAddress};
 pub use version::{Version, Versions};

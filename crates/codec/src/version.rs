@@ -1,7 +1,7 @@
-//! The versions that a program supports, and those that the members of a group have agreed on.
+//! The versions that a program supports, and those that the members of a cluster have agreed on.
 //! There are two numbers, because a member consists of two programs: Driftless itself, and the
 //! state machine of the application. Peers announce the newest that they support when a link begins
-//! (see [`Hello`](crate::frame::Hello)); the group agrees on the newest that all members support
+//! (see [`Hello`](crate::frame::Hello)); the cluster agrees on the newest that all members support
 //! with an entry of kind [`Versions`](crate::EntryKind).
 
 use crate::wire::{DecodeError, Reader};
@@ -14,7 +14,7 @@ mod tests;
 
 /// The version of the messages between members and of the replicated state. Two members use only
 /// messages that the older one supports. Behaviour that all members must share begins when the
-/// group has agreed on its version.
+/// cluster has agreed on its version.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Version(pub u16);
 
@@ -37,7 +37,7 @@ impl fmt::Display for Version {
     }
 }
 
-/// The newest versions that one member supports, or that a group has agreed on.
+/// The newest versions that one member supports, or that a cluster has agreed on.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Versions {
     /// The version of Driftless.
@@ -61,7 +61,7 @@ impl Versions {
         Self { protocol, machine: self.machine.min(other.machine) }
     }
 
-    /// Whether a member that supports these can take part in a group that has agreed on
+    /// Whether a member that supports these can take part in a cluster that has agreed on
     /// `agreed`.
     pub fn covers(self, agreed: Self) -> bool {
         self.max(agreed) == self

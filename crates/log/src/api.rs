@@ -1,7 +1,7 @@
 //! Types that callers pass to the log and get from it.
 
 use driftless_codec::frame::BootHistory;
-use driftless_codec::{Entries, Founding};
+use driftless_codec::{BootstrapId, Entries};
 use driftless_raft::{GroupId, HardState, Index, LogTerms, Membership, NodeId, Position, Term};
 use std::collections::BTreeMap;
 
@@ -145,7 +145,7 @@ pub type Shown = AcknowledgedState;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct KnownCluster {
     /// Identifies the bootstrap that the cluster descends from.
-    pub founding: Founding,
+    pub founding: BootstrapId,
     /// The peer addresses of the members.
     pub addresses: BTreeMap<NodeId, String>,
     /// The last log entry that is taken into account.

@@ -13,7 +13,7 @@ use crate::mirrored_file;
 use bytes::{BufMut, Bytes, BytesMut};
 use driftless_codec::record::{EntryHead, StateHead};
 use driftless_codec::wire::{DecodeError, Reader, put_bytes};
-use driftless_codec::{EntryKind, Founders, Founding, PeerAddress};
+use driftless_codec::{BootstrapId, EntryKind, Founders, PeerAddress};
 use driftless_raft::{GroupId, Index, NodeId};
 use std::collections::BTreeMap;
 use std::io;
@@ -62,7 +62,7 @@ impl<D: Disk> Log<D> {
 pub(crate) struct ClusterScan {
     known: KnownCluster,
     group: Option<GroupId>,
-    founders: Founding,
+    founders: BootstrapId,
     commit_index: Index,
     /// Addresses after `known.through`, in log order.
     addresses: Vec<(Index, PeerAddress)>,
@@ -71,7 +71,7 @@ pub(crate) struct ClusterScan {
 impl ClusterScan {
     /// Starts with the content of the file.
     pub(crate) fn new(known: KnownCluster) -> Self {
-        let (founders, addresses) = (Founding::UNKNOWN, Vec::new());
+        let (founders, addresses) = (BootstrapId::UNKNOWN, Vec::new());
         Self { known, group: None, founders, commit_index: Index(0), addresses }
     }
 
@@ -83,7 +83,7 @@ impl ClusterScan {
         if let Some((last, members)) = &state.snapshot
             && last.index == Index(0)
         {
-            self.founders = Founding::by(members);
+            self.founders = BootstrapId::by(members);
         }
         if let Some(from) = state.truncate_from {
             self.addresses.retain(|(index, _)| *index < from);
@@ -100,7 +100,7 @@ impl ClusterScan {
         let Self { mut known, founders, commit_index, addresses, .. } = self;
         for (index, PeerAddress { node_id, address }) in addresses {
             known.through = index;
-            if let Some(founding) = Founding::from_address(node_id, &address) {
+            if let Some(founding) = BootstrapId::from_address(node_id, &address) {
                 // An uncommitted entry may still be replaced by another bootstrap.
                 if index <= commit_index && !known.founding.is_complete() {
                     known.founding = founding;
@@ -116,7 +116,7 @@ impl ClusterScan {
                 *known = format!("{address},{known}");
             }
         }
-        if known.founding == Founding::UNKNOWN {
+        if known.founding == BootstrapId::UNKNOWN {
             known.founding = founders;
         }
         known
@@ -164,7 +164,7 @@ fn encode(known: &KnownCluster) -> Vec<u8> {
 
 fn decode(content: Vec<u8>) -> Result<KnownCluster, DecodeError> {
     let mut reader = Reader::new(content.into());
-    let founding = Founding(reader.u64("the founding")?);
+    let founding = BootstrapId(reader.u64("the founding")?);
     let through = Index(reader.u64("the last entry")?);
     let mut addresses = BTreeMap::new();
     while reader.remaining() > 0 {

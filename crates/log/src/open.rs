@@ -17,7 +17,7 @@ use crate::snapshot::{DIRECTORY, FileName};
 use crate::space::KnownSnapshot;
 use driftless_codec::membership::decode_membership;
 use driftless_codec::record::{HeadContent, Salt, Stamp};
-use driftless_codec::{EntryKind, Founding};
+use driftless_codec::{BootstrapId, EntryKind};
 use driftless_raft::{GroupId, Membership, MembershipEntry};
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -98,7 +98,7 @@ impl<D: Disk> Log<D> {
         log.note_end();
         let mut identity = identity.clone();
         if let Some((_, members)) = groups.first() {
-            identity.cluster.founding = Founding::by(members);
+            identity.cluster.founding = BootstrapId::by(members);
         }
         let groups = log.recovered()?;
         Ok(Opened { log, identity, groups })

@@ -6,7 +6,7 @@ use crate::{
     Record, SnapshotMeta,
 };
 use bytes::Bytes;
-use driftless_codec::{Entry, EntryKind, Founding};
+use driftless_codec::{BootstrapId, Entry, EntryKind};
 use driftless_raft::{GroupId, HardState, Index, Membership, NodeId, Position, Term, TermRange};
 
 pub(super) const GROUP: GroupId = GroupId(7);
@@ -65,7 +65,7 @@ fn appended_records_survive_a_reopen() {
 
     let Opened { log, identity: found, groups } = open(&disk);
     let cluster = found.cluster.clone();
-    assert_eq!(cluster.founding, Founding::by(&members()));
+    assert_eq!(cluster.founding, BootstrapId::by(&members()));
     assert_eq!(
         found,
         Identity { boots: 2, boot_history: found.boot_history, cluster, ..identity() }

@@ -4,7 +4,7 @@ use super::basics::{GROUP, create, members, open, record};
 use crate::memory::MemoryDisk;
 use crate::{Disk, KnownCluster, Log, Record};
 use bytes::Bytes;
-use driftless_codec::{Entry, EntryKind, Founders, Founding, PeerAddress};
+use driftless_codec::{BootstrapId, Entry, EntryKind, Founders, PeerAddress};
 use driftless_raft::{Index, NodeId, Position};
 use std::collections::BTreeMap;
 
@@ -25,14 +25,14 @@ fn addresses(known: &KnownCluster) -> Vec<(u64, &str)> {
 fn addresses_are_read_from_the_log() {
     let disk = MemoryDisk::new();
     let mut log = create(&disk);
-    let founding = Founding::by(&members()).completed(7);
+    let founding = BootstrapId::by(&members()).completed(7);
     let published =
         vec![peer_address(1, "a:1"), peer_address(2, "b:1"), founding.to_peer_address()];
     let founders = Founders { membership: members(), contacts: published };
     log.append(&[entry_record(1, EntryKind::Founders, founders.encode())]).unwrap();
     let known = open(&disk).identity.cluster;
     assert_eq!(addresses(&known), [(1, "a:1"), (2, "b:1")]);
-    assert_eq!(known.founding, Founding::by(&members()), "the random half is not committed");
+    assert_eq!(known.founding, BootstrapId::by(&members()), "the random half is not committed");
 
     // One member moves. The entry that moves the other one is truncated.
     let moves = entry_record(2, EntryKind::PeerAddress, peer_address(2, "b:2").encode());
@@ -58,7 +58,7 @@ fn only_later_entries_are_added_to_the_file() {
     }
     let through = Index(2);
     let addresses_then = BTreeMap::from([(NodeId(2), "b:2".to_owned())]);
-    let founding = Founding(5);
+    let founding = BootstrapId(5);
     let known = KnownCluster { founding, addresses: addresses_then, through };
     // A full disk only delays the write.
     disk.limit_bytes(Some(0));

@@ -1,30 +1,30 @@
-//! The identity of a group's founding.
+//! The bootstrap ID, which distinguishes clusters of the same name.
 //!
-//! Two groups can have the same name and no common history: one that was tried with a single
+//! Two clusters can have the same name and no common history: one that was tried with a single
 //! member and the one that replaced it, or the same list of members started again with empty
 //! directories. Their logs begin at the same positions with different entries, so their members
 //! must refuse each other.
 //!
-//! The upper half of the number is a checksum of the founding members: every founder knows it
+//! The upper half of the number is a checksum of the initial members: each of them knows it
 //! from the start. The lower half is random. The first leader writes it to the log, as the
 //! address of a member that does not exist: members of the first release store it and ignore it.
 
 use crate::peer_address::PeerAddress;
 use driftless_raft::{Membership, NodeId};
 
-/// The member ID under which the log stores the founding.
-const GROUP_ITSELF: NodeId = NodeId(u64::from_le_bytes(*b"founding"));
+/// The member ID under which the log stores the bootstrap ID.
+const CLUSTER_ITSELF: NodeId = NodeId(u64::from_le_bytes(*b"founding"));
 const PREFIX: &str = "founding:";
 
-/// Identifies the founding of a group. A half that is 0 is unknown.
+/// Identifies the bootstrap of a cluster. A half that is 0 is unknown.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub struct Founding(pub u64);
+pub struct BootstrapId(pub u64);
 
-impl Founding {
+impl BootstrapId {
     /// Both halves are unknown.
     pub const UNKNOWN: Self = Self(0);
 
-    /// The half that is derived from the founding members.
+    /// The half that is derived from the initial members.
     pub fn by(founders: &Membership) -> Self {
         let ids: Vec<u8> = founders.iter().flat_map(|id| id.0.to_le_bytes()).collect();
         if ids.is_empty() {
@@ -33,18 +33,18 @@ impl Founding {
         Self(u64::from(crc32c::crc32c(&ids).max(1)) << 32)
     }
 
-    /// Whether the random half is known. It distinguishes foundings by the same members.
+    /// Whether the random half is known. It distinguishes clusters of the same members.
     pub fn is_complete(self) -> bool {
         self.0 as u32 != 0
     }
 
-    /// The same founding with its random half, unless it has one.
+    /// The same ID with its random half, unless it has one.
     #[must_use]
     pub fn completed(self, random: u64) -> Self {
         if self.is_complete() { self } else { Self(self.0 | u64::from((random as u32).max(1))) }
     }
 
-    /// This founding, with each half that it lacks taken from `other`.
+    /// This ID, with each half that it lacks taken from `other`.
     #[must_use]
     pub fn or(self, other: Self) -> Self {
         let half = |mask: u64| mask & if self.0 & mask == 0 { other.0 } else { self.0 };
@@ -60,18 +60,18 @@ impl Founding {
 
     /// The form in which the log stores it.
     pub fn to_peer_address(self) -> PeerAddress {
-        PeerAddress { node_id: GROUP_ITSELF, address: format!("{PREFIX}{:016x}", self.0) }
+        PeerAddress { node_id: CLUSTER_ITSELF, address: format!("{PREFIX}{:016x}", self.0) }
     }
 
-    /// The founding that an address in the log represents; `None` for the address of a member.
+    /// The ID that an address in the log represents; `None` for the address of a member.
     pub fn from_address(node_id: NodeId, address: &str) -> Option<Self> {
-        let digits = address.strip_prefix(PREFIX).filter(|_| node_id == GROUP_ITSELF)?;
+        let digits = address.strip_prefix(PREFIX).filter(|_| node_id == CLUSTER_ITSELF)?;
         u64::from_str_radix(digits, 16).ok().map(Self)
     }
 
-    /// The member ID that represents the group in [`Founding::to_peer_address`].
+    /// The member ID that represents the cluster in [`BootstrapId::to_peer_address`].
     pub fn id() -> NodeId {
-        GROUP_ITSELF
+        CLUSTER_ITSELF
     }
 }
 
@@ -79,12 +79,12 @@ impl Founding {
 mod tests {
     use super::*;
 
-    fn by(ids: &[u64]) -> Founding {
-        Founding::by(&Membership::of(ids.iter().copied().map(NodeId)))
+    fn by(ids: &[u64]) -> BootstrapId {
+        BootstrapId::by(&Membership::of(ids.iter().copied().map(NodeId)))
     }
 
     #[test]
-    fn foundings_differ_by_members_and_by_the_random_half() {
+    fn bootstrap_ids_differ_by_members_and_by_the_random_half() {
         let (alone, three) = (by(&[1]), by(&[1, 2, 3]));
         assert_eq!(three, by(&[3, 1, 2]));
         assert!(alone.differs_from(three) && three.differs_from(alone));
@@ -92,21 +92,21 @@ mod tests {
         assert!(first.differs_from(second) && first.differs_from(alone));
         // An unknown half is no difference.
         assert!(!first.differs_from(three) && !three.differs_from(first));
-        assert!(!first.differs_from(Founding::UNKNOWN));
+        assert!(!first.differs_from(BootstrapId::UNKNOWN));
         assert_eq!(first.completed(8), first, "the random half never changes");
         assert!(three.completed(0).is_complete());
         assert_eq!(three.or(first), first);
         assert_eq!(first.or(alone.completed(8)), first);
-        assert_eq!(Founding::UNKNOWN.or(first), first);
-        assert_eq!(Founding::by(&Membership::default()), Founding::UNKNOWN);
+        assert_eq!(BootstrapId::UNKNOWN.or(first), first);
+        assert_eq!(BootstrapId::by(&Membership::default()), BootstrapId::UNKNOWN);
     }
 
     #[test]
-    fn the_log_stores_a_founding_as_an_address() {
-        let founding = by(&[1, 2]).completed(9);
-        let PeerAddress { node_id, address } = founding.to_peer_address();
-        assert_eq!(Founding::from_address(node_id, &address), Some(founding));
-        assert_eq!(Founding::from_address(NodeId(1), &address), None);
-        assert_eq!(Founding::from_address(node_id, "http://a:1"), None);
+    fn the_log_stores_a_bootstrap_id_as_an_address() {
+        let id = by(&[1, 2]).completed(9);
+        let PeerAddress { node_id, address } = id.to_peer_address();
+        assert_eq!(BootstrapId::from_address(node_id, &address), Some(id));
+        assert_eq!(BootstrapId::from_address(NodeId(1), &address), None);
+        assert_eq!(BootstrapId::from_address(node_id, "http://a:1"), None);
     }
 }
