@@ -9,7 +9,7 @@
 use crate::apply::tally::{ComparisonEntry, Tally};
 use bytes::{BufMut, BytesMut};
 use driftless_codec::wire::{DecodeError, Reader, put_bytes, put_membership};
-use driftless_codec::{Founders, Founding, PeerAddress, Version, Versions};
+use driftless_codec::{BootstrapId, Founders, PeerAddress, Version, Versions};
 use driftless_raft::{Change, Index, Membership, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -74,10 +74,10 @@ impl AppliedMembers {
         self.addresses.get(&id).map(|address| address.text.as_str())
     }
 
-    /// The identity of the cluster's bootstrap, or [`Founding::UNKNOWN`] if the log does not contain it.
-    pub(crate) fn founding(&self) -> Founding {
-        let id = Founding::id();
-        let founding = self.address(id).and_then(|address| Founding::from_address(id, address));
+    /// The bootstrap ID, or [`BootstrapId::UNKNOWN`] if the log does not contain it.
+    pub(crate) fn founding(&self) -> BootstrapId {
+        let id = BootstrapId::id();
+        let founding = self.address(id).and_then(|address| BootstrapId::from_address(id, address));
         founding.unwrap_or_default()
     }
 

@@ -7,7 +7,7 @@ use crate::apply::applied_members::AppliedMembers;
 use crate::apply::sessions::Sessions;
 use crate::apply::sidecar;
 use bytes::Bytes;
-use driftless_codec::{Entries, Founders, Founding, PeerAddress};
+use driftless_codec::{BootstrapId, Entries, Founders, PeerAddress};
 use driftless_log::{KnownCluster, Record, SnapshotMeta};
 use driftless_raft::{GroupId, HardState, Index, Membership, NodeId, Position, Term};
 use std::collections::BTreeMap;
@@ -48,7 +48,7 @@ pub fn restored_state_of(
     addresses: &BTreeMap<NodeId, String>,
     checksum: u64,
 ) -> RestoredState {
-    let founding = Founding::by(&membership).completed(checksum ^ checksum >> 32);
+    let founding = BootstrapId::by(&membership).completed(checksum ^ checksum >> 32);
     let address =
         |(id, address): (&NodeId, &String)| PeerAddress { node_id: *id, address: address.clone() };
     let mut published: Vec<PeerAddress> = addresses.iter().map(address).collect();

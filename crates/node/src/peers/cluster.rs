@@ -2,7 +2,7 @@
 //! log to its data directory.
 //!
 //! The first leader writes the initial members, their addresses and the identity of the bootstrap
-//! ([`Founding`]) to the log. With the copy in its data directory, a member finds its peers
+//! ([`BootstrapId`]) to the log. With the copy in its data directory, a member finds its peers
 //! whatever its options contain. Members that join receive the same data. Members of two clusters
 //! that were bootstrapped separately under one name refuse each other.
 
@@ -11,7 +11,7 @@ use crate::peers::{LinkChange, Peers};
 use crate::port::{Action, LinkId, LogJob, Report};
 use crate::retry::RETRY_AFTER_US;
 use driftless_codec::frame::{HelloRefusal, HelloReply};
-use driftless_codec::{Founders, Founding, PeerAddress};
+use driftless_codec::{BootstrapId, Founders, PeerAddress};
 use driftless_log::{KnownCluster, KnownPeer};
 use driftless_raft::{Index, Membership, NodeId, Raft, Time};
 use std::collections::BTreeMap;
@@ -24,7 +24,7 @@ pub(super) struct ClusterView {
     /// The random half of the bootstrap, in case this member has to add it as leader.
     random: u64,
     /// The bootstraps that peers have reported in their replies.
-    reported_by_peers: BTreeMap<NodeId, Founding>,
+    reported_by_peers: BTreeMap<NodeId, BootstrapId>,
     /// Peers of another bootstrap, with the incarnations of their data directories.
     other_bootstraps: BTreeMap<NodeId, u64>,
     /// Peers that have replied as members of another cluster, with its ID and its bootstrap.
@@ -50,7 +50,7 @@ impl ClusterView {
         members: &Membership,
     ) -> bool {
         let theirs = (reply.cluster_id, reply.founding);
-        if theirs.0 == cluster_id && !Founding(theirs.1).differs_from(self.known.founding) {
+        if theirs.0 == cluster_id && !BootstrapId(theirs.1).differs_from(self.known.founding) {
             self.foreign.remove(&peer);
             return false;
         }
@@ -66,7 +66,7 @@ impl ClusterView {
     /// Whether `peer`, which has sent this reply, belongs to the same bootstrap, as far as both know
     /// it.
     pub(super) fn accepts_bootstrap(&mut self, peer: NodeId, reply: &HelloReply) -> bool {
-        let founding = Founding(reply.founding);
+        let founding = BootstrapId(reply.founding);
         self.reported_by_peers.insert(peer, founding);
         let is_admitted = !founding.differs_from(self.known.founding);
         if is_admitted {
@@ -210,7 +210,7 @@ impl Peers {
         missing
     }
 
-    fn bootstrap_to_publish(&self) -> Founding {
+    fn bootstrap_to_publish(&self) -> BootstrapId {
         let ClusterView { known, random, .. } = &self.cluster;
         known.founding.completed(*random)
     }

@@ -2,14 +2,14 @@
 
 use super::tests::{A, B, Group, SETUP, call, hello, is_accepted, split};
 use super::*;
-use driftless_codec::Founding;
+use driftless_codec::BootstrapId;
 use driftless_raft::Membership;
 
 /// A member of the cluster that these members founded.
 fn founder(id: NodeId, incarnation: u64, founders: &[NodeId], random: u64) -> Peers {
     let mut identity = Identity::new(9, id, incarnation);
     let members = Membership::of(founders.iter().copied());
-    identity.cluster.founding = Founding::by(&members).completed(random);
+    identity.cluster.founding = BootstrapId::by(&members).completed(random);
     Peers::new(identity, 0, SETUP, GroupId(1), BTreeMap::new())
 }
 
