@@ -141,7 +141,7 @@ impl WholeNode {
         }
     }
 
-    /// One member handles all its events in one batch, like the shard of `driftless`.
+    /// One member handles all its events in one batch, like the consensus thread of `driftless`.
     fn turn(&mut self, at: usize) {
         let moment = Moment { now: Time(self.now), random: self.now.wrapping_mul(0x9e37_79b9) };
         let mut batch = std::mem::take(&mut self.batch);

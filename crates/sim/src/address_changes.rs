@@ -30,7 +30,7 @@ pub(crate) enum AddressChange {
 impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
     /// The current addresses of all members.
     pub(crate) fn addresses(&self) -> BTreeMap<NodeId, String> {
-        let members = self.invariants.membership(&self.group.founding);
+        let members = self.invariants.membership(&self.cluster.initial);
         let address = |id| Some((id, self.members.get(&id)?.address.to_string()));
         members.iter().filter_map(address).collect()
     }
@@ -40,7 +40,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
         let id = self.resolve_target(target);
         let is_running = self.members[&id].running.is_some();
         if !is_running
-            || !self.group.committed.contains(id)
+            || !self.cluster.committed.contains(id)
             || self.operator.address_changes.contains_key(&id)
         {
             self.log(|| format!("member {id} keeps its address"));
@@ -74,7 +74,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
     /// address from the options of the member that returns the list.
     pub(crate) fn announce_address(&mut self, id: NodeId) {
         let Some(&how) = self.operator.address_changes.get(&id) else { return };
-        if !self.invariants.membership(&self.group.founding).contains(id) {
+        if !self.invariants.membership(&self.cluster.initial).contains(id) {
             self.operator.address_changes.remove(&id);
             return;
         }

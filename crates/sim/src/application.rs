@@ -54,7 +54,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
     pub(crate) fn run_application(&mut self, process: Process) -> Result<(), Breach> {
         let id = process.member;
         self.schedule_application(process);
-        if self.phase >= Phase::Converging || self.group.witnesses.contains(&id) {
+        if self.phase >= Phase::Converging || self.cluster.witnesses.contains(&id) {
             return Ok(());
         }
         let (now, clock) = (self.now, self.members[&id].clock);

@@ -93,7 +93,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
         }
         let random = self.clients.random.chance(1, 5);
         let member = if random { self.random_member() } else { self.clients.all[number].target };
-        let answers = !self.group.witnesses.contains(&member);
+        let answers = !self.cluster.witnesses.contains(&member);
         let Some(receiver) = self.members[&member].process().filter(|_| answers) else {
             // No process listens there: the next request goes to another member.
             self.clients.all[number].target = self.random_member();

@@ -46,8 +46,8 @@ impl<'a, M: StateMachine, W: Workload<M>> World<'a, M, W> {
         else {
             return;
         };
-        let has_data = |id: &NodeId| !self.group.witnesses.contains(id);
-        let ids: Vec<NodeId> = self.group.committed.iter().filter(has_data).collect();
+        let has_data = |id: &NodeId| !self.cluster.witnesses.contains(id);
+        let ids: Vec<NodeId> = self.cluster.committed.iter().filter(has_data).collect();
         if let Some(&id) = divergence.random.pick(&ids)
             && let Some(running) = self.members.get_mut(&id).and_then(|it| it.running.as_mut())
         {
@@ -144,7 +144,7 @@ impl<'a, M: StateMachine, W: Workload<M>> World<'a, M, W> {
     }
 
     fn has_majority(&self, states: &[(NodeId, u64)]) -> bool {
-        let voters = || states.iter().filter(|(id, _)| self.group.committed.voters.contains(id));
+        let voters = || states.iter().filter(|(id, _)| self.cluster.committed.voters.contains(id));
         let count = |state: u64| voters().filter(|(_, other)| *other == state).count();
         voters().any(|(_, state)| 2 * count(*state) > voters().count())
     }

@@ -33,9 +33,9 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
             Phase::FinalChange if has_converged => {
                 self.announce(EventKind::Phase, || "all members agree; last requests".into());
                 self.phase = Phase::FinalRequests;
-                let answers = |id: &NodeId| !self.group.witnesses.contains(id);
+                let answers = |id: &NodeId| !self.cluster.witnesses.contains(id);
                 self.clients.final_request_targets =
-                    self.group.committed.iter().filter(answers).collect();
+                    self.cluster.committed.iter().filter(answers).collect();
             }
             Phase::FinalRequests if has_converged => {
                 // One member at a time, so that none is too busy to answer.
@@ -74,7 +74,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
         self.clients.pending.is_empty()
             && self.operator.requests.is_empty()
             && self.operator.address_changes.is_empty()
-            && *membership == self.group.committed
+            && *membership == self.cluster.committed
             && !membership.is_joint()
             && self.members.values().filter(|member| !is_member(member)).all(|other| !leads(other))
             && membership.iter().all(|id| self.members.contains_key(&id))
@@ -103,7 +103,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
         for (id, member) in &self.members {
             let written = match &member.running {
                 None if member.is_removed => write!(text, "member {id} was removed for good; "),
-                Some(_) if !self.group.committed.contains(*id) => {
+                Some(_) if !self.cluster.committed.contains(*id) => {
                     write!(text, "member {id} is not in the membership; ")
                 }
                 None => write!(text, "member {id} is down; "),
@@ -126,8 +126,13 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
             };
             written.expect("a string accepts all text");
         }
-        write!(text, "{:?}; {} requests open, ", self.group.committed, self.clients.pending.len())
-            .expect("a string accepts all text");
+        write!(
+            text,
+            "{:?}; {} requests open, ",
+            self.cluster.committed,
+            self.clients.pending.len()
+        )
+        .expect("a string accepts all text");
         write!(text, "membership changes {:?}", self.operator.requests)
             .expect("a string accepts all text");
         text
@@ -182,7 +187,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
     pub(crate) fn states(&mut self) -> Vec<(NodeId, u64)> {
         let mut states = Vec::new();
         for (id, member) in &mut self.members {
-            if !self.group.committed.contains(*id) || self.group.witnesses.contains(id) {
+            if !self.cluster.committed.contains(*id) || self.cluster.witnesses.contains(id) {
                 continue;
             }
             let Some(running) = &mut member.running else { continue };

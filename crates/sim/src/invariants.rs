@@ -128,10 +128,10 @@ impl InvariantChecker {
     }
 
     /// The newest committed membership.
-    pub(crate) fn membership(&self, founding: &Membership) -> Membership {
+    pub(crate) fn membership(&self, initial: &Membership) -> Membership {
         let committed =
             self.memberships.committed(self.commit_index(), |position| self.is_committed(position));
-        committed.map_or(founding, |(_, membership)| membership).clone()
+        committed.map_or(initial, |(_, membership)| membership).clone()
     }
 
     /// The index of the newest committed membership.
@@ -142,10 +142,10 @@ impl InvariantChecker {
     /// The newest committed membership, and all that may still be committed.
     pub(crate) fn memberships_possible(
         &self,
-        founding: &Membership,
+        initial: &Membership,
     ) -> impl Iterator<Item = Membership> {
         let uncommitted = self.memberships.uncommitted(self.commit_index()).cloned();
-        [self.membership(founding)].into_iter().chain(uncommitted)
+        [self.membership(initial)].into_iter().chain(uncommitted)
     }
 
     /// The membership that was committed since the last call, if there was one.

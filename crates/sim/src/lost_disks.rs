@@ -20,7 +20,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
     /// Number of members whose disk was lost or damaged and that have not recovered their role
     /// yet.
     pub(crate) fn lost_disk_count(&self) -> usize {
-        let membership = self.invariants.membership(&self.group.founding);
+        let membership = self.invariants.membership(&self.cluster.initial);
         let is_whole = |member: &SimMember<M>, lost: Lost| {
             let is_back = membership.readmitted.get(&member.id) == Some(&member.incarnation);
             let (id, voters) = (&member.id, &membership.voters);
@@ -57,7 +57,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
         };
         // Recovery from one survivor creates another membership, which is not visible yet.
         !self.quorum_loss.is_recovering
-            && self.invariants.memberships_possible(&self.group.founding).all(survives)
+            && self.invariants.memberships_possible(&self.cluster.initial).all(survives)
     }
 
     /// Marks `id` as a member that lost durable state.
@@ -96,7 +96,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
         let Some(lost) = member.lost.filter(|_| !self.plan.readmits && !member.is_removed) else {
             return;
         };
-        let membership = self.invariants.membership(&self.group.founding);
+        let membership = self.invariants.membership(&self.cluster.initial);
         let incarnation = member.incarnation;
         let is_back = membership.readmitted.get(&id) == Some(&incarnation);
         let change = if !membership.contains(id) {

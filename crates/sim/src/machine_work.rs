@@ -90,7 +90,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
                 sidecar = self.snapshots.first_sidecar.get_or_insert(sidecar).clone();
             }
             Some(Sabotage::SnapshotWithoutMembership) => {
-                meta.membership.clone_from(&self.group.founding);
+                meta.membership.clone_from(&self.cluster.initial);
             }
             Some(Sabotage::PurgeEarly) => {
                 let done = SnapshotDone::Saved { result: Ok(meta.clone()) };
@@ -125,7 +125,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
             }
             Ok(None) => {
                 ensure!(
-                    self.group.witnesses.contains(&id),
+                    self.cluster.witnesses.contains(&id),
                     Starts,
                     "member {id} has no snapshot at {index}, and is not a witness"
                 );

@@ -214,9 +214,9 @@ impl<M: StateMachine> SimMember<M> {
     }
 
     /// The membership with which its log begins.
-    pub(crate) fn initial_membership(&self, founding: &Membership) -> Membership {
+    pub(crate) fn initial_membership(&self, initial: &Membership) -> Membership {
         match self.start_mode {
-            StartMode::Bootstrap => founding.clone(),
+            StartMode::Bootstrap => initial.clone(),
             StartMode::Join | StartMode::ReplaceDisk => Membership::default(),
         }
     }
@@ -243,7 +243,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
         member.runs += 1;
         let process = Process { member: id, run: member.runs };
         let failed_before = member.disk.memory.counters().failed_syncs;
-        let opened = open(member, &self.plan, &self.group.founding);
+        let opened = open(member, &self.plan, &self.cluster.initial);
         let opened = opened.and_then(|opened| {
             let store = SnapshotStore::open(member.disk.clone()).map_err(OpenError::Io)?;
             Ok((opened, store))
@@ -292,7 +292,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
                 recovered.hard_state.voted_for = None;
             }
             Some(Sabotage::ForgetMembership) => {
-                let initial_membership = member.initial_membership(&self.group.founding);
+                let initial_membership = member.initial_membership(&self.cluster.initial);
                 recovered.trail = without_memberships(&recovered.trail, initial_membership);
             }
             _ => {}
@@ -312,7 +312,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
             options.addresses = member.start_addresses();
         }
         // Half of the witnesses learn from their peers that they are witnesses.
-        options.witness = self.group.witnesses.contains(&id) && id.0.is_multiple_of(2);
+        options.witness = self.cluster.witnesses.contains(&id) && id.0.is_multiple_of(2);
         let is_damaged = member.is_damaged();
         let node = match Node::new(options, identity, recovered, known, &durable, moment) {
             Ok(mut node) => {

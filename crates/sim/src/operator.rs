@@ -89,7 +89,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
         let rafts = running.map(|running| running.node.raft());
         let newest = rafts.max_by_key(|raft| (raft.role() == Role::Leader, raft.term()));
         let newest = newest.map(|raft| raft.membership().clone()).unwrap_or_default();
-        if newest.voters.is_empty() { self.group.founding.clone() } else { newest }
+        if newest.voters.is_empty() { self.cluster.initial.clone() } else { newest }
     }
 
     /// A running member of the cluster that is not in `except`.
@@ -220,7 +220,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
         member.known_addresses = self.addresses();
         self.members.insert(id, member);
         if is_witness {
-            self.group.witnesses.insert(id);
+            self.cluster.witnesses.insert(id);
         }
         let after_us = self.random.below(2_000_000);
         self.after(after_us, SimEvent::FaultEnd(FaultEnd::Start(id)));
@@ -344,7 +344,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
                 // A member that removes itself may have learned of its removal from a peer, and not
                 // from its log.
                 let leaves = changes.contains(&Change::Remove(process.member))
-                    && !self.group.committed.contains(process.member);
+                    && !self.cluster.committed.contains(process.member);
                 ensure!(
                     leaves
                         || changes.is_empty()
@@ -447,7 +447,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
 
     /// A member stops because it was removed. Checks that it is not in the committed membership.
     pub(crate) fn on_member_removed(&mut self, id: NodeId) -> Result<(), Breach> {
-        let membership = self.invariants.membership(&self.group.founding);
+        let membership = self.invariants.membership(&self.cluster.initial);
         let check = if membership.contains(id) {
             let text = format!("member {id} stops as removed, but is in {membership:?}");
             Err(Breach(Property::ChangeIsDone, text))

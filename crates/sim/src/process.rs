@@ -121,7 +121,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
         let raft = self.members[&id].running.as_ref().expect("the process is running").node.raft();
         let (members, membership) = (&self.members, raft.membership());
         let copies = |id| members.get(&id).map_or_else(Vec::new, |peer| peer.copies(membership));
-        let initial_membership = members[&id].initial_membership(&self.group.founding);
+        let initial_membership = members[&id].initial_membership(&self.cluster.initial);
         let has_data = |id| {
             members.get(&id).is_some_and(|peer| peer.durable.log_terms().last() > Position::ZERO)
         };
@@ -181,8 +181,8 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
 
     /// A new membership was committed.
     fn membership_committed(&mut self, membership: Membership) {
-        let before = std::mem::replace(&mut self.group.committed, membership);
-        let after = self.group.committed.clone();
+        let before = std::mem::replace(&mut self.cluster.committed, membership);
+        let after = self.cluster.committed.clone();
         self.quorum_loss.is_recovering = false;
         self.log(|| format!("committed: {after:?}"));
         if after.is_joint() {

@@ -40,7 +40,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
     /// All members lose power, a quorum of them for good; one of the others is recovered.
     pub(crate) fn lose_quorum(&mut self, pick: u64) -> Result<(), Breach> {
         let mut random = Random::new(pick);
-        let membership = self.invariants.membership(&self.group.founding);
+        let membership = self.invariants.membership(&self.cluster.initial);
         let survivors: Vec<NodeId> =
             membership.iter().filter(|id| self.can_recover_from(*id, &membership)).collect();
         let Some(&survivor) = random.pick(&survivors).filter(|_| !self.quorum_loss.was_recovered)
@@ -87,7 +87,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
             && !membership.is_joint()
             && !membership.is_witness(id)
             && running.node.raft().membership() == membership
-            && self.invariants.memberships_possible(&self.group.founding).count() == 1
+            && self.invariants.memberships_possible(&self.cluster.initial).count() == 1
             && !member.disk_is_full
             && Some(member.durable.hard_state().current_term) == newest
             && self.invariants.holds_all_committed(member.durable.log_terms())
@@ -103,7 +103,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
         let disk = &member.disk.memory;
         disk.fail_syncs(0);
         disk.power_cut_after(u64::MAX);
-        let opened = open(member, &self.plan, &self.group.founding);
+        let opened = open(member, &self.plan, &self.cluster.initial);
         let Opened { mut log, identity, mut groups } = opened.map_err(|why| cannot(&why))?;
         member.boots = identity.boots;
         let found = groups.pop().expect("every world has one group");
@@ -131,7 +131,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
             member.start_mode == StartMode::Join
                 && !member.is_removed
                 && !self.quorum_loss.excluded_members.contains(&member.id)
-                && !self.group.witnesses.contains(&member.id)
+                && !self.cluster.witnesses.contains(&member.id)
                 && !membership.contains(member.id)
         };
         let waiting = self.members.values().find(waits).map(|member| member.id);

@@ -54,8 +54,9 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
             return self.log(|| "no entry is corrupted: the cluster cannot tolerate it".into());
         }
         let mut random = Random::new(pick);
-        let has_data =
-            |id: &NodeId| !self.group.witnesses.contains(id) && self.members[id].running.is_some();
+        let has_data = |id: &NodeId| {
+            !self.cluster.witnesses.contains(id) && self.members[id].running.is_some()
+        };
         let holders: Vec<NodeId> = self.all_members().into_iter().filter(has_data).collect();
         let mut corrupted = 0;
         for (turn, &id) in holders.iter().enumerate() {

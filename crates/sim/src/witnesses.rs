@@ -82,7 +82,7 @@ impl Plan {
 impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
     /// `id` loses power, if all members of a cluster with a witness are up to date.
     pub(crate) fn lose_member_of_witness_group(&mut self, id: NodeId, for_us: u64) -> Check {
-        let membership = self.group.committed.clone();
+        let membership = self.cluster.committed.clone();
         if !membership.is_voter(id) || !self.is_healthy_witness_group(&membership) {
             self.log(|| "no member is lost: there is no witness, or a member is behind".into());
             return Ok(());
@@ -157,7 +157,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
         let LostMember { member, was_leader, at, progress_at, .. } = lost;
         let logs = self.members.values().map(|other| {
             let kind =
-                if self.group.witnesses.contains(&other.id) { "witness" } else { "data member" };
+                if self.cluster.witnesses.contains(&other.id) { "witness" } else { "data member" };
             format!("{kind} {} holds entries up to {}", other.id, other.durable.log_terms().last())
         });
         let Some(progress_at) = progress_at else {

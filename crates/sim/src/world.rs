@@ -168,7 +168,7 @@ pub struct World<'a, M: StateMachine, W: Workload<M>> {
     pub(crate) phase: Phase,
     pub(crate) random: Random,
     pub(crate) members: BTreeMap<NodeId, SimMember<M>>,
-    pub(crate) group: Group,
+    pub(crate) cluster: SimCluster,
     pub(crate) operator: Operator,
     pub(crate) quorum_loss: QuorumLoss,
     pub(crate) snapshots: SnapshotRecords,
@@ -187,8 +187,8 @@ pub struct World<'a, M: StateMachine, W: Workload<M>> {
 }
 
 /// The memberships of the simulated cluster.
-pub(crate) struct Group {
-    pub(crate) founding: Membership,
+pub(crate) struct SimCluster {
+    pub(crate) initial: Membership,
     /// The newest committed membership.
     pub(crate) committed: Membership,
     /// Members that store no payloads.
@@ -218,11 +218,11 @@ impl<'a, M: StateMachine, W: Workload<M>> World<'a, M, W> {
         let mut random = Random::new(plan.seed ^ 0x776f_726c_6421);
         let ids = (1..=plan.members).map(NodeId);
         let client_random = random.split();
-        let founding = Membership::of(ids.clone());
+        let initial = Membership::of(ids.clone());
         let founder = |id| {
             let mut member = SimMember::new(id, &plan, StartMode::Bootstrap, random.split());
             let address = |member| (member, PeerAddress { member, moves: 0 }.to_string());
-            member.known_addresses = founding.iter().map(address).collect();
+            member.known_addresses = initial.iter().map(address).collect();
             (id, member)
         };
         let members = ids.clone().map(founder).collect();
@@ -231,7 +231,7 @@ impl<'a, M: StateMachine, W: Workload<M>> World<'a, M, W> {
             now: 0,
             phase: Phase::Faults,
             members,
-            group: Group { committed: founding.clone(), founding, witnesses: BTreeSet::new() },
+            cluster: SimCluster { committed: initial.clone(), initial, witnesses: BTreeSet::new() },
             operator: Operator::new(plan.members + 1),
             quorum_loss: QuorumLoss::default(),
             snapshots: SnapshotRecords::default(),
@@ -311,7 +311,7 @@ impl<'a, M: StateMachine, W: Workload<M>> World<'a, M, W> {
     fn begin(&mut self) -> Result<(), Breach> {
         let plan = self.plan.to_string();
         self.log(|| plan);
-        for id in self.group.founding.voters.clone() {
+        for id in self.cluster.initial.voters.clone() {
             self.start(id)?;
         }
         for client in 0..self.clients.all.len() {

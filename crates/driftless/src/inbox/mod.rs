@@ -97,13 +97,13 @@ pub(crate) type MakeRequest = Box<dyn FnOnce(RequestToken) -> ClientRequest + Se
 
 /// The queue.
 pub(crate) struct Inbox {
-    state: Mutex<Queue>,
+    state: Mutex<InboxState>,
     client_bytes_max: usize,
     /// The node's deadline at the end of its last turn; `u64::MAX`: none.
     deadline: AtomicU64,
 }
 
-struct Queue {
+struct InboxState {
     messages: Vec<Message>,
     /// The position of the last [`Message::Reads`], which further reads can join.
     reads_at: Option<usize>,
@@ -137,7 +137,7 @@ impl Inbox {
     /// consensus thread.
     pub(crate) fn new(client_bytes_max: usize) -> Self {
         Self {
-            state: Mutex::new(Queue {
+            state: Mutex::new(InboxState {
                 messages: Vec::new(),
                 reads_at: None,
                 read_messages: 0,
@@ -273,13 +273,13 @@ impl Inbox {
         drop(dropped);
     }
 
-    fn needs_turn(&self, state: &Queue) -> bool {
+    fn needs_turn(&self, state: &InboxState) -> bool {
         // Deferred reads must leave space for other requests.
         let may_defer = state.defers_reads && state.client_bytes < self.client_bytes_max / 2;
         state.messages.len() > if may_defer { state.read_messages } else { 0 }
     }
 
-    fn change<R>(&self, change: impl FnOnce(&mut Queue) -> R) -> R {
+    fn change<R>(&self, change: impl FnOnce(&mut InboxState) -> R) -> R {
         let (result, waker) = {
             let mut state = self.state.lock();
             let result = change(&mut state);
@@ -293,7 +293,7 @@ impl Inbox {
     }
 }
 
-impl Queue {
+impl InboxState {
     /// The consensus thread determines the read index after it has taken the message, so one read
     /// index is valid for all reads in it.
     fn add_read(&mut self, deadline: Instant, client: Client) {

@@ -82,7 +82,7 @@ pub(crate) enum Admission {
 
 /// The outcome of a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Outcome {
+pub(crate) enum CommandOutcome {
     /// It was not applied.
     NotApplied,
     /// It was applied, with this reply.
@@ -196,15 +196,15 @@ impl Sessions {
     }
 
     /// The outcome of a request in an open session.
-    pub(crate) fn outcome(&self, id: SessionId, sequence: u64) -> Outcome {
+    pub(crate) fn outcome(&self, id: SessionId, sequence: u64) -> CommandOutcome {
         let slot = self.table.get(&id).and_then(|session| {
             let at = sequence.checked_sub(session.lowest)?;
             session.window.get(at as usize)
         });
         match slot {
-            None | Some(Slot::Empty) => Outcome::NotApplied,
-            Some(Slot::Done(reply)) => Outcome::Reply(reply.clone()),
-            Some(Slot::DoneWithoutReply) => Outcome::ReplyLost,
+            None | Some(Slot::Empty) => CommandOutcome::NotApplied,
+            Some(Slot::Done(reply)) => CommandOutcome::Reply(reply.clone()),
+            Some(Slot::DoneWithoutReply) => CommandOutcome::ReplyLost,
         }
     }
 

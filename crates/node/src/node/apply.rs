@@ -1,6 +1,6 @@
 //! Applies committed entries to the state machine, and returns its replies to clients.
 
-use crate::apply::sessions::{AdmittedCommand, Outcome};
+use crate::apply::sessions::{AdmittedCommand, CommandOutcome};
 use crate::apply::{Prepared, SessionEvent};
 use crate::envelope::SessionId;
 use crate::node::Node;
@@ -243,9 +243,9 @@ impl Node {
         actions: &mut Vec<Action>,
     ) {
         let answer = match self.applier.sessions().outcome(session, sequence) {
-            Outcome::NotApplied => return,
-            Outcome::Reply(reply) => Answer::Applied { position, reply },
-            Outcome::ReplyLost => Answer::Refused(RequestError::ReplyLost),
+            CommandOutcome::NotApplied => return,
+            CommandOutcome::Reply(reply) => Answer::Applied { position, reply },
+            CommandOutcome::ReplyLost => Answer::Refused(RequestError::ReplyLost),
         };
         if let Some(token) = self.requests.proposals.applied(session, sequence) {
             actions.push(Action::Answer { token, answer });
