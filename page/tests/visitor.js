@@ -21,7 +21,7 @@ const missing = chromium ? "`driftless` is not built" : "Chromium is not install
 
 /** Why the page cannot be tested here, or false. */
 export const skip = engine ? false : `${missing}, so the page is NOT tested`;
-if (skip) console.error(`\n*** ${skip}. ***\n`);
+if (skip) console.error(`SKIPPED: ${skip}`);
 
 export class Visitor {
   browser = /** @type {Browser} */ (chromium && engine && new Browser(chromium));

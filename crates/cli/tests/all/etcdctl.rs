@@ -7,7 +7,7 @@ use std::process::{Command, Output};
 fn has_etcdctl() -> bool {
     let found = Command::new("etcdctl").arg("version").output().is_ok();
     if !found {
-        eprintln!("SKIPPED: there is no etcdctl on this machine (Debian: etcd-client)");
+        crate::common::report_skipped("there is no etcdctl on this machine (Debian: etcd-client)");
     }
     found
 }

@@ -48,7 +48,9 @@ fn unit_environment() -> Vec<(String, String)> {
     let unit = ["/lib/systemd/system/etcd.service", "/usr/lib/systemd/system/etcd.service"];
     let unit = unit.iter().find_map(|path| std::fs::read_to_string(path).ok());
     let Some(unit) = unit else {
-        eprintln!("SKIPPED: there is no systemd unit for etcd here (Debian: etcd-server)");
+        crate::common::report_skipped(
+            "there is no systemd unit for etcd here (Debian: etcd-server)",
+        );
         return vec![("ETCD_NAME".into(), "%H".into()), ("DAEMON_ARGS".into(), String::new())];
     };
     assert!(unit.contains("Type=notify"), "{unit}");

@@ -60,7 +60,7 @@ fn all_processes_of_a_command_end_before_the_lock_is_left() {
 #[test]
 fn a_command_can_read_from_the_terminal() {
     if command("script").arg("--version").output().is_err() {
-        return eprintln!("SKIPPED: the terminal needs `script` from util-linux");
+        return crate::common::report_skipped("the terminal needs `script` from util-linux");
     }
     let cluster = Cluster::of_three();
     let endpoints = cluster.client().endpoints;

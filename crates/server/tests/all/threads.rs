@@ -178,7 +178,9 @@ async fn evicted_values_are_read_and_survive_a_restart() {
     let home = tempfile::tempdir().unwrap();
     let disk = rustix::fs::statvfs(home.path()).unwrap();
     if disk.f_bavail * disk.f_frsize < 2 << 30 {
-        return eprintln!("SKIPPED: values are evicted only to a disk with enough free space");
+        return crate::support::report_skipped(
+            "values are evicted only to a disk with enough free space",
+        );
     }
     for is_new in [true, false] {
         let member = Member::start(home.path(), 0).await;

@@ -94,7 +94,7 @@ fn etcdctl(port: u16, files: &[(&str, &Path)], arguments: &[&str]) -> Option<(bo
         command.arg(format!("--{option}={}", path.display()));
     }
     let Ok(output) = command.arg("--command-timeout=5s").args(arguments).output() else {
-        eprintln!("SKIPPED: there is no etcdctl on this machine (Debian: etcd-client)");
+        crate::support::report_skipped("there is no etcdctl on this machine (Debian: etcd-client)");
         return None;
     };
     let is_accepted = output.status.success();

@@ -28,7 +28,9 @@ pub(crate) fn etcd() -> Option<(PathBuf, String)> {
 
 /// Reports a skipped test on stderr, because the test harness hides the output of successful tests.
 pub(crate) fn report_skipped(why: &str) {
-    writeln!(std::io::stderr(), "SKIPPED: {why}").expect("stderr is open");
+    let test = std::thread::current().name().unwrap_or_default().to_owned();
+    let line = format!("SKIPPED: {test}: {why}\n");
+    std::io::stderr().write_all(line.as_bytes()).expect("stderr is open");
 }
 
 /// A member. It is killed on drop.

@@ -131,7 +131,7 @@ pub(crate) fn has_etcd() -> bool {
     let is_new = numbers.is_some_and(|numbers| numbers.collect::<Vec<u64>>()[..] >= MINIMUM[..]);
     if !is_new {
         let found = version.unwrap_or("none");
-        eprintln!("SKIPPED: the comparison needs etcd 3.7 or newer; found: {found}");
+        report_skipped(&format!("the comparison needs etcd 3.7 or newer; found: {found}"));
     }
     is_new
 }
@@ -311,4 +311,11 @@ impl Client {
         let text = self.changes(&[arguments, &["--json"]].concat());
         serde_json::from_str(&text).expect("one line of JSON")
     }
+}
+
+/// Reports that this test, or a part of it, cannot run here. The harness would hide `eprintln!`.
+pub(crate) fn report_skipped(why: &str) {
+    let test = std::thread::current().name().unwrap_or_default().to_owned();
+    let line = format!("SKIPPED: {test}: {why}\n");
+    std::io::Write::write_all(&mut std::io::stderr(), line.as_bytes()).expect("stderr is open");
 }

@@ -59,3 +59,10 @@ pub(crate) fn fast_elections(id: NodeId) -> NodeOptions {
     options.raft.heartbeat_interval_us = 30_000;
     options
 }
+
+/// Reports that this test, or a part of it, cannot run here. The harness would hide `eprintln!`.
+pub(crate) fn report_skipped(why: &str) {
+    let test = std::thread::current().name().unwrap_or_default().to_owned();
+    let line = format!("SKIPPED: {test}: {why}\n");
+    std::io::Write::write_all(&mut std::io::stderr(), line.as_bytes()).expect("stderr is open");
+}

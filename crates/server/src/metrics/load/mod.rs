@@ -126,24 +126,4 @@ mod tests {
         assert_eq!(heaviest.clients, [(client, sum)]);
         assert_eq!(heaviest.prefixes, [(prefix, sum)]);
     }
-
-    /// Measures what a request costs: `cargo test --release -- --ignored --nocapture cost_of`.
-    #[test]
-    #[ignore = "a measurement"]
-    fn cost_of_a_request() {
-        const REQUESTS: u32 = 2_000_000;
-        let tables = LoadTables::default();
-        let client = Label::new(b"10.0.0.7");
-        let keys: Vec<String> = (0..1_000).map(|n| format!("/registry/kind{n}/name")).collect();
-        let now = Instant::now();
-        for (what, kinds) in [("1 prefix", 1), ("20 prefixes", 20), ("1000 prefixes", 1_000)] {
-            let began = Instant::now();
-            for key in keys[..kinds].iter().cycle().take(REQUESTS as usize) {
-                let prefix = Label::of_key(std::hint::black_box(key.as_bytes()));
-                let load = Load { requests: 1, bytes: 100, time_us: 50 };
-                tables.add(&client, Some(&prefix), load, now);
-            }
-            println!("{what}: {} ns", (began.elapsed() / REQUESTS).as_nanos());
-        }
-    }
 }
