@@ -5,18 +5,14 @@ use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 use std::{env, fs};
 
-/// The built page. Without it, the program is complete except for the page.
-const PAGE: &str = "../../page/dist";
+/// A link to the built page, `page/dist`. `cargo package` includes the files that it leads to.
+const PAGE: &str = "page";
 
 fn main() -> Result<(), Box<dyn Error>> {
     let root = Path::new(&env::var("CARGO_MANIFEST_DIR")?).join(PAGE);
     let mut files = Vec::new();
-    if root.is_dir() {
-        println!("cargo::rerun-if-changed={PAGE}");
-        find_files(&root, &mut files)?;
-    } else {
-        println!("cargo::rerun-if-changed=../../page");
-    }
+    println!("cargo::rerun-if-changed={PAGE}");
+    find_files(&root, &mut files).map_err(|error| format!("{}: {error}", root.display()))?;
     files.sort();
     let mut table = String::from("&[\n");
     for file in files {

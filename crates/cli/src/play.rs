@@ -127,11 +127,6 @@ fn file(path: &str) -> Response<Full<Bytes>> {
     let name = if path.is_empty() { "index.html" } else { path };
     match FILES.iter().find(|(other, _)| *other == name) {
         Some((_, content)) => response(StatusCode::OK, content_type(name), *content),
-        None if FILES.is_empty() => response(
-            StatusCode::NOT_FOUND,
-            "text/plain",
-            "This program was built without the page. Build it from a complete checkout.\n",
-        ),
         None => response(StatusCode::NOT_FOUND, "text/plain", "There is no such file.\n"),
     }
 }

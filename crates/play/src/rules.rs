@@ -1,5 +1,9 @@
 //! The rules of the paper and the thesis, and the line of code that carries out each one.
 
+mod generated;
+
+pub(crate) use generated::RULES;
+
 /// A rule of `docs/learners/paper.tsv`.
 pub(crate) struct Rule {
     /// For example `RV.2`.
@@ -10,6 +14,3 @@ pub(crate) struct Rule {
     pub(crate) line: usize,
     pub(crate) code: &'static str,
 }
-
-/// All of them. The build script collects them from the sources.
-pub(crate) const RULES: &[Rule] = include!(concat!(env!("OUT_DIR"), "/rules.rs"));
