@@ -33,7 +33,7 @@ const LIMITS: [&str; 2] = ["-timeout=20", "-rss_limit_mb=1024"];
 pub(crate) fn run(workspace: &Workspace, seconds: &str) -> Result<Findings, Failure> {
     let seconds: u32 =
         seconds.parse().map_err(|_| format!("{seconds} is not a number of seconds"))?;
-    let folder = target_folder(workspace).join("fuzz");
+    let folder = workspace.target().join("fuzz");
     let programs = build(workspace, &folder)?;
     let mut findings = Findings::new();
     for target in TARGETS {
@@ -82,7 +82,7 @@ pub(crate) fn replay(workspace: &Workspace, input: &str) -> Result<Findings, Fai
     let target = target.ok_or_else(|| {
         format!("{}: the folder must be one of {}", input.display(), TARGETS.join(", "))
     })?;
-    let programs = build(workspace, &target_folder(workspace).join("fuzz"))?;
+    let programs = build(workspace, &workspace.target().join("fuzz"))?;
     let passed = Command::new(programs.join(target)).args(LIMITS).arg(&input).status()?.success();
     Ok(if passed { vec![] } else { vec![format!("{target}: still fails: see above")] })
 }
@@ -113,9 +113,4 @@ fn files(folder: &Path) -> Result<BTreeSet<PathBuf>, Failure> {
         files.insert(entry?.path());
     }
     Ok(files)
-}
-
-/// The folder for build output.
-pub(crate) fn target_folder(workspace: &Workspace) -> PathBuf {
-    std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| workspace.path("target"), PathBuf::from)
 }

@@ -3,7 +3,6 @@
 //! [h2spec](https://github.com/summerwind/h2spec) is a client that checks how a server reacts, mostly to
 //! invalid input. It runs against a member of its own on a loopback port that the system chooses.
 
-use crate::fuzz::target_folder;
 use crate::workspace::Workspace;
 use crate::{Failure, Findings};
 use std::net::{TcpListener, TcpStream};
@@ -38,18 +37,12 @@ const START_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Builds h2spec and a member, and runs all cases.
 pub(crate) fn run(workspace: &Workspace) -> Result<Findings, Failure> {
-    let folder = target_folder(workspace).join("h2spec");
+    let folder = workspace.target().join("h2spec");
     let h2spec = install(&folder)?;
-    let built = Command::new(env!("CARGO"))
-        .args(["build", "--package", "driftless-cli"])
-        .current_dir(workspace.path(""))
-        .status()?;
-    if !built.success() {
-        return Err("driftless-cli does not build".into());
-    }
+    let program = workspace.build_program()?;
     let report = folder.join("report.xml");
     let _ = std::fs::remove_file(&report);
-    let member = Member::start(&target_folder(workspace).join("debug/driftless"), &folder)?;
+    let member = Member::start(&program, &folder)?;
     // The exit status is ignored, because it also counts the exceptions.
     Command::new(h2spec)
         .args(["--host", "127.0.0.1", "--port", &member.port.to_string(), "--strict"])

@@ -1,7 +1,6 @@
 //! `cargo xtask page --out DIR`: the page "Watch Raft decide" as static files, which can be hosted anywhere
 //! and work offline. The engine runs in the browser, as WebAssembly.
 
-use crate::fuzz::target_folder;
 use crate::workspace::Workspace;
 use crate::{Failure, Findings};
 use std::fs;
@@ -44,7 +43,7 @@ pub(crate) fn run(workspace: &Workspace, out: &str) -> Result<Findings, Failure>
 
 /// Compiles the engine to WebAssembly. Returns the file.
 fn build_engine(workspace: &Workspace) -> Result<PathBuf, Failure> {
-    let folder = target_folder(workspace).join("page");
+    let folder = workspace.target().join("page");
     let built = Command::new(env!("CARGO"))
         .args(["build", "--release", "--locked", "--target", TARGET])
         .arg("--manifest-path")

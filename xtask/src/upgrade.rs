@@ -6,7 +6,8 @@
 
 use crate::workspace::Workspace;
 use crate::{Failure, Findings};
-use std::path::{Path, PathBuf};
+use std::fs;
+use std::path::Path;
 use std::process::{Command, Stdio};
 
 /// Where the archives of the released data are; their names are the commits.
@@ -33,58 +34,54 @@ pub(crate) fn run(
 
 /// Returns whether the upgrade has passed.
 fn upgrade(workspace: &Workspace, release: &str, rounds: &str) -> Result<bool, Failure> {
-    let folder = workspace.path("target/upgrade").join(release);
-    let sources = folder.join("source");
-    if !sources.exists() {
-        unpack(workspace, release, &sources)?;
+    let earlier = workspace.target().join("upgrade").join(release).join("driftless");
+    if !earlier.exists() {
+        println!("building {release}");
+        build(workspace, release, &earlier)?;
     }
-    println!("building {release}");
-    let earlier = build(&sources, &folder.join("target"))?;
-    println!("building this version");
-    let current = build(&workspace.path(""), &target(workspace))?;
-    let mut torture = Command::new(current);
+    let mut torture = Command::new(workspace.build_program()?);
     torture.args(["torture", "--rounds", rounds, "--upgrade-from"]).arg(earlier);
     Ok(torture.status()?.success())
 }
 
 fn releases(workspace: &Workspace) -> Result<Vec<String>, Failure> {
-    let archives = std::fs::read_dir(workspace.path(RELEASES))?;
+    let archives = fs::read_dir(workspace.path(RELEASES))?;
     let names = archives.filter_map(|entry| entry.ok()?.file_name().into_string().ok());
     Ok(names.filter_map(|name| Some(name.strip_suffix(".tar.gz")?.to_owned())).collect())
 }
 
+/// Builds the command of `release` as the file `program`. It uses the target folder and the settings
+/// for dependencies of this version, so that those are not compiled again.
+fn build(workspace: &Workspace, release: &str, program: &Path) -> Result<(), Failure> {
+    let sources = program.with_file_name("source");
+    unpack(workspace, release, &sources)?;
+    let mut profile = workspace.manifest("Cargo.toml")?["profile"].clone();
+    let packages = profile["dev"]["package"].as_table_mut().ok_or("the profile has no packages")?;
+    packages.retain(|name, _| !name.starts_with("driftless"));
+    let path = sources.join("Cargo.toml");
+    let mut manifest: toml::Table = fs::read_to_string(&path)?.parse()?;
+    manifest.insert("profile".to_owned(), profile);
+    fs::write(path, manifest.to_string())?;
+
+    let mut cargo = Command::new(env!("CARGO"));
+    cargo.args(["build", "--locked", "--package", "driftless-cli"]).current_dir(&sources);
+    if !cargo.env("CARGO_TARGET_DIR", workspace.target()).status()?.success() {
+        return Err(format!("{} does not build", sources.display()).into());
+    }
+    fs::copy(workspace.target().join("debug/driftless"), program)?;
+    Ok(())
+}
+
 fn unpack(workspace: &Workspace, release: &str, into: &Path) -> Result<(), Failure> {
-    // An interrupted attempt must not be used as the sources.
-    let part = into.with_extension("part");
-    let _ = std::fs::remove_dir_all(&part);
-    std::fs::create_dir_all(&part)?;
-    let mut archive = git(workspace);
-    let mut archive =
-        archive.args(["archive", "--format=tar", release]).stdout(Stdio::piped()).spawn()?;
+    fs::create_dir_all(into)?;
+    let mut git = Command::new("git");
+    git.args(["archive", "--format=tar", release]).current_dir(workspace.path(""));
+    let mut archive = git.stdout(Stdio::piped()).spawn()?;
     let stdout = archive.stdout.take().ok_or("git has no output")?;
-    let unpacked = Command::new("tar").arg("-x").current_dir(&part).stdin(stdout).status()?;
+    // With the current time (`-m`), so that Cargo does not take the files for another release's.
+    let unpacked = Command::new("tar").arg("-xm").current_dir(into).stdin(stdout).status()?;
     if !archive.wait()?.success() || !unpacked.success() {
         return Err(format!("{release} cannot be taken from the history: fetch all of it").into());
     }
-    Ok(std::fs::rename(part, into)?)
-}
-
-fn git(workspace: &Workspace) -> Command {
-    let mut git = Command::new("git");
-    git.current_dir(workspace.path(""));
-    git
-}
-
-/// Builds the command in `sources`; the path of the program.
-fn build(sources: &Path, target: &Path) -> Result<PathBuf, Failure> {
-    let mut cargo = Command::new(env!("CARGO"));
-    cargo.args(["build", "--locked", "--package", "driftless-cli"]).current_dir(sources);
-    if !cargo.env("CARGO_TARGET_DIR", target).status()?.success() {
-        return Err(format!("{} does not build", sources.display()).into());
-    }
-    Ok(target.join("debug/driftless"))
-}
-
-fn target(workspace: &Workspace) -> PathBuf {
-    std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| workspace.path("target"), PathBuf::from)
+    Ok(())
 }

@@ -32,6 +32,22 @@ impl Workspace {
         self.root.join(relative)
     }
 
+    /// The folder for build output.
+    pub(crate) fn target(&self) -> PathBuf {
+        self.root.join(std::env::var_os("CARGO_TARGET_DIR").unwrap_or("target".into()))
+    }
+
+    /// Builds the `driftless` command, and returns its path. With the tests, the features of the
+    /// dependencies are those of `cargo test`, so that nothing is compiled twice.
+    pub(crate) fn build_program(&self) -> Result<PathBuf, Failure> {
+        let mut cargo = std::process::Command::new(env!("CARGO"));
+        cargo.args(["build", "--workspace", "--bins", "--tests"]).current_dir(&self.root);
+        if !cargo.status()?.success() {
+            return Err("the workspace does not build".into());
+        }
+        Ok(self.target().join("debug/driftless"))
+    }
+
     /// The text of a file. The error names the file.
     pub(crate) fn read(&self, relative: &str) -> Result<String, Failure> {
         fs::read_to_string(self.path(relative))
