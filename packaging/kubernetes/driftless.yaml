@@ -100,7 +100,7 @@ spec:
                   app.kubernetes.io/name: driftless
       containers:
         - name: driftless
-          image: driftless:0.1.0
+          image: driftless:0.1.2
           args: [serve]
           env:
             - name: ETCD_NAME
