@@ -53,6 +53,14 @@ pub fn run(
     config: impl Into<MemberConfig>,
     stopped: impl Future<Output = ()>,
 ) -> Result<(), ServeError> {
+    run_member(config.into(), std::pin::pin!(stopped))
+}
+
+/// Not generic, so that the server is compiled once, with the optimisation of this package.
+fn run_member(
+    config: MemberConfig,
+    stopped: std::pin::Pin<&mut dyn Future<Output = ()>>,
+) -> Result<(), ServeError> {
     // This thread runs consensus. It also serves the connections on the fast path.
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
