@@ -162,6 +162,12 @@ const PACKAGES: &[PackageRule] = &[
         imports: &["driftless-api", "driftless-client", "driftless-member", "driftless-sim"],
     },
     PackageRule {
+        name: "driftless-bench",
+        folder: "crates/bench",
+        what: "the load of `driftless bench`",
+        imports: &["driftless-api", "driftless-client", "driftless-server"],
+    },
+    PackageRule {
         name: "driftless-cli",
         folder: "crates/cli",
         what: "the `driftless` binary: arguments and output",
@@ -171,6 +177,7 @@ const PACKAGES: &[PackageRule] = &[
             "driftless-client",
             "driftless-member",
             "driftless-torture",
+            "driftless-bench",
             "driftless-server",
             "driftless-sim",
             "driftless-kv",

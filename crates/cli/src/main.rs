@@ -19,12 +19,12 @@ use clap::{Parser, Subcommand};
 use failure::Failure;
 use std::path::Path;
 use std::process::ExitCode;
-use tikv_jemallocator::Jemalloc;
 
 /// It returns free memory to the system in threads of its own. Others do this in the next thread that allocates
 /// or frees, and after large responses to clients it would delay consensus for 10 to 30 ms.
+#[cfg(feature = "jemalloc")]
 #[global_allocator]
-static ALLOCATOR: Jemalloc = Jemalloc;
+static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 /// A strongly consistent, replicated key-value store with the etcd v3 API
 #[derive(Parser)]

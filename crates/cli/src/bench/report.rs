@@ -1,10 +1,10 @@
 //! The output of `bench`.
 
-use super::snapshots::DuringSnapshots;
-use super::{BenchArguments, Results};
+use super::BenchArguments;
 use crate::failure::Failure;
 use crate::output::{Table, print, print_json};
 use clap::ValueEnum as _;
+use driftless_bench::{DuringSnapshots, Results};
 use hdrhistogram::Histogram;
 use serde_json::{Value, json};
 use std::fmt::Write as _;
@@ -67,12 +67,7 @@ pub(crate) struct BenchReport {
 }
 
 impl BenchReport {
-    pub(crate) fn new(
-        arguments: &BenchArguments,
-        connections: u32,
-        results: Results,
-        cpu: &[(u32, Duration)],
-    ) -> Self {
+    pub(crate) fn new(arguments: &BenchArguments, connections: u32, results: Results) -> Self {
         let operations = results.latencies_us.len().max(1) as f64;
         let per_operation =
             |(pid, used): &(u32, Duration)| (*pid, used.as_micros() as f64 / operations);
@@ -83,7 +78,7 @@ impl BenchReport {
             connections,
             value_bytes: arguments.value_size,
             seconds: arguments.seconds.as_secs_f64(),
-            cpu: cpu.iter().map(per_operation).collect(),
+            cpu: results.cpu.iter().map(per_operation).collect(),
             results,
         }
     }

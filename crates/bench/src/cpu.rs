@@ -1,6 +1,6 @@
 //! CPU time of other processes, from `/proc`.
 
-use crate::failure::Failure;
+use crate::BenchError;
 use std::time::Duration;
 
 /// The CPU time that processes have used, in user and kernel mode.
@@ -9,18 +9,13 @@ pub(crate) struct CpuTimes(Vec<(u32, Duration)>);
 
 impl CpuTimes {
     /// The current values.
-    pub(crate) fn read(pids: &[u32]) -> Result<Self, Failure> {
+    pub(crate) fn read(pids: &[u32]) -> Result<Self, BenchError> {
         let ticks_per_second = rustix::param::clock_ticks_per_second().max(1);
         let mut times = Vec::with_capacity(pids.len());
         for &pid in pids {
-            let path = format!("/proc/{pid}/stat");
-            let text = std::fs::read_to_string(&path).map_err(|error| {
-                Failure::new(format!(
-                    "--pids: cannot read {path}: {error}; does process {pid} still run?"
-                ))
-            })?;
-            let ticks = ticks(&text)
-                .ok_or_else(|| Failure::new(format!("--pids: {path} has an unknown format")))?;
+            let text = std::fs::read_to_string(format!("/proc/{pid}/stat"));
+            let text = text.map_err(|error| BenchError::NoProcess(pid, error))?;
+            let ticks = ticks(&text).ok_or(BenchError::UnknownFormat(pid))?;
             times.push((pid, Duration::from_micros(ticks * 1_000_000 / ticks_per_second)));
         }
         Ok(Self(times))

@@ -1,11 +1,9 @@
 //! Separates the latencies while members write snapshots.
 
-use super::{Results, new_histogram};
+use crate::new_histogram;
 use driftless_client::scrape::fetch;
 use driftless_client::{Connector, Endpoint};
 use hdrhistogram::Histogram;
-use std::cell::RefCell;
-use std::rc::Rc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -13,19 +11,20 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 const POLL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Latencies of requests during a snapshot of any member.
-pub(super) struct DuringSnapshots {
-    pub(super) latencies_us: Histogram<u64>,
+pub struct DuringSnapshots {
+    /// Latencies of requests that overlap a snapshot.
+    pub latencies_us: Histogram<u64>,
     /// Latencies of all other requests.
-    pub(super) otherwise_us: Histogram<u64>,
+    pub otherwise_us: Histogram<u64>,
     /// The number of snapshots.
-    pub(super) begun: u32,
+    pub begun: u32,
     is_active: bool,
     /// The last time at which a snapshot was being written.
     last_seen: Option<Instant>,
 }
 
 impl DuringSnapshots {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self {
             latencies_us: new_histogram(),
             otherwise_us: new_histogram(),
@@ -36,13 +35,13 @@ impl DuringSnapshots {
     }
 
     /// Adds a request that was sent at `sent_at` and has just been answered.
-    pub(super) fn count(&mut self, sent_at: Instant, took_us: u64) {
+    pub(crate) fn count(&mut self, sent_at: Instant, took_us: u64) {
         let overlaps = self.is_active || self.last_seen.is_some_and(|seen| seen >= sent_at);
         let histogram = if overlaps { &mut self.latencies_us } else { &mut self.otherwise_us };
         histogram.saturating_record(took_us);
     }
 
-    fn update(&mut self, is_active: bool) {
+    pub(crate) fn update(&mut self, is_active: bool) {
         self.begun += u32::from(is_active && !self.is_active);
         if is_active {
             self.last_seen = Some(Instant::now());
@@ -52,11 +51,7 @@ impl DuringSnapshots {
 }
 
 /// Asks all members repeatedly whether they write a snapshot.
-pub(super) async fn poll(
-    endpoints: Vec<Endpoint>,
-    connector: Connector,
-    results: Rc<RefCell<Results>>,
-) {
+pub(crate) async fn poll(endpoints: Vec<Endpoint>, connector: Connector, update: impl Fn(bool)) {
     loop {
         let mut is_active = false;
         for endpoint in &endpoints {
@@ -65,9 +60,7 @@ pub(super) async fn poll(
             let metrics = timeout(POLL_TIMEOUT, fetching).await.ok().flatten();
             is_active |= metrics.is_some_and(|m| m.get("driftless_snapshot_under_way") > 0);
         }
-        if let Some(during) = &mut results.borrow_mut().during_snapshots {
-            during.update(is_active);
-        }
+        update(is_active);
         sleep(POLL_INTERVAL).await;
     }
 }

@@ -1,0 +1,96 @@
+//! The load of `driftless bench`: clients in a closed loop, on one thread. Each sends its next request
+//! after the reply to the last one. Unlike the command, this package is optimised in every release build.
+
+mod clients;
+mod connection;
+mod cpu;
+mod results;
+mod snapshots;
+
+pub use results::Results;
+pub use snapshots::DuringSnapshots;
+
+use driftless_client::{Connector, Endpoint};
+use hdrhistogram::Histogram;
+use std::time::Duration;
+
+/// What a benchmark does.
+pub struct Load {
+    /// The connections are distributed over these members.
+    pub endpoints: Vec<Endpoint>,
+    /// Opens the connections.
+    pub connector: Connector,
+    /// What each client sends.
+    pub requests: Requests,
+    /// The number of concurrent requests.
+    pub clients: u32,
+    /// The number of connections that the clients share.
+    pub connections: u32,
+    /// The size of each value.
+    pub value_bytes: usize,
+    /// The number of keys. Each request uses a random one.
+    pub keys: u64,
+    /// Whether every key is written once before the warm-up.
+    pub writes_keys_first: bool,
+    /// The time before the measurement.
+    pub warmup: Duration,
+    /// The time of the measurement.
+    pub duration: Duration,
+    /// The processes whose CPU time is measured.
+    pub pids: Vec<u32>,
+    /// Whether latencies during a snapshot are counted separately.
+    pub separates_snapshots: bool,
+}
+
+/// The type of requests.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Requests {
+    /// Writes.
+    Put,
+    /// Linearizable reads.
+    Get,
+    /// Reads of the connected member's own state.
+    GetSerializable,
+    /// Linearizable reads and writes.
+    Mixed {
+        /// The share of reads.
+        read_percent: u8,
+    },
+}
+
+/// How far a benchmark has come.
+#[expect(missing_docs, reason = "the names say it")]
+pub enum Stage {
+    Loading { written: u64 },
+    Measuring { elapsed: Duration, answered: u64 },
+}
+
+/// Why a benchmark could not run.
+#[derive(Debug, thiserror::Error)]
+#[expect(missing_docs, reason = "the messages say it")]
+pub enum BenchError {
+    #[error("cannot start: {0}")]
+    Runtime(std::io::Error),
+    #[error("{endpoint}: {reason}")]
+    Unreachable { endpoint: Endpoint, reason: String },
+    #[error("loading the keys: {0}")]
+    Loading(String),
+    #[error("--pids: cannot read /proc/{0}/stat: {1}; does process {0} still run?")]
+    NoProcess(u32, std::io::Error),
+    #[error("--pids: /proc/{0}/stat has an unknown format")]
+    UnknownFormat(u32),
+}
+
+/// Runs a benchmark on this thread.
+pub fn run(load: &Load, on_progress: &mut dyn FnMut(Stage)) -> Result<Results, BenchError> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let runtime = runtime.map_err(BenchError::Runtime)?;
+    tokio::task::LocalSet::new().block_on(&runtime, clients::measure(load, on_progress))
+}
+
+const LATENCY_US_MAX: u64 = 60_000_000;
+
+fn new_histogram() -> Histogram<u64> {
+    Histogram::new_with_bounds(1, LATENCY_US_MAX, 3)
+        .expect("1 µs to 1 min to three digits is a valid range")
+}
