@@ -88,7 +88,7 @@ options! {
             expected "a number of zones from 1 (any majority is sufficient) to 7";
         /// time between two comparisons of the members' states; it grows if they would take more
         /// than 0.5% of a core. 0: only at the start
-        CORRUPT_CHECK_TIME: Duration = "corrupt-check-time", default "5m";
+        CORRUPT_CHECK_TIME: NegativeIsZero = "corrupt-check-time", default "5m";
         /// with InitialCorruptCheck=true, the member serves only after the comparison at its start.
         /// CompactHashCheck=true shortens the time between comparisons to
         /// --compact-hash-check-time. etcd's other gates have no effect
