@@ -1,7 +1,7 @@
 //! Measures puts and reads on three members in one process, with real sockets and real disks.
 //! The clients run on the leader's thread, like the connections of a server:
 //!
-//!     cargo run --release -p driftless --example bench -- [CLIENTS [SECONDS [BYTES [put|read]]]]
+//!     cargo run --profile dist -p driftless --example bench -- [CLIENTS [SECONDS [BYTES [put|read]]]]
 //!
 //! Prints throughput, latency and the CPU time of each thread.
 

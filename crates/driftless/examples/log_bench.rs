@@ -1,6 +1,6 @@
 //! Measures the durable log on a real disk:
 //!
-//!     cargo run --release -p driftless --example log_bench -- [DIRECTORY [SECONDS]]
+//!     cargo run --profile dist -p driftless --example log_bench -- [DIRECTORY [SECONDS]]
 //!
 //! Appends entries of 300 bytes in calls of 1, 64 and 1,024 entries, each with one write and
 //! one sync; then measures the CPU time per entry without a disk.

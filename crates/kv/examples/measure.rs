@@ -1,6 +1,6 @@
 //! Measures the speed and the memory use of the store.
 //!
-//! `cargo run --release -p driftless-kv --example measure [KEYS]`: puts of 256-byte values
+//! `cargo run --profile dist -p driftless-kv --example measure [KEYS]`: puts of 256-byte values
 //! into KEYS keys (default 100,000), reads, compaction, a snapshot, puts during a snapshot, a
 //! restore. With 4,000,000 keys the snapshot exceeds 1 GiB.
 

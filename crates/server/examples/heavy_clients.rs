@@ -2,7 +2,7 @@
 //!
 //! ```sh
 //! driftless up &
-//! cargo run --release -p driftless-server --example heavy_clients -- LEADER [CLIENTS [SECONDS [VALUE_BYTES]]]
+//! cargo run --profile dist -p driftless-server --example heavy_clients -- LEADER [CLIENTS [SECONDS [VALUE_BYTES]]]
 //! ```
 //!
 //! The cluster gets a million keys. Then, for 110 seconds, 60 clients list all keys again

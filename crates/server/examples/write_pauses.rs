@@ -1,8 +1,8 @@
 //! Measures how long writes pause when members restart or fail, optionally also for etcd:
 //!
 //! ```sh
-//! cargo build --release --bins
-//! cargo run --release -p driftless-server --example write_pauses -- [--etcd PATH]
+//! cargo build --profile dist --features jemalloc
+//! cargo run --profile dist -p driftless-server --example write_pauses -- [--etcd PATH]
 //! ```
 //!
 //! Three members run with default options, on loopback. Every ten milliseconds, a put is sent to

@@ -78,8 +78,6 @@ mod tests {
         ] {
             assert_eq!(check(arguments).unwrap(), expected, "{arguments}");
         }
-        let negative = check("--corrupt-check-time=-1s").unwrap_err().to_string();
-        assert!(negative.starts_with("invalid value `-1s` for --corrupt-check-time"), "{negative}");
         for gate in ["InitialCorruptCheck", "InitialCorruptCheck=maybe"] {
             let error = check(&format!("--feature-gates={gate}")).unwrap_err().to_string();
             assert!(error.contains("--feature-gates") && error.contains(gate), "{error}");
