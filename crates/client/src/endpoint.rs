@@ -59,6 +59,7 @@ impl FromStr for Endpoint {
         };
         let authority = authority.trim_end_matches('/');
         match host_and_port(authority) {
+            Ok((host, _)) if host.contains('@') => Err(InvalidEndpoint::Form),
             Ok((_, 1..)) => Ok(Self { address: authority.to_owned(), requires_tls }),
             Ok((_, 0)) => Err(InvalidEndpoint::Port("0".to_owned())),
             Err(Malformed::Port(port)) => Err(InvalidEndpoint::Port(port.to_owned())),

@@ -6,8 +6,6 @@
 
 #![forbid(unsafe_code)]
 
-use http::uri::Authority;
-
 /// The scheme of an address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scheme {
@@ -59,8 +57,9 @@ pub enum Malformed<'a> {
 /// Parses `host:port`. An IPv6 address, with or without a zone, keeps its brackets.
 pub fn host_and_port(text: &str) -> Result<(&str, u16), Malformed<'_>> {
     let (host, port) = text.rsplit_once(':').ok_or(Malformed::NoPort)?;
-    // An authority may also have a user and a port, which a host must not.
-    if !host.parse::<Authority>().is_ok_and(|authority| authority.host() == host) {
+    // Other characters are accepted: a URL that is only advertised needs no valid name.
+    let is_bracketed = host.starts_with('[') && host.ends_with(']');
+    if host.is_empty() || host.contains('/') || (host.contains(':') && !is_bracketed) {
         return Err(Malformed::Host);
     }
     Ok((host, port.parse().map_err(|_| Malformed::Port(port))?))
@@ -83,10 +82,16 @@ mod tests {
         ] {
             assert_eq!(split_scheme(address), (scheme, rest));
         }
-        for host in ["etcd_0.Example.", "[::]", "[fe80::1%eth0]", "[fe80:0:0:0:0:0:0:1%25eth0.5]"] {
+        for host in [
+            "etcd_0.Example.",
+            "${HOST}",
+            "[::]",
+            "[fe80::1%eth0]",
+            "[fe80:0:0:0:0:0:0:1%25eth0.5]",
+        ] {
             assert_eq!(host_and_port(&format!("{host}:1")), Ok((host, 1)));
         }
-        for wrong in [":1", "::1:1", "[::1]", "[::1:1", "]:[:1", "user@h:1", "a/b:1", "a b:1"] {
+        for wrong in [":1", "::1:1", "[::1]", "[::1:1", "]:[:1", "a/b:1"] {
             assert_eq!(host_and_port(wrong), Err(Malformed::Host), "{wrong}");
         }
         assert_eq!(host_and_port("h"), Err(Malformed::NoPort));

@@ -8,7 +8,7 @@
 
 use super::flag::{Flag, Section, Setting, Support};
 use super::unsupported::UNSUPPORTED;
-use super::values::{Millis, NegativeIsZero, Origins, TlsVersion, ZeroIsDefault};
+use super::values::{Millis, Origins, TlsVersion, ZeroIsDefault};
 use super::{AllowList, Endpoint, Url};
 use log::LevelFilter;
 use std::path::PathBuf;
@@ -88,13 +88,13 @@ options! {
             expected "a number of zones from 1 (any majority is sufficient) to 7";
         /// time between two comparisons of the members' states; it grows if they would take more
         /// than 0.5% of a core. 0: only at the start
-        CORRUPT_CHECK_TIME: NegativeIsZero = "corrupt-check-time", default "5m";
+        CORRUPT_CHECK_TIME: Duration = "corrupt-check-time", default "5m";
         /// with InitialCorruptCheck=true, the member serves only after the comparison at its start.
         /// CompactHashCheck=true shortens the time between comparisons to
         /// --compact-hash-check-time. etcd's other gates have no effect
         FEATURE_GATES: Option<String> = "feature-gates", value "GATES";
         /// see --feature-gates
-        COMPACT_HASH_CHECK_TIME: NegativeIsZero = "compact-hash-check-time", default "1m";
+        COMPACT_HASH_CHECK_TIME: Duration = "compact-hash-check-time", default "1m";
         /// the same as the gate InitialCorruptCheck
         INITIAL_CORRUPT_CHECK: bool = "initial-corrupt-check", default "false";
         /// the same as the gate CompactHashCheck
@@ -220,11 +220,11 @@ options! {
         MAX_CONCURRENT_STREAMS: u32 = "max-concurrent-streams", value "STREAMS", default "0",
             expected "a number of streams, or 0 for no limit";
         /// send a ping after this time without data from a client. 0: never
-        GRPC_KEEPALIVE_INTERVAL: NegativeIsZero = "grpc-keepalive-interval", default "2h";
+        GRPC_KEEPALIVE_INTERVAL: Duration = "grpc-keepalive-interval", default "2h";
         /// a client that does not answer a ping within this time is disconnected. 0: no pings
-        GRPC_KEEPALIVE_TIMEOUT: NegativeIsZero = "grpc-keepalive-timeout", default "20s";
+        GRPC_KEEPALIVE_TIMEOUT: Duration = "grpc-keepalive-timeout", default "20s";
         /// interval of progress notifications for watches that request them
-        WATCH_PROGRESS_NOTIFY_INTERVAL: ZeroIsDefault<NegativeIsZero> =
+        WATCH_PROGRESS_NOTIFY_INTERVAL: ZeroIsDefault<Duration> =
             "watch-progress-notify-interval", default "10m";
         /// number of threads that serve clients, in addition to the consensus thread. 0: the
         /// consensus thread serves the short calls of up to 64 connections, and up to two

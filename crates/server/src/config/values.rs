@@ -34,10 +34,7 @@ value_types! {
     usize => usize, Text, "", |flag, text| integer(flag, text, flag.expected);
     Millis => Duration, Text, "MS", |flag, text|
         integer(flag, text, "a number of milliseconds").map(Duration::from_millis);
-    Duration => Self, Duration, "TIME", |flag, text| parse_duration(text)
-        .filter(|_| !text.starts_with('-'))
-        .ok_or_else(|| flag.invalid(text, DURATION));
-    NegativeIsZero => Duration, Duration, "TIME", |flag, text|
+    Duration => Self, Duration, "TIME", |flag, text|
         parse_duration(text).ok_or_else(|| flag.invalid(text, DURATION));
     String => String, Text, "", |_, text| Ok(text.to_owned());
     PathBuf => PathBuf, Text, "FILE", |_, text| Ok(text.into());
@@ -54,9 +51,6 @@ const DURATION: &str = "a duration such as 500ms, 10s, 5m or 1h30m";
 
 /// A duration that is written as a number of milliseconds.
 pub(super) enum Millis {}
-
-/// A duration in Go's format. Unlike `Duration`, it may be negative, which counts as zero.
-pub(super) enum NegativeIsZero {}
 
 /// An [`AllowList`] whose elements have a scheme.
 pub(super) enum Origins {}
