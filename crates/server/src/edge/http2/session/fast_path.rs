@@ -86,7 +86,10 @@ where
         // After a refusal, the count starts again, so that not every turn pays for an attempt.
         self.short_calls = 0;
         let place = path.places.try_acquire().ok()?;
-        if !self.slots.iter().all(|slot| slot.is_short || matches!(slot.state, CallState::Idle)) {
+        let mut calls = self.slots.iter().filter(|slot| !matches!(slot.state, CallState::Idle));
+        let short_calls = calls.try_fold(0, |count, slot| slot.is_short.then_some(count + 1))?;
+        // A stream without a call has a response that waits for the client's window.
+        if self.connection.open_streams() > short_calls {
             return None;
         }
         let long_batches = self.long_batches()?;
