@@ -177,8 +177,16 @@ pub(crate) fn run(workspace: &Workspace, write: bool) -> Result<Findings, Failur
     let mut findings = check(workspace)?;
     let mut rows = Vec::new();
     let search = ["--package", "driftless-checker", "--lib", "--", "mutation_", "--nocapture"];
-    let simulations =
-        ["--package", "driftless-sim", "--test", "all", "--", "mutations::every", "--nocapture"];
+    let simulations = [
+        "--package",
+        "driftless-sim",
+        "--test",
+        "all",
+        "--",
+        "mutations::every",
+        "--ignored",
+        "--nocapture",
+    ];
     for arguments in [&search[..], &simulations[..]] {
         if !tests(workspace, arguments, &mut rows)? {
             findings

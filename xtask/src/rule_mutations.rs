@@ -265,7 +265,7 @@ impl Copy {
         // To a file, because a test that prints much would block on a full pipe.
         let printed = self.root.join("printed.txt");
         let mut child = Command::new(binary)
-            .args([test.name, "--format", "pretty", "--test-threads", "1"])
+            .args([test.name, "--include-ignored", "--format", "pretty", "--test-threads", "1"])
             .current_dir(self.root.join(test.folder))
             .stdout(fs::File::create(&printed)?)
             .stderr(Stdio::null())

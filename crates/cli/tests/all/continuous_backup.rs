@@ -118,6 +118,7 @@ impl Writer {
 
 /// The cluster itself shows what the state at each revision was.
 #[tokio::test]
+#[ignore = "long: .ci/run runs it"]
 async fn any_moment_of_a_backup_under_load_can_be_restored() {
     let mut cluster = Cluster::of_three();
     let home = tempfile::tempdir().unwrap();

@@ -85,6 +85,7 @@ fn space_can_be_freed_after_the_store_filled_the_disk() {
 }
 
 #[test]
+#[ignore = "long: .ci/run runs it"]
 fn a_leader_with_a_full_disk_transfers_its_leadership() {
     let mut cluster = Cluster::of(3);
     let Some(_disk) = SmallDisk::mount(&cluster, "n1", 150) else { return };

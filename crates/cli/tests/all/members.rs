@@ -374,6 +374,7 @@ fn a_cluster_is_recovered_from_one_survivor() {
 }
 
 #[test]
+#[ignore = "long: .ci/run runs it"]
 fn a_cluster_is_grown_shrunk_and_replaced_under_load() {
     let output = command(DRIFTLESS).args(["torture", "--reshape"]).output().unwrap();
     let text = String::from_utf8_lossy(&output.stdout);

@@ -4,6 +4,7 @@
 use crate::common::{DRIFTLESS, command};
 
 #[test]
+#[ignore = "long: .ci/run runs it"]
 fn no_acknowledged_write_is_lost_when_members_are_killed_and_paused() {
     // Its output goes to the test's output, beginning with the seed.
     let output = command(DRIFTLESS).args(["torture", "--rounds", "50"]).output().unwrap();

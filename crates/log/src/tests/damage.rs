@@ -232,6 +232,7 @@ fn a_damaged_payload_among_thousands_in_a_record_is_reported() {
 }
 
 #[test]
+#[ignore = "long: .ci/run runs it"]
 fn a_flipped_byte_loses_no_records() {
     for (seed, segment_bytes) in [(1, 16 << 10), (2, 8 << 10), (5, 8 << 10)] {
         let tally = flip_every_byte(&SmallLog::new(seed, 8, segment_bytes, true));
@@ -244,6 +245,7 @@ fn a_flipped_byte_loses_no_records() {
 }
 
 #[test]
+#[ignore = "long: .ci/run runs it"]
 fn a_flipped_byte_loses_no_confirmed_records() {
     let log = SmallLog::new(1, 8, 16 << 10, false);
     let mut tally = Tally::default();
@@ -264,6 +266,7 @@ fn a_flipped_byte_loses_no_confirmed_records() {
 }
 
 #[test]
+#[ignore = "long: .ci/run runs it"]
 fn a_truncated_file_loses_no_records() {
     let log = SmallLog::new(1, 8, 16 << 10, true);
     let mut tally = Tally::default();
@@ -347,6 +350,7 @@ fn overwritten_bytes_never_create_records() {
 
 /// Mutation 30.
 #[test]
+#[ignore = "long: .ci/run runs it"]
 fn treating_all_damage_as_a_torn_tail_is_detected() {
     let log = SmallLog::new(1, 8, 16 << 10, true);
     let tally = with(Mutation::EveryDamageIsATornTail, || flip_every_byte(&log));

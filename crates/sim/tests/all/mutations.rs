@@ -208,6 +208,7 @@ const MUTATIONS: &[Mutation] = &[
 ];
 
 #[test]
+#[ignore = "long: .ci/run runs it"]
 fn every_mutation_is_detected() {
     for Mutation { sabotage, rows, violates, seeds } in MUTATIONS {
         let (plan, property) =
@@ -252,6 +253,7 @@ const GLOBAL_PROPERTIES: &[Property] = &[
 /// Without the global properties, a mutation that loses writes or returns stale data is visible
 /// in the clients' history.
 #[test]
+#[ignore = "long: .ci/run runs it"]
 fn mutations_are_visible_in_client_histories() {
     let mutations =
         [Sabotage::AcknowledgeEarly, Sabotage::HideWipe, Sabotage::SkipApply, Sabotage::HideDrift];

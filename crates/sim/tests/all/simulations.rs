@@ -10,6 +10,7 @@ fn run(plan: Plan) -> Outcome {
 }
 
 #[test]
+#[ignore = "long: .ci/run runs it"]
 fn two_hundred_simulations_succeed() {
     let verdict = Campaign::new(0, 200).run(|_| Clients::default(), |_| {});
     assert!(verdict.is_good(), "{:#?}", verdict.failures);
@@ -123,6 +124,7 @@ fn a_full_disk_of_the_leader_does_not_block_clients() {
 /// A corrupted byte or a lost write has one of three results: the member repairs the damaged
 /// entries from its peers, or gets a new disk and is re-admitted, or the damage has no effect.
 #[test]
+#[ignore = "long: .ci/run runs it"]
 fn corrupted_disks_are_repaired_or_replaced() {
     let mut report = Report::default();
     for seed in 0..150 {

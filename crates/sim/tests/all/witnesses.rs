@@ -10,6 +10,7 @@ fn seeds(count: u64) -> impl Iterator<Item = u64> {
 }
 
 #[test]
+#[ignore = "long: .ci/run runs it"]
 fn a_group_with_a_witness_tolerates_any_single_loss() {
     let mut report = Report::default();
     for seed in seeds(40) {

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 #[test]
+#[ignore = "long: .ci/run runs it"]
 fn three_hundred_simulations_succeed() {
     let verdict = Campaign::new(0, 300).run(KvWorkload::new, |_| {});
     assert!(verdict.is_good(), "{:#?}", verdict.failures);
@@ -93,6 +94,7 @@ fn leases_are_renewed_and_end_in_simulations() {
 }
 
 #[test]
+#[ignore = "long: .ci/run runs it"]
 fn leases_that_end_early_are_detected() {
     let fails = |seed| {
         let plan = Plan::draw(seed);

@@ -26,6 +26,7 @@ enum Fault {
 }
 
 #[test]
+#[ignore = "long: .ci/run runs it"]
 fn a_continuous_backup_restores_states_that_the_cluster_had() {
     for_seeds(0..1, |random| {
         let mut source = Source::start(random);
