@@ -344,7 +344,7 @@ impl<M: StateMachine> Handle<M> {
     async fn request(
         &self,
         bytes: usize,
-        request: impl FnOnce(RequestToken) -> ClientRequest + Send + 'static,
+        request: impl FnOnce(RequestToken) -> ClientRequest + Send + Sync + 'static,
     ) -> Result<Answer, RequestError> {
         self.submit(Operation::Other { bytes, request: Box::new(request) }, None).await
     }

@@ -16,8 +16,8 @@ use crate::segment::{self, Filling};
 use crate::snapshot::{DIRECTORY, FileName};
 use driftless_codec::record::RECORD_BYTES_MAX;
 use driftless_raft::{GroupId, Position};
-use std::cell::Cell;
 use std::io;
+use std::sync::{Mutex, PoisonError};
 
 /// If the disk has no space for this many more segments of the usual length, new segments are
 /// shorter: the active segment is never released, and must not fill the disk.
@@ -26,9 +26,10 @@ const SEGMENTS_AHEAD: u64 = 8;
 /// A snapshot is taken early if less than this many times `low_space_bytes` is left.
 const TIGHT: u64 = 4;
 
-/// The size of a group's newest snapshot, so that its file is opened only once.
+/// The size of a group's newest snapshot, so that its file is opened only once. The mutex keeps
+/// [`Log`] `Sync`.
 #[derive(Debug, Default)]
-pub(crate) struct KnownSnapshot(Cell<Option<(GroupId, Position, u64)>>);
+pub(crate) struct KnownSnapshot(Mutex<Option<(GroupId, Position, u64)>>);
 
 /// The free disk space from the point of view of the log.
 #[derive(Clone, Copy, Debug)]
@@ -232,14 +233,15 @@ impl<D: Disk> Log<D> {
 
     /// The total size of the newest snapshots. A witness has none.
     fn newest_snapshot_bytes(&self) -> u64 {
+        let mut known = self.known_snapshot.0.lock().unwrap_or_else(PoisonError::into_inner);
         let newest = self.newest_snapshots().map(|(group, last)| {
-            if let Some((of, at, bytes)) = self.known_snapshot.0.get()
+            if let Some((of, at, bytes)) = *known
                 && (of, at) == (group, last)
             {
                 return bytes;
             }
             let bytes = self.snapshot_bytes(FileName { group, last, is_part: false });
-            self.known_snapshot.0.set(Some((group, last, bytes)));
+            *known = Some((group, last, bytes));
             bytes
         });
         newest.sum()

@@ -92,8 +92,9 @@ pub(crate) enum Operation {
     },
 }
 
-/// Creates a request with the token that the consensus thread assigns.
-pub(crate) type MakeRequest = Box<dyn FnOnce(RequestToken) -> ClientRequest + Send>;
+/// Creates a request with the token that the consensus thread assigns. It is `Sync`, so that the
+/// futures of [`Handle`](crate::Handle) are.
+pub(crate) type MakeRequest = Box<dyn FnOnce(RequestToken) -> ClientRequest + Send + Sync>;
 
 /// The queue.
 pub(crate) struct Inbox {

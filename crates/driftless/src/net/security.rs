@@ -24,11 +24,12 @@ pub(crate) trait Security: Send + Sync {
 }
 
 /// A handshake. A refusal has the kind [`io::ErrorKind::InvalidData`].
+/// It is `Sync`, so that the future of [`lookup`](crate::lookup()) is.
 pub(crate) type Handshake<'a> =
-    Pin<Box<dyn Future<Output = io::Result<Box<dyn SecureStream>>> + Send + 'a>>;
+    Pin<Box<dyn Future<Output = io::Result<Box<dyn SecureStream>>> + Send + Sync + 'a>>;
 
 /// An encrypted connection.
-pub(crate) trait SecureStream: AsyncRead + AsyncWrite + Unpin + Send {
+pub(crate) trait SecureStream: AsyncRead + AsyncWrite + Unpin + Send + Sync {
     /// The socket below.
     fn socket(&self) -> &TcpStream;
 }

@@ -60,7 +60,8 @@ struct Queue {
 pub(crate) struct AccessLog {
     sender: AccessSender,
     end: Option<Sender<()>>,
-    ended: Receiver<()>,
+    /// The mutex keeps the future of `serve` `Sync`.
+    ended: Mutex<Receiver<()>>,
 }
 
 impl std::fmt::Debug for AccessRecord {
@@ -106,7 +107,7 @@ impl AccessLog {
             }
             let _ = has_ended.send(());
         })?;
-        Ok(Self { sender: AccessSender(queue), end: Some(end), ended })
+        Ok(Self { sender: AccessSender(queue), end: Some(end), ended: Mutex::new(ended) })
     }
 
     pub(crate) fn sender(&self) -> AccessSender {
@@ -118,7 +119,7 @@ impl Drop for AccessLog {
     fn drop(&mut self) {
         self.end = None;
         // The file may be a pipe without a reader.
-        let _ = self.ended.recv_timeout(END_TIMEOUT);
+        let _ = self.ended.get_mut().recv_timeout(END_TIMEOUT);
     }
 }
 
