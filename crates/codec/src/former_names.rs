@@ -1,6 +1,6 @@
 //! Names of the first release, for programs that were written against it.
 
-use crate::hello::{BootHistory, DiskOrigin};
+use crate::hello::DiskOrigin;
 use crate::peer_address::PeerAddress;
 use crate::repair_reply::RepairReply;
 
@@ -14,16 +14,13 @@ pub type Contact = PeerAddress;
 #[deprecated(note = "renamed to `RepairReply`")]
 pub type Given = RepairReply;
 
-/// The former name of [`BootHistory`].
-#[doc(hidden)]
-#[deprecated(note = "renamed to `BootHistory`")]
-pub type Lives = BootHistory;
-
 /// The former name of [`DiskOrigin`].
 #[doc(hidden)]
 #[deprecated(note = "renamed to `DiskOrigin`")]
 pub type Standing = DiskOrigin;
 
-// A re-export, because a type alias cannot be used as a constructor.
+// Re-exports, because a type alias cannot be used as a constructor.
 #[doc(hidden)]
 pub use crate::bootstrap_id::BootstrapId as Founding;
+#[doc(hidden)]
+pub use crate::hello::BootHistory as Lives;

@@ -14,6 +14,7 @@ mod compact;
 pub mod disk;
 #[doc(hidden)]
 pub mod error;
+mod former_names;
 mod group;
 mod identity;
 mod log;

@@ -56,6 +56,7 @@ mod expected_log;
 mod fault;
 mod faults;
 mod final_checks;
+mod former_names;
 pub mod history;
 mod invariants;
 mod leader_requests;

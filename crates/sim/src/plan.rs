@@ -5,6 +5,8 @@
 //! while everything else stays the same.
 
 pub use crate::fault::{Fault, PlannedFault, RequestedChange, Sabotage, Target};
+#[doc(hidden)]
+pub use crate::former_names::{Planned, Who, Wish};
 use crate::property::Property;
 use crate::random::Random;
 use driftless_node::raft::{NodeId, Zone};

@@ -6,8 +6,14 @@ use prost::Message;
 
 /// A message in its frame, in one buffer of the right size.
 pub fn encode(message: &impl Message) -> Bytes {
+    frame_parts(message, &[])
+}
+
+/// The same, followed by fields of the message that are already encoded.
+#[doc(hidden)]
+pub fn frame_parts(message: &impl Message, fields: &[Bytes]) -> Bytes {
     let mut frame = BytesMut::new();
-    put_frame(&mut frame, message, &[]);
+    put_frame(&mut frame, message, fields);
     frame.freeze()
 }
 

@@ -13,6 +13,6 @@ pub use decode::{MESSAGE_BYTES_MAX, MessageBuffer, unframe_unary};
 pub use driftless_api::method::{Kind, METHODS, Method, find as find_method};
 pub(crate) use driftless_http2::grpc::PREFIX_BYTES;
 pub use driftless_http2::grpc::{parse_timeout, percent_encode};
-pub use encode::{encode, put_frame};
+pub use encode::{encode, frame_parts, put_frame};
 pub use method::unknown as unknown_method;
 pub(crate) use range_frame::RangeFrame;
