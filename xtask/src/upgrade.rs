@@ -34,7 +34,7 @@ pub(crate) fn run(
 
 /// Returns whether the upgrade has passed.
 fn upgrade(workspace: &Workspace, release: &str, rounds: &str) -> Result<bool, Failure> {
-    let earlier = workspace.target().join("upgrade").join(release).join("driftless");
+    let earlier = workspace.target().join(format!("upgrade/driftless-{release}"));
     if !earlier.exists() {
         println!("building {release}");
         build(workspace, release, &earlier)?;
@@ -73,12 +73,14 @@ fn build(workspace: &Workspace, release: &str, program: &Path) -> Result<(), Fai
 }
 
 fn unpack(workspace: &Workspace, release: &str, into: &Path) -> Result<(), Failure> {
+    // All releases use one folder, and their files get the current time (`-m`). Otherwise Cargo takes
+    // what it has compiled for another release.
+    let _ = fs::remove_dir_all(into);
     fs::create_dir_all(into)?;
     let mut git = Command::new("git");
     git.args(["archive", "--format=tar", release]).current_dir(workspace.path(""));
     let mut archive = git.stdout(Stdio::piped()).spawn()?;
     let stdout = archive.stdout.take().ok_or("git has no output")?;
-    // With the current time (`-m`), so that Cargo does not take the files for another release's.
     let unpacked = Command::new("tar").arg("-xm").current_dir(into).stdin(stdout).status()?;
     if !archive.wait()?.success() || !unpacked.success() {
         return Err(format!("{release} cannot be taken from the history: fetch all of it").into());
