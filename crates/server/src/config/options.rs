@@ -47,7 +47,7 @@ options! {
         ADVERTISE_CLIENT_URLS: Option<Vec<Endpoint>> = "advertise-client-urls";
         /// URLs to listen on for the other members
         LISTEN_PEER_URLS: Vec<Url> = "listen-peer-urls", default "http://localhost:2380";
-        /// additional URLs that serve only /health and /metrics
+        /// additional URLs that serve only health checks and /metrics
         LISTEN_METRICS_URLS: Option<Vec<Endpoint>> = "listen-metrics-urls";
         /// serve the API as JSON under /v3/
         ENABLE_GRPC_GATEWAY: bool = "enable-grpc-gateway", default "true";
@@ -119,7 +119,7 @@ options! {
         INITIAL_ADVERTISE_PEER_URLS: String = "initial-advertise-peer-urls", value "URL,...",
             default "http://localhost:2380";
         /// the initial members; must be the same on each of them [only this member]. A member with
-        /// data ignores all --initial options
+        /// data uses it only to find changed peer URLs
         INITIAL_CLUSTER: Option<String> = "initial-cluster", value "NAME=URL,...";
         /// new, or existing for a member that was added with `driftless member add`
         INITIAL_CLUSTER_STATE: String = "initial-cluster-state", value "STATE", default "new";
