@@ -1,9 +1,7 @@
 //! The files of etcd.
 
 use driftless_etcd_files::bbolt::{Database, Planner, Writer};
-use driftless_etcd_files::schema::{
-    self, KEY, KeyValue, META, Member, Meta, RawAuth, RevisionKey,
-};
+use driftless_etcd_files::schema::{self, KEY, KeyValue, META, Member, Meta, RawAuth, RevisionKey};
 use driftless_etcd_files::snapshot::status;
 use driftless_etcd_files::wal;
 use prost::encoding::{bytes, uint64};
@@ -18,9 +16,8 @@ pub fn database(input: &[u8]) {
     for at in META_AT {
         if let Some(meta) = file.get_mut(at..at + META_BYTES + 8) {
             let (content, checksum) = meta.split_at_mut(META_BYTES);
-            let step = |hash: u64, byte: &u8| {
-                (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3)
-            };
+            let step =
+                |hash: u64, byte: &u8| (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3);
             let hash = content.iter().fold(0xcbf2_9ce4_8422_2325, step);
             checksum.copy_from_slice(&hash.to_le_bytes());
         }
@@ -69,15 +66,17 @@ pub fn wal_seeds() -> Vec<Vec<u8>> {
 fn written(versions: i64) -> Vec<u8> {
     let meta = Meta { consistent_index: 7, term: 2, compact_revision: 2 }.entries();
     let member = Member { id: 1, peer_urls: vec!["http://a:1".into()], ..Member::default() };
-    let members = vec![member.entry()];
+    let members = [member.entry()];
     let version = |revision| {
         let key = RevisionKey { main: revision, sub: 0, is_deletion: revision % 5 == 0 };
         let mut value = Vec::new();
-        KeyValue { key: b"key", value: b"value", version: 1, ..KeyValue::default() }.encode(&mut value);
+        KeyValue { key: b"key", value: b"value", version: 1, ..KeyValue::default() }
+            .encode(&mut value);
         (key.encoded(<[u8]>::to_vec), value)
     };
-    let entry = |entry: &driftless_etcd_files::bbolt::Entry| (entry.key.to_vec(), entry.value.to_vec());
-    let buckets: [(&str, Vec<(Vec<u8>, Vec<u8>)>); 3] = [
+    let entry =
+        |entry: &driftless_etcd_files::bbolt::Entry| (entry.key.to_vec(), entry.value.to_vec());
+    let buckets: [(&str, Vec<_>); 3] = [
         (KEY, (2..2 + versions).map(version).collect()),
         (schema::MEMBERS, members.iter().map(entry).collect()),
         (META, meta.iter().map(entry).collect()),
