@@ -23,8 +23,8 @@ fn elected_leader() -> Member {
     me
 }
 
-/// Responses of `heard` to the last heartbeat, and then the next one. Returns the followers that
-/// are told that the cluster is quiesced.
+/// Responses of `heard` to the last heartbeat, and then the next one. Returns the followers to which
+/// the leader announces quiescence.
 fn beat(me: &mut Member, round: u64, heard: &[NodeId]) -> Vec<NodeId> {
     for &follower in heard {
         me.hear(follower, heard_by(1, round));
