@@ -90,6 +90,7 @@ mod tests {
     use crate::run::Run;
 
     #[test]
+    #[ignore = "long: .ci/run runs it"]
     fn every_mutation_leads_to_a_run_that_loses_data() {
         for (mutation, _) in OFFERED {
             let name = name_of(mutation);

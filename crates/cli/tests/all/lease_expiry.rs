@@ -79,6 +79,7 @@ fn the_remaining_time_survives_a_change_of_leader_and_a_restart() {
 /// A leader is suspended until the lease would have expired, while its client renews it at the next
 /// leader.
 #[test]
+#[ignore = "long: .ci/run runs it"]
 fn a_suspended_leader_ends_no_lease_of_its_successor() {
     let mut cluster = cluster();
     for _ in 0..3 {

@@ -147,6 +147,7 @@ fn call_while_starting(
 }
 
 #[test]
+#[ignore = "long: .ci/run runs it"]
 fn no_phase_of_a_member_admits_a_caller_without_a_user() {
     let mut cluster = Cluster::of(4);
     let (founders, all) = (cluster.initial_cluster(3), cluster.initial_cluster(4));

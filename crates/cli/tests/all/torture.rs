@@ -18,6 +18,7 @@ fn no_acknowledged_write_is_lost_when_members_are_killed_and_paused() {
 
 /// Clients have threads of their own on machines with more than two cores.
 #[test]
+#[ignore = "long: .ci/run runs it"]
 fn no_acknowledged_write_is_lost_with_client_threads() {
     let options = ["torture", "--rounds", "10", "--serve-flag=--client-threads=2"];
     let output = command(DRIFTLESS).args(options).output().unwrap();

@@ -60,6 +60,7 @@ async fn survives(
 }
 
 #[tokio::test]
+#[ignore = "long: .ci/run runs it"]
 async fn a_connection_that_holds_too_much_is_closed_unless_it_has_a_user() {
     let (server, token) = start_with_users().await;
     let connect = async || connect(&server, 1 << 16, 1 << 16).await;

@@ -154,6 +154,7 @@ async fn caught_up(node: &Running<Store>, others: &Running<Store>) {
 }
 
 #[tokio::test]
+#[ignore = "long: .ci/run runs it"]
 async fn the_directory_size_is_bounded_and_late_members_get_a_snapshot() {
     let cluster = Cluster::new();
     let mut running: Vec<Running<Store>> = (1..=3).map(|member| cluster.start(member)).collect();

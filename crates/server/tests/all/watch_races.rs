@@ -42,6 +42,7 @@ async fn concurrent_watchers_see_every_revision_once() {
 /// A revision for thousands of watchers is distributed in several turns. Meanwhile, watchers are cancelled and
 /// created again, and progress does not overtake the events that are still to come.
 #[tokio::test]
+#[ignore = "long: .ci/run runs it"]
 async fn many_watchers_get_each_revision_in_order() {
     const MANY: i64 = 5_000;
     let limits = Limits { progress_interval: Duration::from_millis(1), ..Limits::default() };

@@ -16,6 +16,7 @@ enum Fault {
 }
 
 #[test]
+#[ignore = "long: .ci/run runs it"]
 fn a_switch_gives_the_last_state_of_the_source() {
     for_seeds(0..1, |random| {
         let mut source = Source::start(random);
