@@ -1,15 +1,17 @@
 /** The state of the page around the run: scene, view, selection, questions and dialogs. */
 import { catalog, draw as drawRun, EngineError, evaluate, } from "./engine.js";
 import { trackOf } from "./history.js";
+import { Lesson } from "./lesson.js";
 import { fromFragment, toFragment } from "./link.js";
-import { act, find, stepOfAction } from "./moments.js";
+import { addedTo, isEqual } from "./moments.js";
 import { Player } from "./player.js";
 import { loadRecording, parseRecording, RecordingError } from "./recording.js";
-import { story, t } from "./text.js";
+import { Attempt } from "./task.js";
+import { t } from "./text.js";
 export class App {
     scenes;
     render;
-    scene;
+    lesson;
     view = "stage";
     /** The server or message whose actions are shown. */
     selected;
@@ -21,7 +23,7 @@ export class App {
     notice;
     /** What the other outcome is. */
     otherTitle = "whatHappened";
-    /** Shows terms and logs in a scene that has not introduced them. */
+    /** Shows the parts that no scene has introduced yet. */
     showsAll = false;
     /** Lists all steps, not only decisions. */
     listsAll = false;
@@ -29,15 +31,14 @@ export class App {
     firstIndex;
     /** How much the lanes are stretched. */
     scale = 1;
-    /** The story has reached its question. It stays when the visitor goes back. */
-    isAsked = false;
     catalog;
-    player = new Player(() => this.changed(), () => this.isStill.matches, (error) => this.report(error));
+    player = new Player(() => this.changed(), () => this.isStill.matches, (error) => this.showError(error));
     /** Without controls, in another page. */
     isEmbedded = new URLSearchParams(location.search).has("embed");
     isStill = matchMedia("(prefers-reduced-motion: reduce)");
-    /** The run as it was opened, which is not part of links. */
+    /** The run as it was opened. Its actions are not the visitor's. */
     original;
+    lastAttempt;
     isLoading = false;
     linkTimer;
     constructor(scenes, render) {
@@ -45,15 +46,56 @@ export class App {
         this.render = render;
     }
     changed() {
-        const { scene, player } = this;
-        if (scene && player.milestones.length === scene.moments.length) {
-            this.isAsked ||= player.step >= player.milestones.at(-1);
-        }
+        const { lesson, moment = 0 } = this;
+        if (lesson)
+            lesson.reached = Math.max(lesson.reached, moment + 1);
         this.render();
         if (this.player.isPlaying)
             return;
         clearTimeout(this.linkTimer);
         this.linkTimer = setTimeout(() => history.replaceState(null, "", this.link()), 300);
+    }
+    /** Whether the page shows this part now. */
+    shows(part) {
+        // Independent servers stand for servers without Raft. Their terms and logs would mislead.
+        if (this.player.track.run.setup.independent)
+            return false;
+        return this.showsAll || (this.lesson?.shows(part) ?? true);
+    }
+    /** The opening has nothing more to show, so the switch leads to the scene after it. */
+    toggleEverything() {
+        this.set({ showsAll: !this.showsAll });
+        if (this.showsAll && this.lesson?.scene === this.scenes[0])
+            void this.openScene(this.scenes[1].id);
+    }
+    isOwn(action) {
+        return addedTo(this.original, this.player.track.run).includes(action);
+    }
+    get hasActed() {
+        const { actions, setup } = this.player.track.run;
+        return !isEqual(actions, this.original.actions) || !isEqual(setup, this.original.setup);
+    }
+    /** The number of the story's last moment, from 0 on. Nothing if the visitor has changed the run. */
+    get moment() {
+        if (!this.lesson || this.hasActed)
+            return undefined;
+        const moment = this.lesson.milestones.findLastIndex((step) => step <= this.player.step);
+        return moment < 0 ? undefined : moment;
+    }
+    /** Whether the picture is exactly that of this moment. */
+    get isAtMoment() {
+        const { step, time, current, isPlaying } = this.player;
+        return !isPlaying && this.lesson?.milestones[this.moment ?? -1] === step && time === (current?.at ?? 0);
+    }
+    /** The visitor's attempt at the task, once the scene has set one. */
+    get attempt() {
+        const { lesson, player } = this;
+        if (!lesson?.isAsked || !lesson.scene.task)
+            return undefined;
+        if (this.lastAttempt?.track !== player.track) {
+            this.lastAttempt = new Attempt(lesson, lesson.scene.task, player.track);
+        }
+        return this.lastAttempt;
     }
     /** Changes fields of the page's state. */
     set(fields) {
@@ -80,23 +122,29 @@ export class App {
         if (place.recording)
             return this.showRecording(await loadRecording(), place);
         const isOwn = place.run !== undefined || place.seed !== undefined;
-        const scene = this.scenes.find(({ id }) => id === place.scene) ?? (isOwn ? undefined : this.scenes[0]);
+        const named = this.scenes.find(({ id }) => id === place.scene);
+        // The texts of a scene are true only for its own cluster.
+        const fits = place.run?.seed === named?.run.seed && isEqual(place.run?.setup, named?.run.setup);
+        const scene = isOwn ? (fits ? named : undefined) : (named ?? this.scenes[0]);
         const whole = place.run ?? (place.seed === undefined ? scene.run : await drawRun(place.seed));
         const run = { ...whole, until: Math.max(whole.until, place.time ?? 0) };
         const track = await this.load(run);
         const other = place.other && (await this.load(place.other));
-        this.reset(scene, run, track);
+        const earlier = this.scenes.slice(0, scene && this.scenes.indexOf(scene));
+        const lesson = scene && new Lesson(scene, isOwn ? await this.load(scene.run) : track, earlier);
+        const { milestones = [] } = lesson ?? {};
+        if (lesson)
+            lesson.reached = Math.min(place.reached ?? 1, milestones.length);
         const { steps } = track.moments;
-        const milestones = this.player.milestones;
-        const first = milestones[(place.moment ?? 1) - 1] ?? milestones[0] ?? -1;
+        const first = isOwn ? -1 : (milestones[(place.moment ?? 1) - 1] ?? milestones[0] ?? -1);
         const step = place.step ?? (place.time === undefined ? first : steps.findLastIndex(({ at }) => at <= place.time));
-        this.player.open(track, step, place.time);
+        this.reset(lesson, track, step, place.time);
         if (other)
             this.player.compare(other, firstDifference(run, place.other));
         this.view = place.view ?? "stage";
         if (place.why)
             this.ask(place.why);
-        if (place.scene && place.scene !== scene?.id)
+        if (place.scene && !named)
             this.notice = t("noScene");
         this.changed();
     }
@@ -110,9 +158,8 @@ export class App {
     async openRun(run, finding) {
         const track = await this.load(run);
         history.pushState(null, "", toFragment({ run }));
-        this.reset(undefined, run, track);
+        this.reset(undefined, track, -1);
         this.finding = finding;
-        this.player.open(track, -1);
         if (!finding)
             this.player.play();
     }
@@ -122,14 +169,13 @@ export class App {
             this.showRecording(parseRecording(await file.text()), {});
         }
         catch (error) {
-            this.report(error);
+            this.showError(error);
         }
     }
     /** Shows a recording: the failure, if there is one, or the beginning. */
     showRecording(track, place) {
-        this.reset(undefined, track.run, track);
         const { steps } = track.moments;
-        this.player.open(track, place.step ?? (track.recording?.failure ? steps.length - 1 : -1), place.time);
+        this.reset(undefined, track, place.step ?? (track.recording?.failure ? steps.length - 1 : -1), place.time);
         this.view = place.view ?? "stage";
         if (place.why)
             this.ask(place.why);
@@ -138,22 +184,33 @@ export class App {
     async load(run) {
         return trackOf(run, await evaluate(run));
     }
-    reset(scene, run, track) {
-        this.scene = scene;
-        this.original = scene?.run ?? run;
+    reset(lesson, track, step, time) {
+        this.lesson = lesson;
+        this.original = lesson?.scene.run ?? track.run;
         this.otherTitle = "whatHappened";
-        this.isAsked = false;
-        const title = scene && story.scenes[scene.id]?.title;
-        document.title = title ? `${title} · ${t("title")}` : t("title");
+        document.title = lesson ? `${lesson.text.title} · ${t("title")}` : t("title");
         this.selected = this.question = this.dialog = this.finding = this.notice = this.firstIndex = undefined;
-        this.player.milestones = scene ? milestonesOf(scene, track) : [];
+        this.player.open(track, step, time);
+        this.player.milestones = lesson && !this.hasActed ? lesson.milestones : [];
+    }
+    /** Shows a moment of the story, without the visitor's actions. */
+    toMoment(moment) {
+        const { lesson } = this;
+        if (lesson)
+            this.reset(lesson, lesson.track, lesson.milestones[moment]);
+    }
+    /** Goes to the beginning of the story. If the visitor acts there, the story is the other outcome. */
+    toBeginning() {
+        this.toMoment(this.lesson.milestones.length - 1);
+        this.player.jump(-1);
     }
     /** The address of the moment that is shown. */
     link() {
-        const { track, step, time, other, milestones, current } = this.player;
+        const { lesson, moment = 0 } = this;
+        const { track, step, time, other, current } = this.player;
         const place = {};
-        if (this.scene)
-            place.scene = this.scene.id;
+        if (lesson)
+            place.scene = lesson.scene.id;
         if (this.view === "lanes")
             place.view = "lanes";
         if (this.question)
@@ -162,15 +219,15 @@ export class App {
             place.other = other.run;
         if (track.recording)
             place.recording = true;
-        const isOriginal = this.scene && track.run.actions === this.original?.actions && track.run.setup === this.original.setup;
-        if (!isOriginal && !track.recording)
+        if (!track.recording && (!lesson || this.hasActed))
             place.run = track.run;
-        const moment = milestones.indexOf(step);
-        if (isOriginal && moment >= 0 && current?.at === time) {
+        if (this.isAtMoment) {
             if (moment > 0)
                 place.moment = moment + 1;
         }
         else {
+            if (lesson)
+                place.reached = lesson.reached;
             place.time = time;
             if (step < 0 || current?.at === time)
                 place.step = step;
@@ -186,23 +243,35 @@ export class App {
         if (!this.canAct)
             return;
         this.selected = this.notice = undefined;
-        await this.attempt(() => this.player.act(...kinds));
+        const { player } = this;
+        await this.report(() => player.act(kinds, { prepare: () => this.prepare(kinds[0]), stop: () => this.attempt?.stop }));
     }
-    async attempt(work) {
+    /** The next step of a task waits until the last one has had its effect, however fast the visitor is. */
+    prepare(action) {
+        const { attempt, player } = this;
+        if (!attempt?.fits(attempt.progress(player.step), action, player.time))
+            return;
+        player.isHeld = false;
+        const { waitsAt = -1, own } = attempt;
+        if (own.at(-1) <= player.step && player.step < waitsAt)
+            player.jump(waitsAt);
+    }
+    /** Does this work, and shows its error, if it has one. */
+    async report(work) {
         try {
             await work();
         }
         catch (error) {
-            this.report(error);
+            this.showError(error);
         }
     }
-    report(error) {
+    showError(error) {
         const reason = error instanceof Error ? error.message : String(error);
         this.set({ notice: error instanceof RecordingError ? reason : t("failed", { reason }) });
     }
     async next() {
         this.notice = undefined;
-        await this.attempt(async () => {
+        await this.report(async () => {
             const end = this.player.track.recording ? "recordingEnds" : "nothingToDecide";
             if (!(await this.player.next()))
                 this.set({ notice: t(end) });
@@ -218,7 +287,7 @@ export class App {
         if (this.isLoading)
             return;
         this.isLoading = true;
-        await this.attempt(async () => {
+        await this.report(async () => {
             this.catalog = await catalog();
             this.changed();
         });
@@ -227,54 +296,13 @@ export class App {
     async compareWithRule() {
         const { track, step } = this.player;
         const actions = track.run.actions.filter((action) => action.do !== "breakRule");
-        await this.attempt(async () => {
+        await this.report(async () => {
             const other = await this.load({ ...track.run, actions });
             this.otherTitle = "withTheRule";
             this.player.compare(other, firstDifference(track.run, other.run));
             this.player.moveTo(step);
         });
     }
-    /** The step that answers the scene's question, if the run contains it after an own action of the visitor. */
-    get solvedAt() {
-        const { scene, player, isAsked } = this;
-        if (!scene || !isAsked)
-            return undefined;
-        const { run, moments } = player.track;
-        const from = stepOfAction(moments, firstOwnAction(scene.run, run));
-        const found = from < 0 ? -1 : find(moments, scene.goal, from);
-        return found < 0 ? undefined : found;
-    }
-    /** Shows how to reach the scene's goal. */
-    async showSolution() {
-        const { scene, player } = this;
-        if (!scene)
-            return;
-        const run = scene.solution.reduce((run, { at, ...kind }) => act(run, at, kind), scene.run);
-        const last = scene.solution.at(-1)?.at ?? run.until;
-        await this.attempt(async () => {
-            const track = await this.load({ ...run, until: Math.max(run.until, last + 1_500_000) });
-            const own = stepOfAction(track.moments, firstOwnAction(scene.run, run));
-            player.milestones = milestonesOf(scene, track).filter((step) => step < own);
-            player.open(track, player.milestones.at(-1) ?? -1);
-            player.play(last);
-        });
-    }
-}
-/** The number of the visitor's first action that is not part of the scene. */
-function firstOwnAction(scene, { actions }) {
-    const own = actions.findIndex((action, number) => JSON.stringify(action) !== JSON.stringify(scene.actions[number]));
-    return own < 0 ? actions.length : own;
-}
-/** The steps at which the story stops. */
-function milestonesOf(scene, { moments }) {
-    const found = [];
-    for (const pattern of scene.moments) {
-        const step = find(moments, pattern, (found.at(-1) ?? -1) + 1);
-        if (step < 0)
-            break;
-        found.push(step);
-    }
-    return found;
 }
 /** The time of the first action that only one of the runs has. */
 function firstDifference(one, other) {

@@ -1,10 +1,9 @@
 /** In another page, a scene tells itself: it stops at each moment for as long as its text takes to read. */
-import { story } from "./text.js";
 const PER_LETTER = 55;
 const INTERVAL = 250;
 export function tell(app) {
-    const { player, scene } = app;
-    const texts = scene ? (story.scenes[scene.id]?.moments ?? []) : [];
+    const { player, lesson } = app;
+    const texts = lesson?.text.moments ?? [];
     let rested = 0;
     setInterval(() => {
         if (player.isPlaying || player.isHeld) {
@@ -12,8 +11,8 @@ export function tell(app) {
             return;
         }
         rested += INTERVAL;
-        const at = player.milestones.findLastIndex((step) => step <= player.step);
-        const isLast = at === player.milestones.length - 1 && scene !== undefined;
+        const { moment: at = 0 } = app;
+        const isLast = at === texts.length - 1;
         if (!isLast && rested > 1500 + (texts[at]?.length ?? 0) * PER_LETTER)
             player.play();
     }, INTERVAL);

@@ -71,4 +71,5 @@ export const properties = [
     "leaderCompleteness",
     "stateMachineSafety",
     "readsAreFresh",
+    "noLostWrite",
 ];

@@ -2,6 +2,7 @@
  * What the views need from a run as a whole: the ways of all messages, the roles of the servers over
  * time, and the steps that matter.
  */
+import { countedIn } from "./cluster.js";
 import { isDecision, stateAfter } from "./moments.js";
 const faults = [
     "crash",
@@ -32,6 +33,7 @@ function historyOf(run, moments, from) {
         spans: new Map(),
         timeouts: new Map(),
         records: new Map(),
+        commits: new Map(),
         counts: [],
         reigns: [],
         marks: [],
@@ -159,18 +161,24 @@ function follow(history, moments, at, id, until, now) {
                 end(records, Number(key), now);
         }
     }
-    if (server.commit !== before?.commit && server.commit !== undefined) {
-        for (const record of records) {
-            if (record.until === until && record.index <= server.commit)
-                record.committedAt ??= now;
+    // A follower's commit index can cover entries that it is just about to replace.
+    if (at < 0 || (role === "leader" && (server.commit !== before?.commit || before?.role !== role))) {
+        for (const [index, entry] of Object.entries(server.log)) {
+            const key = `${index} ${entry.term}`;
+            if (Number(index) <= (server.commit ?? 0) && !history.commits.has(key))
+                history.commits.set(key, at);
         }
     }
+}
+/** The step from which on an entry is committed, whether all its holders know that or not. */
+export function committedIn({ history }, { index, term }) {
+    return history.commits.get(`${index} ${term}`) ?? Number.POSITIVE_INFINITY;
 }
 function count(counts, moments, step) {
     const { at, server, event } = moments.steps[step];
     if (server === undefined)
         return;
-    const agreed = event.type === "elected" ? event.votes : event.type === "committed" ? event.storedBy : undefined;
+    const agreed = countedIn(event);
     if (agreed)
         counts.push({ at, step, server, count: agreed.length, isEnough: true });
     const votes = (when) => stateAfter(moments, when).servers[server]?.votes?.length ?? 0;

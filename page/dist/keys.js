@@ -1,4 +1,5 @@
 /** Keys that work anywhere on the page. In another page, only the space bar does. */
+import { sidesOf } from "./view/side.js";
 const step = 10_000;
 export const shortcuts = [
     {
@@ -31,7 +32,7 @@ export const shortcuts = [
     {
         label: "Home",
         text: "keys.start",
-        press: ({ player }) => player.jump(player.milestones[0] ?? -1),
+        press: ({ player }) => player.jump(-1),
     },
     {
         label: "1 … 9",
@@ -66,9 +67,7 @@ export const shortcuts = [
         label: "W",
         text: "keys.why",
         press: (app) => {
-            const { history } = app.player.track;
-            const last = history.stops.findLast((stop) => stop <= app.player.step) ?? -1;
-            app.ask(app.selected ?? { type: "step", step: last });
+            app.ask(app.selected ?? { type: "step", step: sidesOf(app).at(-1).topic });
         },
     },
     {
@@ -76,7 +75,7 @@ export const shortcuts = [
         text: "keys.view",
         press: (app) => app.set({ view: app.view === "stage" ? "lanes" : "stage" }),
     },
-    { label: "N", text: "keys.numbers", press: (app) => app.set({ showsAll: !app.showsAll }) },
+    { label: "N", text: "keys.everything", press: (app) => app.toggleEverything() },
     {
         label: "Esc",
         text: "keys.close",

@@ -5,16 +5,23 @@ const GAP = 15;
 const LANE = 7;
 export function layOut(ids, width, height, isPlain) {
     const count = ids.length;
-    const isNarrow = width < 520;
+    const isNarrow = width < 460 || (height < 380 && !isPlain);
     const usual = isPlain ? 66 : count <= 3 ? 46 : count <= 5 ? 40 : count <= 7 ? 34 : 30;
-    const radius = Math.min(usual, width / (isPlain ? 7 : count <= 5 ? 13 : 16), height / (isPlain ? 6 : count > 6 ? 15 : 9));
-    const labels = isPlain ? { x: 12, y: 8 } : isNarrow ? { x: 4, y: 52 } : { x: 104, y: count > 6 ? 52 : 6 };
+    const radius = Math.min(usual, width / (isPlain ? 8 : count <= 5 ? 13 : 18), Math.max(height / (isPlain ? 7 : count > 6 ? 15 : 9), count > 6 ? 16 : 22));
+    const labels = isPlain
+        ? { x: 12, y: 8 }
+        : isNarrow
+            ? { x: count > 3 ? 48 : 62, y: 0 }
+            : { x: 104, y: count > 6 ? 52 : 6 };
     const top = radius + 12 + labels.y;
-    const bottom = height - 46 - radius - 14 - (isPlain ? 8 : isNarrow || count > 6 ? 26 : 8);
+    const bottom = height - radius - (isNarrow && !isPlain ? 30 : count > 6 ? 86 : 68);
     const center = { x: width / 2, y: (top + bottom) / 2 };
     const down = Math.max(40, (bottom - top) / 2);
-    const across = Math.min(width / 2 - radius - 12 - labels.x, down * (isNarrow ? 2 : 1.4));
-    const places = ring(count, across, down);
+    const across = Math.min(width / 2 - radius - 12 - labels.x, down * (isNarrow ? 3 : 1.4));
+    // On a flat stage, equal angles leave more room below the labels of the first server.
+    const places = isNarrow
+        ? ring(count, 1, 1).map(({ x, y }) => ({ x: x * across, y: y * down }))
+        : ring(count, across, down);
     const lowest = Math.max(...places.map(({ y }) => y));
     const spots = new Map();
     ids.forEach((id, at) => {
@@ -22,15 +29,15 @@ export function layOut(ids, width, height, isPlain) {
         // The ring fills the height, although an odd number of servers has none at its lowest point.
         const part = count === 1 ? 0.5 : (place.y + down) / (lowest + down || 1);
         const [cos, sin] = [place.x / across, place.y / down];
-        const side = isNarrow ? (part < 0.55 ? "above" : "below") : sideOf(cos, sin, count);
+        const side = isNarrow ? (cos < -0.1 ? "left" : "right") : sideOf(cos, sin, count);
         spots.set(id, { x: center.x + place.x, y: top + part * 2 * down, radius, side });
     });
     return {
         spots,
-        client: { x: width / 2, y: height - 24 },
+        client: { x: width / 2, y: height - (isNarrow ? 17 : 24) },
         center,
         isNarrow,
-        isTight: height < (count > 6 ? 440 : count > 3 && !isNarrow ? 380 : 0),
+        isTight: count > 6 && (isNarrow || height < 440),
     };
 }
 /** Points on an ellipse with equal distances along it, clockwise, around its center. */

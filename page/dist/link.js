@@ -15,6 +15,8 @@ export function toFragment(place) {
         fields.set("step", String(place.step));
     if (place.time !== undefined)
         fields.set("at", String(Math.round(place.time)));
+    if (place.reached)
+        fields.set("reached", String(place.reached));
     if (place.view)
         fields.set("view", place.view);
     if (place.why)
@@ -51,6 +53,8 @@ export function fromFragment(fragment) {
         place.scene = decodeURIComponent(scene);
     if (Number(moment) > 0)
         place.moment = Number(moment);
+    if (number("reached"))
+        place.reached = Math.max(1, number("reached"));
     if (step !== undefined)
         place.step = step;
     if (time !== undefined)

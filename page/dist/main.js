@@ -18,10 +18,15 @@ async function start() {
         isDue = true;
         requestAnimationFrame(() => {
             isDue = false;
+            const focused = document.activeElement;
+            if (!root.querySelector(".screen, .is-embedded"))
+                root.replaceChildren();
             draw(root, page(app));
-            if (app.scene !== shown)
+            if (!focused?.isConnected && document.activeElement === document.body)
+                focusStory();
+            if (app.lesson !== shown)
                 showBeginning();
-            shown = app.scene;
+            shown = app.lesson;
         });
     });
     document.title = t("title");
@@ -32,6 +37,11 @@ async function start() {
         tell(app);
     else
         acceptFiles();
+}
+/** The control that had the focus is gone, so the keyboard continues in the story. */
+function focusStory() {
+    const next = document.querySelector(".tale .primary") ?? document.querySelector(".task");
+    next?.focus({ preventScroll: true });
 }
 /** A recording can be dropped anywhere on the page. */
 function acceptFiles() {
@@ -54,5 +64,7 @@ function showBeginning() {
     numbers.scrollLeft += box.x - frame.x - (frame.width - box.width) / 2;
 }
 start().catch((error) => {
-    document.querySelector("#page").textContent = error.message;
+    const message = Object.assign(document.createElement("p"), { className: "failure" });
+    message.textContent = error.message;
+    document.querySelector("main")?.replaceChildren(message);
 });

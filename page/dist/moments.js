@@ -11,6 +11,19 @@ export function act(run, at, kind) {
     const actions = [...earlier, { at, ...kind }, ...later];
     return { ...run, actions, until: Math.max(run.until, at) };
 }
+/** The actions of a run that the original one does not have. */
+export function addedTo(original, { actions }) {
+    const scripted = [...original.actions];
+    return actions.filter((action) => {
+        const same = scripted.findIndex((other) => isEqual(action, other));
+        if (same >= 0)
+            scripted.splice(same, 1);
+        return same < 0;
+    });
+}
+export function isEqual(one, other) {
+    return one === other || (contains(one, other) && contains(other, one));
+}
 const restored = new WeakMap();
 /**
  * The state after a step; before the first one for -1. Treat it as read-only: states share the parts
@@ -102,7 +115,11 @@ const others = [
 export function isDecision(step) {
     return !others.includes(step.event.type);
 }
-function contains(whole, part) {
+/** Whether an object has all fields of another one, at any depth. Lists must have the same length. */
+export function contains(whole, part) {
+    if (Array.isArray(part)) {
+        return (Array.isArray(whole) && whole.length === part.length && part.every((it, at) => contains(whole[at], it)));
+    }
     if (!isObject(part))
         return whole === part;
     return isObject(whole) && Object.keys(part).every((key) => contains(whole[key], part[key]));

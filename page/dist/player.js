@@ -10,6 +10,8 @@ const AHEAD = 1_500_000;
 const REST = 350_000;
 /** A step plays for at most this long, in milliseconds. */
 const STEP_DURATION = 600;
+/** So does the way to the next moment of a story, or to the effect of a step of its task. */
+const MOMENT_DURATION = 6_000;
 export class Player {
     changed;
     isStill;
@@ -25,7 +27,7 @@ export class Player {
     seen = 0;
     isPlaying = false;
     speed = "auto";
-    /** Plays stop at these steps. */
+    /** Plays stop at these steps, until the visitor acts. */
     milestones = [];
     /** The step at which it stops. */
     target;
@@ -63,8 +65,9 @@ export class Player {
     }
     /** Shows a run at this step. */
     open(track, step, time) {
-        this.pause();
         this.track = track;
+        this.step = -1;
+        this.pause();
         this.opened++;
         this.other = undefined;
         this.isHeld = false;
@@ -121,14 +124,22 @@ export class Player {
         }
         if (next === undefined)
             return false;
-        const distance = this.track.moments.steps[next].at - this.time;
-        if (distance < 500 || this.isStill())
+        if (this.isStill())
             this.moveTo(next);
-        else {
-            this.target = next;
-            this.start(distance / 1000 / STEP_DURATION);
-        }
+        else
+            this.playTo(next, STEP_DURATION);
         return true;
+    }
+    /** Plays up to a step, within this many milliseconds. */
+    playTo(step, duration = MOMENT_DURATION) {
+        this.pause();
+        const distance = this.track.moments.steps[step].at - this.time;
+        if (distance < 500)
+            this.moveTo(step);
+        else {
+            this.target = step;
+            this.start(distance / 1000 / duration);
+        }
     }
     back() {
         this.pause();
@@ -136,13 +147,14 @@ export class Player {
         this.moveTo(stops.findLast((step) => step < this.step) ?? -1);
     }
     /** The visitor acts now. What was seen of the future remains as the other outcome. */
-    act(...kinds) {
-        const done = this.acting.then(() => this.perform(kinds));
+    act(kinds, guide) {
+        const done = this.acting.then(() => this.perform(kinds, guide));
         this.acting = done.catch(() => { });
         return done;
     }
-    async perform(kinds) {
-        const continues = this.isPlaying && this.restsAfter === undefined;
+    async perform(kinds, guide) {
+        guide.prepare();
+        const continues = this.isPlaying && this.restsAfter === undefined && this.target === undefined;
         this.pause();
         const before = this.track;
         const at = Math.round(this.time);
@@ -163,11 +175,15 @@ export class Player {
         this.seen = at;
         // Later actions can follow: see `act` in `moments.ts`.
         const step = stepOfAction(moments, run.actions.findLastIndex((action) => action.at <= at));
-        // What the story said about the time after it does not hold any more.
-        this.milestones = this.milestones.filter((milestone) => milestone < step);
+        this.milestones = [];
         this.moveTo(step, at);
-        if (!this.isHeld)
+        if (this.isHeld)
+            return;
+        const stop = guide.stop();
+        if (stop === undefined)
             this.play(continues ? undefined : at);
+        else
+            this.playTo(stop);
     }
     /** Ends the comparison with one of the outcomes. */
     keep(track) {
@@ -220,16 +236,16 @@ export class Player {
     cut(now) {
         this.last = now;
         const next = this.track.history.stops.find((step) => step > this.step);
-        if (next === undefined)
-            this.advance(100);
-        else if (this.target !== undefined && next >= this.target)
+        if (this.target !== undefined && (next ?? this.target) >= this.target)
             this.arrive(this.target);
+        else if (next === undefined)
+            this.advance(100);
         else
             this.moveTo(next);
     }
     advance(passed) {
         const { run, moments, history } = this.track;
-        const time = this.time + passed * 1000 * this.rate();
+        const time = this.time + Math.max(0, passed) * 1000 * this.rate();
         // The run also stops where a safety property breaks.
         const breach = history.marks.find(({ kind, step }) => kind === "broken" && step > this.step)?.step;
         const target = Math.min(this.target ?? Number.POSITIVE_INFINITY, breach ?? Number.POSITIVE_INFINITY);

@@ -1,4 +1,6 @@
 /** Says in one sentence what a step, a message or an entry is, with its numbers. */
+import { keyOf } from "./cluster.js";
+import { properties, } from "./engine.js";
 import { stateAfter } from "./moments.js";
 import { capitalize, list, ms, plain, story, t } from "./text.js";
 /** More letters are too many for a sentence. */
@@ -24,6 +26,8 @@ export function say(track, at, name = inFull) {
                 reason: t(`lost.${event.reason}`, { to: name(messageOf(track, event.message)?.to) }),
             });
         case "writing":
+            if (event.truncateFrom && !event.snapshot)
+                return t("step.replacing", { server, index: event.truncateFrom });
             return t("step.writing", { server, content: list(sayWrite(event, name)) });
         case "answered":
             return sayAnswer(track, at, event.request, event.result);
@@ -31,11 +35,8 @@ export function say(track, at, name = inFull) {
             return event.leader === undefined
                 ? t("step.redirectedNowhere")
                 : t("step.redirected", { leader: name(event.leader) });
-        case "broken": {
-            const { property, text } = event.breach;
-            const values = { property: story.properties[property]?.name ?? property };
-            return text ? t("step.brokenBecause", { ...values, text: shorten(text) }) : t("step.broken", values);
-        }
+        case "broken":
+            return sayBreach(track, at, event.breach, name);
         case "simulated":
             return `${capitalize(shorten(event.text))}.`;
         case "asked":
@@ -72,8 +73,12 @@ export function say(track, at, name = inFull) {
                 last: event.last.index,
                 count: event.last.index - event.from + 1,
             });
-        case "backTracked":
-            return t("step.backTracked", { server, follower: name(event.follower), next: event.hint.index + 1 });
+        case "backTracked": {
+            // The follower's hint is only a bound. The leader also skips its own entries of later terms.
+            const known = stateAfter(track.moments, at).servers[step.server ?? 0]?.followers?.[event.follower];
+            const values = { server, follower: name(event.follower), next: known?.next ?? 0 };
+            return t(known?.flow === "snapshot" ? "step.needsSnapshot" : "step.backTracked", values);
+        }
         case "membershipInForce":
             return t(event.isJoint ? "step.membershipJoint" : "step.membershipInForce", {
                 server,
@@ -121,6 +126,20 @@ export function say(track, at, name = inFull) {
         default:
             return t(`step.${event.type}`, { server, ...simple(event, name) });
     }
+}
+function sayBreach(track, at, breach, name) {
+    const { servers, entry, text } = breach;
+    const known = properties.find((property) => property === breach.property);
+    const request = Object.values(stateAfter(track.moments, at).requests).find((request) => request.entry?.index === entry?.index && request.entry?.term === entry?.term);
+    const values = {
+        server: name(servers[0]),
+        other: name(servers[1]),
+        index: entry?.index ?? 0,
+        term: entry?.term ?? stateAfter(track.moments, at).servers[servers[1] ?? 0]?.term ?? 0,
+        command: request ? sayCommand(request.command) : t("entryNumber", { index: entry?.index ?? 0 }),
+    };
+    const what = text ? `${capitalize(shorten(text))}.` : known ? t(`breach.${known}`, values) : "";
+    return t("step.broken", { property: story.properties[breach.property]?.name ?? breach.property, what });
 }
 /** A recording can contain reports of any length. The command that repeats the run prints them in full. */
 function shorten(text) {
@@ -255,11 +274,21 @@ export function sayCommand(command) {
             return command.text;
     }
 }
+/** The last write in the log of a server. */
+export function sayStored({ log }) {
+    const write = Object.values(log).findLast((entry) => entry.type === "write");
+    return write && sayCommand(write);
+}
+/** What a server has applied for the key of the last request. */
+export function sayApplied(state, { data = {} }) {
+    const key = keyOf(state);
+    return Object.hasOwn(data, key) ? `${key} = ${data[key]}` : undefined;
+}
 /** What an entry contains, in a few letters. */
 export function sayEntry(entry) {
     switch (entry.type) {
         case "noop":
-            return "–";
+            return t("noop");
         case "write":
             return `${entry.key}=${entry.value}`;
         case "increment":
@@ -272,12 +301,12 @@ export function sayEntry(entry) {
             return entry.text;
     }
 }
-/** `x = 7`, if the entry is a command, and otherwise its index. */
+/** The index of an entry, and its command. */
 function whatIs(track, at, index) {
     const { server } = track.moments.steps[at];
     const entry = server === undefined ? undefined : stateAfter(track.moments, at).servers[server]?.log[index];
     const isCommand = entry?.type === "write" || entry?.type === "increment" || entry?.type === "text";
-    return isCommand ? sayCommand(entry) : t("entryNumber", { index });
+    return isCommand ? t("entryWith", { index, command: sayCommand(entry) }) : t("entryNumber", { index });
 }
 function sayAnswer(track, at, id, result) {
     const command = stateAfter(track.moments, at).requests[id]?.command;
@@ -289,11 +318,9 @@ function sayAnswer(track, at, id, result) {
 }
 function sayWrite(event, name) {
     const parts = [];
-    const { entries, snapshot, truncateFrom, vote, term } = event;
+    const { entries, snapshot, vote, term } = event;
     if (snapshot)
         parts.push(t("write.snapshot", { index: snapshot.index }));
-    if (truncateFrom)
-        parts.push(t("write.truncate", { index: truncateFrom }));
     if (entries)
         parts.push(t("write.entries", { ...entries, count: entries.last - entries.first + 1 }));
     if (parts.length === 0)
@@ -315,12 +342,7 @@ export function sayBody(body) {
         case "append":
             if (body.entries.length === 0)
                 return t("message.heartbeat");
-            return t("message.append", {
-                entries: body.entries
-                    .map((entry) => (entry.type === "noop" ? t("noop") : sayEntry(entry)))
-                    .join(", "),
-                count: body.entries.length,
-            });
+            return t("message.append", { entries: body.entries.map(sayEntry).join(", ") });
         case "voteReply":
         case "preVoteReply":
             return t(`message.${body.type}${body.granted ? "Yes" : "No"}`);

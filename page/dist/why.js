@@ -1,7 +1,10 @@
 /** Answers "why?" for a step, a server, a message or a log entry, with the numbers and the rule. */
+import { copiesOf, leaderOf, majority } from "./cluster.js";
+import { committedIn } from "./history.js";
+import { messageBehind } from "./messages.js";
 import { causes, lastChange, stateAfter } from "./moments.js";
 import { inFull, say, sayBody, sayEntry } from "./say.js";
-import { capitalize, t } from "./text.js";
+import { capitalize, story, t } from "./text.js";
 const glosses = {
     action: "gloss.action",
     simulated: "gloss.simulated",
@@ -18,7 +21,6 @@ const glosses = {
     appendRejected: "gloss.appendRejected",
     truncated: "gloss.truncated",
     backTracked: "gloss.backTracked",
-    committed: "gloss.committed",
     membershipInForce: "gloss.membershipInForce",
     durable: "gloss.durable",
     diskReplaced: "gloss.diskReplaced",
@@ -47,9 +49,15 @@ function explainStep(track, at, title) {
     const { event } = step;
     const reason = "reason" in event && typeof event.reason === "object" ? event.reason.type : undefined;
     const isJoint = event.type === "membershipInForce" && event.isJoint;
-    const gloss = isJoint ? "gloss.membershipJoint" : (glosses[reason ?? event.type] ?? glosses[event.type]);
-    if (gloss)
-        explanation.gloss = t(gloss);
+    const commit = event.type === "committed" && glossOfCommit(track, at, event);
+    const gloss = isJoint
+        ? "gloss.membershipJoint"
+        : commit || (glosses[reason ?? event.type] ?? glosses[event.type]);
+    if (event.type === "broken")
+        explanation.gloss = story.properties[event.breach.property]?.text;
+    else if (gloss)
+        explanation.gloss = reasonAt(track, at, gloss);
+    explanation.message = messageBehind(track, at);
     if (step.rule)
         explanation.rule = step.rule;
     const evidence = evidenceOf(track, at);
@@ -60,6 +68,19 @@ function explainStep(track, at, title) {
         .slice(0, 3)
         .map((cause) => ({ label: say(track, cause), thing: { type: "step", step: cause } }));
     return explanation;
+}
+function glossOfCommit({ moments }, at, event) {
+    if (!event.storedBy)
+        return "gloss.leaderCommit";
+    const leader = stateAfter(moments, at).servers[moments.steps[at].server ?? 0];
+    const isOld = (leader?.log[event.through]?.term ?? leader?.term) !== leader?.term;
+    return isOld ? "gloss.committedOld" : "gloss.committed";
+}
+/** The reasons of the paper assume all of its rules. */
+function reasonAt({ run, moments }, at, gloss) {
+    const now = moments.steps[at]?.at ?? 0;
+    const isBroken = run.actions.some((action) => action.do === "breakRule" && action.at <= now);
+    return isBroken ? `${t(gloss)} ${t("gloss.ruleOff")}` : t(gloss);
 }
 function evidenceOf({ moments }, at) {
     const { event, server } = moments.steps[at];
@@ -138,7 +159,7 @@ function explainMessage(track, id) {
     const rule = sent?.rule ?? explanation.rule;
     if (rule)
         explanation.rule = rule;
-    return explanation;
+    return { ...explanation, message: journey.message };
 }
 function explainEntry(track, at, id, index) {
     const state = stateAfter(track.moments, at);
@@ -152,32 +173,29 @@ function explainEntry(track, at, id, index) {
     const leader = leaderOf(state);
     const sets = votersOf(state.servers[leader ?? id]?.membership);
     const voters = [...new Set(sets.flat())];
-    const agreed = voters.filter((voter) => {
-        const other = state.servers[voter];
-        return other?.log[index]?.term === entry.term && other.durable >= index;
-    });
+    const position = { index, term: entry.term };
+    const agreed = copiesOf(state, position).filter((id) => voters.includes(id));
     const evidence = { type: "majority", sets, agreed };
-    const decided = steps.findIndex(({ event, server: by }, step) => event.type === "committed" &&
-        event.storedBy !== undefined &&
-        event.through >= index &&
-        by !== undefined &&
-        stateAfter(track.moments, step).servers[by]?.log[index]?.term === entry.term);
-    if (decided >= 0 && decided <= at)
-        return { ...explainStep(track, decided, title), evidence };
-    if (track.recording && index <= (server.commit ?? 0))
-        return { title, answer: t("why.earlier"), gloss: t("gloss.committed"), evidence, rule: "SL.7", more: [] };
+    const decided = committedIn(track, position);
+    if (decided <= at) {
+        const event = steps[decided]?.event;
+        if (event?.type !== "committed")
+            return { title, answer: t("why.earlier"), evidence, more: [] };
+        const explanation = explainStep(track, decided, title);
+        if (event.through > index)
+            explanation.answer += ` ${t("why.withLater", { index })}`;
+        return explanation;
+    }
     const now = leader === undefined ? 0 : state.servers[leader].term;
     const isReplaced = leader !== undefined && state.servers[leader].log[index]?.term !== entry.term && now > entry.term;
     const isEnough = sets.every((set) => set.filter((id) => agreed.includes(id)).length >= majority(set));
-    const answer = t(isReplaced
-        ? "why.replaced"
-        : !isEnough
-            ? "why.notCommitted"
-            : leader === undefined
-                ? "why.noLeader"
-                : entry.term < now
-                    ? "why.notCounted"
-                    : "why.notHeard", {
+    const reasons = [
+        [isReplaced, "why.replaced"],
+        [entry.term < now, "why.notCounted"],
+        [!isEnough, sets.length > 1 ? "why.notJoint" : "why.notCommitted"],
+        [leader === undefined, "why.noLeader"],
+    ];
+    const answer = t(reasons.find(([applies]) => applies)?.[1] ?? "why.notHeard", {
         term: entry.term,
         now,
         copies: agreed.length,
@@ -185,19 +203,10 @@ function explainEntry(track, at, id, index) {
         needed: majority(voters),
         leader: inFull(leader),
     });
-    return { title, answer, gloss: t("gloss.committed"), evidence, rule: "SL.7", more: [] };
+    return { title, answer, gloss: t("gloss.commitRule"), evidence, rule: "SL.7", more: [] };
 }
 /** The sets of voters of which each needs a majority. */
 function votersOf(membership) {
     const { voters = [], outgoing } = membership ?? {};
     return outgoing ? [outgoing, voters] : [voters];
-}
-export function majority(voters) {
-    return Math.floor(voters.length / 2) + 1;
-}
-/** The running leader of the latest term. */
-export function leaderOf(state) {
-    const leaders = Object.entries(state.servers).filter(([, { role, status }]) => role === "leader" && status !== "crashed");
-    leaders.sort(([, one], [, other]) => other.term - one.term);
-    return leaders[0] && Number(leaders[0][0]);
 }

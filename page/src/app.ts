@@ -1,6 +1,7 @@
 /** The state of the page around the run: scene, view, selection, questions and dialogs. */
 
 import {
+  type Action,
   type ActionKind,
   type Catalog,
   catalog,
@@ -12,18 +13,20 @@ import {
   type Run,
 } from "./engine.js";
 import { type Track, trackOf } from "./history.js";
+import { Lesson } from "./lesson.js";
 import { fromFragment, type Place, toFragment } from "./link.js";
-import { act, find, stepOfAction } from "./moments.js";
+import { addedTo, isEqual } from "./moments.js";
 import { Player } from "./player.js";
 import { loadRecording, parseRecording, RecordingError } from "./recording.js";
-import type { Scene } from "./scenes.js";
-import { story, t } from "./text.js";
+import type { Part, Scene } from "./scenes.js";
+import { Attempt } from "./task.js";
+import { t } from "./text.js";
 import type { Thing } from "./why.js";
 
 export type Dialog = "scenes" | "cluster" | "membership" | "network" | "client" | "rules" | "copy" | "keys";
 
 export class App {
-  scene: Scene | undefined;
+  lesson: Lesson | undefined;
   view: "stage" | "lanes" = "stage";
   /** The server or message whose actions are shown. */
   selected: Thing | undefined;
@@ -35,7 +38,7 @@ export class App {
   notice: string | undefined;
   /** What the other outcome is. */
   otherTitle: "whatHappened" | "withTheRule" = "whatHappened";
-  /** Shows terms and logs in a scene that has not introduced them. */
+  /** Shows the parts that no scene has introduced yet. */
   showsAll = false;
   /** Lists all steps, not only decisions. */
   listsAll = false;
@@ -43,20 +46,19 @@ export class App {
   firstIndex: number | undefined;
   /** How much the lanes are stretched. */
   scale = 1;
-  /** The story has reached its question. It stays when the visitor goes back. */
-  isAsked = false;
   catalog: Catalog | undefined;
 
   readonly player = new Player(
     () => this.changed(),
     () => this.isStill.matches,
-    (error) => this.report(error),
+    (error) => this.showError(error),
   );
   /** Without controls, in another page. */
   readonly isEmbedded = new URLSearchParams(location.search).has("embed");
   private readonly isStill = matchMedia("(prefers-reduced-motion: reduce)");
-  /** The run as it was opened, which is not part of links. */
-  private original: Run | undefined;
+  /** The run as it was opened. Its actions are not the visitor's. */
+  private original!: Run;
+  private lastAttempt: Attempt | undefined;
   private isLoading = false;
   private linkTimer: ReturnType<typeof setTimeout> | undefined;
 
@@ -66,14 +68,57 @@ export class App {
   ) {}
 
   changed(): void {
-    const { scene, player } = this;
-    if (scene && player.milestones.length === scene.moments.length) {
-      this.isAsked ||= player.step >= player.milestones.at(-1)!;
-    }
+    const { lesson, moment = 0 } = this;
+    if (lesson) lesson.reached = Math.max(lesson.reached, moment + 1);
     this.render();
     if (this.player.isPlaying) return;
     clearTimeout(this.linkTimer);
     this.linkTimer = setTimeout(() => history.replaceState(null, "", this.link()), 300);
+  }
+
+  /** Whether the page shows this part now. */
+  shows(part: Part): boolean {
+    // Independent servers stand for servers without Raft. Their terms and logs would mislead.
+    if (this.player.track.run.setup.independent) return false;
+    return this.showsAll || (this.lesson?.shows(part) ?? true);
+  }
+
+  /** The opening has nothing more to show, so the switch leads to the scene after it. */
+  toggleEverything(): void {
+    this.set({ showsAll: !this.showsAll });
+    if (this.showsAll && this.lesson?.scene === this.scenes[0]) void this.openScene(this.scenes[1]!.id);
+  }
+
+  isOwn(action: Action): boolean {
+    return addedTo(this.original, this.player.track.run).includes(action);
+  }
+
+  get hasActed(): boolean {
+    const { actions, setup } = this.player.track.run;
+    return !isEqual(actions, this.original.actions) || !isEqual(setup, this.original.setup);
+  }
+
+  /** The number of the story's last moment, from 0 on. Nothing if the visitor has changed the run. */
+  get moment(): number | undefined {
+    if (!this.lesson || this.hasActed) return undefined;
+    const moment = this.lesson.milestones.findLastIndex((step) => step <= this.player.step);
+    return moment < 0 ? undefined : moment;
+  }
+
+  /** Whether the picture is exactly that of this moment. */
+  get isAtMoment(): boolean {
+    const { step, time, current, isPlaying } = this.player;
+    return !isPlaying && this.lesson?.milestones[this.moment ?? -1] === step && time === (current?.at ?? 0);
+  }
+
+  /** The visitor's attempt at the task, once the scene has set one. */
+  get attempt(): Attempt | undefined {
+    const { lesson, player } = this;
+    if (!lesson?.isAsked || !lesson.scene.task) return undefined;
+    if (this.lastAttempt?.track !== player.track) {
+      this.lastAttempt = new Attempt(lesson, lesson.scene.task, player.track);
+    }
+    return this.lastAttempt;
   }
 
   /** Changes fields of the page's state. */
@@ -116,22 +161,27 @@ export class App {
   private async open(place: Place): Promise<void> {
     if (place.recording) return this.showRecording(await loadRecording(), place);
     const isOwn = place.run !== undefined || place.seed !== undefined;
-    const scene = this.scenes.find(({ id }) => id === place.scene) ?? (isOwn ? undefined : this.scenes[0]);
+    const named = this.scenes.find(({ id }) => id === place.scene);
+    // The texts of a scene are true only for its own cluster.
+    const fits = place.run?.seed === named?.run.seed && isEqual(place.run?.setup, named?.run.setup);
+    const scene = isOwn ? (fits ? named : undefined) : (named ?? this.scenes[0]);
     const whole = place.run ?? (place.seed === undefined ? scene!.run : await drawRun(place.seed));
     const run = { ...whole, until: Math.max(whole.until, place.time ?? 0) };
     const track = await this.load(run);
     const other = place.other && (await this.load(place.other));
-    this.reset(scene, run, track);
+    const earlier = this.scenes.slice(0, scene && this.scenes.indexOf(scene));
+    const lesson = scene && new Lesson(scene, isOwn ? await this.load(scene.run) : track, earlier);
+    const { milestones = [] } = lesson ?? {};
+    if (lesson) lesson.reached = Math.min(place.reached ?? 1, milestones.length);
     const { steps } = track.moments;
-    const milestones = this.player.milestones;
-    const first = milestones[(place.moment ?? 1) - 1] ?? milestones[0] ?? -1;
+    const first = isOwn ? -1 : (milestones[(place.moment ?? 1) - 1] ?? milestones[0] ?? -1);
     const step =
       place.step ?? (place.time === undefined ? first : steps.findLastIndex(({ at }) => at <= place.time!));
-    this.player.open(track, step, place.time);
+    this.reset(lesson, track, step, place.time);
     if (other) this.player.compare(other, firstDifference(run, place.other!));
     this.view = place.view ?? "stage";
     if (place.why) this.ask(place.why);
-    if (place.scene && place.scene !== scene?.id) this.notice = t("noScene");
+    if (place.scene && !named) this.notice = t("noScene");
     this.changed();
   }
 
@@ -146,9 +196,8 @@ export class App {
   async openRun(run: Run, finding?: App["finding"]): Promise<void> {
     const track = await this.load(run);
     history.pushState(null, "", toFragment({ run }));
-    this.reset(undefined, run, track);
+    this.reset(undefined, track, -1);
     this.finding = finding;
-    this.player.open(track, -1);
     if (!finding) this.player.play();
   }
 
@@ -157,15 +206,19 @@ export class App {
     try {
       this.showRecording(parseRecording(await file.text()), {});
     } catch (error) {
-      this.report(error);
+      this.showError(error);
     }
   }
 
   /** Shows a recording: the failure, if there is one, or the beginning. */
   private showRecording(track: Track, place: Place): void {
-    this.reset(undefined, track.run, track);
     const { steps } = track.moments;
-    this.player.open(track, place.step ?? (track.recording?.failure ? steps.length - 1 : -1), place.time);
+    this.reset(
+      undefined,
+      track,
+      place.step ?? (track.recording?.failure ? steps.length - 1 : -1),
+      place.time,
+    );
     this.view = place.view ?? "stage";
     if (place.why) this.ask(place.why);
     this.changed();
@@ -175,33 +228,43 @@ export class App {
     return trackOf(run, await evaluate(run));
   }
 
-  private reset(scene: Scene | undefined, run: Run, track: Track): void {
-    this.scene = scene;
-    this.original = scene?.run ?? run;
+  private reset(lesson: Lesson | undefined, track: Track, step: number, time?: number): void {
+    this.lesson = lesson;
+    this.original = lesson?.scene.run ?? track.run;
     this.otherTitle = "whatHappened";
-    this.isAsked = false;
-    const title = scene && story.scenes[scene.id]?.title;
-    document.title = title ? `${title} · ${t("title")}` : t("title");
+    document.title = lesson ? `${lesson.text.title} · ${t("title")}` : t("title");
     this.selected = this.question = this.dialog = this.finding = this.notice = this.firstIndex = undefined;
-    this.player.milestones = scene ? milestonesOf(scene, track) : [];
+    this.player.open(track, step, time);
+    this.player.milestones = lesson && !this.hasActed ? lesson.milestones : [];
+  }
+
+  /** Shows a moment of the story, without the visitor's actions. */
+  toMoment(moment: number): void {
+    const { lesson } = this;
+    if (lesson) this.reset(lesson, lesson.track, lesson.milestones[moment]!);
+  }
+
+  /** Goes to the beginning of the story. If the visitor acts there, the story is the other outcome. */
+  toBeginning(): void {
+    this.toMoment(this.lesson!.milestones.length - 1);
+    this.player.jump(-1);
   }
 
   /** The address of the moment that is shown. */
   link(): string {
-    const { track, step, time, other, milestones, current } = this.player;
+    const { lesson, moment = 0 } = this;
+    const { track, step, time, other, current } = this.player;
     const place: Place = {};
-    if (this.scene) place.scene = this.scene.id;
+    if (lesson) place.scene = lesson.scene.id;
     if (this.view === "lanes") place.view = "lanes";
     if (this.question) place.why = this.question.thing;
     if (other) place.other = other.run;
     if (track.recording) place.recording = true;
-    const isOriginal =
-      this.scene && track.run.actions === this.original?.actions && track.run.setup === this.original.setup;
-    if (!isOriginal && !track.recording) place.run = track.run;
-    const moment = milestones.indexOf(step);
-    if (isOriginal && moment >= 0 && current?.at === time) {
+    if (!track.recording && (!lesson || this.hasActed)) place.run = track.run;
+    if (this.isAtMoment) {
       if (moment > 0) place.moment = moment + 1;
     } else {
+      if (lesson) place.reached = lesson.reached;
       place.time = time;
       if (step < 0 || current?.at === time) place.step = step;
     }
@@ -217,25 +280,38 @@ export class App {
   async act(...kinds: ActionKind[]): Promise<void> {
     if (!this.canAct) return;
     this.selected = this.notice = undefined;
-    await this.attempt(() => this.player.act(...kinds));
+    const { player } = this;
+    await this.report(() =>
+      player.act(kinds, { prepare: () => this.prepare(kinds[0]!), stop: () => this.attempt?.stop }),
+    );
   }
 
-  async attempt(work: () => Promise<unknown>): Promise<void> {
+  /** The next step of a task waits until the last one has had its effect, however fast the visitor is. */
+  private prepare(action: ActionKind): void {
+    const { attempt, player } = this;
+    if (!attempt?.fits(attempt.progress(player.step), action, player.time)) return;
+    player.isHeld = false;
+    const { waitsAt = -1, own } = attempt;
+    if (own.at(-1)! <= player.step && player.step < waitsAt) player.jump(waitsAt);
+  }
+
+  /** Does this work, and shows its error, if it has one. */
+  async report(work: () => Promise<unknown>): Promise<void> {
     try {
       await work();
     } catch (error) {
-      this.report(error);
+      this.showError(error);
     }
   }
 
-  private report(error: unknown): void {
+  private showError(error: unknown): void {
     const reason = error instanceof Error ? error.message : String(error);
     this.set({ notice: error instanceof RecordingError ? reason : t("failed", { reason }) });
   }
 
   async next(): Promise<void> {
     this.notice = undefined;
-    await this.attempt(async () => {
+    await this.report(async () => {
       const end = this.player.track.recording ? "recordingEnds" : "nothingToDecide";
       if (!(await this.player.next())) this.set({ notice: t(end) });
     });
@@ -251,7 +327,7 @@ export class App {
   async loadCatalog(): Promise<void> {
     if (this.isLoading) return;
     this.isLoading = true;
-    await this.attempt(async () => {
+    await this.report(async () => {
       this.catalog = await catalog();
       this.changed();
     });
@@ -261,57 +337,13 @@ export class App {
   async compareWithRule(): Promise<void> {
     const { track, step } = this.player;
     const actions = track.run.actions.filter((action) => action.do !== "breakRule");
-    await this.attempt(async () => {
+    await this.report(async () => {
       const other = await this.load({ ...track.run, actions });
       this.otherTitle = "withTheRule";
       this.player.compare(other, firstDifference(track.run, other.run));
       this.player.moveTo(step);
     });
   }
-
-  /** The step that answers the scene's question, if the run contains it after an own action of the visitor. */
-  get solvedAt(): number | undefined {
-    const { scene, player, isAsked } = this;
-    if (!scene || !isAsked) return undefined;
-    const { run, moments } = player.track;
-    const from = stepOfAction(moments, firstOwnAction(scene.run, run));
-    const found = from < 0 ? -1 : find(moments, scene.goal, from);
-    return found < 0 ? undefined : found;
-  }
-
-  /** Shows how to reach the scene's goal. */
-  async showSolution(): Promise<void> {
-    const { scene, player } = this;
-    if (!scene) return;
-    const run = scene.solution.reduce((run, { at, ...kind }) => act(run, at, kind), scene.run);
-    const last = scene.solution.at(-1)?.at ?? run.until;
-    await this.attempt(async () => {
-      const track = await this.load({ ...run, until: Math.max(run.until, last + 1_500_000) });
-      const own = stepOfAction(track.moments, firstOwnAction(scene.run, run));
-      player.milestones = milestonesOf(scene, track).filter((step) => step < own);
-      player.open(track, player.milestones.at(-1) ?? -1);
-      player.play(last);
-    });
-  }
-}
-
-/** The number of the visitor's first action that is not part of the scene. */
-function firstOwnAction(scene: Run, { actions }: Run): number {
-  const own = actions.findIndex(
-    (action, number) => JSON.stringify(action) !== JSON.stringify(scene.actions[number]),
-  );
-  return own < 0 ? actions.length : own;
-}
-
-/** The steps at which the story stops. */
-function milestonesOf(scene: Scene, { moments }: Track): number[] {
-  const found: number[] = [];
-  for (const pattern of scene.moments) {
-    const step = find(moments, pattern, (found.at(-1) ?? -1) + 1);
-    if (step < 0) break;
-    found.push(step);
-  }
-  return found;
 }
 
 /** The time of the first action that only one of the runs has. */

@@ -124,6 +124,8 @@ export interface Setup {
    * of the model checker. `{ do: "continue" }` ends it. Default: off.
    */
   manual?: boolean;
+  /** Each server is a cluster of its own, so nothing keeps their copies equal. Default: off. */
+  independent?: boolean;
 }
 
 export interface ServerSetup {
@@ -270,6 +272,7 @@ export interface ActionEvent {
     | "noSuchMessage"
     | "noSuchRequest"
     | "noLeader"
+    | "cannotLead"
     | "nothingToDo";
 }
 
@@ -414,8 +417,9 @@ export interface Breach {
 }
 
 /**
- * The safety properties of Figure 3 of the paper, and `readsAreFresh`: a read returns the newest value
- * that was acknowledged when it began.
+ * The safety properties of Figure 3 of the paper, and two that a client relies on. `readsAreFresh`: a read
+ * returns the newest value that was acknowledged when it began. `noLostWrite`: an acknowledged write is
+ * on at least one server, and no server commits another entry in its place.
  */
 export type Property =
   | "electionSafety"
@@ -423,7 +427,8 @@ export type Property =
   | "logMatching"
   | "leaderCompleteness"
   | "stateMachineSafety"
-  | "readsAreFresh";
+  | "readsAreFresh"
+  | "noLostWrite";
 
 export const properties: readonly Property[] = [
   "electionSafety",
@@ -432,6 +437,7 @@ export const properties: readonly Property[] = [
   "leaderCompleteness",
   "stateMachineSafety",
   "readsAreFresh",
+  "noLostWrite",
 ];
 
 // ---------------------------------------------------------------------------------------------
@@ -528,7 +534,7 @@ export type Content =
   /** The first entry of a new leader. */
   | { type: "noop" }
   | { type: "write"; key: string; value: string; request?: RequestId }
-  | { type: "increment"; key: string; request?: RequestId }
+  | { type: "increment"; key: string; request?: RequestId; number: number }
   | { type: "membership"; membership: Membership }
   /** A witness stores only the term. */
   | { type: "withheld" }
@@ -569,7 +575,7 @@ export type Body =
   /** The follower's log agrees with the leader's up to `last`, and is on disk. */
   | { type: "appendStored"; term: Term; last: Index }
   | { type: "appendRejected"; term: Term; prevLog: Position; hint: Position }
-  | { type: "installSnapshot"; term: Term; last: Position; data: Record<string, string> }
+  | { type: "installSnapshot"; term: Term; last: Position; data?: Record<string, string> }
   | { type: "timeoutNow"; term: Term }
   /** A follower asks the leader up to where it must apply before it answers a read. */
   | { type: "read" }
@@ -584,6 +590,8 @@ export type RequestId = number;
 
 export interface Request {
   command: Command;
+  /** By this number, the servers recognize a repetition. A forgetful retry gets a new one. */
+  number?: number;
   /** Only in recordings: the number of the client. */
   client?: number;
   sentAt: Time;

@@ -3,12 +3,14 @@
  * time, and the steps that matter.
  */
 
+import { countedIn } from "./cluster.js";
 import type {
   Entry,
   Index,
   Message,
   MessageId,
   Moments,
+  Position,
   Role,
   Run,
   ServerId,
@@ -38,6 +40,8 @@ export interface History {
   timeouts: Map<ServerId, Timeout[]>;
   /** For each server, the entries that were in its log. */
   records: Map<ServerId, Stored[]>;
+  /** The step in which an entry was committed first: see {@link committedIn}. */
+  commits: Map<string, number>;
   /** Votes and copies, as servers count them. */
   counts: Count[];
   reigns: Reign[];
@@ -88,7 +92,6 @@ export interface Stored extends Period {
   index: Index;
   entry: Entry;
   step: number;
-  committedAt?: Time;
 }
 
 /** A candidacy, and what became of it. */
@@ -144,6 +147,7 @@ function historyOf(run: Run, moments: Moments, from: Time): History {
     spans: new Map(),
     timeouts: new Map(),
     records: new Map(),
+    commits: new Map(),
     counts: [],
     reigns: [],
     marks: [],
@@ -259,18 +263,24 @@ function follow(history: History, moments: Moments, at: number, id: ServerId, un
         end(records, Number(key), now);
     }
   }
-  if (server.commit !== before?.commit && server.commit !== undefined) {
-    for (const record of records) {
-      if (record.until === until && record.index <= server.commit) record.committedAt ??= now;
+  // A follower's commit index can cover entries that it is just about to replace.
+  if (at < 0 || (role === "leader" && (server.commit !== before?.commit || before?.role !== role))) {
+    for (const [index, entry] of Object.entries(server.log)) {
+      const key = `${index} ${entry.term}`;
+      if (Number(index) <= (server.commit ?? 0) && !history.commits.has(key)) history.commits.set(key, at);
     }
   }
+}
+
+/** The step from which on an entry is committed, whether all its holders know that or not. */
+export function committedIn({ history }: Track, { index, term }: Position): number {
+  return history.commits.get(`${index} ${term}`) ?? Number.POSITIVE_INFINITY;
 }
 
 function count(counts: Count[], moments: Moments, step: number): void {
   const { at, server, event } = moments.steps[step]!;
   if (server === undefined) return;
-  const agreed =
-    event.type === "elected" ? event.votes : event.type === "committed" ? event.storedBy : undefined;
+  const agreed = countedIn(event);
   if (agreed) counts.push({ at, step, server, count: agreed.length, isEnough: true });
   const votes = (when: number) => stateAfter(moments, when).servers[server]?.votes?.length ?? 0;
   const now = votes(step);

@@ -3,6 +3,7 @@
 import type { App } from "./app.js";
 import type { ServerId } from "./engine.js";
 import type { Key } from "./text.js";
+import { sidesOf } from "./view/side.js";
 
 interface Shortcut {
   /** As the dialog "Keys" lists it. */
@@ -47,7 +48,7 @@ export const shortcuts: Shortcut[] = [
   {
     label: "Home",
     text: "keys.start",
-    press: ({ player }) => player.jump(player.milestones[0] ?? -1),
+    press: ({ player }) => player.jump(-1),
   },
   {
     label: "1 … 9",
@@ -81,9 +82,7 @@ export const shortcuts: Shortcut[] = [
     label: "W",
     text: "keys.why",
     press: (app) => {
-      const { history } = app.player.track;
-      const last = history.stops.findLast((stop) => stop <= app.player.step) ?? -1;
-      app.ask(app.selected ?? { type: "step", step: last });
+      app.ask(app.selected ?? { type: "step", step: sidesOf(app).at(-1)!.topic });
     },
   },
   {
@@ -91,7 +90,7 @@ export const shortcuts: Shortcut[] = [
     text: "keys.view",
     press: (app) => app.set({ view: app.view === "stage" ? "lanes" : "stage" }),
   },
-  { label: "N", text: "keys.numbers", press: (app) => app.set({ showsAll: !app.showsAll }) },
+  { label: "N", text: "keys.everything", press: (app) => app.toggleEverything() },
   {
     label: "Esc",
     text: "keys.close",

@@ -18,6 +18,8 @@ export interface Place {
   recording?: true;
   /** From 1 on. */
   moment?: number;
+  /** How many moments the visitor had seen. */
+  reached?: number;
   run?: Run;
   /** The other outcome. */
   other?: Run;
@@ -33,6 +35,7 @@ export function toFragment(place: Place): string {
   const fields = new URLSearchParams();
   if (place.step !== undefined) fields.set("step", String(place.step));
   if (place.time !== undefined) fields.set("at", String(Math.round(place.time)));
+  if (place.reached) fields.set("reached", String(place.reached));
   if (place.view) fields.set("view", place.view);
   if (place.why) fields.set("why", toText(place.why));
   if (place.run) fields.set("run", encode(place.run));
@@ -63,6 +66,7 @@ export function fromFragment(fragment: string): Place {
   if (scene === RECORDING) place.recording = true;
   else if (scene) place.scene = decodeURIComponent(scene);
   if (Number(moment) > 0) place.moment = Number(moment);
+  if (number("reached")) place.reached = Math.max(1, number("reached")!);
   if (step !== undefined) place.step = step;
   if (time !== undefined) place.time = time;
   if (seed !== undefined) place.seed = seed;

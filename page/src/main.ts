@@ -15,15 +15,18 @@ async function start(): Promise<void> {
   const root = document.querySelector("#page")!;
   const [scenes] = await Promise.all([load<Scene[]>("scenes.json"), loadTexts()]);
   let isDue = false;
-  let shown: Scene | undefined;
+  let shown: App["lesson"];
   app = new App(scenes, () => {
     if (isDue) return;
     isDue = true;
     requestAnimationFrame(() => {
       isDue = false;
+      const focused = document.activeElement;
+      if (!root.querySelector(".screen, .is-embedded")) root.replaceChildren();
       draw(root, page(app));
-      if (app.scene !== shown) showBeginning();
-      shown = app.scene;
+      if (!focused?.isConnected && document.activeElement === document.body) focusStory();
+      if (app.lesson !== shown) showBeginning();
+      shown = app.lesson;
     });
   });
   document.title = t("title");
@@ -32,6 +35,12 @@ async function start(): Promise<void> {
   listen(app);
   if (app.isEmbedded) tell(app);
   else acceptFiles();
+}
+
+/** The control that had the focus is gone, so the keyboard continues in the story. */
+function focusStory(): void {
+  const next = document.querySelector<HTMLElement>(".tale .primary") ?? document.querySelector(".task");
+  next?.focus({ preventScroll: true });
 }
 
 /** A recording can be dropped anywhere on the page. */
@@ -55,5 +64,7 @@ function showBeginning(): void {
 }
 
 start().catch((error: Error) => {
-  document.querySelector("#page")!.textContent = error.message;
+  const message = Object.assign(document.createElement("p"), { className: "failure" });
+  message.textContent = error.message;
+  document.querySelector("main")?.replaceChildren(message);
 });

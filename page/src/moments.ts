@@ -1,6 +1,6 @@
 /** Functions for the steps of a run: the state after a step, and how it came about. */
 
-import type { ActionKind, Event, Moments, Run, State, Step, Time } from "./engine.js";
+import type { Action, ActionKind, Event, Moments, Run, State, Step, Time } from "./engine.js";
 
 /**
  * The run in which the visitor acts at this time. Later actions are dropped, because they belong to
@@ -13,6 +13,20 @@ export function act(run: Run, at: Time, kind: ActionKind): Run {
   const later = keepsLater ? run.actions.slice(earlier.length) : [];
   const actions = [...earlier, { at, ...kind }, ...later];
   return { ...run, actions, until: Math.max(run.until, at) };
+}
+
+/** The actions of a run that the original one does not have. */
+export function addedTo(original: Run, { actions }: Run): Action[] {
+  const scripted = [...original.actions];
+  return actions.filter((action) => {
+    const same = scripted.findIndex((other) => isEqual(action, other));
+    if (same >= 0) scripted.splice(same, 1);
+    return same < 0;
+  });
+}
+
+export function isEqual(one: unknown, other: unknown): boolean {
+  return one === other || (contains(one, other) && contains(other, one));
 }
 
 const restored = new WeakMap<Moments, State[]>();
@@ -79,7 +93,7 @@ export function lastChange(moments: Moments, step: number, path: (string | numbe
 }
 
 /** Part of a step, for example `{ server: 2, event: { type: "voteRefused" } }`. */
-export type Pattern = { server?: number; rule?: string; event?: { type: Event["type"] } & object };
+export type Pattern = Partial<Omit<Step, "event">> & { event?: { type: Event["type"] } & object };
 
 /** The first step from `from` on that contains this pattern; -1 if there is none. */
 export function find(moments: Moments, pattern: Pattern, from = 0): number {
@@ -110,7 +124,13 @@ export function isDecision(step: Step): boolean {
   return !others.includes(step.event.type);
 }
 
-function contains(whole: unknown, part: unknown): boolean {
+/** Whether an object has all fields of another one, at any depth. Lists must have the same length. */
+export function contains(whole: unknown, part: unknown): boolean {
+  if (Array.isArray(part)) {
+    return (
+      Array.isArray(whole) && whole.length === part.length && part.every((it, at) => contains(whole[at], it))
+    );
+  }
   if (!isObject(part)) return whole === part;
   return isObject(whole) && Object.keys(part).every((key) => contains(whole[key], part[key]));
 }

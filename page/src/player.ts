@@ -23,6 +23,16 @@ const AHEAD = 1_500_000;
 const REST = 350_000;
 /** A step plays for at most this long, in milliseconds. */
 const STEP_DURATION = 600;
+/** So does the way to the next moment of a story, or to the effect of a step of its task. */
+const MOMENT_DURATION = 6_000;
+
+/** Decides how time runs around an action of the visitor. */
+export interface Guide {
+  /** Called just before the action. */
+  prepare(): void;
+  /** The step up to which time runs after it. Nothing: until the cluster is at rest. */
+  stop(): number | undefined;
+}
 
 export class Player {
   track!: Track;
@@ -36,7 +46,7 @@ export class Player {
   seen: Time = 0;
   isPlaying = false;
   speed: Speed = "auto";
-  /** Plays stop at these steps. */
+  /** Plays stop at these steps, until the visitor acts. */
   milestones: number[] = [];
 
   /** The step at which it stops. */
@@ -80,8 +90,9 @@ export class Player {
 
   /** Shows a run at this step. */
   open(track: Track, step: number, time?: Time): void {
-    this.pause();
     this.track = track;
+    this.step = -1;
+    this.pause();
     this.opened++;
     this.other = undefined;
     this.isHeld = false;
@@ -142,13 +153,20 @@ export class Player {
       await this.extend(this.time + ahead * AHEAD);
     }
     if (next === undefined) return false;
-    const distance = this.track.moments.steps[next]!.at - this.time;
-    if (distance < 500 || this.isStill()) this.moveTo(next);
-    else {
-      this.target = next;
-      this.start(distance / 1000 / STEP_DURATION);
-    }
+    if (this.isStill()) this.moveTo(next);
+    else this.playTo(next, STEP_DURATION);
     return true;
+  }
+
+  /** Plays up to a step, within this many milliseconds. */
+  playTo(step: number, duration = MOMENT_DURATION): void {
+    this.pause();
+    const distance = this.track.moments.steps[step]!.at - this.time;
+    if (distance < 500) this.moveTo(step);
+    else {
+      this.target = step;
+      this.start(distance / 1000 / duration);
+    }
   }
 
   back(): void {
@@ -158,14 +176,15 @@ export class Player {
   }
 
   /** The visitor acts now. What was seen of the future remains as the other outcome. */
-  act(...kinds: ActionKind[]): Promise<void> {
-    const done = this.acting.then(() => this.perform(kinds));
+  act(kinds: ActionKind[], guide: Guide): Promise<void> {
+    const done = this.acting.then(() => this.perform(kinds, guide));
     this.acting = done.catch(() => {});
     return done;
   }
 
-  private async perform(kinds: ActionKind[]): Promise<void> {
-    const continues = this.isPlaying && this.restsAfter === undefined;
+  private async perform(kinds: ActionKind[], guide: Guide): Promise<void> {
+    guide.prepare();
+    const continues = this.isPlaying && this.restsAfter === undefined && this.target === undefined;
     this.pause();
     const before = this.track;
     const at = Math.round(this.time);
@@ -187,10 +206,12 @@ export class Player {
       moments,
       run.actions.findLastIndex((action) => action.at <= at),
     );
-    // What the story said about the time after it does not hold any more.
-    this.milestones = this.milestones.filter((milestone) => milestone < step);
+    this.milestones = [];
     this.moveTo(step, at);
-    if (!this.isHeld) this.play(continues ? undefined : at);
+    if (this.isHeld) return;
+    const stop = guide.stop();
+    if (stop === undefined) this.play(continues ? undefined : at);
+    else this.playTo(stop);
   }
 
   /** Ends the comparison with one of the outcomes. */
@@ -243,14 +264,14 @@ export class Player {
   private cut(now: number): void {
     this.last = now;
     const next = this.track.history.stops.find((step) => step > this.step);
-    if (next === undefined) this.advance(100);
-    else if (this.target !== undefined && next >= this.target) this.arrive(this.target);
+    if (this.target !== undefined && (next ?? this.target) >= this.target) this.arrive(this.target);
+    else if (next === undefined) this.advance(100);
     else this.moveTo(next);
   }
 
   private advance(passed: number): void {
     const { run, moments, history } = this.track;
-    const time = this.time + passed * 1000 * this.rate();
+    const time = this.time + Math.max(0, passed) * 1000 * this.rate();
     // The run also stops where a safety property breaks.
     const breach = history.marks.find(({ kind, step }) => kind === "broken" && step > this.step)?.step;
     const target = Math.min(this.target ?? Number.POSITIVE_INFINITY, breach ?? Number.POSITIVE_INFINITY);

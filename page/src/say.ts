@@ -1,18 +1,23 @@
 /** Says in one sentence what a step, a message or an entry is, with its numbers. */
 
-import type {
-  ActionKind,
-  Body,
-  Command,
-  Entry,
-  Event,
-  MembershipChange,
-  Message,
-  MessageId,
-  Position,
-  Result,
-  ServerId,
-  VoteRefusal,
+import { keyOf } from "./cluster.js";
+import {
+  type ActionKind,
+  type Body,
+  type Breach,
+  type Command,
+  type Entry,
+  type Event,
+  type MembershipChange,
+  type Message,
+  type MessageId,
+  type Position,
+  properties,
+  type Result,
+  type Server,
+  type ServerId,
+  type State,
+  type VoteRefusal,
 } from "./engine.js";
 import type { Track } from "./history.js";
 import { stateAfter } from "./moments.js";
@@ -44,6 +49,8 @@ export function say(track: Track, at: number, name: Name = inFull): string {
         reason: t(`lost.${event.reason}`, { to: name(messageOf(track, event.message)?.to) }),
       });
     case "writing":
+      if (event.truncateFrom && !event.snapshot)
+        return t("step.replacing", { server, index: event.truncateFrom });
       return t("step.writing", { server, content: list(sayWrite(event, name)) });
     case "answered":
       return sayAnswer(track, at, event.request, event.result);
@@ -51,11 +58,8 @@ export function say(track: Track, at: number, name: Name = inFull): string {
       return event.leader === undefined
         ? t("step.redirectedNowhere")
         : t("step.redirected", { leader: name(event.leader) });
-    case "broken": {
-      const { property, text } = event.breach;
-      const values = { property: story.properties[property]?.name ?? property };
-      return text ? t("step.brokenBecause", { ...values, text: shorten(text) }) : t("step.broken", values);
-    }
+    case "broken":
+      return sayBreach(track, at, event.breach, name);
     case "simulated":
       return `${capitalize(shorten(event.text))}.`;
     case "asked":
@@ -90,8 +94,12 @@ export function say(track: Track, at: number, name: Name = inFull): string {
         last: event.last.index,
         count: event.last.index - event.from + 1,
       });
-    case "backTracked":
-      return t("step.backTracked", { server, follower: name(event.follower), next: event.hint.index + 1 });
+    case "backTracked": {
+      // The follower's hint is only a bound. The leader also skips its own entries of later terms.
+      const known = stateAfter(track.moments, at).servers[step.server ?? 0]?.followers?.[event.follower];
+      const values = { server, follower: name(event.follower), next: known?.next ?? 0 };
+      return t(known?.flow === "snapshot" ? "step.needsSnapshot" : "step.backTracked", values);
+    }
     case "membershipInForce":
       return t(event.isJoint ? "step.membershipJoint" : "step.membershipInForce", {
         server,
@@ -139,6 +147,23 @@ export function say(track: Track, at: number, name: Name = inFull): string {
     default:
       return t(`step.${event.type}`, { server, ...simple(event, name) });
   }
+}
+
+function sayBreach(track: Track, at: number, breach: Breach, name: Name): string {
+  const { servers, entry, text } = breach;
+  const known = properties.find((property) => property === breach.property);
+  const request = Object.values(stateAfter(track.moments, at).requests).find(
+    (request) => request.entry?.index === entry?.index && request.entry?.term === entry?.term,
+  );
+  const values = {
+    server: name(servers[0]),
+    other: name(servers[1]),
+    index: entry?.index ?? 0,
+    term: entry?.term ?? stateAfter(track.moments, at).servers[servers[1] ?? 0]?.term ?? 0,
+    command: request ? sayCommand(request.command) : t("entryNumber", { index: entry?.index ?? 0 }),
+  };
+  const what = text ? `${capitalize(shorten(text))}.` : known ? t(`breach.${known}`, values) : "";
+  return t("step.broken", { property: story.properties[breach.property]?.name ?? breach.property, what });
 }
 
 /** A recording can contain reports of any length. The command that repeats the run prints them in full. */
@@ -287,11 +312,23 @@ export function sayCommand(command: Command): string {
   }
 }
 
+/** The last write in the log of a server. */
+export function sayStored({ log }: Server): string | undefined {
+  const write = Object.values(log).findLast((entry) => entry.type === "write");
+  return write && sayCommand(write);
+}
+
+/** What a server has applied for the key of the last request. */
+export function sayApplied(state: State, { data = {} }: Server): string | undefined {
+  const key = keyOf(state);
+  return Object.hasOwn(data, key) ? `${key} = ${data[key]}` : undefined;
+}
+
 /** What an entry contains, in a few letters. */
 export function sayEntry(entry: Entry): string {
   switch (entry.type) {
     case "noop":
-      return "–";
+      return t("noop");
     case "write":
       return `${entry.key}=${entry.value}`;
     case "increment":
@@ -305,12 +342,12 @@ export function sayEntry(entry: Entry): string {
   }
 }
 
-/** `x = 7`, if the entry is a command, and otherwise its index. */
+/** The index of an entry, and its command. */
 function whatIs(track: Track, at: number, index: number): string {
   const { server } = track.moments.steps[at]!;
   const entry = server === undefined ? undefined : stateAfter(track.moments, at).servers[server]?.log[index];
   const isCommand = entry?.type === "write" || entry?.type === "increment" || entry?.type === "text";
-  return isCommand ? sayCommand(entry) : t("entryNumber", { index });
+  return isCommand ? t("entryWith", { index, command: sayCommand(entry) }) : t("entryNumber", { index });
 }
 
 function sayAnswer(track: Track, at: number, id: number, result: Result): string {
@@ -323,9 +360,8 @@ function sayAnswer(track: Track, at: number, id: number, result: Result): string
 
 function sayWrite(event: Event & { type: "writing" }, name: Name): string[] {
   const parts: string[] = [];
-  const { entries, snapshot, truncateFrom, vote, term } = event;
+  const { entries, snapshot, vote, term } = event;
   if (snapshot) parts.push(t("write.snapshot", { index: snapshot.index }));
-  if (truncateFrom) parts.push(t("write.truncate", { index: truncateFrom }));
   if (entries) parts.push(t("write.entries", { ...entries, count: entries.last - entries.first + 1 }));
   if (parts.length === 0)
     parts.push(vote ? t("write.vote", { term, vote: name(vote) }) : t("write.term", { term }));
@@ -347,12 +383,7 @@ export function sayBody(body: Body): string {
   switch (body.type) {
     case "append":
       if (body.entries.length === 0) return t("message.heartbeat");
-      return t("message.append", {
-        entries: body.entries
-          .map((entry) => (entry.type === "noop" ? t("noop") : sayEntry(entry)))
-          .join(", "),
-        count: body.entries.length,
-      });
+      return t("message.append", { entries: body.entries.map(sayEntry).join(", ") });
     case "voteReply":
     case "preVoteReply":
       return t(`message.${body.type}${body.granted ? "Yes" : "No"}`);

@@ -1,31 +1,76 @@
 /**
  * The types of the scenes. `scenes.json` contains the scenes in their order, and `text/en.json` their
- * texts. The tests in `crates/play` check that each scene shows what it claims.
+ * texts.
  */
 
-import type { Action, Run } from "./engine.js";
+import type { ActionKind, Run, Time } from "./engine.js";
 import type { Pattern } from "./moments.js";
 
 export interface Scene {
   /** Its name in links and in the texts, for example `split-vote`. */
   id: string;
-  /** Ends with the last moment. */
+  /** Contains all moments. */
   run: Run;
-  /**
-   * The steps at which the story stops, each the first such step after the previous one. The scene
-   * opens at the first one. At the last one, the visitor is asked the question.
-   */
-  moments: Pattern[];
-  /**
-   * The question is answered when the visitor's run contains this step after the visitor's first own
-   * action.
-   */
+  /** Where the story stops. The scene opens at the first one, and sets its task at the last one. */
+  moments: Moment[];
+  task?: Task;
+}
+
+export interface Moment {
+  /** The first such step after the previous moment. Absent: the beginning of the run. */
+  at?: Pattern;
+  /** What the page shows from this moment on, also in later scenes. */
+  introduces?: Part[];
+  /** Shows the fields of the message that this step sends, or that caused it. */
+  showsMessage?: true;
+}
+
+/** A part of the page, with the controls that belong to it. `everything` is all of them, and the rest. */
+export type Part =
+  | "actions"
+  | "roles"
+  | "time"
+  | "terms"
+  | "suspend"
+  | "messages"
+  | "votes"
+  | "why"
+  | "logs"
+  | "commit"
+  | "progress"
+  | "history"
+  | "network"
+  | "rules"
+  | "properties"
+  | "disks"
+  | "data"
+  | "requests"
+  | "retries"
+  | "snapshots"
+  | "membership"
+  | "clocks"
+  | "everything";
+
+export interface Task {
+  /** The visitor must go back, and act up to this time. */
+  before?: Time;
+  steps: TaskStep[];
+  /** The task is solved at the first such step after its last action. */
   goal: Pattern;
-  /**
-   * Actions that reach the goal within 1.5 seconds, for a visitor who wants to be shown. Add them one by
-   * one with `act`. In some scenes, the first one is in the past.
-   */
-  solution: Action[];
+  /** Any actions may lead to the goal. The steps are only one way. */
+  isOpen?: true;
+  /** The steps are shown only on request. */
+  isSecret?: true;
+  /** Steps that show why an attempt failed, by the names of their hints. */
+  misses?: Record<string, Pattern>;
+}
+
+export interface TaskStep {
+  does: ActionKind;
+  /** Actions that contain this count, too. */
+  like?: object;
+  /** Time runs up to the next such step, and then waits for the visitor. Absent: it waits at once. */
+  until?: Pattern;
 }
 
 /** The texts of a language. `**bold**` is the only markup. */
@@ -37,12 +82,17 @@ export interface Texts {
   properties: Record<string, { name: string; text: string }>;
 }
 
+/** These texts contain no numbers. They name facts of the run in braces: see `facts.ts`. */
 export interface SceneText {
   title: string;
   /** One for each moment. */
   moments: string[];
-  /** Asks for something that the visitor can try. */
-  question: string;
-  /** Shown when the goal is reached. */
+  question?: string;
+  /** One for each step of the task. The bold words name the controls to use, in their order. */
+  steps?: string[];
+  /** Shown at the goal, or at the last moment of a scene without a task. */
   answer: string;
+  misses?: Record<string, string>;
+  /** Shown after any action that does not solve an open task. */
+  hint?: string;
 }

@@ -7,6 +7,12 @@
 export async function call(name: string, input: string): Promise<string> {
   const headers = { "Content-Type": "application/json" };
   const response = await fetch(`engine/${name}`, { method: "POST", headers, body: input });
+  // Static servers answer so.
+  if ([403, 404, 405, 501].includes(response.status)) {
+    throw new Error(
+      "These files have no engine. Serve the page with `driftless play`, or write it for a static server with `cargo xtask page --out DIR`",
+    );
+  }
   if (!response.ok) throw new Error(`engine/${name}: ${response.status} ${response.statusText}`);
   return response.text();
 }

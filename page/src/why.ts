@@ -1,10 +1,22 @@
 /** Answers "why?" for a step, a server, a message or a log entry, with the numbers and the rule. */
 
-import type { Index, Membership, MessageId, Position, RuleId, ServerId, State } from "./engine.js";
-import type { Track } from "./history.js";
+import { copiesOf, leaderOf, majority } from "./cluster.js";
+import type {
+  Event,
+  Index,
+  Membership,
+  Message,
+  MessageId,
+  Position,
+  RuleId,
+  ServerId,
+  State,
+} from "./engine.js";
+import { committedIn, type Track } from "./history.js";
+import { messageBehind } from "./messages.js";
 import { causes, lastChange, stateAfter } from "./moments.js";
 import { inFull, say, sayBody, sayEntry } from "./say.js";
-import { capitalize, type Key, t } from "./text.js";
+import { capitalize, type Key, story, t } from "./text.js";
 
 /** What a visitor can ask about. */
 export type Thing =
@@ -18,8 +30,10 @@ export interface Explanation {
   /** One sentence with the numbers. */
   answer: string;
   /** The idea behind it. */
-  gloss?: string;
+  gloss?: string | undefined;
   evidence?: Evidence;
+  /** The message that it is about, or that caused it. */
+  message?: Message | undefined;
   rule?: RuleId;
   /** The step that decided it. */
   step?: number;
@@ -49,7 +63,6 @@ const glosses: { [type: string]: Key } = {
   appendRejected: "gloss.appendRejected",
   truncated: "gloss.truncated",
   backTracked: "gloss.backTracked",
-  committed: "gloss.committed",
   membershipInForce: "gloss.membershipInForce",
   durable: "gloss.durable",
   diskReplaced: "gloss.diskReplaced",
@@ -79,8 +92,13 @@ function explainStep(track: Track, at: number, title: string): Explanation {
   const { event } = step;
   const reason = "reason" in event && typeof event.reason === "object" ? event.reason.type : undefined;
   const isJoint = event.type === "membershipInForce" && event.isJoint;
-  const gloss = isJoint ? "gloss.membershipJoint" : (glosses[reason ?? event.type] ?? glosses[event.type]);
-  if (gloss) explanation.gloss = t(gloss);
+  const commit = event.type === "committed" && glossOfCommit(track, at, event);
+  const gloss = isJoint
+    ? "gloss.membershipJoint"
+    : commit || (glosses[reason ?? event.type] ?? glosses[event.type]);
+  if (event.type === "broken") explanation.gloss = story.properties[event.breach.property]?.text;
+  else if (gloss) explanation.gloss = reasonAt(track, at, gloss);
+  explanation.message = messageBehind(track, at);
   if (step.rule) explanation.rule = step.rule;
   const evidence = evidenceOf(track, at);
   if (evidence) explanation.evidence = evidence;
@@ -89,6 +107,20 @@ function explainStep(track: Track, at: number, title: string): Explanation {
     .slice(0, 3)
     .map((cause) => ({ label: say(track, cause), thing: { type: "step", step: cause } }));
   return explanation;
+}
+
+function glossOfCommit({ moments }: Track, at: number, event: Event & { type: "committed" }): Key {
+  if (!event.storedBy) return "gloss.leaderCommit";
+  const leader = stateAfter(moments, at).servers[moments.steps[at]!.server ?? 0];
+  const isOld = (leader?.log[event.through]?.term ?? leader?.term) !== leader?.term;
+  return isOld ? "gloss.committedOld" : "gloss.committed";
+}
+
+/** The reasons of the paper assume all of its rules. */
+function reasonAt({ run, moments }: Track, at: number, gloss: Key): string {
+  const now = moments.steps[at]?.at ?? 0;
+  const isBroken = run.actions.some((action) => action.do === "breakRule" && action.at <= now);
+  return isBroken ? `${t(gloss)} ${t("gloss.ruleOff")}` : t(gloss);
 }
 
 function evidenceOf({ moments }: Track, at: number): Evidence | undefined {
@@ -164,7 +196,7 @@ function explainMessage(track: Track, id: MessageId): Explanation {
   const explanation = explainStep(track, decided ?? sent?.cause ?? journey.sent, title);
   const rule = sent?.rule ?? explanation.rule;
   if (rule) explanation.rule = rule;
-  return explanation;
+  return { ...explanation, message: journey.message };
 }
 
 function explainEntry(track: Track, at: number, id: ServerId, index: Index): Explanation {
@@ -178,63 +210,40 @@ function explainEntry(track: Track, at: number, id: ServerId, index: Index): Exp
   const leader = leaderOf(state);
   const sets = votersOf(state.servers[leader ?? id]?.membership);
   const voters = [...new Set(sets.flat())];
-  const agreed = voters.filter((voter) => {
-    const other = state.servers[voter];
-    return other?.log[index]?.term === entry.term && other.durable >= index;
-  });
+  const position = { index, term: entry.term };
+  const agreed = copiesOf(state, position).filter((id) => voters.includes(id));
   const evidence: Evidence = { type: "majority", sets, agreed };
-  const decided = steps.findIndex(
-    ({ event, server: by }, step) =>
-      event.type === "committed" &&
-      event.storedBy !== undefined &&
-      event.through >= index &&
-      by !== undefined &&
-      stateAfter(track.moments, step).servers[by]?.log[index]?.term === entry.term,
-  );
-  if (decided >= 0 && decided <= at) return { ...explainStep(track, decided, title), evidence };
-  if (track.recording && index <= (server.commit ?? 0))
-    return { title, answer: t("why.earlier"), gloss: t("gloss.committed"), evidence, rule: "SL.7", more: [] };
+  const decided = committedIn(track, position);
+  if (decided <= at) {
+    const event = steps[decided]?.event;
+    if (event?.type !== "committed") return { title, answer: t("why.earlier"), evidence, more: [] };
+    const explanation = explainStep(track, decided, title);
+    if (event.through > index) explanation.answer += ` ${t("why.withLater", { index })}`;
+    return explanation;
+  }
   const now = leader === undefined ? 0 : state.servers[leader]!.term;
   const isReplaced =
     leader !== undefined && state.servers[leader]!.log[index]?.term !== entry.term && now > entry.term;
   const isEnough = sets.every((set) => set.filter((id) => agreed.includes(id)).length >= majority(set));
-  const answer = t(
-    isReplaced
-      ? "why.replaced"
-      : !isEnough
-        ? "why.notCommitted"
-        : leader === undefined
-          ? "why.noLeader"
-          : entry.term < now
-            ? "why.notCounted"
-            : "why.notHeard",
-    {
-      term: entry.term,
-      now,
-      copies: agreed.length,
-      voters: voters.length,
-      needed: majority(voters),
-      leader: inFull(leader),
-    },
-  );
-  return { title, answer, gloss: t("gloss.committed"), evidence, rule: "SL.7", more: [] };
+  const reasons: [boolean, Key][] = [
+    [isReplaced, "why.replaced"],
+    [entry.term < now, "why.notCounted"],
+    [!isEnough, sets.length > 1 ? "why.notJoint" : "why.notCommitted"],
+    [leader === undefined, "why.noLeader"],
+  ];
+  const answer = t(reasons.find(([applies]) => applies)?.[1] ?? "why.notHeard", {
+    term: entry.term,
+    now,
+    copies: agreed.length,
+    voters: voters.length,
+    needed: majority(voters),
+    leader: inFull(leader),
+  });
+  return { title, answer, gloss: t("gloss.commitRule"), evidence, rule: "SL.7", more: [] };
 }
 
 /** The sets of voters of which each needs a majority. */
 function votersOf(membership: Membership | undefined): ServerId[][] {
   const { voters = [], outgoing } = membership ?? {};
   return outgoing ? [outgoing, voters] : [voters];
-}
-
-export function majority(voters: ServerId[]): number {
-  return Math.floor(voters.length / 2) + 1;
-}
-
-/** The running leader of the latest term. */
-export function leaderOf(state: State): ServerId | undefined {
-  const leaders = Object.entries(state.servers).filter(
-    ([, { role, status }]) => role === "leader" && status !== "crashed",
-  );
-  leaders.sort(([, one], [, other]) => other.term - one.term);
-  return leaders[0] && Number(leaders[0][0]);
 }

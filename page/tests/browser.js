@@ -21,6 +21,27 @@ export function findChromium() {
   });
 }
 
+/** Runs in the page. `pass(ms)` moves its clock and its animation frames on, without the wait. */
+function installClock() {
+  const [now, request] = [performance.now.bind(performance), requestAnimationFrame];
+  let skew = 0;
+  /** @type {FrameRequestCallback[]} */
+  const waiting = [];
+  const frame = () => {
+    for (const callback of waiting.splice(0)) callback(performance.now());
+  };
+  performance.now = () => now() + skew;
+  window.requestAnimationFrame = (callback) => (waiting.push(callback) === 1 ? request(frame) : 0);
+  const pass = async (/** @type {number} */ time) => {
+    for (let passed = 0; passed < time; passed += 100) {
+      skew += 100;
+      frame();
+      await Promise.resolve();
+    }
+  };
+  Object.assign(window, { pass });
+}
+
 export class Browser {
   /** Exceptions and errors of the page. */
   errors = /** @type {string[]} */ ([]);
@@ -32,7 +53,16 @@ export class Browser {
 
   /** @param {string} path */
   constructor(path) {
-    const flags = ["--headless=new", "--no-sandbox", "--disable-gpu", "--hide-scrollbars"];
+    const flags = [
+      "--headless=new",
+      "--disable-gpu",
+      "--hide-scrollbars",
+      "--no-first-run",
+      "--disable-sync",
+    ];
+    flags.push("--disable-background-networking", "--disable-component-update", "--disable-quic");
+    // Chromium does not start as root otherwise.
+    if (process.getuid?.() === 0) flags.push("--no-sandbox");
     const args = [...flags, "--remote-debugging-pipe", `--user-data-dir=${this.#profile}`, "about:blank"];
     this.process = spawn(path, args, { stdio: ["ignore", "ignore", "ignore", "pipe", "pipe"] });
     this.input = /** @type {import("node:stream").Writable} */ (this.process.stdio[3]);
@@ -51,7 +81,8 @@ export class Browser {
     this.#session = (await this.send("Target.attachToTarget", { targetId, flatten: true })).sessionId;
     await this.send("Runtime.enable");
     await this.send("Page.enable");
-    await this.resize(1440, 900);
+    await this.send("Page.addScriptToEvaluateOnNewDocument", { source: `(${installClock})()` });
+    await this.resize(1366, 768);
   }
 
   /** @param {any} message */
@@ -108,6 +139,11 @@ export class Browser {
     await this.evaluate(
       "new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(() => done(true))))",
     );
+  }
+
+  /** Lets this many milliseconds pass for the page. @param {number} time */
+  async pass(time) {
+    await this.evaluate(`pass(${time})`);
   }
 
   /** Presses the mouse button on an element, where a visitor would. @param {string} selector */
@@ -180,6 +216,12 @@ export class Browser {
   async resize(width, height) {
     const metrics = { width, height, deviceScaleFactor: 1, mobile: false };
     await this.send("Emulation.setDeviceMetricsOverride", metrics);
+  }
+
+  /** The screen, or a part of it, as PNG. @param {{ x: number, y: number, width: number, height: number }} [part] */
+  async picture(part) {
+    const { data } = await this.send("Page.captureScreenshot", part && { clip: { ...part, scale: 1 } });
+    return Buffer.from(data, "base64");
   }
 
   /** @param {Record<string, string>} media */

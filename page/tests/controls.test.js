@@ -20,6 +20,9 @@ const built = (name) => import(new URL(`../dist/${name}.js`, import.meta.url).hr
 const { controls } = /** @type {typeof import("../src/controls.js")} */ (await built("controls"));
 const { shortcuts } = /** @type {{ shortcuts: { label: string }[] }} */ (await built("keys"));
 
+/** @type {import("../src/scenes.js").Scene[]} */
+const scenes = JSON.parse(readFileSync(new URL("../dist/scenes.json", import.meta.url), "utf8"));
+
 const visitor = new Visitor();
 const { browser } = visitor;
 /** @type {Set<string>} */
@@ -58,37 +61,40 @@ describe("the controls", { skip }, () => {
   uses(["home", "scene", "previous", "following"], "open scenes", async () => {
     await visitor.open("#write/2");
     await visitor.use("home");
-    await visitor.until(`app.scene === app.scenes[0]`);
+    await visitor.until(`app.lesson.scene === app.scenes[0]`);
     await visitor.use("scene", `[href="#write"]`);
-    await visitor.until(`app.scene.id === "write" && player.step === player.milestones[0]`);
+    await visitor.until(`app.lesson.scene.id === "write" && player.step === player.milestones[0]`);
     await visitor.use("following");
-    await visitor.until(`app.scene === app.scenes[4]`);
+    await visitor.until(`app.lesson.scene === app.scenes[5]`);
     await visitor.use("previous");
-    await visitor.until(`app.scene === app.scenes[3]`);
+    await visitor.until(`app.lesson.scene === app.scenes[4]`);
   });
 
-  uses(["scenes", "listedScene"], "the list of scenes opens one", async () => {
+  uses(["scenes", "listedScene", "paper"], "the list of scenes opens one, and cites the paper", async () => {
     await visitor.open("#write");
     await visitor.use("scenes");
+    // Its address is on another host, so it is checked and not opened.
+    assert.match(await browser.until(`document.querySelector("[data-control=paper]")?.href`), /raft\.pdf$/);
+    visitor.used.add("paper");
     await visitor.use("listedScene", `[href="#puzzle"]`);
-    await visitor.until(`app.scene.id === "puzzle" && !document.querySelector("dialog")`);
+    await visitor.until(`app.lesson.scene.id === "puzzle" && !document.querySelector("dialog")`);
   });
 
-  uses(["allNumbers"], "shows the terms and logs in the first scene", async () => {
-    await visitor.open("#one-server");
+  uses(["everything"], "shows the terms and logs in the first scenes", async () => {
+    await visitor.open("#copies");
     assert.equal(await browser.evaluate(`document.querySelector(".logs")`), null);
-    await visitor.use("allNumbers");
+    await visitor.use("everything");
     await visitor.until(
-      `document.querySelectorAll(".logs tbody tr").length === Object.keys(state.servers).length`,
+      `app.lesson.scene.id === "one-server" && document.querySelectorAll(".logs tbody tr").length === 3`,
     );
-    await visitor.use("allNumbers");
+    await visitor.use("everything");
     await visitor.until(`document.querySelector(".logs") === null`);
   });
 
   uses(["moment", "continue"], "go to a moment of the story", async () => {
     await visitor.open("#write/4");
-    await visitor.use("moment", ":nth-child(2)");
-    await visitor.until(`player.step === player.milestones[1] && player.current.event.type === "writing"`);
+    await visitor.use("moment", `[data-moment="2"]`);
+    await visitor.until(`player.step === player.milestones[1] && player.current.event.type === "sent"`);
     await visitor.choose("speed", "1");
     await visitor.use("continue");
     await visitor.until(`player.step === player.milestones[2] && !player.isPlaying`);
@@ -101,17 +107,27 @@ describe("the controls", { skip }, () => {
     await visitor.until(`state.servers[1].status === "crashed" && player.milestones.length < 4`);
     await visitor.use("backToStory");
     await visitor.until(
-      `player.milestones.length === 4 && run.actions.length === app.scene.run.actions.length`,
+      `player.milestones.length === 4 && run.actions.length === app.lesson.scene.run.actions.length`,
     );
   });
 
-  uses(["showMe", "nextScene"], "show the solution, and go on", async () => {
+  uses(["goBack", "tryAgain"], "go to the beginning, and to the question", async () => {
+    await visitor.open("#timeouts/3");
+    await visitor.use("goBack");
+    await visitor.until("player.time === 0");
+    await browser.press("2");
+    await visitor.use("act.crash");
+    await visitor.use("tryAgain");
+    await visitor.until("!app.hasActed && app.moment === 2");
+  });
+
+  uses(["showMe", "nextScene"], "do the step of a task, and go on", async () => {
     await visitor.open("#isolated-leader/3");
     await visitor.choose("speed", "1");
     await visitor.use("showMe");
-    await visitor.until(`player.step >= app.solvedAt && state.cut && Object.keys(state.cut).length === 0`);
+    await visitor.until(`player.step === app.attempt.goal && Object.keys(state.cut).length === 0`);
     await visitor.use("nextScene");
-    await visitor.until(`app.scene.id === "conflicting-logs"`);
+    await visitor.until(`app.lesson.scene.id === "conflicting-logs"`);
   });
 
   uses(["back", "next", "play"], "move from decision to decision", async () => {
@@ -180,21 +196,18 @@ describe("the controls", { skip }, () => {
     await visitor.until(`app.question?.thing.step === ${step}`);
   });
 
-  uses(["why", "closeAnswer", "source"], "explain the last decision, with its line of code", async () => {
+  uses(["why", "closeAnswer"], "explain the last decision, with its line of code", async () => {
     await visitor.openRun(led(), NOW);
     await visitor.use("why");
     const rule = await visitor.until(`app.catalog && steps[app.question.thing.step].rule`);
     const text = await browser.until(`document.querySelector(".answer blockquote")?.textContent`);
     assert.match(text, new RegExp(`Rule ${rule}`));
-    const { href, code } = await browser.evaluate(`({
-      href: document.querySelector("[data-control=source]").href,
-      code: document.querySelector(".source code").textContent,
-    })`);
-    // Its address is on another host, so it is checked and not opened.
-    const [, file, line] = /\/blob\/main\/(.*)#L(\d+)$/.exec(href) ?? [];
+    const [place, code] = await browser.evaluate(
+      `[...document.querySelector(".source").children].map((it) => it.textContent)`,
+    );
+    const [, file, line] = /^(.*), line (\d+)$/.exec(place) ?? [];
     const lines = readFileSync(new URL(`../../${file}`, import.meta.url), "utf8").split("\n");
     assert.equal(lines[Number(line) - 1]?.trim(), code);
-    visitor.used.add("source");
     await visitor.use("closeAnswer");
     await visitor.until(`!app.question && document.activeElement.dataset.control === "why"`);
   });
@@ -272,7 +285,7 @@ describe("the controls", { skip }, () => {
     await browser.until(`!${columns}.includes(20)`);
     await visitor.use("entry", `[data-entry="own-1-${await browser.evaluate(`${columns}[0]`)}"]`);
     const sentence = await browser.until(`document.querySelector(".answer .sentence")?.textContent`);
-    assert.match(sentence, /commits .* of 3 servers have it on disk/);
+    assert.match(sentence, /commits .* of 3 have it on disk.* That commits entry/);
     await visitor.use("laterEntries");
     await browser.until(`${columns}.includes(20)`);
   });
@@ -286,14 +299,14 @@ describe("the controls", { skip }, () => {
     await visitor.until(`app.question?.thing.server === 3`);
     await browser.press("Escape");
     await visitor.until(`!app.question && document.activeElement.dataset.server === "3"`);
-    await visitor.use("message", " .pill");
+    await visitor.use("message");
     await visitor.until(`state.messages[app.selected?.message]`);
   });
 
   uses(["stage"], "a line across links cuts them", async () => {
     await visitor.openRun(led(), NOW);
     const [one, two, three] = await browser.until(`(() => {
-      const boxes = [1, 2, 3].map((id) => document.querySelector(\`[data-server="\${id}"] .disc\`)?.getBoundingClientRect());
+      const boxes = [1, 2, 3].map((id) => document.querySelector(\`[data-server="\${id}"]\`)?.getBoundingClientRect());
       return boxes.every(Boolean) && boxes.map((box) => ({ x: box.x + box.width / 2, y: box.y + box.height / 2 }));
     })()`);
     const y = one.y + (two.y - one.y) * 0.5;
@@ -319,7 +332,7 @@ describe("the controls", { skip }, () => {
   const manual = { seed: 1, setup: { servers: [{}, {}, {}], manual: true }, until: 100_000 };
   /**
    * The actions on a server: what leads to the situation, and what is true after them.
-   * @type {Record<string, { run?: Run, at?: number, link?: string, server?: number, effect: string }>}
+   * @type {Record<string, { run?: Run, at?: number, server?: number, effect: string }>}
    */
   const actions = {
     "act.crash": { effect: `state.servers[2].status === "crashed" && !("commit" in state.servers[2])` },
@@ -343,7 +356,8 @@ describe("the controls", { skip }, () => {
       effect: `find({ server: 2, event: { type: "durable" } }) > 0`,
     },
     "act.heartbeat": {
-      link: "#figure-8/1",
+      run: scenes.find(({ id }) => id === "figure-8")?.run ?? led(),
+      at: 210_000,
       server: 1,
       effect: `find({ server: 1, rule: "SL.2", event: { type: "sent" } }, player.step) > 0`,
     },
@@ -354,11 +368,15 @@ describe("the controls", { skip }, () => {
     "act.transfer": {
       effect: `find({ server: 2, event: { type: "elected" } }, find({ server: 2, event: { type: "transferTaken" } })) > 0`,
     },
-    "act.slowDisk": { effect: `state.servers[2].disk.factor === 20` },
+    "act.slowDisk": { effect: `state.servers[2].disk.factor === 1000` },
     "act.normalDisk": {
       run: did({ at: 100_000, do: "slowDisk", server: 2, factor: 5 }),
       effect: `state.servers[2].disk.factor === undefined`,
     },
+    "act.write": { effect: `state.requests[1]?.command.type === "write" && ${lastAction}.server === 2` },
+    "act.read": { effect: `state.requests[1]?.command.type === "read" && ${lastAction}.server === 2` },
+    "act.readStale": { effect: `state.requests[1]?.command.stale === true && ${lastAction}.server === 2` },
+    "act.slowClock": { effect: `state.servers[2].clock === 0.1` },
     "act.fastClock": { effect: `state.servers[2].clock === 1.5` },
     "act.rightClock": {
       run: did({ at: 100_000, do: "setClock", server: 2, speed: 0.9 }),
@@ -369,9 +387,9 @@ describe("the controls", { skip }, () => {
       effect: `state.servers[2].status === "crashed" && state.servers[2].disk.last.index === 0`,
     },
   };
-  for (const [name, { run = led(), at = NOW, link, server = 2, effect }] of Object.entries(actions)) {
+  for (const [name, { run = led(), at = NOW, server = 2, effect }] of Object.entries(actions)) {
     uses([/** @type {Control} */ (name)], "changes the server", async () => {
-      await (link ? visitor.open(link) : visitor.openRun(run, at));
+      await visitor.openRun(run, at);
       assert.equal(await visitor.see(effect), false, "before");
       await visitor.use("server", `[data-server="${server}"]`);
       await visitor.use(/** @type {Control} */ (name));
@@ -428,6 +446,17 @@ describe("the controls", { skip }, () => {
     await visitor.until(`moments.stateAfter(player.track.moments, steps.length - 1).requests[1].tries === 2`);
     const answer = await visitor.until(`steps[find({ event: { type: "answered" } })]?.event`);
     assert.equal(answer.result.value, "1");
+  });
+
+  uses(["increment", "retryAsNew"], "a command with a new number is carried out again", async () => {
+    await visitor.openRun(led([{ at: 100_000, do: "increment", key: "x" }]), NOW);
+    await visitor.use("increment");
+    await visitor.use("retryAsNew");
+    await visitor.until(`state.requests[2]?.number === 3`);
+    assert.equal(
+      await visitor.see("moments.stateAfter(player.track.moments, steps.length - 1).servers[1].data.x"),
+      "3",
+    );
   });
 
   uses(
@@ -703,6 +732,8 @@ describe("the controls", { skip }, () => {
       await visitor.until(`player.step === ${step} && player.time === ${NOW}`);
       const frame = new URL(/src="([^"]+)"/.exec(copies.copyEmbed ?? "")?.[1] ?? "");
       assert.equal(frame.search, "?embed");
+      for (const link of [copies.copyLink ?? "", frame.href])
+        assert.ok(link.startsWith(visitor.address), link);
     },
   );
 

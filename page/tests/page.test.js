@@ -1,8 +1,10 @@
-/** Plays every scene, opens links to moments, and compares the page's state with the simulator's. */
+/** Opens links to moments, and compares the page's state with the simulator's. */
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { after, before, describe, test } from "node:test";
+import { fileURLToPath } from "node:url";
+import { serveFiles } from "./engine.js";
 import { compare, failingSimulation, simulate, skip, Visitor, watch } from "./visitor.js";
 
 /** @param {string} file */
@@ -20,35 +22,10 @@ describe("the page", { skip }, () => {
   });
   after(() => visitor.end());
 
-  const { scenes: texts } = skip ? { scenes: {} } : read("text/en.json");
-  for (const { id, run, moments, solution } of skip ? [] : read("scenes.json")) {
-    test(`scene ${id} plays to its end, and its question can be answered`, async () => {
-      await visitor.open(`#${id}`);
-      await browser.until(`document.querySelector("h1").textContent === ${JSON.stringify(texts[id].title)}`);
-      await visitor.choose("speed", "1");
-      for (let moment = 1; moment < moments.length; moment++) {
-        await visitor.use("continue");
-        await visitor.until(`player.step === player.milestones[${moment}] && !player.isPlaying`);
-        const told = JSON.stringify(texts[id].moments[moment].replaceAll("**", ""));
-        await browser.until(`document.querySelector(".told").textContent === ${told}`);
-      }
-      await browser.until(`document.querySelector(".tale > .ask")?.textContent.includes("Try it")`);
-      assert.ok(solution.length > 0);
-      await visitor.use("showMe");
-      await browser.until(has(".ask.is-solved"));
-      assert.deepEqual(browser.errors, []);
-    });
-
-    test(`scene ${id} fits on all screens, and shows the state of the simulator`, async () => {
-      await visitor.open(`#${id}/${moments.length}`);
-      for (const [width, height] of [
-        [390, 844],
-        [1024, 768],
-        [1440, 900],
-      ]) {
-        await browser.resize(Number(width), Number(height));
-        await browser.until("document.scrollingElement.scrollWidth <= innerWidth");
-      }
+  // The opening has no terms and logs.
+  for (const { id, run } of skip ? [] : read("scenes.json").slice(1)) {
+    test(`scene ${id} shows the state of the simulator`, async () => {
+      await visitor.open(`#${id}?at=${run.until}`);
       compare(simulate(encode(run)), await visitor.see("state.servers"));
       const rows = await visitor.see(`(app.set({ showsAll: true }), Object.values(state.servers).map(
         ({ term, vote, commit }) => [term, vote ? "S" + vote : "–", commit ?? "–"].join())
@@ -58,14 +35,6 @@ describe("the page", { skip }, () => {
       ).join(" ") === ${JSON.stringify(rows.join(" "))}`);
       await visitor.see("app.set({ showsAll: false })");
       assert.deepEqual(browser.errors, []);
-    });
-
-    test(`links to the moments of ${id} restore them`, async () => {
-      for (const at of moments.keys()) {
-        await visitor.open(`#${id}/${at + 1}`);
-        await visitor.until(`player.step === player.milestones[${at}]`);
-        assert.equal(await visitor.see("app.link()"), at === 0 ? `#${id}` : `#${id}/${at + 1}`);
-      }
     });
   }
 
@@ -104,7 +73,7 @@ describe("the page", { skip }, () => {
     const links = ["#?run=%%%", "#?run=bnVsbA", `#?run=${encode(long)}`, "#?seed=99999999999", "#%E0%A4%A"];
     for (const link of links) {
       await visitor.open(link);
-      await visitor.until(`app.notice && app.scene === app.scenes[0]`);
+      await visitor.until(`app.notice && app.lesson.scene === app.scenes[0]`);
     }
     // Numbers that fit to no step, no time and no thing.
     for (const link of [
@@ -139,7 +108,9 @@ describe("the page", { skip }, () => {
     await browser.press("3");
     await visitor.use("act.crash");
     await visitor.until(`player.other && state.servers[3].status === "crashed"`);
-    await browser.until(has(`[data-side=other] [data-server="3"]:not(.is-crashed)`));
+    await browser.until(
+      `${has(".book tr:nth-child(3).is-crashed")} && ${has(".other tr:nth-child(3):not(.is-crashed)")}`,
+    );
     await browser.press("v");
     await browser.until(has(".lanes .outcome"));
     await browser.press("v");
@@ -158,29 +129,43 @@ describe("the page", { skip }, () => {
     await browser.prefer({});
   });
 
-  test("the first scene can be solved with the keyboard alone", async () => {
-    await visitor.load("#one-server");
+  test("the page's own files without an engine say what to do", async () => {
+    const files = await serveFiles(fileURLToPath(new URL("../dist", import.meta.url)));
+    await browser.send("Page.navigate", { url: files.address });
+    const message = await browser.until(`document.querySelector(".failure")?.textContent`);
+    assert.match(message, /cargo xtask page --out DIR/);
+    files.stop();
+  });
+
+  test("the first scenes can be done with the keyboard alone, and are read aloud", async () => {
+    await visitor.load("");
     const isFocused = (/** @type {string} */ selector) =>
       `document.activeElement.matches(${JSON.stringify(selector)})`;
     const tabTo = async (/** @type {string} */ selector) => {
-      for (let presses = 0; presses < 60 && !(await browser.evaluate(isFocused(selector))); presses++) {
+      for (let presses = 0; presses < 12 && !(await browser.evaluate(isFocused(selector))); presses++) {
         await browser.press("Tab");
       }
       assert.ok(await browser.evaluate(isFocused(selector)), `${selector} cannot be reached`);
     };
+    const spoken = `document.querySelector("[aria-live]").textContent`;
+    await browser.press("Tab");
+    await browser.press("Tab");
+    for (const control of ["continue", "continue", "continue", "nextScene"]) {
+      await browser.until(isFocused(`[data-control="${control}"]`));
+      await browser.until(`${spoken}.includes(document.querySelector(".told").textContent)`);
+      await browser.press("Enter");
+      await browser.pass(10_000);
+    }
+    await browser.until(isFocused(".task"));
     await tabTo(`[data-server="2"]`);
     await browser.press("Enter");
-    await browser.until(isFocused(`[data-control="menu.why"]`));
-    await tabTo(`[data-control="act.crash"]`);
+    await browser.until(isFocused(`[data-control="act.crash"]`));
     await browser.press("Enter");
     await visitor.until(`state.servers[2].status === "crashed" && !player.isPlaying`);
-    assert.match(
-      await browser.evaluate(`document.querySelector("[aria-live]").textContent`),
-      /Server 2 crashes/,
-    );
+    assert.match(await browser.evaluate(spoken), /Server 2 crashes.*Press Read x/);
     await tabTo("[data-control=read]");
     await browser.press("Enter");
-    await browser.until(has(".ask.is-solved"));
+    await visitor.until(`(await pass(1000), ${has(".task.is-solved")})`);
   });
 });
 

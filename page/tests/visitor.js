@@ -52,6 +52,14 @@ export class Visitor {
     await this.until(`document.querySelector("dialog, .menu, .answer") === null`);
   }
 
+  /** Opens a link as a new visitor would find it. @param {string} link */
+  async visit(link) {
+    await this.open(link);
+    await this.see(
+      "(player.isHeld = false, player.speed = 'auto', app.set({ showsAll: false }), scrollTo(0, 0))",
+    );
+  }
+
   /** Opens a run at a time. @param {Run} run @param {number} at */
   async openRun(run, at) {
     await this.open(`#?at=${at}&run=${Buffer.from(JSON.stringify(run)).toString("base64url")}`);
@@ -60,7 +68,7 @@ export class Visitor {
   /** Presses a control. `which` is the rest of its selector. @param {Control} control @param {string} which */
   async use(control, which = "") {
     assert.deepEqual(await this.browser.evaluate(UNNAMED), [], "without a name in controls.ts");
-    await this.browser.click(`[data-control="${control}"]${which}`);
+    await this.browser.click(`[data-control="${control}"]${which}:not(main > .tools *)`);
     this.used.add(control);
   }
 

@@ -149,6 +149,7 @@ impl World {
                     return Err(Refused::NoSuchRequest);
                 }
                 let is_open = self.client.retry(request, forgetful);
+                self.observe_request(request);
                 let ask = Consequence::Ask { request, to };
                 return is_open.then(|| vec![ask]).ok_or(Refused::NothingToDo);
             }
@@ -166,10 +167,12 @@ impl World {
         match action {
             ActionKind::Campaign { server } => {
                 let id = NodeId(*server);
-                let process = self.active(id)?;
-                let can = process.raft.can_campaign() && process.raft.role() != Role::Leader;
+                let raft = &self.active(id)?.raft;
+                if raft.role() == Role::Leader {
+                    return Err(Refused::NothingToDo);
+                }
                 let input = Consequence::Input(id, Input::Campaign);
-                can.then(|| vec![input]).ok_or(Refused::NothingToDo)
+                raft.can_campaign().then(|| vec![input]).ok_or(Refused::CannotLead)
             }
             ActionKind::SetTimeout { server, after } => {
                 let is_manual = self.is_manual;

@@ -8,7 +8,7 @@ use crate::view::{self, object};
 use crate::world::{Due, World};
 use driftless_raft::{NodeId, Position};
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// How long the client waits before it tries another server.
 const PAUSE: RunTime = 100_000;
@@ -20,8 +20,8 @@ pub(crate) struct Client {
     /// The server that it takes for the leader.
     leader: Option<NodeId>,
     tokens: u64,
-    /// The last entry whose command was acknowledged.
-    acknowledged: Option<Position>,
+    /// The entries whose commands were acknowledged, with their requests.
+    pub(crate) saved: BTreeSet<(Position, u64)>,
 }
 
 /// A request, whether it is answered or not.
@@ -59,7 +59,7 @@ impl Client {
             entry: None,
             answer: None,
             loses_reply: false,
-            must_see: self.acknowledged,
+            must_see: self.saved.last().map(|(entry, _)| *entry),
         };
         self.requests.insert(number, request);
         number
@@ -67,15 +67,13 @@ impl Client {
 
     /// The client sends a request again. Returns false if it has the answer already.
     pub(crate) fn retry(&mut self, number: u64, is_forgetful: bool) -> bool {
-        let token = self.next_token();
+        let token = is_forgetful.then(|| self.next_token());
         let Some(request) = self.requests.get_mut(&number) else { return false };
         if request.answer.is_some() {
             return false;
         }
         request.tries += 1;
-        if is_forgetful {
-            request.token = token;
-        }
+        request.token = token.unwrap_or(request.token);
         true
     }
 
@@ -108,6 +106,7 @@ impl Request {
         };
         object([
             ("command", command),
+            ("number", json!(self.token)),
             ("sentAt", json!(self.sent_at)),
             ("server", view::server(self.server)),
             ("tries", json!(self.tries)),
@@ -167,7 +166,7 @@ impl World {
         match &request.ask {
             Ask::Change(_) => {
                 self.client.leader = server;
-                self.client.acknowledged = self.client.acknowledged.max(Some(seen));
+                self.client.saved.insert((seen, number));
             }
             Ask::Read { is_stale: false, .. } if unseen.is_some() => {
                 let breach = Breach {
@@ -188,7 +187,7 @@ impl World {
 
     /// The client tries the next server after a pause.
     pub(crate) fn ask_later(&mut self, number: u64, cause: usize) {
-        if !self.is_manual {
+        if !self.is_manual && !self.is_independent {
             self.after(PAUSE, Due::AskAgain { request: number, cause });
         }
     }

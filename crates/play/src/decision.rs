@@ -14,6 +14,10 @@ pub(crate) struct Before {
     pub(crate) last: Position,
     pub(crate) commit_index: Index,
     votes: Vec<NodeId>,
+    /// The commit of a joint membership is counted with its voters, although the same input ends it,
+    /// and the leader forgets the old ones.
+    voters: Vec<NodeId>,
+    matches: Vec<(NodeId, Index)>,
 }
 
 impl Before {
@@ -24,12 +28,14 @@ impl Before {
             last: raft.last(),
             commit_index: raft.commit_index(),
             votes: raft.votes().collect(),
+            voters: raft.membership().every_voter().collect(),
+            matches: raft.followers().map(|(id, known)| (id, known.match_index())).collect(),
         }
     }
 }
 
 /// The decisions behind the notes of a step, and which votes or copies were counted. `voter` is the member
-/// whose vote may have been the last one.
+/// whose vote or copy may have been the last one.
 pub(crate) fn explain(
     raft: &Raft,
     mut notes: Vec<Note>,
@@ -42,14 +48,15 @@ pub(crate) fn explain(
     if through > before.commit_index && !is_noted {
         notes.push(Note::Committed { through });
     }
-    let membership = raft.membership();
-    let voters = membership.every_voter().count();
+    let voters = before.voters.len();
     let stores = |through: Index| {
-        let followers = raft.followers().filter(|(_, known)| known.match_index() >= through);
-        let own = (raft.durable_index() >= through).then_some(raft.id());
-        let all = followers.map(|(id, _)| id).chain(own);
+        let has_stored = |id: &NodeId| match raft.followers().find(|(other, _)| other == id) {
+            Some((_, known)) => known.match_index() >= through,
+            None if *id == raft.id() => raft.durable_index() >= through,
+            None => *id == voter || before.matches.iter().any(|it| it.0 == *id && it.1 >= through),
+        };
         // Learners can have the entry, too, but do not count.
-        let mut counted: Vec<NodeId> = all.filter(|id| membership.is_voter(*id)).collect();
+        let mut counted: Vec<NodeId> = before.voters.iter().copied().filter(has_stored).collect();
         counted.sort_unstable();
         counted
     };

@@ -156,7 +156,7 @@ fn draw_change(dice: &mut Dice, servers: u64) -> MembershipChange {
 
 #[cfg(test)]
 mod tests {
-    use crate::event::StepEvent;
+    use crate::event::{Property, StepEvent};
     use crate::recorder::{Step, merge};
     use crate::rules::RULES;
     use crate::run::Run;
@@ -178,14 +178,18 @@ mod tests {
             let world = run.evaluate(&[]).unwrap_or_else(|error| panic!("seed {seed}: {error}"));
             let Recorder { steps, start, .. } = &world.recorder;
             let breaks_rules = seed % 2 == 1;
+            let loses_disks = world.servers.values().any(|server| server.disk.lost > 0);
             let mut restored = start.clone();
             for (number, step) in steps.iter().enumerate() {
                 merge(&mut restored, step.patch());
                 assert!(step.cause.is_none_or(|cause| cause < number), "seed {seed}: {number}");
                 let is_known = |id| RULES.iter().any(|rule| rule.id == id);
                 assert!(step.rule.is_none_or(is_known), "seed {seed}: {:?}", step.rule);
-                let is_wrong =
-                    matches!(step.event, StepEvent::Broken(_) | StepEvent::Stopped { .. });
+                let is_wrong = match &step.event {
+                    StepEvent::Broken(it) if it.property == Property::NoLostWrite => !loses_disks,
+                    StepEvent::Broken(_) | StepEvent::Stopped { .. } => true,
+                    _ => false,
+                };
                 assert!(breaks_rules || !is_wrong, "seed {seed}: {}", step.event);
             }
             assert!(steps.is_sorted_by_key(|step| step.at), "seed {seed}");

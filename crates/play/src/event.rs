@@ -79,6 +79,7 @@ pub(crate) enum Refused {
     NoSuchMessage,
     NoSuchRequest,
     NoLeader,
+    CannotLead,
     NothingToDo,
 }
 
@@ -91,7 +92,7 @@ pub(crate) enum Loss {
     UnknownDisk,
 }
 
-/// A safety property of Figure 3, or that of reads.
+/// A safety property of Figure 3, or one that a client relies on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Property {
     ElectionSafety,
@@ -100,6 +101,7 @@ pub(crate) enum Property {
     LeaderCompleteness,
     StateMachineSafety,
     ReadsAreFresh,
+    NoLostWrite,
 }
 
 /// A property that does not hold, with the servers and entries that show it.
@@ -131,6 +133,7 @@ impl Property {
             Self::LeaderCompleteness => "leaderCompleteness",
             Self::StateMachineSafety => "stateMachineSafety",
             Self::ReadsAreFresh => "readsAreFresh",
+            Self::NoLostWrite => "noLostWrite",
         }
     }
 }
@@ -144,6 +147,7 @@ impl Refused {
             Self::NoSuchMessage => "noSuchMessage",
             Self::NoSuchRequest => "noSuchRequest",
             Self::NoLeader => "noLeader",
+            Self::CannotLead => "cannotLead",
             Self::NothingToDo => "nothingToDo",
         }
     }

@@ -5,7 +5,7 @@ use crate::event::{Loss, StepEvent};
 use crate::machine::{Command, Machine};
 use crate::network::{Body, Snapshot};
 use crate::random::random;
-use crate::recorder::see_new_term;
+use crate::recorder::see_decision;
 use crate::server::{Process, Server, Timeout, Write};
 use crate::world::{Due, World};
 use driftless_checker::step;
@@ -150,8 +150,8 @@ impl World {
         for (decision, number) in decisions.into_iter().zip(1..) {
             if number == count {
                 self.observe(id, with_log);
-            } else if let Note::TermAdopted { to, .. } = decision.note {
-                see_new_term(&mut self.recorder, id, to);
+            } else {
+                see_decision(&mut self.recorder, id, &decision);
             }
             let is_election = matches!(decision.note, Note::Elected { .. });
             let rule = decision.rule(before.role);

@@ -1,7 +1,7 @@
 //! The state machine of the servers: keys with values. It remembers the results of commands, so a
 //! repeated command is applied only once (§8 of the paper, thesis §6.3).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A command in the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -27,13 +27,20 @@ pub(crate) struct Machine {
     pub(crate) applied: u64,
     pub(crate) data: BTreeMap<String, String>,
     results: BTreeMap<u64, String>,
+    /// For the checks: the client's requests that it has applied.
+    requests: BTreeSet<u64>,
 }
 
 impl Machine {
+    pub(crate) fn has_applied(&self, request: u64) -> bool {
+        self.requests.contains(&request)
+    }
+
     /// Applies the next entry. Returns the value after its command; `None` if it contains none.
     pub(crate) fn apply(&mut self, index: u64, command: Option<&Command>) -> Option<String> {
         self.applied = index;
         let command = command?;
+        self.requests.extend(command.request);
         if let Some(result) = self.results.get(&command.token) {
             return Some(result.clone());
         }

@@ -1,9 +1,10 @@
 //! Records the steps of a run, and how each changes the state, as JSON merge patches (RFC 7396).
 
+use crate::decision::Decision;
 use crate::event::StepEvent;
 use crate::run::RunTime;
 use crate::view::object;
-use driftless_raft::{NodeId, Term};
+use driftless_raft::{NodeId, Note};
 use serde_json::{Map, Value, json};
 use std::mem;
 
@@ -125,18 +126,32 @@ impl Recorder {
     }
 }
 
-/// A later term was adopted, and other decisions of the same input follow.
-pub(crate) fn see_new_term(recorder: &mut Recorder, id: NodeId, term: Term) {
+/// Shows the effect of a decision that is not the last one of its input. The algorithm's own state
+/// contains the later ones already.
+pub(crate) fn see_decision(recorder: &mut Recorder, id: NodeId, decision: &Decision) {
     let key = id.0.to_string();
-    let fields = [
-        ("term", json!(term.0)),
-        ("role", json!("follower")),
-        ("vote", Value::Null),
-        ("leader", Value::Null),
-        ("votes", Value::Null),
-        ("followers", Value::Null),
-        ("leaseUntil", Value::Null),
-    ];
+    let fields = match decision.note {
+        Note::TermAdopted { to, .. } => {
+            let cleared = ["vote", "leader", "votes", "followers", "leaseUntil"];
+            let mut fields = Vec::from(cleared.map(|field| (field, Value::Null)));
+            fields.extend([("term", json!(to.0)), ("role", json!("follower"))]);
+            fields
+        }
+        Note::ElectionStarted { term, .. } => {
+            vec![("term", json!(term.0)), ("role", json!("candidate")), ("vote", json!(id.0))]
+        }
+        Note::Elected { .. } => vec![("role", json!("leader")), ("votes", Value::Null)],
+        Note::Committed { through } => {
+            for follower in decision.counted.iter().flat_map(|(ids, _)| ids) {
+                let path = ["servers", &key, "followers", &follower.0.to_string(), "match"];
+                if recorder.seen(&path).as_u64().is_some_and(|known| known < through.0) {
+                    recorder.see(&path, json!(through.0));
+                }
+            }
+            vec![("commit", json!(through.0))]
+        }
+        _ => Vec::new(),
+    };
     for (field, value) in fields {
         recorder.see(&["servers", &key, field], value);
     }

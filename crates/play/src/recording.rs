@@ -6,7 +6,7 @@
 use crate::decision::{Before, explain};
 use crate::delivery::rule_of_sending;
 use crate::event::StepEvent;
-use crate::recorder::{Recorder, Step, see_new_term};
+use crate::recorder::{Recorder, Step, see_decision};
 use crate::run::RunTime;
 use crate::server_view::ServerView;
 use crate::view::{self, object};
@@ -176,8 +176,8 @@ impl Recording {
         for (decision, number) in decisions.into_iter().zip(1..) {
             if number == count {
                 self.see(at, id, server, with_log);
-            } else if let Note::TermAdopted { to, .. } = decision.note {
-                see_new_term(&mut self.recorder, id, to);
+            } else {
+                see_decision(&mut self.recorder, id, &decision);
             }
             let is_election = matches!(decision.note, Note::Elected { .. });
             let rule = decision.rule(before.role);

@@ -19,6 +19,7 @@ pub struct Run {
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
+#[expect(clippy::struct_excessive_bools, reason = "independent options")]
 pub(crate) struct Setup {
     pub(crate) servers: Vec<ServerSetup>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -39,6 +40,8 @@ pub(crate) struct Setup {
     pub(crate) snapshot_every: Option<u64>,
     #[serde(skip_serializing_if = "is_false")]
     pub(crate) manual: bool,
+    #[serde(skip_serializing_if = "is_false")]
+    pub(crate) independent: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]

@@ -1,14 +1,15 @@
-//! Checks the safety properties of Figure 3 after each step of a member.
+//! Checks the safety properties of Figure 3 after each step of a member, and that no acknowledged
+//! write is lost.
 //!
 //! Entries are compared with their commands, not only by their positions: with a broken rule, two
 //! leaders can have the same term, and create different entries with the same position.
 
 use crate::decision::Before;
-use crate::event::{Breach, Property};
+use crate::event::{Breach, Property, StepEvent};
 use crate::machine::Command;
 use crate::server::Server;
 use crate::world::World;
-use driftless_raft::{Index, NodeId, Position, Role, Term};
+use driftless_raft::{Index, LogTerms, NodeId, Position, Role, Term};
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
@@ -63,6 +64,57 @@ impl World {
             }
         }
     }
+
+    /// Checks that the steps from `begin` on lost no acknowledged write. Figure 3 does not cover
+    /// this, because it assumes that disks last.
+    pub(crate) fn check_writes(&mut self, begin: usize) {
+        let may_lose = |event: &StepEvent| match event {
+            StepEvent::Writing { record, .. } => record.truncate_from.is_some(),
+            StepEvent::Action { .. }
+            | StepEvent::Answered { .. }
+            | StepEvent::Applied { .. }
+            | StepEvent::Durable { .. }
+            | StepEvent::Restored { .. }
+            | StepEvent::Stopped { .. } => true,
+            _ => false,
+        };
+        let steps = &self.recorder.steps;
+        let Some(cause) = (begin..steps.len()).rfind(|step| may_lose(&steps[*step].event)) else {
+            return;
+        };
+        self.recorder.work += self.client.saved.len() / 4;
+        let lost = self.client.saved.iter().find(|&&(entry, request)| {
+            // A request that was repeated can be in other entries, too.
+            let has_any =
+                |server: &Server| server.commands.keys().any(|at| has_copy(server, *at, request));
+            !(self.servers.values().any(|server| has_copy(server, entry, request))
+                || self.servers.values().any(has_any))
+                || self.servers.values().any(|server| has_committed_other(server, entry, request))
+        });
+        if let Some(&(entry, _)) = lost {
+            self.breaches.push(Breach { entry: Some(entry), ..breach(Property::NoLostWrite, &[]) });
+            self.record_breaches(cause);
+        }
+    }
+}
+
+/// Whether the command of this request is in a log or a snapshot of the server.
+fn has_copy(server: &Server, entry: Position, request: u64) -> bool {
+    let is_command = server.commands.get(&entry).is_some_and(|it| it.request == Some(request));
+    let is_in = |log: &LogTerms| entry.index > log.base().index && log.contains(entry);
+    let writes = server.process.iter().flat_map(|process| &process.writes);
+    let mut snapshots = writes.flat_map(|write| &write.snapshot).chain(&server.disk.snapshot);
+    (is_command && (is_in(server.log()) || is_in(&server.disk.restored.trail)))
+        || snapshots.any(|snapshot| snapshot.machine.has_applied(request))
+}
+
+/// Whether the server takes another entry at this index for committed.
+fn has_committed_other(server: &Server, entry: Position, request: u64) -> bool {
+    let is_other = |at: Position| {
+        at != entry || server.commands.get(&at).is_some_and(|it| it.request != Some(request))
+    };
+    server.raft().is_some_and(|raft| raft.commit_index() >= entry.index)
+        && server.log().position_at(entry.index).is_some_and(is_other)
 }
 
 impl Safety {

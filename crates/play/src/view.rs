@@ -60,7 +60,8 @@ pub(crate) fn entry(
                 request(command),
             ]),
             Operation::Increment { key } => {
-                object([term, kind("increment"), ("key", json!(key)), request(command)])
+                let number = ("number", json!(command.token));
+                object([term, kind("increment"), ("key", json!(key)), request(command), number])
             }
         },
         (None, None) => object([term, kind(if is_witness { "withheld" } else { "noop" })]),

@@ -31,6 +31,8 @@ pub(crate) struct World {
     pub(crate) snapshot_every: Option<u64>,
     /// Whether time stands still for servers, disks and messages.
     pub(crate) is_manual: bool,
+    /// Whether each server is a cluster of its own. Nothing is promised then.
+    pub(crate) is_independent: bool,
     pub(crate) now: RunTime,
     pub(crate) servers: BTreeMap<NodeId, Server>,
     pub(crate) network: Network,
@@ -73,6 +75,7 @@ impl World {
             timing: setup.timing(),
             snapshot_every: setup.snapshot_every,
             is_manual: setup.manual,
+            is_independent: setup.independent,
             now: 0,
             servers: BTreeMap::new(),
             network: Network::default(),
@@ -89,7 +92,8 @@ impl World {
         };
         let membership = first_membership(setup);
         for (id, server) in (1..).map(NodeId).zip(&setup.servers) {
-            let server = new_server(id, setup, server, &membership);
+            let alone = setup.independent.then(|| Membership::of([id]));
+            let server = new_server(id, setup, server, alone.as_ref().unwrap_or(&membership));
             world.servers.insert(id, server);
             // A setup that was checked gives a consistent disk.
             let started = world.start(id);
@@ -147,6 +151,7 @@ impl World {
         }
         if self.recorder.steps.len() > begin {
             self.recorder.flush();
+            self.check_writes(begin);
         }
     }
 
@@ -179,7 +184,7 @@ impl World {
     pub(crate) fn record_breaches(&mut self, cause: usize) {
         for breach in std::mem::take(&mut self.breaches) {
             let path = ["broken", breach.property.name()];
-            if self.recorder.seen(&path).is_null() {
+            if !self.is_independent && self.recorder.seen(&path).is_null() {
                 self.recorder.see(&path, breach.to_json());
                 let server = breach.servers.first().copied();
                 self.record(server, StepEvent::Broken(breach), None, Some(cause));

@@ -1,7 +1,9 @@
 /** The answer to "why?": a sentence with the numbers, the evidence, the rule and the source line. */
+import { majority } from "../cluster.js";
 import { h } from "../dom.js";
 import { capitalize, plain, rich, t } from "../text.js";
-import { explain, majority } from "../why.js";
+import { explain } from "../why.js";
+import { card } from "./card.js";
 import { focus } from "./press.js";
 import { hue } from "./side.js";
 /** Where the focus was when the visitor asked. */
@@ -15,13 +17,12 @@ function close(app) {
     else if (thing)
         focus(thing);
 }
-const SOURCES = "https://github.com/driftless-rs/driftless/blob/main";
 export function answer(app) {
     const { question, player, catalog } = app;
     if (!question)
         return null;
-    const { title, answer, gloss, evidence, rule, step, more } = explain(player.track, question.step, question.thing);
-    const words = rule === undefined ? undefined : catalog?.rules[rule];
+    const { title, answer, gloss, evidence, message, rule, step, more } = explain(player.track, question.step, question.thing);
+    const words = rule === undefined || !app.shows("rules") ? undefined : catalog?.rules[rule];
     const at = step === undefined ? undefined : player.track.moments.steps[step];
     return h("section", {
         key: "answer",
@@ -44,14 +45,9 @@ export function answer(app) {
         "data-control": "closeAnswer",
         "aria-label": t("close"),
         onclick: () => close(app),
-    }, "✕"), h("h2", {}, capitalize(title)), h("p", { class: "sentence" }, rich(answer)), evidence && picture(evidence), gloss && h("p", {}, gloss), words && [
+    }, "✕"), h("h2", {}, capitalize(title)), h("p", { class: "sentence" }, rich(answer)), evidence && picture(evidence), gloss && h("p", {}, gloss), message && card(message), words && [
         h("blockquote", {}, h("p", {}, words.text), h("cite", {}, t("rule", { rule: rule, part: words.part }))),
-        h("p", { class: "source" }, h("a", {
-            "data-control": "source",
-            href: `${SOURCES}/${words.file}#L${words.line}`,
-            target: "_blank",
-            rel: "noreferrer",
-        }, t("line", words)), h("code", {}, words.code)),
+        h("p", { class: "source" }, h("span", {}, t("line", words)), h("code", {}, words.code)),
     ], more.length > 0 && [
         h("h3", {}, t("ledToThis")),
         h("ul", {}, more.map(({ label, thing }, key) => h("li", { key }, h("button", { class: "link", "data-control": "ledToThis", onclick: () => app.ask(thing) }, plain(label))))),

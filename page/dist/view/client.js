@@ -1,48 +1,36 @@
-/** The visitor as the client: requests, and what became of them. */
+/** The client: its requests, what became of them, and buttons for new ones. */
+import { keyOf, nextValue } from "../cluster.js";
 import { h } from "../dom.js";
 import { inFull, sayCommand } from "../say.js";
 import { ms, plain, rich, t } from "../text.js";
 export function client(app, side) {
-    const requests = Object.entries(side.state.requests).map(([id, request]) => [
-        Number(id),
-        request,
-    ]);
-    // In a comparison, there is room for one.
-    const shown = requests.slice(app.player.other ? -1 : -2);
-    const open = requests.findLast(([, { result }]) => result === undefined)?.[0];
-    const key = keyOf(requests);
+    const shown = Object.entries(side.state.requests).slice(-2);
     const isRecorded = side.track.recording !== undefined;
-    return h("section", { class: "client-bar", "aria-label": t(isRecorded ? "clients" : "you") }, h("div", { class: "requests" }, shown.length === 0 && h("p", { class: "hint" }, t(isRecorded ? "noRecordedRequests" : "noRequests")), shown.map(([id, request]) => {
+    return h("section", { key: "client", class: "client-bar", "aria-label": t(isRecorded ? "clients" : "clientBox") }, h("div", { class: "requests" }, shown.length === 0 && h("p", {}, t(isRecorded ? "noRecordedRequests" : "noRequests")), shown.map(([id, request]) => {
         const text = outcome(request, side.time);
-        return h("p", { key: id, title: plain(text) }, rich(text));
-    })), side.name === "own" && app.canAct && buttons(app, key, nextValue(requests, key), open));
+        const number = app.shows("retries") && request.number !== undefined && `#${request.number} `;
+        return h("p", { key: id, title: plain(text) }, number, rich(text));
+    })), app.canAct && app.shows("actions") && buttons(app, side));
 }
-function buttons(app, key, value, open) {
-    const request = open ?? 0;
-    return h("div", { class: "acts" }, h("button", { "data-control": "write", onclick: () => void app.act({ do: "write", key, value }) }, t("writeButton", { key, value })), h("button", { "data-control": "read", onclick: () => void app.act({ do: "read", key }) }, t("readButton", { key })), h("button", {
-        "data-control": "loseReply",
-        disabled: !open,
-        onclick: () => void app.act({ do: "loseReply", request }),
-    }, t("loseReplyButton")), h("button", {
-        "data-control": "retry",
-        disabled: !open,
-        onclick: () => void app.act({ do: "retry", request }),
-    }, t("retryButton")), h("button", {
-        "data-control": "client",
-        "aria-label": t("moreRequests"),
-        "aria-haspopup": "dialog",
-        onclick: () => app.set({ dialog: "client" }),
-    }, "…"));
-}
-/** The key of the last request. */
-export function keyOf(requests) {
-    const command = requests.at(-1)?.[1].command;
-    return command && "key" in command ? command.key : "x";
-}
-/** A number that was not written yet. */
-export function nextValue(requests, key) {
-    const written = requests.flatMap(([, { command }]) => command.type === "write" && command.key === key ? Number(command.value) || 0 : []);
-    return String(Math.max(0, ...written) + 1);
+function buttons(app, { state }) {
+    const [key, value] = [keyOf(state), nextValue(state)];
+    const requests = Object.entries(state.requests);
+    const request = Number(requests.findLast(([, { result }]) => !result)?.[0] ?? 0);
+    const isCounting = requests.at(-1)?.[1].command.type === "increment";
+    const button = (name, label, action, disabled = false) => h("button", { key: name, "data-control": name, disabled, onclick: () => void app.act(action) }, label);
+    return h("div", { class: "acts" }, isCounting
+        ? button("increment", t("incrementButton", { key }), { do: "increment", key })
+        : button("write", t("writeButton", { key, value }), { do: "write", key, value }), button("read", t("readButton", { key }), { do: "read", key }), app.shows("retries") && [
+        button("loseReply", t("loseReplyButton"), { do: "loseReply", request }, !request),
+        button("retry", t("retryButton"), { do: "retry", request }, !request),
+        button("retryAsNew", t("retryForgetful"), { do: "retry", request, forgetful: true }, !request),
+    ], app.shows("requests") &&
+        h("button", {
+            key: "more",
+            "data-control": "client",
+            "aria-haspopup": "dialog",
+            onclick: () => app.set({ dialog: "client" }),
+        }, t("more")));
 }
 function outcome({ command, client, result, server, sentAt, tries }, time) {
     const values = { command: sayCommand(command), server: inFull(server), time: ms(time - sentAt), tries };
@@ -56,5 +44,5 @@ function outcome({ command, client, result, server, sentAt, tries }, time) {
         return t(tries > 1 ? "request.retried" : "request.open", values);
     if (command.type === "write")
         return t("request.saved", values);
-    return t("request.answered", { ...values, key: command.key, value: result.value ?? t("noValue") });
+    return t("request.answered", { ...values, value: result.value ?? t("noValue") });
 }

@@ -1,13 +1,13 @@
 /** The dialogs that do not change the cluster itself: scenes, requests, rules, copies and keys. */
+import { keyOf, nextValue, serversOf } from "../cluster.js";
 import { h } from "../dom.js";
 import { asCommand, asTest, explore } from "../engine.js";
 import { shortcuts } from "../keys.js";
 import { sayCommand } from "../say.js";
 import { t, story as texts } from "../text.js";
-import { keyOf, nextValue } from "./client.js";
-import { clusterDialog, membershipDialog, networkDialog } from "./cluster.js";
+import { paper } from "./card.js";
+import { clusterDialog, membershipDialog, networkDialog } from "./cluster-dialogs.js";
 import { closeDialog, field, frame, input } from "./dialog.js";
-import { serversOf } from "./side.js";
 import { follow } from "./story.js";
 export function dialog(app, side) {
     switch (app.dialog) {
@@ -36,9 +36,9 @@ function scenesDialog(app) {
         href: `#${id}`,
         "data-control": "listedScene",
         onclick: follow(app, id),
-        "aria-current": app.scene?.id === id ? "page" : undefined,
+        "aria-current": app.lesson?.scene.id === id ? "page" : undefined,
     }, texts.scenes[id]?.title ?? id));
-    return frame(app, t("scenes"), h("ol", { class: "scenes" }, app.scenes.map(entry)));
+    return frame(app, t("scenes"), h("ol", { class: "scenes" }, app.scenes.map(entry)), paper(), h("p", { class: "paper" }, t("thesis")));
 }
 /** What the buttons for requests send. */
 const kinds = {
@@ -52,7 +52,7 @@ function clientDialog(app, side) {
         Number(id),
         request,
     ]);
-    const key = keyOf(requests);
+    const key = keyOf(side.state);
     const send = (event) => {
         event.preventDefault();
         const form = new FormData(event.target, event.submitter);
@@ -67,7 +67,7 @@ function clientDialog(app, side) {
         closeDialog();
         void app.act({ do: "retry", request, ...(forgetful && { forgetful }) });
     };
-    return frame(app, t("moreRequests"), h("form", { onsubmit: send }, h("div", { class: "row" }, field(t("key"), input("key", key)), field(t("value"), input("value", nextValue(requests, key))), field(t("sendTo"), h("select", { name: "sendTo", "data-control": "sendTo" }, h("option", { value: "" }, t("leaderOrNext")), serversOf(side.state).map((id) => h("option", { key: id, value: id }, `S${id}`))))), h("p", { class: "buttons" }, button("sendWrite"), button("sendIncrement"), button("sendRead"), button("sendStaleRead"))), requests.length > 0 && h("h3", {}, t("requests")), h("table", { class: "members" }, requests
+    return frame(app, t("moreRequests"), h("form", { onsubmit: send }, h("div", { class: "row" }, field(t("key"), input("key", key)), field(t("value"), input("value", nextValue(side.state))), field(t("sendTo"), h("select", { name: "sendTo", "data-control": "sendTo" }, h("option", { value: "" }, t("leaderOrNext")), serversOf(side.state).map((id) => h("option", { key: id, value: id }, `S${id}`))))), h("p", { class: "buttons" }, button("sendWrite"), button("sendIncrement"), button("sendRead"), button("sendStaleRead"))), requests.length > 0 && h("h3", {}, t("requests")), h("table", { class: "members" }, requests
         .slice(-8)
         .map(([id, { command, result }]) => h("tr", { key: id }, h("th", { scope: "row" }, sayCommand(command)), h("td", {}, result ? t("answeredShort") : t("openShort")), h("td", {}, !result && [
         h("button", { "data-control": "retryRequest", onclick: retry(id, false) }, t("retryButton")),
@@ -82,7 +82,7 @@ function rulesDialog(app) {
     const search = async (mutation) => {
         searching = mutation;
         app.changed();
-        await app.attempt(async () => {
+        await app.report(async () => {
             const found = await explore(mutation);
             if (found)
                 await app.openRun(found.run, { ...found, mutation });
@@ -131,7 +131,7 @@ function copyDialog(app) {
             app.changed();
         });
     }
-    return frame(app, t("copy"), copyable(app, "copyLink", address.href), copyable(app, "copyCommand", asCommand(run)), copyable(app, "copyTest", test.text), copyable(app, "copyEmbed", `<iframe src="${embedded.href}" width="720" height="520" title="${t("title")}"></iframe>`));
+    return frame(app, t("copy"), copyable(app, "copyLink", address.href), /^(localhost|127\.[\d.]+|\[::1\])$/.test(address.hostname) && h("p", {}, t("localLink")), copyable(app, "copyCommand", asCommand(run)), copyable(app, "copyTest", test.text), copyable(app, "copyEmbed", `<iframe src="${embedded.href}" width="720" height="520" title="${t("title")}"></iframe>`));
 }
 /** The text that was copied last. */
 let copied = "";

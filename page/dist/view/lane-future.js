@@ -48,11 +48,10 @@ function drag(app, axes, server, from, event) {
     const handle = event.currentTarget;
     const label = handle.querySelector("text").firstChild;
     const before = label.data;
-    const perMs = axes.along(1000) - axes.along(0);
     const moved = (to) => (axes.isDown ? to.clientY - event.clientY : to.clientX - event.clientX);
-    const timeAt = (to) => Math.max(app.player.time, from + (moved(to) / perMs) * 1000);
+    const timeAt = (to) => Math.max(app.player.time, axes.timeAt(axes.along(from) + moved(to)));
     const move = (to) => {
-        const by = ((timeAt(to) - from) / 1000) * perMs;
+        const by = axes.along(timeAt(to)) - axes.along(from);
         handle.setAttribute("transform", axes.isDown ? `translate(0 ${by})` : `translate(${by} 0)`);
         label.data = ms(timeAt(to));
     };

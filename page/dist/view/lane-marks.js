@@ -1,5 +1,6 @@
 /** What happens on a lane: roles, entries, votes and copies. */
 import { h } from "../dom.js";
+import { committedIn } from "../history.js";
 import { sayEntry } from "../say.js";
 import { capitalize, t } from "../text.js";
 import { path } from "./axes.js";
@@ -20,13 +21,13 @@ export function band(axes, { from, until, step, status, role, term }, lane, limi
             rx: 2,
         })
         : h("path", { class: `lane is-${kind}`, d: path(start, end) });
-    const text = isWide || status !== "running"
-        ? t("roleInTerm", { role: capitalize(t(kind)), term })
-        : t("term", { term });
     const room = Math.abs(axes.along(Math.min(next, limit)) - axes.along(Math.max(from, axes.from)));
-    const place = axes.at(Math.max(from, axes.from), lane, isWide ? 12 : -15);
-    const fits = axes.isDown ? room > 16 && axes.pitch > 60 && !isWide : room > text.length * 6.2;
-    return h("g", { key: step, class: hue(term) }, shape, fits &&
+    const hasRole = (isWide || status !== "running") && !axes.isDown;
+    const texts = [hasRole ? t("roleInTerm", { role: capitalize(t(kind)), term }) : "", t("term", { term })];
+    const fits = (text) => axes.isDown ? room > 16 && axes.pitch > 60 && !isWide : room > text.length * 8;
+    const text = texts.find((text) => text && fits(text));
+    const place = axes.at(Math.max(from, axes.from), lane, isWide ? 12 : axes.isDown ? 2 : 7);
+    return h("g", { key: step, class: hue(term) }, shape, text &&
         h("text", {
             class: isWide ? "role" : "term",
             x: place.x + (axes.isDown ? 4 : 2),
@@ -44,7 +45,7 @@ export function marks(app, side, axes, laneOf, ids) {
         const next = counts.slice(number + 1).find((count) => count.server === server);
         return !next || axes.along(next.at) - axes.along(at) > 15 || next.at > side.time !== at > side.time;
     });
-    return h("g", { key: `marks ${side.name}` }, ids.map((id) => entries(axes, (history.records.get(id) ?? []).filter(inside), laneOf(id), limit, side.time)), shown.map(({ at, step, server, count, isEnough }) => {
+    return h("g", { key: `marks ${side.name}` }, ids.map((id) => entries(axes, (history.records.get(id) ?? []).filter(inside), laneOf(id), limit, side)), shown.map(({ at, step, server, count, isEnough }) => {
         const { x, y } = axes.at(at, laneOf(server));
         const { term } = history.spans.get(server).findLast((span) => span.from <= at);
         const kinds = [hue(term), isEnough && "is-decided", at > side.time && "is-later"];
@@ -55,8 +56,9 @@ export function marks(app, side, axes, laneOf, ids) {
     }));
 }
 /** Entries whose cells would touch are one cell. A line goes on until they are committed. */
-function entries(axes, records, lane, limit, time) {
-    if (axes.pitch < 44)
+function entries(axes, records, lane, limit, side) {
+    const { time } = side;
+    if (axes.pitch < 52)
         return null;
     const groups = [];
     for (const record of records) {
@@ -71,7 +73,13 @@ function entries(axes, records, lane, limit, time) {
         else
             groups.push([record]);
     }
-    return groups.map((group) => cell(axes, group, lane, limit, time));
+    // A cell that would cover the last one stands after it.
+    let free = Number.NEGATIVE_INFINITY;
+    return groups.map((group) => {
+        const place = Math.max(free, axes.along(group[0].from));
+        free = place + (axes.isDown ? 16 : widthOf(group)) + 2;
+        return cell(axes, group, axes.timeAt(place), lane, limit, side);
+    });
 }
 function textOf(group) {
     const [first, last] = [group[0], group.at(-1)];
@@ -80,12 +88,14 @@ function textOf(group) {
 function widthOf(group) {
     return Math.max(20, textOf(group).length * 6.6 + 8);
 }
-function cell(axes, group, lane, limit, time) {
+function cell(axes, group, from, lane, limit, { track, time }) {
     const [first, last] = [group[0], group.at(-1)];
     const width = widthOf(group);
-    const below = axes.isDown ? -16 : -Math.min(27, axes.pitch * 0.34);
-    const start = axes.at(first.from, lane, below);
-    const committed = last.committedAt !== undefined && last.committedAt <= limit ? last.committedAt : undefined;
+    const below = axes.isDown ? -11 : -18;
+    const start = axes.at(from, lane, below);
+    const step = committedIn(track, { index: last.index, term: last.entry.term });
+    const at = track.moments.steps[Math.max(0, step)]?.at;
+    const committed = at !== undefined && at <= limit ? at : undefined;
     const end = axes.at(Math.min(committed ?? last.until, limit), lane, below);
     const isLong = !axes.isDown && end.x - start.x > width;
     const isDecided = committed !== undefined && committed <= time;

@@ -1,5 +1,6 @@
 /** The run over time: one lane for each server, and messages as lines between them. */
 import { messagesBehind } from "../causes.js";
+import { serversOf } from "../cluster.js";
 import { h } from "../dom.js";
 import { inFull } from "../say.js";
 import { capitalize, ms, t } from "../text.js";
@@ -10,7 +11,7 @@ import { band, marks } from "./lane-marks.js";
 import { way } from "./lane-messages.js";
 import { now } from "./now.js";
 import { press } from "./press.js";
-import { lastStop, serversOf } from "./side.js";
+import { lastStop } from "./side.js";
 import { measured } from "./size.js";
 const NOW_WIDTH = 300;
 export function lanes(app, sides) {
@@ -23,7 +24,7 @@ export function lanes(app, sides) {
     const laneOf = (row) => (id) => ids.indexOf(id) + row * (ids.length + 0.7);
     const own = sides.length - 1;
     const cursor = axes.along(app.player.time);
-    return h("div", { class: `lanes ${isDown ? "is-down" : ""}`, created }, h("svg", {
+    return h("div", { key: "lanes", class: `lanes ${isDown ? "is-down" : ""}`, created }, h("svg", {
         viewBox: `0 0 ${size.width} ${size.height}`,
         role: "group",
         "aria-label": t("view.lanes"),
@@ -56,7 +57,7 @@ function group(app, side, axes, laneOf, ids) {
     const inside = ({ from, until }) => until > axes.from && from < limit;
     const longest = run.setup.electionTimeout?.[1] ?? 300_000;
     const taken = new Map();
-    const behind = messagesBehind(side.track, lastStop(side));
+    const behind = messagesBehind(side.track, lastStop(side.track, side.step));
     const journeys = [...history.journeys.values()].filter(({ message, endAt, fate }) => inside({ from: message.sentAt, until: fate === "travelling" ? limit : endAt }));
     return h("g", { key: side.name }, ids.map((id) => {
         const lane = laneOf(id);
@@ -113,7 +114,6 @@ function names(app, side, axes, laneOf, ids, isCompared) {
             tabindex: 0,
             "data-control": "lane",
             "data-server": id,
-            "aria-label": capitalize(inFull(id)),
             ...press(select),
         }, h("rect", {
             x: x - (axes.isDown ? 18 : 32),
@@ -141,9 +141,8 @@ function scrub(app, axes) {
     const seek = (event) => {
         const box = event.currentTarget.getBoundingClientRect();
         const place = axes.isDown ? event.clientY - box.top : event.clientX - box.left;
-        const each = axes.along(1000) - axes.along(0);
         app.player.pause();
-        app.player.seek(((place - axes.along(0)) / each) * 1000);
+        app.player.seek(axes.timeAt(place));
     };
     return {
         onclick: (event) => isFree(event) && seek(event),

@@ -2,6 +2,7 @@
 import { h } from "../dom.js";
 import { placeOf } from "../history.js";
 import { divide, point, way } from "../layout.js";
+import { rpcOf } from "../messages.js";
 import { inFull, label, sayBody } from "../say.js";
 import { t } from "../text.js";
 import { selects } from "./press.js";
@@ -16,13 +17,18 @@ export function visible({ state, time, step, track: { history } }) {
     // Heartbeats are below the other messages.
     return [...all.filter(({ isRoutine }) => isRoutine), ...all.filter(({ isRoutine }) => !isRoutine)];
 }
-export function message(app, layout, side, journey, isPlain) {
+export function message(app, layout, side, journey) {
     const { time, step, track } = side;
-    const { id, message: content, end, isRoutine: isMinor } = journey;
+    const { id, message: content, end } = journey;
+    const { body } = content;
     const isOver = end !== undefined && end <= step;
-    const isVote = "granted" in content.body || "lastLog" in content.body;
-    if (isPlain && (isMinor || isVote))
+    const rpc = rpcOf(body);
+    // The first scenes show only the messages that carry values.
+    const hasWrite = body.type === "append" && body.entries.some(({ type }) => type === "write");
+    if (rpc && !hasWrite && !app.shows("roles"))
         return null;
+    // Until there are logs, the other messages of a leader look like heartbeats.
+    const isMinor = journey.isRoutine || (rpc?.name === "AppendEntries" && !hasWrite && !app.shows("logs"));
     const spot = (server) => server === undefined ? undefined : layout.spots.get(server);
     const curve = way(spot(content.from), spot(content.to), layout.client);
     const [from, , to] = curve;
@@ -30,7 +36,7 @@ export function message(app, layout, side, journey, isPlain) {
     // The label stays clear of the discs.
     const inset = isMinor ? 0 : Math.min(0.4, 10 / length);
     const { before, place, after } = divide(curve, inset + placeOf(journey, time) * (1 - 2 * inset));
-    const term = "term" in content.body ? hue(content.body.term) : "is-ink";
+    const term = "term" in body ? hue(app.shows("terms") ? body.term : 1) : "is-ink";
     if (isOver) {
         const cross = h("path", { class: "lost", d: `M${place.x - 5} ${place.y - 5}l10 10m0 -10l-10 10` });
         return h("g", { key: `m${id}`, class: `message ${term} ${isMinor ? "is-minor" : ""}` }, line("trail", before), cross);
@@ -42,14 +48,19 @@ export function message(app, layout, side, journey, isPlain) {
     return h("g", {
         key: `m${id}`,
         class: `message ${term} ${isMinor ? "is-minor" : ""} ${isSelected ? "is-selected" : ""} ${isAsked ? "is-asked" : ""} ${isHeld ? "is-held" : ""}`,
+    }, h("circle", {
+        class: "grip",
+        cx: place.x,
+        cy: place.y,
+        r: isMinor ? 9 : 18,
         "data-message": id,
         "aria-label": t("messageLabel", values),
-        ...selects(app, side, { type: "message", message: id }),
+        ...selects(app, { type: "message", message: id }),
         // Heartbeats are too many for the focus. The key M selects them.
-        ...(isMinor && { tabindex: -1 }),
-    }, line("trail", before), line("ahead", after), tip(after), content.body.type === "appendHeard" || (isMinor && content.body.type === "appendStored")
+        ...(isMinor && app.shows("messages") && !app.isEmbedded && { tabindex: -1 }),
+    }), h("g", { class: "drawing", "aria-hidden": "true" }, line("trail", before), line("ahead", after), tip(after), isMinor && rpc?.isReply
         ? h("circle", { class: "dot", cx: place.x, cy: place.y, r: 2.5 })
-        : pill(place, label(content, track), content.body.type === "append" || content.body.type === "installSnapshot"));
+        : pill(place, isMinor ? "" : label(content, track), !isMinor && !rpc?.isReply && !layout.isNarrow && app.shows("messages") ? rpc?.name : undefined, body.type === "append" || body.type === "installSnapshot")));
 }
 function line(kind, [from, toward, to]) {
     return h("path", { class: kind, d: `M${point(from)}Q${point(toward)} ${point(to)}` });
@@ -66,8 +77,9 @@ function tip([start, from, to]) {
     });
 }
 /** Entries are square, as in the log. Votes and answers are round. */
-function pill({ x, y }, text, isSquare) {
-    const height = text ? 23 : 11;
-    const width = text ? Math.max(24, text.length * 7.8 + 12) : 11;
-    return h("g", { class: "pill" }, h("rect", { x: x - width / 2, y: y - height / 2, width, height, rx: isSquare ? 3 : height / 2 }), text && h("text", { x, y: y + 4.5 }, text));
+function pill({ x, y }, text, name, isSquare) {
+    const height = name ? 31 : text ? 23 : 11;
+    const width = text ? Math.max(24, text.length * 7.8 + 12, (name?.length ?? 0) * 5.6 + 10) : 11;
+    const corner = isSquare ? 3 : Math.min(height / 2, 11);
+    return h("g", { class: "pill" }, h("rect", { x: x - width / 2, y: y - height / 2, width, height, rx: corner }), name && h("text", { class: "rpc", x, y: y - 4 }, name), text && h("text", { x, y: y + (name ? 10 : 4.5) }, text));
 }

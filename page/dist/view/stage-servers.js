@@ -1,38 +1,48 @@
 /** Servers on the stage: discs with their timeouts, votes and copies. */
+import { captionOf, countedIn, lastIndex, majority, standingOf } from "../cluster.js";
 import { h } from "../dom.js";
-import { inFull } from "../say.js";
-import { t } from "../text.js";
-import { majority } from "../why.js";
+import { inFull, sayApplied, sayStored } from "../say.js";
+import { capitalize, t } from "../text.js";
 import { selects } from "./press.js";
-import { hue, standingOf } from "./side.js";
-export function server(app, layout, side, id, spot, isPlain) {
+import { hue } from "./side.js";
+export function server(app, layout, side, id, spot) {
     const state = side.state.servers[id];
     const { status, term } = state;
-    const role = status === "crashed" ? "crashed" : (state.role ?? "follower");
-    const standing = standingOf(side.state, id);
-    const isSelected = app.selected?.type === "server" && app.selected.server === id;
-    const isAsked = app.question?.thing.type === "server" && app.question.thing.server === id;
+    const isPlain = !app.shows("roles");
+    const role = status === "crashed" ? "crashed" : isPlain ? "server" : (state.role ?? "follower");
+    const isAbout = (thing) => thing?.type === "server" && thing.server === id;
+    const { isPlaying, current } = app.player;
+    const kinds = [
+        `server ${hue(app.shows("terms") ? term : 1)} is-${role} is-${status}`,
+        !isPlain && `is-${standingOf(side.state, id)}`,
+        (isAbout(app.selected) || isAbout(app.question?.thing)) && "is-selected",
+        !isPlaying && current?.at === side.time && current.server === id && "is-acting",
+    ];
     const { x, y, radius } = spot;
-    return h("g", {
-        key: `s${id}`,
-        class: `server ${hue(term)} is-${role} is-${status} is-${standing} ${isSelected || isAsked ? "is-selected" : ""}`,
+    return h("g", { key: `s${id}`, class: kinds.filter(Boolean).join(" ") }, h("circle", {
+        class: "halo",
+        cx: x,
+        cy: y,
+        r: radius + 13,
         "data-server": id,
-        "aria-label": describe(side, id),
-        ...selects(app, side, { type: "server", server: id }),
-    }, h("circle", { class: "halo", cx: x, cy: y, r: radius + 13 }), !isPlain && ring(side, state, spot), h("circle", { class: "disc", cx: x, cy: y, r: radius }), role === "candidate" && level(state, spot), isPlain ? contents(side, id, spot) : names(state, id, spot), status === "suspended" && pause(spot), !isPlain && labels(side, id, spot, layout));
+        "aria-label": describe(app, side, id),
+        ...selects(app, { type: "server", server: id }),
+    }), h("g", { class: "drawing", "aria-hidden": "true" }, !isPlain && ring(side, state, spot), h("circle", { class: "disc", cx: x, cy: y, r: radius }), role === "candidate" && level(state, spot), isPlain ? contents(state, id, spot) : names(app, state, id, spot), status === "suspended" && pause(spot), !isPlain && labels(app, side, id, spot, layout)));
 }
-/** Everything about a server in one sentence, for screen readers. */
-export function describe({ state }, id) {
-    const { status, term, role = "follower", vote, commit, log, snapshot } = state.servers[id];
-    const last = Math.max(snapshot?.index ?? 0, ...Object.keys(log).map(Number));
-    const standing = standingOf(state, id);
-    const what = status === "crashed" ? t("crashed") : standing === "voter" ? t(role) : t(standing);
-    const parts = [t("serverLabel", { id, what, term, last, commit: commit ?? 0 })];
-    if (status === "suspended")
-        parts.push(t("suspended"));
-    if (vote !== undefined)
-        parts.push(t("votedFor", { vote: inFull(vote) }));
-    return parts.join(", ");
+/** What the stage shows of a server, for screen readers. The table has the rest. */
+function describe(app, { state }, id) {
+    const server = state.servers[id];
+    const { status, term, role = "follower" } = server;
+    const caption = captionOf(state, id);
+    const parts = app.shows("roles")
+        ? [
+            status !== "crashed" && t(role),
+            caption && t(caption),
+            app.shows("terms") && t("term", { term }),
+            app.shows("data") && sayApplied(state, server),
+        ]
+        : [sayStored(server)];
+    return [capitalize(inFull(id)), status !== "running" && t(status), ...parts].filter(Boolean).join(", ");
 }
 /** The election timeout. A full ring is the longest one, so that rings can be compared. */
 function ring(side, { timeout, leaseUntil, status }, { x, y, radius }) {
@@ -66,29 +76,25 @@ function level({ votes, membership }, { x, y, radius }) {
         d: `M${x - edge} ${y + height}A${radius} ${radius} 0 ${sweep} 0 ${x + edge} ${y + height}Z`,
     });
 }
-function names({ term, status }, id, { x, y, radius }) {
+function names(app, { term }, id, { x, y, radius }) {
+    if (!app.shows("terms"))
+        return [h("text", { class: "name", x, y: y + 6 }, `S${id}`)];
     const isSmall = radius < 29;
     return [
-        h("text", { class: "name", x, y: y + (isSmall ? 0 : -1) }, `S${id}`),
-        h("text", { class: "term", x, y: y + (isSmall ? 13 : 16) }, status === "crashed" && !isSmall ? t("crashed") : t("term", { term })),
+        h("text", { class: `name ${isSmall ? "is-small" : ""}`, x, y: y - 1 }, `S${id}`),
+        h("text", { class: `term ${isSmall ? "is-small" : ""}`, x, y: y + (isSmall ? 11 : 16) }, t("term", { term })),
     ];
 }
-/** In the first scene, servers show only what they store. */
-function contents({ state }, id, { x, y, radius }) {
-    const { log, status } = state.servers[id];
-    const commit = Math.max(...Object.values(state.servers).map((server) => server.commit ?? 0));
-    const values = new Map();
-    for (const [index, entry] of Object.entries(log)) {
-        const isDecided = Number(index) <= commit;
-        if (entry.type === "write")
-            values.set(entry.key, { text: `${entry.key} = ${entry.value}`, isDecided });
-    }
-    const shown = [...values.values()].slice(-2);
-    const width = Math.min(radius * 1.5, 72);
-    const top = y - (shown.length * 30) / 2;
+/** In the first scenes, servers show only what they store. */
+function contents(server, id, { x, y, radius }) {
+    const text = sayStored(server);
+    const width = Math.min(radius * 1.4, 72);
+    const isDown = server.status === "crashed";
     return [
-        h("text", { class: "name", x, y: shown.length ? top : y + 6 }, t("server", { id })),
-        shown.map(({ text, isDecided }, at) => h("g", { class: `value ${isDecided && status !== "crashed" ? "is-decided" : ""}` }, h("rect", { x: x - width / 2, y: top + 12 + at * 30, width, height: 26, rx: 4 }), h("text", { x, y: top + 30 + at * 30 }, text))),
+        h("text", { class: "name", x, y: text ? y - 9 : y + 6 }, capitalize(inFull(id))),
+        text &&
+            h("g", { class: `value ${isDown ? "" : "is-decided"}` }, h("rect", { x: x - width / 2, y, width, height: 24, rx: 4 }), h("text", { x, y: y + 17 }, text)),
+        isDown && h("text", { class: "down", x, y: y + radius + 17 }, t("crashed")),
     ];
 }
 function pause({ x, y, radius }) {
@@ -96,84 +102,92 @@ function pause({ x, y, radius }) {
     const bars = h("path", { d: `M${left - 2.5} ${top - 4}v8m5 -8v8` });
     return h("g", { class: "pause" }, h("circle", { cx: left, cy: top, r: 10 }), bars);
 }
-/** Role, votes or copies, and the rest of the timeout, outside of the ring. */
-function labels(side, id, spot, layout) {
+/** Role, votes or copies, data, and the rest of the timeout, outside of the ring. */
+function labels(app, side, id, spot, layout) {
     const server = side.state.servers[id];
-    const lines = [];
-    const standing = standingOf(side.state, id);
-    const role = server.status === "running" ? server.role : server.status;
-    if (standing !== "voter")
-        lines.push({ kind: "role", text: t(standing) });
-    if (role && role !== "follower" && !(role === "crashed" && spot.radius >= 29))
-        lines.push({ kind: "role", text: t(role) });
-    const { votes, timeout, leaseUntil, clock, disk } = server;
-    if (votes && (server.role === "candidate" || server.role === "preCandidate"))
-        lines.push(...places(server, votes));
-    const copies = copiesOf(server, id);
-    if (copies)
-        lines.push(...places(server, copies.servers), {
-            kind: "note",
-            text: t("haveEntry", { index: copies.index }),
-        });
+    const { timeout, leaseUntil, clock, disk, status } = server;
+    const role = status === "running" ? server.role : status;
+    const caption = captionOf(side.state, id);
     const left = (until) => Math.max(0, Math.round((until - side.time) / 1000));
-    if (timeout && !side.track.run.setup.manual)
-        lines.push({ kind: "note", text: t("milliseconds", { time: left(timeout.until) }) });
-    if (leaseUntil && leaseUntil > side.time)
-        lines.push({ kind: "note", text: t("lease", { time: left(leaseUntil) }) });
-    if (clock !== 1)
-        lines.push({ kind: "note", text: t("clockSpeed", { speed: clock }) });
-    if (disk.factor)
-        lines.push({ kind: "note", text: t("diskFactor", { factor: disk.factor }) });
-    if (disk.replaced)
-        lines.push({ kind: "note", text: t("newDisk") });
-    if (side.track.run.setup.manual && disk.writes > 0)
-        lines.push({ kind: "note", text: t("writing") });
+    const { manual } = side.track.run.setup;
+    const line = (kind, text) => (text ? [{ kind, text }] : []);
+    const lines = [
+        ...line("role", caption && t(caption)),
+        ...line("role", role && role !== "follower" && t(role)),
+        ...counted(app, side, id),
+        ...line("data", app.shows("data") && sayApplied(side.state, server)),
+        ...line("note", clock !== 1 && t("clockSpeed", { speed: clock })),
+        ...line("note", (leaseUntil ?? 0) > side.time && t("lease", { time: left(leaseUntil) })),
+        ...line("note", disk.writes > 0 && (manual || !!disk.factor) && t("writing")),
+        ...line("note", !!disk.factor && t("slowDisk")),
+        ...line("note", disk.replaced && t("newDisk")),
+        ...line("note", timeout && !manual && t("milliseconds", { time: left(timeout.until) })),
+    ];
     const isNote = (line) => "kind" in line && line.kind === "note";
-    // Above a server, there is room for three lines.
-    const most = layout.isTight ? 0 : layout.isNarrow || spot.side === "above" ? 3 : Number.POSITIVE_INFINITY;
+    const most = layout.isTight ? 0 : layout.isNarrow || spot.side === "above" ? 3 : 5;
     while (lines.length > most && lines.some(isNote))
         lines.splice(lines.findLastIndex(isNote), 1);
-    return write(lines, spot, layout);
+    // On a low stage, the server at the top has room for two lines on each side.
+    const isAtTop = layout.isNarrow && Math.abs(spot.x - layout.center.x) < 5 && layout.spots.size > 3;
+    if (!isAtTop || lines.length < 3)
+        return write(lines, spot, layout);
+    const roles = lines.filter((line) => "kind" in line && line.kind === "role");
+    const rest = lines.filter((line) => !roles.includes(line)).slice(0, 2);
+    return [write(roles, { ...spot, side: "left" }, layout), write(rest, spot, layout)];
+}
+/** The votes of a candidate, or the copies that a leader knows of. They stay while time stands at the decision. */
+function counted(app, { state, track, topic, time }, id) {
+    const server = state.servers[id];
+    const { role, votes, commit = 0, durable, followers = {} } = server;
+    const step = track.moments.steps[topic];
+    const decided = step?.server === id && step.at === time ? countedIn(step.event) : undefined;
+    if (decided && step?.event.type === "elected")
+        return places(server, decided);
+    if (votes && role !== "leader")
+        return places(server, votes);
+    const index = decided ? commit : lastIndex(server);
+    if (role !== "leader" || !app.shows("logs") || (!decided && index <= commit))
+        return [];
+    const others = Object.keys(followers).map(Number);
+    const known = [...(durable >= index ? [id] : []), ...others.filter((it) => followers[it].match >= index)];
+    return [...places(server, decided ?? known), { kind: "note", text: t("haveEntry", { index }) }];
 }
 /** The places of a majority, each with the server that gave its vote or has a copy. */
-function places({ membership }, agreed) {
-    return [membership.voters, membership.outgoing].flatMap((voters) => {
-        if (!voters)
-            return [];
+function places({ membership: { voters, outgoing } }, agreed) {
+    const row = (voters, caption) => {
         const counted = agreed.filter((id) => voters.includes(id));
-        const places = Array.from({ length: Math.max(majority(voters), counted.length) }, (_, at) => ({
-            id: counted[at],
-        }));
-        return [{ places }];
-    });
+        const length = Math.max(majority(voters), counted.length);
+        return { places: Array.from({ length }, (_, at) => counted[at]), caption };
+    };
+    return outgoing ? [row(outgoing, t("old")), row(voters, t("new"))] : [row(voters, "")];
 }
-/** The servers that have the last entry of a leader, while it is not committed. */
-function copiesOf({ role, log, commit = 0, durable, followers }, id) {
-    const index = Math.max(0, ...Object.keys(log).map(Number));
-    if (role !== "leader" || index <= commit)
-        return undefined;
-    const others = Object.entries(followers ?? {}).filter(([, follower]) => follower.match >= index);
-    return { servers: [...(durable >= index ? [id] : []), ...others.map(([other]) => Number(other))], index };
-}
-function write(lines, { x, y, radius, side }, { isNarrow }) {
-    const step = 17;
-    const distance = radius + 17;
+function write(lines, { x, y, radius, side }, { isNarrow, center }) {
+    const step = isNarrow ? 15 : 17;
+    const distance = radius + (isNarrow ? 11 : 17);
     const height = lines.length * step;
-    const top = side === "above" ? y - distance - height + 3 : side === "below" ? y + distance - 3 : y - height / 2;
+    const wanted = side === "above" ? y - distance - height + 3 : side === "below" ? y + distance - 3 : y - height / 2;
+    const top = Math.max(0, wanted);
     const anchor = side === "left" ? "end" : side === "right" ? "start" : "middle";
-    const left = side === "left" ? x - distance - 2 : side === "right" ? x + distance + 2 : x;
+    const beside = side === "left" ? x - distance - 2 : side === "right" ? x + distance + 2 : x;
     return h("g", { class: `labels ${isNarrow ? "is-narrow" : ""}` }, lines.map((line, at) => {
         const middle = top + at * step + step / 2;
-        if ("text" in line)
-            return h("text", { class: line.kind, x: left, y: middle + 4, "text-anchor": anchor }, line.text);
+        if ("text" in line) {
+            // A long text stays within the drawing.
+            const width = line.text.length * (isNarrow ? 6.3 : 7.4) * (line.kind === "role" ? 1.24 : 1);
+            const within = anchor === "end" ? Math.max(beside, width) : Math.min(beside, 2 * center.x - width);
+            return h("text", { class: line.kind, x: within, y: middle + 4, "text-anchor": anchor }, line.text);
+        }
         const width = line.places.length * step;
-        const start = anchor === "end" ? left - width : anchor === "start" ? left : left - width / 2;
-        return line.places.map(({ id }, place) => {
-            const center = start + place * step + step / 2;
-            return [
-                h("circle", { class: id ? "place is-taken" : "place", cx: center, cy: middle, r: 7 }),
-                id && h("text", { class: "taker", x: center, y: middle + 4 }, id),
-            ];
-        });
+        const start = anchor === "end" ? beside - width : anchor === "start" ? beside : beside - width / 2;
+        return [
+            line.places.map((id, place) => {
+                const center = start + place * step + step / 2;
+                return [
+                    h("circle", { class: id ? "place is-taken" : "place", cx: center, cy: middle, r: step / 2 - 1 }),
+                    id && h("text", { class: "taker", x: center, y: middle + 4 }, id),
+                ];
+            }),
+            line.caption && h("text", { class: "note", x: start + width + 4, y: middle + 4 }, line.caption),
+        ];
     }));
 }

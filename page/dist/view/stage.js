@@ -1,31 +1,34 @@
 /** The cluster as a stage: servers, the client, and the messages between them. */
+import { leaderOf, majority, serversOf } from "../cluster.js";
 import { h } from "../dom.js";
 import { between, crossed, fenceOf, layOut, point, } from "../layout.js";
 import { t } from "../text.js";
-import { leaderOf, majority } from "../why.js";
 import { actionMenu } from "./actions.js";
-import { serversOf } from "./side.js";
 import { measured } from "./size.js";
 import { message, visible } from "./stage-messages.js";
 import { server } from "./stage-servers.js";
-export function stage(app, side, isPlain) {
-    const name = `stage-${side.name}`;
-    const { size, created } = measured(name, app, { width: 640, height: 520 });
+export function stage(app, side) {
+    const isPlain = !app.shows("roles");
+    const { size, created } = measured("stage", app, { width: 640, height: 520 });
     const layout = layOut(serversOf(side.state), size.width, size.height, isPlain);
-    const isOwn = side.name === "own" && !app.isEmbedded;
+    const isOwn = !app.isEmbedded;
     const divider = Object.keys(side.state.cut).length > 0 ? fenceOf(layout, side.state) : undefined;
-    return h("div", { class: `stage ${isPlain ? "is-plain" : ""}`, created }, h("svg", {
+    return h("div", {
+        key: "stage",
+        class: `stage ${isPlain ? "is-plain" : ""} ${layout.spots.size > 5 ? "is-crowded" : ""}`,
+        created,
+    }, h("svg", {
         viewBox: `0 0 ${size.width} ${size.height}`,
         role: "group",
         "aria-label": t("stage"),
         "data-control": isOwn ? "stage" : undefined,
         onpointerdown: isOwn ? (event) => beginCut(app, layout, event) : undefined,
-    }, links(layout, side, divider), divider && fence(layout, side, divider), !side.track.recording && h("g", { class: "client" }, clientBox(layout.client)), [...layout.spots].map(([id, spot]) => server(app, layout, side, id, spot, isPlain)), visible(side).map((journey) => message(app, layout, side, journey, isPlain)), h("path", { class: "knife", key: "knife" })), isOwn && app.selected && actionMenu(app, side, app.selected, layout, size, isPlain));
+    }, !side.track.run.setup.independent && links(layout, side, divider), divider && fence(layout, side, divider), !side.track.recording && h("g", { class: "client" }, clientBox(layout.client)), [...layout.spots].map(([id, spot]) => server(app, layout, side, id, spot)), visible(side).map((journey) => message(app, layout, side, journey)), h("path", { class: "knife", key: "knife" })), isOwn && app.selected && actionMenu(app, side, app.selected, layout, size));
 }
 function clientBox({ x, y }) {
     return [
-        h("rect", { x: x - 26, y: y - 15, width: 52, height: 30, rx: 8 }),
-        h("text", { x, y: y + 5 }, t("you")),
+        h("rect", { x: x - 30, y: y - 14, width: 60, height: 28, rx: 8 }),
+        h("text", { x, y: y + 5 }, t("clientBox")),
     ];
 }
 function links({ spots }, { state }, divider) {
@@ -34,7 +37,8 @@ function links({ spots }, { state }, divider) {
         .filter((other) => other > one)
         .map((other) => {
         const [from, to] = [spots.get(one), spots.get(other)];
-        return `M${point(from)}L${point(to)}`;
+        const inset = (from.radius + 9) / (Math.hypot(to.x - from.x, to.y - from.y) || 1);
+        return `M${point(between(from, to, inset))}L${point(between(to, from, inset))}`;
     }));
     // A cut is a bar across the lane of its direction, so that cuts in both directions make a whole one.
     const bars = Object.keys(state.cut).map((key) => {
@@ -75,7 +79,8 @@ function beginCut(app, layout, event) {
     const isBackground = event.target === svg || event.target.closest(".links, .cut, .fence") !== null;
     if (app.selected)
         app.set({ selected: undefined });
-    if (!app.canAct || !isBackground || event.pointerType === "touch" || event.button !== 0)
+    const canCut = app.canAct && app.shows("network");
+    if (!canCut || !isBackground || event.pointerType === "touch" || event.button !== 0)
         return;
     const knife = svg.querySelector(".knife");
     const at = (move) => {

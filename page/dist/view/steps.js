@@ -7,7 +7,7 @@ import { ms, plain, story, t } from "../text.js";
 const SHOWN = 12;
 const SHOWN_OF_ALL = 200;
 export function steps(app, side) {
-    return memo(`steps-${side.name}`, [side.track, side.step, app.listsAll, app.player.isPlaying], () => listOf(app, side));
+    return memo(`steps-${side.name}`, [side.track, side.step, app.listsAll, app.shows("rules")], () => listOf(app, side));
 }
 function listOf(app, side) {
     const { track, step } = side;
@@ -16,7 +16,7 @@ function listOf(app, side) {
         ? Array.from({ length: step + 1 }, (_, at) => at)
         : track.history.stops.filter((stop) => stop <= step);
     const shown = all.slice(-(app.listsAll ? SHOWN_OF_ALL : SHOWN)).reverse();
-    return h("section", { class: "steps" }, h("h2", {}, t("decisions"), h("label", {}, h("input", {
+    return h("section", { key: "steps", class: "steps" }, h("h2", {}, t("decisions"), h("label", {}, h("input", {
         type: "checkbox",
         "data-control": "allSteps",
         checked: app.listsAll,
@@ -24,28 +24,28 @@ function listOf(app, side) {
     }), t("allSteps"))), shown.length === 0 && h("p", {}, t("noDecisions")), h("ol", { reversed: true, class: app.listsAll ? "is-long" : "" }, shown.map((at) => h("li", { key: at, "aria-current": at === all.at(-1) ? "step" : undefined }, h("button", { "data-control": "step", "data-step": at, onclick: () => app.player.jump(at) }, h("time", {}, ms(steps[at].at, app.listsAll ? 1 : 0)), h("span", {}, plain(say(track, at, inShort)).replace(/\.$/, ""))), h("button", {
         class: "rule",
         "data-control": "whyStep",
-        "aria-label": t("whyStep"),
+        title: t("whyStep"),
         onclick: () => app.ask({ type: "step", step: at }),
-    }, origin(steps[at]))))));
+    }, origin(app, steps[at]))))));
 }
 /** Who acted, or the rule behind a decision. */
-function origin({ event, rule }) {
+function origin(app, { event, rule }) {
     if (event.type === "action")
-        return t("you");
+        return t(app.isOwn(app.player.track.run.actions[event.action]) ? "you" : "script");
     if (event.type === "simulated")
         return t(`simulated.${event.kind}`);
-    return rule ?? t("why");
+    return (app.shows("rules") && rule) || t("why");
 }
 /** The safety properties of Figure 3, and which of them do not hold any more. */
 export function safety(app, side) {
     const { broken } = side.state;
     const others = Object.keys(broken).filter((property) => !properties.includes(property));
-    return memo(`safety-${side.name}`, [broken], () => h("section", { class: "safety", "aria-label": t("safety") }, h("ul", {}, [...properties, ...others].map((property) => {
+    return memo(`safety-${side.name}`, [broken], () => h("section", { key: "safety", class: "safety", "aria-label": t("safety") }, h("ul", {}, [...properties, ...others].map((property) => {
         const text = story.properties[property];
         const isBroken = broken[property] !== undefined;
         const explain = () => {
             const pattern = { event: { type: "broken", breach: { property } } };
-            const step = find(side.track.moments, pattern);
+            const step = find(app.player.track.moments, pattern);
             if (isBroken)
                 app.ask({ type: "step", step });
             else

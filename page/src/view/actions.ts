@@ -1,19 +1,23 @@
 /** What a visitor can do with the selected server or message: buttons beside it. */
 
 import type { App } from "../app.js";
+import { keyOf, leaderOf, nextValue, serversOf } from "../cluster.js";
 import { type Child, h, type Node } from "../dom.js";
 import type { ActionKind, MessageId, ServerId } from "../engine.js";
 import type { Layout, Point } from "../layout.js";
 import { inFull, sayBody } from "../say.js";
+import type { Part } from "../scenes.js";
 import { capitalize, type Key, t } from "../text.js";
-import { leaderOf, type Thing } from "../why.js";
+import type { Thing } from "../why.js";
+import { card } from "./card.js";
 import { focus } from "./press.js";
-import { type Side, serversOf } from "./side.js";
+import type { Side } from "./side.js";
 
-const WIDTH = 212;
+/** A write then takes so long that a visitor can crash the server during it. */
+const SLOW_DISK = 1000;
 
-/** An action, and the text of its button. */
-type Item = [Key & `act.${string}`, ActionKind];
+/** The text of a button, its action, and the part of the page that it belongs to. */
+type Item = [Key & `act.${string}`, ActionKind, Part];
 
 export function actionMenu(
   app: App,
@@ -21,59 +25,44 @@ export function actionMenu(
   thing: Thing,
   layout: Layout,
   size: { width: number; height: number },
-  isPlain = false,
 ): Child {
-  if (thing.type === "server") {
-    const spot = layout.spots.get(thing.server);
-    if (!spot) return null;
-    const beside = spot.radius + 22;
-    return menu(
-      app,
-      thing,
-      capitalize(inFull(thing.server)),
-      app.canAct ? serverItems(side, thing.server).slice(0, isPlain ? 3 : undefined) : [],
-      spot,
-      beside,
-      size,
-    );
+  const message = thing.type === "message" ? side.state.messages[thing.message] : undefined;
+  const spot = thing.type === "server" ? layout.spots.get(thing.server) : undefined;
+  if (thing.type === "server" && spot) {
+    const title = capitalize(inFull(thing.server));
+    const place = { x: spot.x, y: spot.y, beside: spot.radius + 22 };
+    return menu(app, thing, title, null, serverItems(side, thing.server), place, size);
   }
-  if (thing.type !== "message") return null;
-  const message = side.state.messages[thing.message];
-  const journey = side.track.history.journeys.get(thing.message);
-  if (!message || !journey) return null;
-  const title = t("messageTitle", { message: sayBody(message.body) });
-  return menu(
-    app,
-    thing,
-    capitalize(title),
-    app.canAct ? messageItems(thing.message, message.arrivesAt === undefined) : [],
-    layout.center,
-    30,
-    size,
-  );
+  if (thing.type !== "message" || !message) return null;
+  const items = messageItems(thing.message, message.arrivesAt === undefined);
+  const title = capitalize(sayBody(message.body));
+  return menu(app, thing, title, card(message), items, { ...layout.center, beside: 30 }, size);
 }
 
 function menu(
   app: App,
   thing: Thing,
   title: string,
-  items: Item[],
-  { x, y }: Point,
-  beside: number,
+  details: Child,
+  all: Item[],
+  { x, y, beside }: Point & { beside: number },
   size: { width: number; height: number },
 ): Node {
-  const height = 44 + Math.ceil((items.length + 1) / 2) * 36;
-  const fits = x + beside + WIDTH < size.width;
-  const left = Math.max(4, fits ? x + beside : x - beside - WIDTH);
+  const items = all.filter(([, , part]) => app.canAct && app.shows(part));
+  const columns = items.length > 11 ? 3 : 2;
+  const width = details ? 272 : 8 + columns * 108;
+  const height = (details ? 170 : 44) + Math.ceil((items.length + 1) / columns) * 36;
+  const fits = x + beside + width < size.width;
+  const left = Math.max(4, fits ? x + beside : x - beside - width);
   const top = Math.max(4, Math.min(y - height / 2, size.height - height - 4));
   return h(
     "div",
     {
-      key: "menu",
+      key: `menu ${title}`,
       class: "menu",
       role: "group",
       "aria-label": title,
-      style: `left:${left.toFixed()}px;top:${top.toFixed()}px;width:${WIDTH}px`,
+      style: `--left:${left.toFixed()}px;--top:${top.toFixed()}px;--width:${width}px;--columns:${columns}`,
       created: (element) => element.querySelector("button")?.focus({ preventScroll: true }),
       onkeydown: (event: KeyboardEvent) => {
         if (event.key !== "Escape") return;
@@ -82,11 +71,13 @@ function menu(
       },
     },
     h("p", {}, title),
-    h(
-      "button",
-      { key: "why", class: "is-first", "data-control": "menu.why", onclick: () => app.ask(thing) },
-      t("why"),
-    ),
+    details,
+    app.shows("why") &&
+      h(
+        "button",
+        { key: "why", class: "is-first", "data-control": "menu.why", onclick: () => app.ask(thing) },
+        t("why"),
+      ),
     items.map(([key, action]) =>
       h(
         "button",
@@ -118,42 +109,49 @@ function serverItems({ state, track }: Side, server: ServerId): Item[] {
     [id, server],
     [server, id],
   ]);
-  const items: Item[] = [];
-  if (status === "crashed") items.push(["act.restart", { do: "restart", server }]);
-  else items.push(["act.crash", { do: "crash", server }]);
-  if (status === "running") items.push(["act.suspend", { do: "suspend", server }]);
-  if (status === "suspended") items.push(["act.resume", { do: "resume", server }]);
-  if (others.length > 0)
-    items.push(isAlone ? ["act.reconnect", { do: "heal", links }] : ["act.isolate", { do: "cut", links }]);
-  if (status !== "crashed" && track.run.setup.manual) {
-    if (disk.writes > 0) items.push(["act.completeWrite", { do: "completeWrite", server }]);
-    if (role === "leader") items.push(["act.heartbeat", { do: "heartbeat", server }]);
-  }
-  if (status === "running" && role !== "leader") items.push(["act.campaign", { do: "campaign", server }]);
-  if (status === "running" && role === "follower") {
-    items.push(["act.lateTimeout", { do: "setTimeout", server, after: 400_000 }]);
-    if (leaderOf(state) !== undefined) items.push(["act.transfer", { do: "transfer", to: server }]);
-  }
-  items.push(
+  const isUp = status !== "crashed";
+  const isRunning = status === "running";
+  const isFollowing = isRunning && role === "follower";
+  const isManual = isUp && track.run.setup.manual;
+  const key = keyOf(state);
+  const items: (Item | false | undefined)[] = [
+    isUp
+      ? ["act.crash", { do: "crash", server }, "actions"]
+      : ["act.restart", { do: "restart", server }, "actions"],
+    isRunning && ["act.suspend", { do: "suspend", server }, "suspend"],
+    status === "suspended" && ["act.resume", { do: "resume", server }, "suspend"],
+    isRunning && role !== "leader" && ["act.campaign", { do: "campaign", server }, "time"],
+    isFollowing && ["act.lateTimeout", { do: "setTimeout", server, after: 400_000 }, "time"],
+    others.length > 0 &&
+      (isAlone
+        ? ["act.reconnect", { do: "heal", links }, "network"]
+        : ["act.isolate", { do: "cut", links }, "network"]),
+    ["act.write", { do: "write", key, value: nextValue(state), server }, "requests"],
+    ["act.read", { do: "read", key, server }, "requests"],
+    ["act.readStale", { do: "read", key, server, stale: true }, "requests"],
     disk.factor
-      ? ["act.normalDisk", { do: "slowDisk", server, factor: 1 }]
-      : ["act.slowDisk", { do: "slowDisk", server, factor: 20 }],
-  );
-  items.push(
+      ? ["act.normalDisk", { do: "slowDisk", server, factor: 1 }, "disks"]
+      : ["act.slowDisk", { do: "slowDisk", server, factor: SLOW_DISK }, "disks"],
+    clock === 1 && ["act.slowClock", { do: "setClock", server, speed: 0.1 }, "clocks"],
     clock === 1
-      ? ["act.fastClock", { do: "setClock", server, speed: 1.5 }]
-      : ["act.rightClock", { do: "setClock", server, speed: 1 }],
-  );
-  if (status !== "crashed") items.push(["act.snapshot", { do: "takeSnapshot", server }]);
-  items.push(["act.loseDisk", { do: "loseDisk", server }]);
-  return items;
+      ? ["act.fastClock", { do: "setClock", server, speed: 1.5 }, "clocks"]
+      : ["act.rightClock", { do: "setClock", server, speed: 1 }, "clocks"],
+    isUp && ["act.snapshot", { do: "takeSnapshot", server }, "snapshots"],
+    isFollowing && !!leaderOf(state) && ["act.transfer", { do: "transfer", to: server }, "everything"],
+    isManual && disk.writes > 0 && ["act.completeWrite", { do: "completeWrite", server }, "everything"],
+    isManual && role === "leader" && ["act.heartbeat", { do: "heartbeat", server }, "everything"],
+    ["act.loseDisk", { do: "loseDisk", server }, "everything"],
+  ];
+  return items.filter((item) => !!item);
 }
 
 function messageItems(message: MessageId, isHeld: boolean): Item[] {
   return [
-    isHeld ? ["act.release", { do: "release", message }] : ["act.hold", { do: "hold", message }],
-    ["act.drop", { do: "drop", message }],
-    ["act.deliver", { do: "deliver", message }],
-    ["act.duplicate", { do: "duplicate", message }],
+    isHeld
+      ? ["act.release", { do: "release", message }, "messages"]
+      : ["act.hold", { do: "hold", message }, "messages"],
+    ["act.drop", { do: "drop", message }, "messages"],
+    ["act.deliver", { do: "deliver", message }, "messages"],
+    ["act.duplicate", { do: "duplicate", message }, "messages"],
   ];
 }

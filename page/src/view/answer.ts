@@ -1,9 +1,11 @@
 /** The answer to "why?": a sentence with the numbers, the evidence, the rule and the source line. */
 
 import type { App } from "../app.js";
+import { majority } from "../cluster.js";
 import { type Child, h, type Node } from "../dom.js";
 import { capitalize, plain, rich, t } from "../text.js";
-import { type Evidence, explain, majority } from "../why.js";
+import { type Evidence, explain } from "../why.js";
+import { card } from "./card.js";
 import { focus } from "./press.js";
 import { hue } from "./side.js";
 
@@ -18,17 +20,15 @@ function close(app: App): void {
   else if (thing) focus(thing);
 }
 
-const SOURCES = "https://github.com/driftless-rs/driftless/blob/main";
-
 export function answer(app: App): Child {
   const { question, player, catalog } = app;
   if (!question) return null;
-  const { title, answer, gloss, evidence, rule, step, more } = explain(
+  const { title, answer, gloss, evidence, message, rule, step, more } = explain(
     player.track,
     question.step,
     question.thing,
   );
-  const words = rule === undefined ? undefined : catalog?.rules[rule];
+  const words = rule === undefined || !app.shows("rules") ? undefined : catalog?.rules[rule];
   const at = step === undefined ? undefined : player.track.moments.steps[step];
   return h(
     "section",
@@ -62,6 +62,7 @@ export function answer(app: App): Child {
     h("p", { class: "sentence" }, rich(answer)),
     evidence && picture(evidence),
     gloss && h("p", {}, gloss),
+    message && card(message),
     words && [
       h(
         "blockquote",
@@ -69,21 +70,7 @@ export function answer(app: App): Child {
         h("p", {}, words.text),
         h("cite", {}, t("rule", { rule: rule!, part: words.part })),
       ),
-      h(
-        "p",
-        { class: "source" },
-        h(
-          "a",
-          {
-            "data-control": "source",
-            href: `${SOURCES}/${words.file}#L${words.line}`,
-            target: "_blank",
-            rel: "noreferrer",
-          },
-          t("line", words as never),
-        ),
-        h("code", {}, words.code),
-      ),
+      h("p", { class: "source" }, h("span", {}, t("line", words as never)), h("code", {}, words.code)),
     ],
     more.length > 0 && [
       h("h3", {}, t("ledToThis")),

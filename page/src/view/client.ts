@@ -1,96 +1,65 @@
-/** The visitor as the client: requests, and what became of them. */
+/** The client: its requests, what became of them, and buttons for new ones. */
 
 import type { App } from "../app.js";
+import { keyOf, nextValue } from "../cluster.js";
+import type { Control } from "../controls.js";
 import { type Child, h, type Node } from "../dom.js";
-import type { Request, RequestId } from "../engine.js";
+import type { ActionKind, Request } from "../engine.js";
 import { inFull, sayCommand } from "../say.js";
 import { ms, plain, rich, t } from "../text.js";
 import type { Side } from "./side.js";
 
 export function client(app: App, side: Side): Node {
-  const requests = Object.entries(side.state.requests).map(([id, request]): [RequestId, Request] => [
-    Number(id),
-    request,
-  ]);
-  // In a comparison, there is room for one.
-  const shown = requests.slice(app.player.other ? -1 : -2);
-  const open = requests.findLast(([, { result }]) => result === undefined)?.[0];
-  const key = keyOf(requests);
+  const shown = Object.entries(side.state.requests).slice(-2);
   const isRecorded = side.track.recording !== undefined;
   return h(
     "section",
-    { class: "client-bar", "aria-label": t(isRecorded ? "clients" : "you") },
+    { key: "client", class: "client-bar", "aria-label": t(isRecorded ? "clients" : "clientBox") },
     h(
       "div",
       { class: "requests" },
-      shown.length === 0 && h("p", { class: "hint" }, t(isRecorded ? "noRecordedRequests" : "noRequests")),
+      shown.length === 0 && h("p", {}, t(isRecorded ? "noRecordedRequests" : "noRequests")),
       shown.map(([id, request]) => {
         const text = outcome(request, side.time);
-        return h("p", { key: id, title: plain(text) }, rich(text));
+        const number = app.shows("retries") && request.number !== undefined && `#${request.number} `;
+        return h("p", { key: id, title: plain(text) }, number, rich(text));
       }),
     ),
-    side.name === "own" && app.canAct && buttons(app, key, nextValue(requests, key), open),
+    app.canAct && app.shows("actions") && buttons(app, side),
   );
 }
 
-function buttons(app: App, key: string, value: string, open: RequestId | undefined): Child {
-  const request = open ?? 0;
+function buttons(app: App, { state }: Side): Child {
+  const [key, value] = [keyOf(state), nextValue(state)];
+  const requests = Object.entries(state.requests);
+  const request = Number(requests.findLast(([, { result }]) => !result)?.[0] ?? 0);
+  const isCounting = requests.at(-1)?.[1].command.type === "increment";
+  const button = (name: Control, label: string, action: ActionKind, disabled = false) =>
+    h("button", { key: name, "data-control": name, disabled, onclick: () => void app.act(action) }, label);
   return h(
     "div",
     { class: "acts" },
-    h(
-      "button",
-      { "data-control": "write", onclick: () => void app.act({ do: "write", key, value }) },
-      t("writeButton", { key, value }),
-    ),
-    h(
-      "button",
-      { "data-control": "read", onclick: () => void app.act({ do: "read", key }) },
-      t("readButton", { key }),
-    ),
-    h(
-      "button",
-      {
-        "data-control": "loseReply",
-        disabled: !open,
-        onclick: () => void app.act({ do: "loseReply", request }),
-      },
-      t("loseReplyButton"),
-    ),
-    h(
-      "button",
-      {
-        "data-control": "retry",
-        disabled: !open,
-        onclick: () => void app.act({ do: "retry", request }),
-      },
-      t("retryButton"),
-    ),
-    h(
-      "button",
-      {
-        "data-control": "client",
-        "aria-label": t("moreRequests"),
-        "aria-haspopup": "dialog",
-        onclick: () => app.set({ dialog: "client" }),
-      },
-      "…",
-    ),
+    isCounting
+      ? button("increment", t("incrementButton", { key }), { do: "increment", key })
+      : button("write", t("writeButton", { key, value }), { do: "write", key, value }),
+    button("read", t("readButton", { key }), { do: "read", key }),
+    app.shows("retries") && [
+      button("loseReply", t("loseReplyButton"), { do: "loseReply", request }, !request),
+      button("retry", t("retryButton"), { do: "retry", request }, !request),
+      button("retryAsNew", t("retryForgetful"), { do: "retry", request, forgetful: true }, !request),
+    ],
+    app.shows("requests") &&
+      h(
+        "button",
+        {
+          key: "more",
+          "data-control": "client",
+          "aria-haspopup": "dialog",
+          onclick: () => app.set({ dialog: "client" }),
+        },
+        t("more"),
+      ),
   );
-}
-
-/** The key of the last request. */
-export function keyOf(requests: [RequestId, Request][]): string {
-  const command = requests.at(-1)?.[1].command;
-  return command && "key" in command ? command.key : "x";
-}
-
-/** A number that was not written yet. */
-export function nextValue(requests: [RequestId, Request][], key: string): string {
-  const written = requests.flatMap(([, { command }]) =>
-    command.type === "write" && command.key === key ? Number(command.value) || 0 : [],
-  );
-  return String(Math.max(0, ...written) + 1);
 }
 
 function outcome({ command, client, result, server, sentAt, tries }: Request, time: number): string {
@@ -102,5 +71,5 @@ function outcome({ command, client, result, server, sentAt, tries }: Request, ti
   if (!result && server === undefined) return t("request.new", values);
   if (!result) return t(tries > 1 ? "request.retried" : "request.open", values);
   if (command.type === "write") return t("request.saved", values);
-  return t("request.answered", { ...values, key: command.key, value: result.value ?? t("noValue") });
+  return t("request.answered", { ...values, value: result.value ?? t("noValue") });
 }

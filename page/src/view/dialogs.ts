@@ -1,15 +1,16 @@
 /** The dialogs that do not change the cluster itself: scenes, requests, rules, copies and keys. */
 
 import type { App } from "../app.js";
+import { keyOf, nextValue, serversOf } from "../cluster.js";
 import { type Child, h, type Node } from "../dom.js";
 import { asCommand, asTest, explore, type Mutation, type RequestId } from "../engine.js";
 import { shortcuts } from "../keys.js";
 import { sayCommand } from "../say.js";
 import { t, story as texts } from "../text.js";
-import { keyOf, nextValue } from "./client.js";
-import { clusterDialog, membershipDialog, networkDialog } from "./cluster.js";
+import { paper } from "./card.js";
+import { clusterDialog, membershipDialog, networkDialog } from "./cluster-dialogs.js";
 import { closeDialog, field, frame, input } from "./dialog.js";
-import { type Side, serversOf } from "./side.js";
+import type { Side } from "./side.js";
 import { follow } from "./story.js";
 
 export function dialog(app: App, side: Side): Child {
@@ -46,12 +47,18 @@ function scenesDialog(app: App): Node {
           href: `#${id}`,
           "data-control": "listedScene",
           onclick: follow(app, id),
-          "aria-current": app.scene?.id === id ? "page" : undefined,
+          "aria-current": app.lesson?.scene.id === id ? "page" : undefined,
         },
         texts.scenes[id]?.title ?? id,
       ),
     );
-  return frame(app, t("scenes"), h("ol", { class: "scenes" }, app.scenes.map(entry)));
+  return frame(
+    app,
+    t("scenes"),
+    h("ol", { class: "scenes" }, app.scenes.map(entry)),
+    paper(),
+    h("p", { class: "paper" }, t("thesis")),
+  );
 }
 
 /** What the buttons for requests send. */
@@ -67,7 +74,7 @@ function clientDialog(app: App, side: Side): Node {
     Number(id),
     request,
   ]);
-  const key = keyOf(requests);
+  const key = keyOf(side.state);
   const send = (event: SubmitEvent) => {
     event.preventDefault();
     const form = new FormData(event.target as HTMLFormElement, event.submitter);
@@ -93,7 +100,7 @@ function clientDialog(app: App, side: Side): Node {
         "div",
         { class: "row" },
         field(t("key"), input("key", key)),
-        field(t("value"), input("value", nextValue(requests, key))),
+        field(t("value"), input("value", nextValue(side.state))),
         field(
           t("sendTo"),
           h(
@@ -152,7 +159,7 @@ function rulesDialog(app: App): Node {
   const search = async (mutation: Mutation) => {
     searching = mutation;
     app.changed();
-    await app.attempt(async () => {
+    await app.report(async () => {
       const found = await explore(mutation);
       if (found) await app.openRun(found.run, { ...found, mutation });
       else app.set({ notice: t("nothingFound"), dialog: undefined });
@@ -251,6 +258,7 @@ function copyDialog(app: App): Node {
     app,
     t("copy"),
     copyable(app, "copyLink", address.href),
+    /^(localhost|127\.[\d.]+|\[::1\])$/.test(address.hostname) && h("p", {}, t("localLink")),
     copyable(app, "copyCommand", asCommand(run)),
     copyable(app, "copyTest", test.text),
     copyable(

@@ -61,11 +61,10 @@ function drag(app: App, axes: Axes, server: ServerId, from: Time, event: Pointer
   const handle = event.currentTarget as SVGGElement;
   const label = handle.querySelector("text")!.firstChild as Text;
   const before = label.data;
-  const perMs = axes.along(1000) - axes.along(0);
   const moved = (to: PointerEvent) => (axes.isDown ? to.clientY - event.clientY : to.clientX - event.clientX);
-  const timeAt = (to: PointerEvent) => Math.max(app.player.time, from + (moved(to) / perMs) * 1000);
+  const timeAt = (to: PointerEvent) => Math.max(app.player.time, axes.timeAt(axes.along(from) + moved(to)));
   const move = (to: PointerEvent) => {
-    const by = ((timeAt(to) - from) / 1000) * perMs;
+    const by = axes.along(timeAt(to)) - axes.along(from);
     handle.setAttribute("transform", axes.isDown ? `translate(0 ${by})` : `translate(${by} 0)`);
     label.data = ms(timeAt(to));
   };

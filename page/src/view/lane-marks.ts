@@ -3,7 +3,7 @@
 import type { App } from "../app.js";
 import { type Child, h, type Node } from "../dom.js";
 import type { ServerId, Time } from "../engine.js";
-import type { Span, Stored } from "../history.js";
+import { committedIn, type Span, type Stored } from "../history.js";
 import { sayEntry } from "../say.js";
 import { capitalize, t } from "../text.js";
 import { type Axes, type LaneOf, path } from "./axes.js";
@@ -32,18 +32,18 @@ export function band(
         rx: 2,
       })
     : h("path", { class: `lane is-${kind}`, d: path(start, end) });
-  const text =
-    isWide || status !== "running"
-      ? t("roleInTerm", { role: capitalize(t(kind)), term })
-      : t("term", { term });
   const room = Math.abs(axes.along(Math.min(next, limit)) - axes.along(Math.max(from, axes.from)));
-  const place = axes.at(Math.max(from, axes.from), lane, isWide ? 12 : -15);
-  const fits = axes.isDown ? room > 16 && axes.pitch > 60 && !isWide : room > text.length * 6.2;
+  const hasRole = (isWide || status !== "running") && !axes.isDown;
+  const texts = [hasRole ? t("roleInTerm", { role: capitalize(t(kind)), term }) : "", t("term", { term })];
+  const fits = (text: string) =>
+    axes.isDown ? room > 16 && axes.pitch > 60 && !isWide : room > text.length * 8;
+  const text = texts.find((text) => text && fits(text));
+  const place = axes.at(Math.max(from, axes.from), lane, isWide ? 12 : axes.isDown ? 2 : 7);
   return h(
     "g",
     { key: step, class: hue(term) },
     shape,
-    fits &&
+    text &&
       h(
         "text",
         {
@@ -70,9 +70,7 @@ export function marks(app: App, side: Side, axes: Axes, laneOf: LaneOf, ids: Ser
   return h(
     "g",
     { key: `marks ${side.name}` },
-    ids.map((id) =>
-      entries(axes, (history.records.get(id) ?? []).filter(inside), laneOf(id), limit, side.time),
-    ),
+    ids.map((id) => entries(axes, (history.records.get(id) ?? []).filter(inside), laneOf(id), limit, side)),
     shown.map(({ at, step, server, count, isEnough }) => {
       const { x, y } = axes.at(at, laneOf(server));
       const { term } = history.spans.get(server)!.findLast((span) => span.from <= at)!;
@@ -91,8 +89,9 @@ export function marks(app: App, side: Side, axes: Axes, laneOf: LaneOf, ids: Ser
 }
 
 /** Entries whose cells would touch are one cell. A line goes on until they are committed. */
-function entries(axes: Axes, records: Stored[], lane: number, limit: Time, time: Time): Child {
-  if (axes.pitch < 44) return null;
+function entries(axes: Axes, records: Stored[], lane: number, limit: Time, side: Side): Child {
+  const { time } = side;
+  if (axes.pitch < 52) return null;
   const groups: Stored[][] = [];
   for (const record of records) {
     if (record.from <= axes.from) continue;
@@ -103,7 +102,13 @@ function entries(axes: Axes, records: Stored[], lane: number, limit: Time, time:
     if (group && isNext && touches && last.from > time === record.from > time) group.push(record);
     else groups.push([record]);
   }
-  return groups.map((group) => cell(axes, group, lane, limit, time));
+  // A cell that would cover the last one stands after it.
+  let free = Number.NEGATIVE_INFINITY;
+  return groups.map((group) => {
+    const place = Math.max(free, axes.along(group[0]!.from));
+    free = place + (axes.isDown ? 16 : widthOf(group)) + 2;
+    return cell(axes, group, axes.timeAt(place), lane, limit, side);
+  });
 }
 
 function textOf(group: Stored[]): string {
@@ -115,13 +120,21 @@ function widthOf(group: Stored[]): number {
   return Math.max(20, textOf(group).length * 6.6 + 8);
 }
 
-function cell(axes: Axes, group: Stored[], lane: number, limit: Time, time: Time): Node {
+function cell(
+  axes: Axes,
+  group: Stored[],
+  from: Time,
+  lane: number,
+  limit: Time,
+  { track, time }: Side,
+): Node {
   const [first, last] = [group[0]!, group.at(-1)!];
   const width = widthOf(group);
-  const below = axes.isDown ? -16 : -Math.min(27, axes.pitch * 0.34);
-  const start = axes.at(first.from, lane, below);
-  const committed =
-    last.committedAt !== undefined && last.committedAt <= limit ? last.committedAt : undefined;
+  const below = axes.isDown ? -11 : -18;
+  const start = axes.at(from, lane, below);
+  const step = committedIn(track, { index: last.index, term: last.entry.term });
+  const at = track.moments.steps[Math.max(0, step)]?.at;
+  const committed = at !== undefined && at <= limit ? at : undefined;
   const end = axes.at(Math.min(committed ?? last.until, limit), lane, below);
   const isLong = !axes.isDown && end.x - start.x > width;
   const isDecided = committed !== undefined && committed <= time;

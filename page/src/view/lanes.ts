@@ -2,6 +2,7 @@
 
 import type { App } from "../app.js";
 import { messagesBehind } from "../causes.js";
+import { serversOf } from "../cluster.js";
 import { type Child, h, type Node } from "../dom.js";
 import type { ServerId, Time } from "../engine.js";
 import type { Layout, Spot } from "../layout.js";
@@ -14,7 +15,7 @@ import { band, marks } from "./lane-marks.js";
 import { type Taken, way } from "./lane-messages.js";
 import { now } from "./now.js";
 import { press } from "./press.js";
-import { lastStop, type Side, serversOf } from "./side.js";
+import { lastStop, type Side } from "./side.js";
 import { measured } from "./size.js";
 
 const NOW_WIDTH = 300;
@@ -31,7 +32,7 @@ export function lanes(app: App, sides: Side[]): Node {
   const cursor = axes.along(app.player.time);
   return h(
     "div",
-    { class: `lanes ${isDown ? "is-down" : ""}`, created },
+    { key: "lanes", class: `lanes ${isDown ? "is-down" : ""}`, created },
     h(
       "svg",
       {
@@ -93,7 +94,7 @@ function group(app: App, side: Side, axes: Axes, laneOf: LaneOf, ids: ServerId[]
   const inside = ({ from, until }: { from: Time; until: Time }) => until > axes.from && from < limit;
   const longest = run.setup.electionTimeout?.[1] ?? 300_000;
   const taken: Taken = new Map();
-  const behind = messagesBehind(side.track, lastStop(side));
+  const behind = messagesBehind(side.track, lastStop(side.track, side.step));
   const journeys = [...history.journeys.values()].filter(({ message, endAt, fate }) =>
     inside({ from: message.sentAt, until: fate === "travelling" ? limit : endAt }),
   );
@@ -193,7 +194,6 @@ function names(
           tabindex: 0,
           "data-control": "lane",
           "data-server": id,
-          "aria-label": capitalize(inFull(id)),
           ...press(select),
         },
         h("rect", {
@@ -234,9 +234,8 @@ function scrub(app: App, axes: Axes): object {
   const seek = (event: PointerEvent) => {
     const box = (event.currentTarget as Element).getBoundingClientRect();
     const place = axes.isDown ? event.clientY - box.top : event.clientX - box.left;
-    const each = axes.along(1000) - axes.along(0);
     app.player.pause();
-    app.player.seek(((place - axes.along(0)) / each) * 1000);
+    app.player.seek(axes.timeAt(place));
   };
   return {
     onclick: (event: PointerEvent) => isFree(event) && seek(event),

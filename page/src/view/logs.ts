@@ -1,28 +1,38 @@
 /** The state of all servers as a table, with their logs aligned by index. */
 
 import type { App } from "../app.js";
+import { captionOf, lastIndex, leaderOf, progressOf, serversOf } from "../cluster.js";
 import { type Child, h, memo, type Node } from "../dom.js";
 import type { Entry, Index, Server, ServerId, State } from "../engine.js";
+import { committedIn } from "../history.js";
 import { sayEntry } from "../say.js";
+import type { Part } from "../scenes.js";
 import { t } from "../text.js";
-import { leaderOf } from "../why.js";
-import { hue, type Side, serversOf, standingOf } from "./side.js";
+import { hue, type Side } from "./side.js";
 import { measured } from "./size.js";
 
-/** Widths in pixels. */
-const HEAD = 222;
-const NARROW_HEAD = 206;
-const CELL = 39;
+type Column = "term" | "vote" | "commit" | "next" | "match";
+
+/** The columns of numbers, the parts of the page that they belong to, and their widths in pixels. */
+const columns: [Column, Part, number][] = [
+  ["term", "terms", 32],
+  ["vote", "votes", 30],
+  ["commit", "commit", 46],
+  ["next", "progress", 34],
+  ["match", "progress", 38],
+];
 
 export function logs(app: App, side: Side): Node {
   const name = `logs-${side.name}`;
   const { size, created } = measured(name, app, { width: 448, height: 300 });
   const { state } = side;
   const selected = (app.selected ?? app.question?.thing) as { server?: ServerId } | undefined;
-  const inputs = [state, size.width, selected?.server, app.firstIndex, app.question, app.player.other];
+  const parts = [...columns.map(([, part]) => part), "logs", "retries"] as const;
+  const known = parts.filter((part) => app.shows(part)).length;
+  const inputs = [state, size.width, selected?.server, app.firstIndex, known];
   return h(
     "div",
-    { class: "logs", created },
+    { key: name, class: "logs", created },
     memo(name, inputs, () => table(app, side, size.width, selected?.server)),
   );
 }
@@ -30,12 +40,11 @@ export function logs(app: App, side: Side): Node {
 function table(app: App, side: Side, width: number, selected: ServerId | undefined): Node {
   const { state } = side;
   const ids = serversOf(state);
-  const ends = ids.map((id) => lastOf(state.servers[id]!));
-  const last = Math.max(1, ...ends);
-  const count = Math.max(
-    3,
-    Math.floor((width - (width < 420 ? NARROW_HEAD : HEAD) - (app.player.other ? 36 : 0)) / CELL),
-  );
+  const last = Math.max(1, ...Object.values(state.servers).map(lastIndex));
+  const shown = columns.filter(([, part]) => app.shows(part));
+  const [who, cell] = width < 420 ? [50, 36] : [72, 41];
+  const free = shown.reduce((rest, [, , taken]) => rest - taken, width - who);
+  const count = app.shows("logs") ? Math.max(3, Math.floor(free / cell)) : 0;
   const first = Math.max(1, Math.min(app.firstIndex ?? Number.POSITIVE_INFINITY, last - count + 1));
   const indexes = Array.from({ length: count }, (_, at) => first + at);
   const move = (to: Index) => () => app.set({ firstIndex: to > last - count ? undefined : Math.max(1, to) });
@@ -52,19 +61,25 @@ function table(app: App, side: Side, width: number, selected: ServerId | undefin
         h(
           "tr",
           {},
-          h("th", { scope: "col", class: "who" }, t("column.server")),
-          (["term", "vote", "commit", "match"] as const).map((key) =>
+          h("th", { scope: "col", class: "who", style: `width:${who}px` }, t("column.server")),
+          shown.map(([key, , width]) =>
             h(
               "th",
-              { scope: "col", key, class: `number is-${key}`, title: t(`column.${key}.title`) },
-              t(`column.${key}`),
+              {
+                scope: "col",
+                key,
+                class: "number",
+                style: `width:${width}px`,
+                title: t(`column.${key}.title`),
+              },
+              key === "term" || key === "vote" ? t(`column.${key}`) : [key, h("small", {}, "Index")],
             ),
           ),
           indexes.map((index) => {
             const isMixed = termsAt(state, index).size > 1;
             return h(
               "th",
-              { scope: "col", key: index, class: isMixed ? "is-mixed" : "" },
+              { scope: "col", key: index, class: isMixed ? "is-mixed" : "", style: `width:${cell}px` },
               index,
               isMixed && " ≠",
             );
@@ -77,46 +92,47 @@ function table(app: App, side: Side, width: number, selected: ServerId | undefin
         ids.map((id) => row(app, side, id, indexes, id === selected)),
       ),
     ),
-    h(
-      "p",
-      { class: "key" },
-      h("span", { class: "cell is-decided t0" }),
-      t("committed"),
-      h("span", { class: "cell t0" }),
-      t("notCommitted"),
-      h("span", { class: "cell is-volatile t0" }),
-      t("notDurable"),
-      last > count &&
-        h(
-          "span",
-          { class: "pages" },
+    side.name === "own" &&
+      count > 0 &&
+      !app.isEmbedded &&
+      h(
+        "p",
+        { class: "key" },
+        app.shows("commit") && [
+          h("span", { class: "cell is-decided t0" }),
+          t("committed"),
+          h("span", { class: "cell t0" }),
+          t("notCommitted"),
+        ],
+        h("span", { class: "cell is-volatile t0" }),
+        t("notDurable"),
+        last > count &&
           h(
-            "button",
-            {
-              "data-control": "earlierEntries",
-              "aria-label": t("earlierEntries"),
-              disabled: first === 1,
-              onclick: move(first - count),
-            },
-            "‹",
+            "span",
+            { class: "pages" },
+            h(
+              "button",
+              {
+                "data-control": "earlierEntries",
+                "aria-label": t("earlierEntries"),
+                disabled: first === 1,
+                onclick: move(first - count),
+              },
+              "‹",
+            ),
+            h(
+              "button",
+              {
+                "data-control": "laterEntries",
+                "aria-label": t("laterEntries"),
+                disabled: first + count > last,
+                onclick: move(first + count),
+              },
+              "›",
+            ),
           ),
-          h(
-            "button",
-            {
-              "data-control": "laterEntries",
-              "aria-label": t("laterEntries"),
-              disabled: first + count > last,
-              onclick: move(first + count),
-            },
-            "›",
-          ),
-        ),
-    ),
+      ),
   );
-}
-
-function lastOf({ log, snapshot }: Server): Index {
-  return Math.max(snapshot?.index ?? 0, ...Object.keys(log).map(Number));
 }
 
 function termsAt(state: State, index: Index): Set<number> {
@@ -127,15 +143,11 @@ function row(app: App, side: Side, id: ServerId, indexes: Index[], isSelected: b
   const { state } = side;
   const server = state.servers[id]!;
   const { status, role = "follower", term, vote, commit, snapshot, omitted = 0 } = server;
-  const leader = leaderOf(state);
-  const match =
-    leader === undefined || leader === id ? undefined : state.servers[leader]?.followers?.[id]?.match;
-  const standing = standingOf(state, id);
-  const what =
-    status !== "running" ? status : standing !== "voter" ? standing : role === "follower" ? undefined : role;
+  const { next, match } = progressOf(state, id) ?? {};
+  const numbers = { term, vote: vote && `S${vote}`, commit, next, match };
+  const what = status !== "running" ? status : role !== "follower" ? role : captionOf(state, id);
   const hidden = Math.max(snapshot?.index ?? 0, omitted);
   const covered = indexes.filter((index) => index <= hidden).length;
-  const number = (key: string, value: Child) => h("td", { key, class: "number" }, value ?? "–");
   return h(
     "tr",
     {
@@ -143,10 +155,9 @@ function row(app: App, side: Side, id: ServerId, indexes: Index[], isSelected: b
       class: `${hue(term)} is-${status === "crashed" ? "crashed" : role} ${isSelected ? "is-selected" : ""}`,
     },
     h("th", { scope: "row" }, h("span", { class: "disc" }), `S${id}`, what && h("small", {}, t(what))),
-    number("term", term),
-    number("vote", vote === undefined ? undefined : `S${vote}`),
-    number("commit", commit),
-    number("match", match),
+    columns.map(
+      ([key, part]) => app.shows(part) && h("td", { key, class: `number is-${key}` }, numbers[key] ?? "–"),
+    ),
     covered > 0 &&
       h(
         "td",
@@ -175,29 +186,35 @@ function firstConflict({ log }: Server, leader: Server): Index {
   return Math.min(...conflicts.map(([index]) => Number(index)));
 }
 
-function cell(app: App, { state, name }: Side, id: ServerId, index: Index, entry: Entry): Node {
+function cell(app: App, { state, name, track, step }: Side, id: ServerId, index: Index, entry: Entry): Node {
   const { commit = 0, durable, term } = state.servers[id]!;
   const leader = state.servers[leaderOf(state) ?? id]!;
   const isWrong = leader.term >= term && index > commit && index >= firstConflict(state.servers[id]!, leader);
+  const isCommitted = committedIn(track, { index, term: entry.term }) <= step;
   const text = sayEntry(entry);
   const kinds = [
-    index <= commit && "is-decided",
+    `cell ${hue(entry.term)}`,
+    isCommitted && "is-decided",
     index > durable && "is-volatile",
-    isWrong && "is-wrong",
-    entry.type === "text" && text.length > 4 && "is-long",
+    isWrong && !isCommitted && "is-wrong",
+    text.length > 4 && "is-long",
   ];
-  const what = t(index <= commit ? "committed" : "notCommitted");
+  const canAsk = name === "own" && !app.isEmbedded;
+  const hidden = (text: string): Child => h("span", { class: "hidden" }, text);
   return h(
-    "button",
+    canAsk ? "button" : "span",
     {
-      class: `cell ${hue(entry.term)} ${kinds.filter(Boolean).join(" ")}`,
-      "data-control": "entry",
-      "aria-label": t("cellLabel", { id, index, term: entry.term, text, what }),
+      class: kinds.filter(Boolean).join(" "),
       "data-entry": `${name}-${id}-${index}`,
       title: text.length > 5 ? text : undefined,
-      onclick: () => app.ask({ type: "entry", server: id, index }),
+      ...(canAsk && {
+        "data-control": "entry",
+        onclick: () => app.ask({ type: "entry", server: id, index }),
+      }),
     },
-    h("i", {}, entry.term),
-    h("span", {}, text),
+    hidden(t("cellBefore", { id, index })),
+    h("i", {}, h("span", {}, entry.term), entry.type === "increment" && ` #${entry.number}`),
+    h("span", { class: "command" }, text),
+    hidden(t(isCommitted ? "committed" : "notCommitted")),
   );
 }

@@ -1,10 +1,12 @@
 /** Beside the lanes: the state of each server at the moment that is shown. */
 
+import { serversOf, standingOf } from "../cluster.js";
 import { type Child, h, type Node } from "../dom.js";
 import type { ServerId } from "../engine.js";
+import { committedIn } from "../history.js";
 import { inFull } from "../say.js";
 import { capitalize, t } from "../text.js";
-import { hue, type Side, serversOf, standingOf } from "./side.js";
+import { hue, type Side } from "./side.js";
 
 const CELL = 21;
 const SHOWN = 8;
@@ -19,16 +21,7 @@ export function now(side: Side, middle: (id: ServerId) => number, pitch: number,
 }
 
 function row(side: Side, id: ServerId, y: number, x: number, isLow: boolean): Node {
-  const {
-    status,
-    role = "follower",
-    term,
-    vote,
-    timeout,
-    log,
-    commit = 0,
-    snapshot,
-  } = side.state.servers[id]!;
+  const { status, role = "follower", term, vote, timeout, log, snapshot } = side.state.servers[id]!;
   const standing = standingOf(side.state, id);
   const what = status === "running" ? (standing === "voter" || role === "leader" ? role : standing) : status;
   const parts = [
@@ -42,10 +35,14 @@ function row(side: Side, id: ServerId, y: number, x: number, isLow: boolean): No
   const hidden = Object.keys(log).length - shown.length + (snapshot?.index ?? 0);
   const top = isLow ? y - 10 : y - 8;
   const left = isLow ? x + 126 : x;
+  const isCommitted = (index: number, term: number) => committedIn(side.track, { index, term }) <= side.step;
   const cells: Child = shown.map(([index, entry], at) =>
     h(
       "g",
-      { key: index, class: `entry ${hue(entry.term)} ${Number(index) <= commit ? "is-decided" : ""}` },
+      {
+        key: index,
+        class: `entry ${hue(entry.term)} ${isCommitted(Number(index), entry.term) ? "is-decided" : ""}`,
+      },
       h("rect", { x: left + (at + (hidden ? 1 : 0)) * CELL, y: top, width: CELL - 3, height: 17, rx: 2.5 }),
       h("text", { x: left + (at + (hidden ? 1 : 0)) * CELL + (CELL - 3) / 2, y: top + 12.5 }, entry.term),
     ),

@@ -8,194 +8,117 @@ import { answer } from "./answer.js";
 import { client } from "./client.js";
 import { controls } from "./controls.js";
 import { dialog } from "./dialogs.js";
+import { header, pageTools } from "./header.js";
 import { laneKey, lanes } from "./lanes.js";
 import { logs } from "./logs.js";
-import { lastStop, type Side, sidesOf } from "./side.js";
+import { type Side, sidesOf } from "./side.js";
 import { stage } from "./stage.js";
 import { safety, steps } from "./steps.js";
-import { follow, question, story, turn } from "./story.js";
+import { heading, sentence, story, turn } from "./story.js";
+import { task, wordsOf } from "./task.js";
 import { markKey, timeline } from "./timeline.js";
-
-const tools = ["cluster", "membership", "network", "rules", "copy", "keys"] as const;
-/** Those that change the run. */
-const changing: readonly string[] = ["membership", "network", "rules"];
 
 export function page(app: App): Node {
   const sides = sidesOf(app);
   const own = sides.at(-1)!;
-  // The first scene introduces servers and copies only.
-  const isPlain =
-    app.scene !== undefined && app.scene === app.scenes[0] && !app.showsAll && app.view === "stage";
-  const classes = [
-    `is-${app.view}`,
-    sides.length > 1 && "is-comparing",
-    isPlain && "is-plain",
+  const other = sides.length > 1 && sides[0]!;
+  const hasBook = app.shows("terms");
+  const kinds = [
+    `page is-${app.view}`,
+    other && "is-comparing",
+    hasBook && "has-book",
+    app.shows("time") && "has-time",
+    app.isAtMoment && "is-at-moment",
     app.isEmbedded && "is-embedded",
   ];
-  if (app.isEmbedded) return embedded(app, own, isPlain, classes);
+  const classes = kinds.filter(Boolean).join(" ");
+  if (app.isEmbedded) return embedded(app, own, classes);
+  const why = answer(app);
+  // The story comes first, so that the keyboard reaches it first.
   return h(
     "div",
-    { class: `page ${classes.filter(Boolean).join(" ")}` },
-    header(app, isPlain),
+    { class: classes },
     h(
       "main",
       {},
-      h("div", { class: "tale" }, answer(app) ?? [story(app), question(app)], turn(app)),
-      app.view === "lanes"
-        ? lanesPanel(app, sides)
-        : sides.map((side) => panel(app, side, sides.length > 1, isPlain)),
-      !isPlain &&
-        sides.length === 1 &&
+      h(
+        "div",
+        { class: "screen" },
+        h("div", { class: "tale" }, heading(app), !why && story(app), task(app), why, turn(app)),
+        panel(app, sides, own),
+        hasBook && h("div", { key: "book", class: "book" }, other && outcome(app, own), logs(app, own)),
+      ),
+      hasBook &&
         h(
           "div",
-          { key: "book", class: "book" },
-          logs(app, own),
-          steps(app, own),
-          app.view === "stage" && safety(app, own),
+          { key: "more", class: "more" },
+          other
+            ? h(
+                "section",
+                { key: "other", class: "other" },
+                outcome(app, other),
+                h("p", { class: "said" }, rich(say(other.track, other.topic))),
+                logs(app, other),
+              )
+            : app.shows("history") && steps(app, own),
+          (app.shows("properties") || Object.keys(own.state.broken).length > 0) && safety(app, own),
         ),
-      h("div", { key: "tools", class: "tools" }, toolButtons(app, isPlain)),
+      h("div", { key: "tools", class: "tools" }, pageTools(app)),
     ),
-    h("footer", {}, h("div", {}, controls(app), !isPlain && markKey()), timeline(app, isPlain)),
+    app.shows("time") &&
+      h("footer", {}, h("div", {}, controls(app), app.shows("history") && markKey()), timeline(app)),
+    header(app),
     notice(app),
     h(
       "p",
       { key: "live", class: "hidden", "aria-live": "polite" },
-      !app.player.isPlaying && plain(say(own.track, lastStop(own))),
+      !app.player.isPlaying && spoken(app, own),
     ),
     dialog(app, own),
   );
 }
 
-function header(app: App, isPlain: boolean): Node {
-  return h(
-    "header",
-    { class: "bar" },
-    h(
-      "a",
-      { class: "brand", href: "#", "data-control": "home", onclick: follow(app, app.scenes[0]!.id) },
-      t("title"),
-    ),
-    h(
-      "nav",
-      { "aria-label": t("scenes") },
-      h(
-        "ol",
-        {},
-        app.scenes.map((scene, at) => {
-          const title = texts.scenes[scene.id]?.title ?? scene.id;
-          const isCurrent = scene === app.scene;
-          return h(
-            "li",
-            { key: scene.id },
-            h(
-              "a",
-              {
-                href: `#${scene.id}`,
-                "data-control": "scene",
-                title,
-                "aria-label": `${at + 1}. ${title}`,
-                "aria-current": isCurrent ? "page" : undefined,
-                onclick: follow(app, scene.id),
-              },
-              at + 1,
-            ),
-          );
-        }),
-      ),
-    ),
-    h("div", { class: "tools" }, toolButtons(app, isPlain)),
+/** What a screen reader says when time stops. */
+function spoken(app: App, { track, topic }: Side): string {
+  const { text, hint, step } = wordsOf(app) ?? {};
+  return plain(
+    [app.isAtMoment ? sentence(app) : say(track, topic), hint ?? text, step].filter(Boolean).join(" "),
   );
 }
 
-function toolButtons(app: App, isPlain: boolean): Child[] {
-  return [
-    (isPlain || app.showsAll) &&
-      h(
-        "button",
-        {
-          key: "all",
-          "data-control": "allNumbers",
-          "aria-pressed": String(app.showsAll),
-          onclick: () => app.set({ showsAll: !app.showsAll }),
-        },
-        t("allNumbers"),
-      ),
-    ...tools
-      .filter((name) => app.canAct || !changing.includes(name))
-      .map((name) =>
-        h(
-          "button",
-          {
-            key: name,
-            "data-control": name,
-            "aria-haspopup": "dialog",
-            onclick: () => app.set({ dialog: name }),
-          },
-          t(name),
-        ),
-      ),
-  ];
-}
-
-/** An outcome with its stage and the client. In a comparison, its logs are below. */
-function panel(app: App, side: Side, isCompared: boolean, isPlain: boolean): Node {
+function panel(app: App, sides: Side[], own: Side): Node {
   return h(
     "section",
-    { key: `panel-${side.name}`, class: "panel", "data-side": side.name },
-    isCompared && comparison(app, side),
-    headline(app, side, isPlain),
-    brokenRule(app, side),
-    stage(app, side, isPlain),
-    client(app, side),
-    isCompared && [logs(app, side), safety(app, side)],
-  );
-}
-
-function lanesPanel(app: App, sides: Side[]): Node {
-  return h(
-    "section",
-    { key: "lanes", class: "panel" },
-    headline(app, sides.at(-1)!, false),
-    brokenRule(app, sides.at(-1)!),
-    lanes(app, sides),
-    laneKey(),
-    client(app, sides.at(-1)!),
-    safety(app, sides.at(-1)!),
+    { key: "panel", class: "panel" },
+    (app.shows("why") || app.view === "lanes") && headline(app, own),
+    brokenRule(app, own),
+    app.view === "lanes" ? [lanes(app, sides), laneKey()] : stage(app, own),
+    client(app, own),
   );
 }
 
 /** Says that the algorithm does not keep one of its rules. */
-function brokenRule(app: App, { state, name }: Side): Child {
+function brokenRule(app: App, { state }: Side): Child {
   if (!state.mutation) return null;
   return h(
     "p",
     { key: "rule", class: "broken-rule" },
     t("ruleOff", { rule: plain(texts.mutations[state.mutation] ?? state.mutation) }),
-    name === "own" &&
-      !app.isEmbedded &&
-      h(
-        "button",
-        {
-          class: "link",
-          "data-control": "restoreRule",
-          onclick: () => void app.act({ do: "restoreRules" }),
-        },
-        t("restoreRule"),
-      ),
+    h(
+      "button",
+      { class: "link", "data-control": "restoreRule", onclick: () => void app.act({ do: "restoreRules" }) },
+      t("restoreRule"),
+    ),
   );
 }
 
-function comparison(app: App, side: Side): Node {
-  const title =
-    side.name === "other"
-      ? app.otherTitle
-      : app.otherTitle === "withTheRule"
-        ? "withoutTheRule"
-        : "yourChange";
+/** The title of an outcome in a comparison. */
+function outcome(app: App, side: Side): Node {
+  const own = app.otherTitle === "withTheRule" ? "withoutTheRule" : "yourChange";
   return h(
-    "header",
-    { class: "outcome" },
-    h("h2", {}, t(title)),
+    "div",
+    { key: "outcome", class: "outcome" },
+    h("h2", {}, t(side.name === "other" ? app.otherTitle : own)),
     h(
       "button",
       { "data-control": "keep", "data-keep": side.name, onclick: () => app.player.keep(side.track) },
@@ -205,44 +128,36 @@ function comparison(app: App, side: Side): Node {
 }
 
 /** The last decision in one sentence. */
-export function headline(app: App, side: Side, isPlain: boolean): Node {
-  const stop = lastStop(side);
-  const sentence = say(side.track, stop);
-  const views = h(
-    "div",
-    { class: "views", role: "group", "aria-label": t("view") },
-    (["stage", "lanes"] as const).map((view) =>
-      h(
-        "button",
-        {
-          key: view,
-          "data-control": `view.${view}`,
-          "aria-pressed": String(app.view === view),
-          onclick: () => app.set({ view }),
-        },
-        t(`view.${view}`),
-      ),
-    ),
-  );
+function headline(app: App, { track, topic }: Side): Node {
+  const hasReason = topic >= 0 && track.moments.steps[topic]?.event.type !== "action";
+  const view = (view: App["view"]) =>
+    h(
+      "button",
+      {
+        key: view,
+        "data-control": `view.${view}`,
+        "aria-pressed": String(app.view === view),
+        onclick: () => app.set({ view }),
+      },
+      t(`view.${view}`),
+    );
   return h(
     "div",
-    { class: "headline" },
+    { key: "headline", class: "headline" },
     h(
       "p",
       {},
-      rich(sentence),
+      h("span", {}, rich(say(track, topic))),
       " ",
-      stop >= 0 &&
-        side.track.moments.steps[stop]?.event.type !== "action" &&
-        !isPlain &&
-        side.name === "own" &&
+      hasReason &&
         h(
           "button",
-          { class: "link", "data-control": "why", onclick: () => app.ask({ type: "step", step: stop }) },
+          { class: "link", "data-control": "why", onclick: () => app.ask({ type: "step", step: topic }) },
           t("why"),
         ),
     ),
-    side.name === "own" && !isPlain && !app.isEmbedded && views,
+    (app.shows("history") || app.view === "lanes") &&
+      h("div", { class: "views", role: "group", "aria-label": t("view") }, view("stage"), view("lanes")),
   );
 }
 
@@ -265,18 +180,17 @@ function notice(app: App): Child {
 }
 
 /** One scene without controls. A press or a key continues it. */
-function embedded(app: App, side: Side, isPlain: boolean, classes: (string | false)[]): Node {
-  const { player, scene } = app;
-  const reached = player.milestones.filter((milestone) => milestone <= player.step).length;
-  const text = scene && texts.scenes[scene.id]?.moments[Math.max(0, reached - 1)];
+function embedded(app: App, side: Side, classes: string): Node {
+  const { player } = app;
   return h(
     "main",
     {
-      class: `page ${classes.filter(Boolean).join(" ")}`,
+      class: classes,
       "data-control": "embedded",
       onclick: () => (player.isPlaying ? player.hold() : player.play()),
     },
-    h("div", { class: "headline" }, h("p", {}, rich(text ?? say(side.track, lastStop(side))))),
-    app.view === "lanes" ? lanes(app, [side]) : stage(app, side, isPlain),
+    h("div", { class: "headline" }, h("p", {}, rich(sentence(app) ?? say(side.track, side.topic)))),
+    app.view === "lanes" ? lanes(app, [side]) : stage(app, side),
+    app.shows("logs") && logs(app, side),
   );
 }

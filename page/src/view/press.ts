@@ -2,17 +2,15 @@
 
 import type { App } from "../app.js";
 import type { Thing } from "../why.js";
-import type { Side } from "./side.js";
 
-/** What makes an element of the stage a button that selects a thing. In another page, nothing does. */
-export function selects(app: App, side: Side, thing: Thing): object {
-  if (app.isEmbedded) return { role: "img" };
+/** What makes an element of the stage a button that selects a thing, once the page has introduced that. */
+export function selects(app: App, thing: Thing): object {
+  if (app.isEmbedded || !app.shows(thing.type === "server" ? "actions" : "messages")) return { role: "img" };
   const select = () => {
     app.player.pause();
     app.set({ selected: thing });
   };
-  const action = side.name === "other" ? () => app.ask(thing) : select;
-  return { role: "button", tabindex: 0, "data-control": thing.type, ...press(action) };
+  return { role: "button", tabindex: 0, "data-control": thing.type, ...press(select) };
 }
 
 /** Moves the focus to the element for a server, a message or an entry, if it is shown. */

@@ -1,10 +1,9 @@
 /** An outcome as the views show it: a run at a moment. There are two of them in a comparison. */
 
 import type { App } from "../app.js";
-import type { ServerId, State, Time } from "../engine.js";
+import type { State, Time } from "../engine.js";
 import type { Track } from "../history.js";
 import { stateAfter } from "../moments.js";
-import { leaderOf } from "../why.js";
 
 export interface Side {
   name: "own" | "other";
@@ -12,38 +11,32 @@ export interface Side {
   step: number;
   time: Time;
   state: State;
+  /** The step that the page talks about: the one at which time stands, or else the last decision. */
+  topic: number;
 }
 
-export function sidesOf({ player }: App): Side[] {
-  const { track, other, time, step, otherStep } = player;
-  const own: Side = { name: "own", track, step, time, state: player.state };
+export function sidesOf({ player, isAtMoment }: App): Side[] {
+  const { track, other, time, step, otherStep, current, isPlaying } = player;
+  const stop = lastStop(track, step);
+  // An action says more than the messages that it sends at the same time.
+  const last = track.moments.steps[stop];
+  const hasActed = last?.event.type === "action" && last.at === time && !isAtMoment;
+  const topic = !isPlaying && current?.at === time && !hasActed ? step : stop;
+  const own: Side = { name: "own", track, step, time, state: player.state, topic };
   if (!other) return [own];
+  const state = stateAfter(other.moments, otherStep);
   return [
-    { name: "other", track: other, step: otherStep, time, state: stateAfter(other.moments, otherStep) },
+    { name: "other", track: other, step: otherStep, time, state, topic: lastStop(other, otherStep) },
     own,
   ];
 }
 
-/** The last decision up to the moment that is shown. */
-export function lastStop({ track, step }: Side): number {
-  return track.history.stops.findLast((stop) => stop <= step) ?? -1;
-}
-
-export function serversOf(state: State): ServerId[] {
-  return Object.keys(state.servers).map(Number);
-}
-
-export type Standing = "voter" | "witness" | "learner" | "outsider";
-
-/** What the newest membership says about a server. */
-export function standingOf(state: State, id: ServerId): Standing {
-  const { membership } = state.servers[leaderOf(state) ?? id]!;
-  if (membership.witnesses?.includes(id)) return "witness";
-  if (membership.voters.includes(id) || membership.outgoing?.includes(id)) return "voter";
-  return membership.learners?.includes(id) ? "learner" : "outsider";
+/** The last decision up to this step. */
+export function lastStop({ history }: Track, step: number): number {
+  return history.stops.findLast((stop) => stop <= step) ?? -1;
 }
 
 /** The class that gives things the colour of a term. Its number is always written, too. */
 export function hue(term: number): string {
-  return `t${term === 0 ? 0 : ((term - 1) % 6) + 1}`;
+  return `t${term === 0 ? 0 : ((term - 1) % 12) + 1}`;
 }

@@ -12,7 +12,7 @@ const SHOWN = 12;
 const SHOWN_OF_ALL = 200;
 
 export function steps(app: App, side: Side): Node {
-  return memo(`steps-${side.name}`, [side.track, side.step, app.listsAll, app.player.isPlaying], () =>
+  return memo(`steps-${side.name}`, [side.track, side.step, app.listsAll, app.shows("rules")], () =>
     listOf(app, side),
   );
 }
@@ -26,7 +26,7 @@ function listOf(app: App, side: Side): Node {
   const shown = all.slice(-(app.listsAll ? SHOWN_OF_ALL : SHOWN)).reverse();
   return h(
     "section",
-    { class: "steps" },
+    { key: "steps", class: "steps" },
     h(
       "h2",
       {},
@@ -62,10 +62,10 @@ function listOf(app: App, side: Side): Node {
             {
               class: "rule",
               "data-control": "whyStep",
-              "aria-label": t("whyStep"),
+              title: t("whyStep"),
               onclick: () => app.ask({ type: "step", step: at }),
             },
-            origin(steps[at]!),
+            origin(app, steps[at]!),
           ),
         ),
       ),
@@ -74,10 +74,11 @@ function listOf(app: App, side: Side): Node {
 }
 
 /** Who acted, or the rule behind a decision. */
-function origin({ event, rule }: Step): string {
-  if (event.type === "action") return t("you");
+function origin(app: App, { event, rule }: Step): string {
+  if (event.type === "action")
+    return t(app.isOwn(app.player.track.run.actions[event.action]!) ? "you" : "script");
   if (event.type === "simulated") return t(`simulated.${event.kind}`);
-  return rule ?? t("why");
+  return (app.shows("rules") && rule) || t("why");
 }
 
 /** The safety properties of Figure 3, and which of them do not hold any more. */
@@ -89,7 +90,7 @@ export function safety(app: App, side: Side): Node {
   return memo(`safety-${side.name}`, [broken], () =>
     h(
       "section",
-      { class: "safety", "aria-label": t("safety") },
+      { key: "safety", class: "safety", "aria-label": t("safety") },
       h(
         "ul",
         {},
@@ -98,7 +99,7 @@ export function safety(app: App, side: Side): Node {
           const isBroken = broken[property] !== undefined;
           const explain = () => {
             const pattern = { event: { type: "broken" as const, breach: { property } } };
-            const step = find(side.track.moments, pattern);
+            const step = find(app.player.track.moments, pattern);
             if (isBroken) app.ask({ type: "step", step });
             else app.set({ notice: text ? `${text.name}: ${text.text}` : undefined });
           };

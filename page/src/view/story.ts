@@ -1,18 +1,23 @@
-/** What the scene tells at this moment, its question, and the way to the next scene. */
+/** What the scene tells at this moment, and the way to the next scene. */
 
 import type { App } from "../app.js";
 import { type Child, h, type Node } from "../dom.js";
+import { tell } from "../facts.js";
+import type { Lesson } from "../lesson.js";
+import { messageBehind } from "../messages.js";
 import type { Recording } from "../recording.js";
 import { rich, t, story as texts } from "../text.js";
+import { card } from "./card.js";
 
-export function story(app: App): Node {
-  const { scene, scenes, player } = app;
+export function heading(app: App): Node {
+  const { lesson, scenes, player } = app;
   const { recording } = player.track;
-  const number = scene ? scenes.indexOf(scene) : -1;
-  const text = scene && texts.scenes[scene.id];
+  const other = recording
+    ? t("recording", { seed: recording.seed })
+    : t(app.finding ? "findingTitle" : "ownRun");
   return h(
-    "section",
-    { key: "story", class: "story" },
+    "div",
+    { key: "heading", class: "heading" },
     h(
       "button",
       {
@@ -21,23 +26,81 @@ export function story(app: App): Node {
         "aria-haspopup": "dialog",
         onclick: () => app.set({ dialog: "scenes" }),
       },
-      scene ? t("sceneCount", { number: number + 1, count: scenes.length }) : t("allScenes"),
+      lesson
+        ? t("sceneCount", { number: scenes.indexOf(lesson.scene) + 1, count: scenes.length })
+        : t("allScenes"),
       " ▾",
     ),
-    h("h1", {}, text?.title ?? (recording ? t("recording", { seed: recording.seed }) : title(app))),
-    app.finding
-      ? finding(app, app.finding)
-      : scene && text
-        ? told(app, text)
-        : recording
-          ? recorded(app, recording)
-          : h("p", { class: "told" }, rich(t("ownRunText"))),
-    scene && !app.isAsked && player.milestones.length < scene.moments.length && diverged(app),
+    h("h1", {}, lesson?.text.title ?? other),
   );
 }
 
-function title(app: App): string {
-  return t(app.finding ? "findingTitle" : "ownRun");
+export function story(app: App): Node {
+  const { lesson, player } = app;
+  const { recording } = player.track;
+  return h(
+    "section",
+    { key: "story", class: "story" },
+    app.finding
+      ? finding(app, app.finding)
+      : lesson
+        ? told(app, lesson)
+        : recording
+          ? recorded(app, recording)
+          : paragraphs(t("ownRunText")),
+  );
+}
+
+/** The text of the last moment, unless the visitor has changed the run. */
+export function sentence({ lesson, moment }: App): string | undefined {
+  if (!lesson || moment === undefined) return undefined;
+  return tell(lesson.text.moments[moment]!, lesson.track, lesson.milestones[moment]!);
+}
+
+function told(app: App, lesson: Lesson): Child {
+  const { player, moment = -1, isAtMoment } = app;
+  const { milestones, scene, isAsked } = lesson;
+  if (app.hasActed && !isAsked) {
+    const back = () => app.toMoment(lesson.reached - 1);
+    return [
+      paragraphs(t("diverged")),
+      h("button", { class: "primary", "data-control": "backToStory", onclick: back }, t("backToStory")),
+    ];
+  }
+  // The task needs the room, and a sentence about another moment would disagree with the picture.
+  const text = (isAtMoment || !isAsked || player.isPlaying) && sentence(app);
+  const message =
+    isAtMoment && scene.moments[moment]?.showsMessage && messageBehind(lesson.track, milestones[moment]!);
+  // A second press does not wait for the animation.
+  const proceed = () =>
+    player.isPlaying ? app.toMoment(moment + 1) : player.playTo(milestones[moment + 1]!);
+  return [
+    text && h("div", { class: `sentence ${isAtMoment ? "" : "is-past"}` }, paragraphs(text)),
+    message && card(message),
+    milestones.length > 1 &&
+      h(
+        "div",
+        { key: "progress", class: `progress ${text ? "" : "is-alone"}` },
+        text &&
+          moment < milestones.length - 1 &&
+          h(
+            "button",
+            { key: "on", class: "primary", "data-control": "continue", onclick: proceed },
+            t("continue"),
+          ),
+        milestones.map((_, at) =>
+          h("button", {
+            key: at,
+            "data-control": "moment",
+            "data-moment": at + 1,
+            class: at < lesson.reached ? "is-done" : "",
+            "aria-label": t("momentOf", { moment: at + 1, count: milestones.length }),
+            "aria-current": text && at === moment ? "step" : undefined,
+            onclick: () => app.toMoment(at),
+          }),
+        ),
+      ),
+  ];
 }
 
 /** What a recording is, and what the simulator found. */
@@ -74,92 +137,9 @@ function seconds(time: number): string {
   return (time / 1_000_000).toFixed(1);
 }
 
-function told(app: App, { moments }: { moments: string[] }): Child {
-  const { player } = app;
-  const { milestones, step } = player;
-  const reached = milestones.filter((milestone) => milestone <= step).length;
-  // The visitor acted before the first moment.
-  if (reached === 0 && milestones.length < moments.length) return null;
-  const isLast = reached >= moments.length;
-  const text = moments[Math.max(0, reached - 1)] ?? "";
-  return [
-    paragraphs(text),
-    moments.length > 1 &&
-      h(
-        "p",
-        { class: "progress" },
-        moments.map((_, at) =>
-          h("button", {
-            key: at,
-            "data-control": "moment",
-            class: at < reached ? "is-done" : "",
-            "aria-label": t("momentOf", { moment: at + 1, count: moments.length }),
-            "aria-current": at === reached - 1 ? "step" : undefined,
-            disabled: milestones[at] === undefined,
-            onclick: () => player.jump(milestones[at]!),
-          }),
-        ),
-      ),
-    !isLast &&
-      milestones.length === moments.length &&
-      h(
-        "button",
-        {
-          class: "primary",
-          "data-control": "continue",
-          onclick: () => player.play(),
-          disabled: player.isPlaying,
-        },
-        t("continue"),
-      ),
-  ];
-}
-
-/** The visitor acted before the story ended, so it does not fit any more. */
-function diverged(app: App): Node {
-  return h(
-    "div",
-    { class: "ask" },
-    h("p", {}, t("diverged")),
-    h(
-      "button",
-      { "data-control": "backToStory", onclick: () => void app.openScene(app.scene!.id) },
-      t("backToStory"),
-    ),
-  );
-}
-
-/** The scene's question. It is answered by acting. */
-export function question(app: App): Child {
-  const { scene, scenes, player, solvedAt } = app;
-  const text = scene && texts.scenes[scene.id];
-  if (!scene || !text || !app.isAsked) return null;
-  const next = scenes[scenes.indexOf(scene) + 1];
-  const isSolved = solvedAt !== undefined && player.step >= solvedAt;
-  return h(
-    "section",
-    { key: "question", class: `ask ${isSolved ? "is-solved" : ""}` },
-    h("h2", {}, isSolved ? h("span", { class: "ok" }, "✓ ") : "", t(isSolved ? "solved" : "tryIt")),
-    h("p", {}, rich(isSolved ? text.answer : text.question)),
-    isSolved && next
-      ? h(
-          "button",
-          {
-            class: "primary",
-            "data-control": "nextScene",
-            onclick: () => void app.openScene(next.id),
-          },
-          t("nextScene", { title: texts.scenes[next.id]?.title ?? "" }),
-        )
-      : !isSolved &&
-          scene.solution.length > 0 &&
-          h("button", { "data-control": "showMe", onclick: () => void app.showSolution() }, t("showMe")),
-  );
-}
-
 /** The scenes before and after this one. */
 export function turn(app: App): Node {
-  const at = app.scene ? app.scenes.indexOf(app.scene) : -1;
+  const at = app.lesson ? app.scenes.indexOf(app.lesson.scene) : -1;
   const link = (place: number, key: "previous" | "following") => {
     const scene = app.scenes[place];
     if (!scene || at < 0) return h("span", {});
@@ -169,7 +149,7 @@ export function turn(app: App): Node {
   };
   return h(
     "nav",
-    { key: "turn", class: "turn", "aria-label": t("scenes") },
+    { key: "turn", class: "turn", "aria-label": t("neighbours") },
     link(at - 1, "previous"),
     link(at + 1, "following"),
   );

@@ -6,13 +6,13 @@ import type { Time } from "../engine.js";
 import type { Mark, Reign } from "../history.js";
 import { inFull, say } from "../say.js";
 import { ms, plain, t } from "../text.js";
-import { hue, lastStop, type Side, sidesOf } from "./side.js";
+import { hue, type Side, sidesOf } from "./side.js";
 import { measured } from "./size.js";
 
 const ROW = 21;
 const MARGIN = 24;
 
-export function timeline(app: App, isPlain: boolean): Node {
+export function timeline(app: App): Node {
   const { size, created } = measured("timeline", app, { width: 1000, height: 96 });
   const { player } = app;
   const sides = sidesOf(app).reverse();
@@ -20,8 +20,10 @@ export function timeline(app: App, isPlain: boolean): Node {
   const width = size.width - 2 * MARGIN;
   const x = (time: Time) => MARGIN + (Math.max(0, time - begin) / (end - begin)) * width;
   const top = 14;
-  const marksAt = top + sides.length * ROW + 9;
+  const isLow = size.height < 70;
+  const marksAt = isLow ? 10 : top + sides.length * ROW + 9;
   const axis = marksAt + 11;
+  const hasReigns = !isLow && app.shows("terms");
   const now = x(player.time);
   // The time is written within the drawing.
   const label = Math.max(38, Math.min(size.width - 38, now));
@@ -45,7 +47,7 @@ export function timeline(app: App, isPlain: boolean): Node {
         "aria-valuemin": Math.round(begin / 1000),
         "aria-valuemax": Math.round(end / 1000),
         "aria-valuenow": Math.round(player.time / 1000),
-        "aria-valuetext": `${time}: ${plain(say(player.track, lastStop(sides[0]!), inFull))}`,
+        "aria-valuetext": `${time}: ${plain(say(player.track, sides[0]!.topic, inFull))}`,
         onpointerdown: (event: PointerEvent) => {
           (event.currentTarget as Element).setPointerCapture(event.pointerId);
           player.pause();
@@ -58,15 +60,11 @@ export function timeline(app: App, isPlain: boolean): Node {
         h("path", { class: "tick", d: `M${x(tick)} ${axis}v5` }),
         Math.abs(x(tick) - now) > 56 && h("text", { class: "time", x: x(tick), y: axis + 18 }, ms(tick)),
       ]),
-      !isPlain && sides.map((side, row) => reigns(side, x, top + row * ROW, player)),
-      sides.length > 1 &&
+      hasReigns && sides.map((side, row) => reigns(side, x, top + row * ROW, player)),
+      hasReigns &&
+        sides.length > 1 &&
         h("path", { class: "fork", d: `M${x(player.forkedAt)} ${top + ROW * 1.5 - 2}V${top + ROW / 2}h6` }),
-      marks(
-        player.track.history.marks.filter(({ kind }) => !isPlain || kind !== "election"),
-        x,
-        marksAt,
-        player.seen,
-      ),
+      app.shows("history") && marks(player.track.history.marks, x, marksAt, player.seen),
       h("path", { class: "head", d: `M${now} 6V${axis + 8}` }),
       h("circle", { class: "head", cx: now, cy: 6, r: 5.5 }),
       h("rect", { class: "head", x: label - 36, y: axis + 5, width: 72, height: 19, rx: 9.5 }),
@@ -76,17 +74,11 @@ export function timeline(app: App, isPlain: boolean): Node {
 }
 
 /** The ends of the axis. The second one is beyond what was seen, and a round number. */
-function endsOf({ player }: App): [Time, Time] {
+function endsOf({ player, lesson }: App): [Time, Time] {
   const { recording } = player.track;
   if (recording) return [recording.from, Math.max(recording.until, recording.from + 1)];
-  const story = player.milestones.at(-1);
-  const last =
-    Math.max(
-      player.seen,
-      player.time,
-      story === undefined ? 0 : player.track.moments.steps[story]!.at,
-      450_000,
-    ) * 1.08;
+  const story = lesson?.track.moments.steps[lesson.milestones.at(-1)!]?.at ?? 0;
+  const last = Math.max(player.seen, player.time, story, 450_000) * 1.08;
   const unit = 10 ** Math.floor(Math.log10(last));
   return [0, unit * [1, 1.2, 1.5, 2, 2.5, 3, 4, 5, 6, 8, 10].find((factor) => factor * unit >= last)!];
 }

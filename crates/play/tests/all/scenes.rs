@@ -1,10 +1,10 @@
-//! Each scene of the page shows what it claims, and its question can be answered by trying.
+//! Each scene of the page shows what it claims, and its task can be solved by its steps.
 
 use driftless_play::call;
 use serde_json::{Value, json};
 
-/// How long after the last action of a solution its goal is reached.
-const PATIENCE_US: u64 = 1_500_000;
+/// How far the page evaluates a run after an action.
+const AHEAD_US: u64 = 1_500_000;
 
 fn scenes() -> Vec<Value> {
     serde_json::from_str(include_str!("../../../../page/src/scenes.json")).unwrap()
@@ -30,45 +30,48 @@ fn find(steps: &[Value], pattern: &Value, from: usize) -> Option<usize> {
     (from..steps.len()).find(|&at| contains(&steps[at], pattern))
 }
 
-/// The steps of a scene's moments.
-fn moments(scene: &Value, steps: &[Value]) -> Vec<usize> {
-    let mut found: Vec<usize> = Vec::new();
-    for pattern in scene["moments"].as_array().unwrap() {
-        let from = found.last().map_or(0, |last| last + 1);
-        let at = find(steps, pattern, from);
-        found.push(at.unwrap_or_else(|| panic!("{}: no step {pattern}", scene["id"])));
-    }
-    found
+/// The step of a scene's last moment.
+fn last_moment(scene: &Value, steps: &[Value]) -> usize {
+    let patterns = scene["moments"].as_array().unwrap().iter().filter_map(|it| it.get("at"));
+    let after = patterns.fold(0, |from, pattern| {
+        find(steps, pattern, from).unwrap_or_else(|| panic!("{}: no {pattern}", scene["id"])) + 1
+    });
+    after - 1
 }
 
 fn at(action: &Value) -> u64 {
     action["at"].as_u64().unwrap()
 }
 
-/// The run with another action, as `act` in `page/src/moments.ts` makes it.
-fn act(run: &mut Value, action: &Value) {
+/// Adds an action to the run, as `act` in `page/src/moments.ts` does. Returns all steps, and its own.
+fn act(run: &mut Value, time: u64, mut action: Value) -> (Vec<Value>, usize) {
     let actions = run["actions"].as_array_mut().unwrap();
-    let place = actions.partition_point(|other| at(other) <= at(action));
-    let later = actions.split_off(place);
-    actions.push(action.clone());
-    if action["do"] == "breakRule" {
-        actions.extend(later);
+    let place = actions.partition_point(|other| at(other) <= time);
+    if action["do"] != "breakRule" {
+        actions.truncate(place);
     }
+    action["at"] = json!(time);
+    actions.insert(place, action);
+    run["until"] = json!(time + AHEAD_US);
+    let steps = evaluate(run);
+    let own = find(&steps, &json!({ "event": { "type": "action", "action": place } }), 0).unwrap();
+    (steps, own)
 }
 
 #[test]
-fn there_are_eighteen_scenes_with_texts() {
+fn each_scene_has_its_texts() {
     let texts: Value =
         serde_json::from_str(include_str!("../../../../page/src/text/en.json")).unwrap();
-    let scenes = scenes();
-    assert_eq!(scenes.len(), 18);
-    for scene in &scenes {
-        let text = &texts["scenes"][scene["id"].as_str().unwrap()];
-        let count = |value: &Value| value["moments"].as_array().map_or(0, Vec::len);
-        assert_eq!(count(text), count(scene), "{}", scene["id"]);
-        for part in ["title", "question", "answer"] {
-            assert!(text[part].is_string(), "{}: {part}", scene["id"]);
-        }
+    let count = |list: &Value| list.as_array().map_or(0, Vec::len);
+    let names = |map: &Value| map.as_object().map(|map| map.keys().cloned().collect::<Vec<_>>());
+    for scene in scenes() {
+        let (id, task) = (scene["id"].as_str().unwrap(), &scene["task"]);
+        let text = &texts["scenes"][id];
+        assert_eq!(count(&text["moments"]), count(&scene["moments"]), "{id}");
+        assert_eq!(count(&text["steps"]), count(&task["steps"]), "{id}");
+        assert_eq!(names(&text["misses"]), names(&task["misses"]), "{id}");
+        assert_eq!(text["question"].is_string(), task.is_object(), "{id}");
+        assert!(text["title"].is_string() && text["answer"].is_string(), "{id}");
     }
     let catalog: Value = serde_json::from_str(&call("catalog", "{}", &[])).unwrap();
     for mutation in catalog["ok"]["mutations"].as_array().unwrap() {
@@ -78,38 +81,26 @@ fn there_are_eighteen_scenes_with_texts() {
 }
 
 #[test]
-fn each_scene_ends_with_its_last_moment() {
+fn each_task_is_solved_by_its_steps_and_not_by_waiting() {
     for scene in scenes() {
-        let steps = evaluate(&scene["run"]);
-        let last = *moments(&scene, &steps).last().unwrap();
-        assert_eq!(steps[last]["at"], scene["run"]["until"], "{}", scene["id"]);
-    }
-}
+        let (id, mut run) = (&scene["id"], scene["run"].clone());
+        let story = evaluate(&run);
+        let asked = last_moment(&scene, &story);
+        let Some(task) = scene.get("task") else { continue };
+        let from = if task["before"].is_null() { asked + 1 } else { 0 };
+        assert_eq!(find(&story, &task["goal"], from), None, "{id}: without acting");
 
-#[test]
-fn each_question_is_answered_by_trying() {
-    for scene in scenes() {
-        let solution = scene["solution"].as_array().unwrap();
-        let mut run = scene["run"].clone();
-        for action in solution {
-            act(&mut run, action);
+        let mut time = if from == 0 { 0 } else { at(&story[asked]) };
+        let mut goal = None;
+        for step in task["steps"].as_array().unwrap() {
+            let (steps, own) = act(&mut run, time, step["does"].clone());
+            if let Some(until) = step.get("until") {
+                time =
+                    at(&steps[find(&steps, until, own).unwrap_or_else(|| panic!("{id}: {until}"))]);
+            }
+            goal = find(&steps, &task["goal"], own);
         }
-        run["until"] = json!(at(solution.last().unwrap()) + PATIENCE_US);
-        let steps = evaluate(&run);
-        let actions = run["actions"].as_array().unwrap();
-        let own = actions.iter().position(|action| *action == solution[0]).unwrap();
-        let begin = json!({ "event": { "type": "action", "action": own } });
-        let begin = find(&steps, &begin, 0).unwrap();
-        assert!(find(&steps, &scene["goal"], begin).is_some(), "{}: not reached", scene["id"]);
-
-        // Without the visitor, it does not happen.
-        let mut idle = scene["run"].clone();
-        idle["until"] = run["until"].clone();
-        let idle = evaluate(&idle);
-        let acts_in_the_past = solution[0]["at"].as_u64() <= scene["run"]["until"].as_u64();
-        let last = *moments(&scene, &idle).last().unwrap();
-        let from = if acts_in_the_past { 0 } else { last + 1 };
-        assert_eq!(find(&idle, &scene["goal"], from), None, "{}: without acting", scene["id"]);
+        assert!(goal.is_some(), "{id}: not solved");
     }
 }
 

@@ -1,12 +1,13 @@
 /** Dialogs for the cluster: a new one, its membership, and its network. */
 
 import type { App } from "../app.js";
+import { type Standing, serversOf, standingOf } from "../cluster.js";
 import { type Child, h, type Node } from "../dom.js";
 import type { Link, MembershipChange, ServerId, ServerSetup, Setup } from "../engine.js";
 import { inFull } from "../say.js";
 import { capitalize, t } from "../text.js";
 import { checkbox, choice, closeDialog, field, frame, input } from "./dialog.js";
-import { type Side, type Standing, serversOf, standingOf } from "./side.js";
+import type { Side } from "./side.js";
 
 type Role = NonNullable<ServerSetup["role"]>;
 const roles: Role[] = ["voter", "learner", "witness", "spare"];
@@ -29,7 +30,7 @@ export function clusterDialog(app: App): Node {
   const start = (event: SubmitEvent) => {
     event.preventDefault();
     const seed = Number(new FormData(event.target as HTMLFormElement).get("seed")) || 0;
-    void app.attempt(() => app.openRun({ seed, setup: setupOf(), actions: [], until: 1_500_000 }));
+    void app.report(() => app.openRun({ seed, setup: setupOf(), actions: [], until: 1_500_000 }));
   };
   return frame(
     app,
@@ -209,7 +210,7 @@ export function membershipDialog(app: App, side: Side): Node {
           "button",
           {
             "data-control": "addServer",
-            onclick: () => void app.attempt(async () => select(await app.player.addSpare(), "addLearner")),
+            onclick: () => void app.report(async () => select(await app.player.addSpare(), "addLearner")),
           },
           t("addServer"),
         ),

@@ -1,9 +1,9 @@
 /** Dialogs for the cluster: a new one, its membership, and its network. */
+import { serversOf, standingOf } from "../cluster.js";
 import { h } from "../dom.js";
 import { inFull } from "../say.js";
 import { capitalize, t } from "../text.js";
 import { checkbox, choice, closeDialog, field, frame, input } from "./dialog.js";
-import { serversOf, standingOf } from "./side.js";
 const roles = ["voter", "learner", "witness", "spare"];
 /** What the visitor chose for the next cluster. */
 const plan = {
@@ -22,7 +22,7 @@ export function clusterDialog(app) {
     const start = (event) => {
         event.preventDefault();
         const seed = Number(new FormData(event.target).get("seed")) || 0;
-        void app.attempt(() => app.openRun({ seed, setup: setupOf(), actions: [], until: 1_500_000 }));
+        void app.report(() => app.openRun({ seed, setup: setupOf(), actions: [], until: 1_500_000 }));
     };
     return frame(app, t("cluster"), h("form", { onsubmit: start }, h("fieldset", { class: "sizes" }, h("legend", {}, t("serverCount")), [1, 2, 3, 4, 5, 6, 7, 8, 9].map((size) => h("button", {
         key: size,
@@ -108,7 +108,7 @@ export function membershipDialog(app, side) {
     }, t("changeMembership")), ids.length < 9 &&
         h("button", {
             "data-control": "addServer",
-            onclick: () => void app.attempt(async () => select(await app.player.addSpare(), "addLearner")),
+            onclick: () => void app.report(async () => select(await app.player.addSpare(), "addLearner")),
         }, t("addServer"))));
 }
 export function networkDialog(app, side) {

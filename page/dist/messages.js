@@ -1,0 +1,67 @@
+/** Messages with the names and fields of the paper (Figures 2 and 13) and of the thesis. */
+import { causes } from "./moments.js";
+import { sayEntry } from "./say.js";
+const rpcs = {
+    requestVote: { name: "RequestVote", source: "figure2" },
+    voteReply: { name: "RequestVote", source: "figure2", isReply: true },
+    append: { name: "AppendEntries", source: "figure2" },
+    appendStored: { name: "AppendEntries", source: "figure2", isReply: true },
+    appendRejected: { name: "AppendEntries", source: "figure2", isReply: true },
+    appendHeard: { name: "AppendEntries", source: "own", isReply: true },
+    installSnapshot: { name: "InstallSnapshot", source: "figure13" },
+    preVote: { name: "PreVote", source: "thesis" },
+    preVoteReply: { name: "PreVote", source: "thesis", isReply: true },
+    timeoutNow: { name: "TimeoutNow", source: "thesis" },
+    read: { name: "ReadIndex", source: "thesis" },
+    readReply: { name: "ReadIndex", source: "thesis", isReply: true },
+};
+/** Nothing for the messages of the client. */
+export function rpcOf({ type }) {
+    return rpcs[type];
+}
+export function fieldsOf({ from, body }) {
+    const sender = `S${from}`;
+    switch (body.type) {
+        case "requestVote":
+        case "preVote": {
+            const { term, lastLog } = body;
+            return { term, candidateId: sender, lastLogIndex: lastLog.index, lastLogTerm: lastLog.term };
+        }
+        case "voteReply":
+        case "preVoteReply":
+            return { term: body.term, voteGranted: String(body.granted) };
+        case "append":
+            return {
+                term: body.term,
+                leaderId: sender,
+                prevLogIndex: body.prevLog.index,
+                prevLogTerm: body.prevLog.term,
+                entries: `[${body.entries.map(sayEntry).join(", ")}]`,
+                leaderCommit: body.leaderCommit,
+            };
+        case "appendStored":
+        case "appendRejected":
+            return { term: body.term, success: String(body.type === "appendStored") };
+        case "installSnapshot":
+            return {
+                term: body.term,
+                leaderId: sender,
+                lastIncludedIndex: body.last.index,
+                lastIncludedTerm: body.last.term,
+                offset: 0,
+                // A recording has no data.
+                data: Object.entries(body.data ?? {})
+                    .map(([key, value]) => `${key}=${value}`)
+                    .join(", "),
+                done: "true",
+            };
+        default:
+            return "term" in body ? { term: body.term } : {};
+    }
+}
+/** The message that this step sends or receives, or whose arrival caused it. */
+export function messageBehind({ moments, history }, at) {
+    const [event, cause] = [at, causes(moments, at)[0] ?? -1].map((step) => moments.steps[step]?.event);
+    const id = event && "message" in event ? event.message : cause?.type === "delivered" ? cause.message : -1;
+    return history.journeys.get(id)?.message;
+}
