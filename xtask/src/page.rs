@@ -3,26 +3,32 @@
 
 use crate::workspace::Workspace;
 use crate::{Failure, Findings};
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::{env, fs};
 
 const TARGET: &str = "wasm32-unknown-unknown";
 const PAGE: &str = "page/dist";
 /// How the page reaches the engine: over HTTP, or in the browser.
 const TRANSPORT: &str = "transport.js";
 const TRANSPORT_WASM: &str = "transport.wasm.js";
-/// Loads the engine from the file beside it.
-const WORKER: &str = "worker.js";
+const ENGINE: &str = "engine.wasm";
 
 /// Builds the engine, and writes all files to `out`.
 pub(crate) fn run(workspace: &Workspace, out: &str) -> Result<Findings, Failure> {
-    let engine = build_engine(workspace)?;
     let out = Path::new(out);
+    let has_files = fs::read_dir(out).is_ok_and(|mut entries| entries.next().is_some());
+    if has_files && !out.join(ENGINE).exists() {
+        let out = out.display();
+        return Err(format!("{out} contains other files; name a new or empty folder").into());
+    }
+    let engine = build_engine(workspace)?;
     let root = workspace.path(PAGE);
     let mut files = Vec::new();
     find_files(&root, &mut files)
         .map_err(|error| format!("{PAGE} cannot be read: {error}; build the page first"))?;
+    fs::create_dir_all(out).map_err(|error| format!("{}: {error}", out.display()))?;
+    fs::copy(&engine, out.join(ENGINE))?;
     for file in &files {
         let target = out.join(file.strip_prefix(&root)?);
         fs::create_dir_all(target.parent().unwrap_or(out))?;
@@ -32,17 +38,24 @@ pub(crate) fn run(workspace: &Workspace, out: &str) -> Result<Findings, Failure>
             file.clone()
         };
         fs::copy(&source, &target).map_err(|error| format!("{}: {error}", source.display()))?;
-        if file.ends_with(WORKER) {
-            fs::copy(&engine, target.with_file_name("engine.wasm"))?;
-        }
     }
-    println!("{} files in {}", files.len() + 1, out.display());
-    let has_worker = files.iter().any(|file| file.ends_with(WORKER));
-    Ok(if has_worker { vec![] } else { vec![format!("{PAGE} has no {WORKER}")] })
+    println!(
+        "The page is in {}. Any web server can serve this folder, at any path.",
+        out.display()
+    );
+    Ok(Vec::new())
 }
 
 /// Compiles the engine to WebAssembly. Returns the file.
 fn build_engine(workspace: &Workspace) -> Result<PathBuf, Failure> {
+    if !has_target() {
+        return Err(format!(
+            "install Rust's WebAssembly target with `rustup target add {TARGET}`; if your Rust is \
+             from conda-forge, it is the package rust-std-{TARGET}, from Debian \
+             libstd-rust-dev-wasm32"
+        )
+        .into());
+    }
     let folder = workspace.target().join("page");
     let built = Command::new(env!("CARGO"))
         .args(["build", "--release", "--locked", "--target", TARGET])
@@ -51,13 +64,17 @@ fn build_engine(workspace: &Workspace) -> Result<PathBuf, Failure> {
         .env("CARGO_TARGET_DIR", &folder)
         .status()?;
     if !built.success() {
-        return Err(format!(
-            "the engine does not build; it needs the target {TARGET} (`rustup target add {TARGET}`, or \
-             Debian's rustc-web)"
-        )
-        .into());
+        return Err("the engine does not build".into());
     }
     Ok(folder.join(TARGET).join("release/driftless_page.wasm"))
+}
+
+/// Whether the compiler has the standard library for the target.
+fn has_target() -> bool {
+    let output = Command::new(env::var_os("RUSTC").unwrap_or_else(|| "rustc".into()))
+        .args(["--print", "target-libdir", "--target", TARGET])
+        .output();
+    output.is_ok_and(|output| Path::new(String::from_utf8_lossy(&output.stdout).trim()).is_dir())
 }
 
 fn find_files(folder: &Path, files: &mut Vec<PathBuf>) -> std::io::Result<()> {

@@ -110,7 +110,8 @@ impl Workspace {
                 let path = self.path(&entry);
                 let name = entry.rsplit('/').next().unwrap_or(&entry);
                 if path.is_dir() {
-                    if !name.starts_with('.') && name != "target" && name != "driftless-data" {
+                    let is_ours = !["target", "driftless-data", "node_modules"].contains(&name);
+                    if is_ours && !name.starts_with('.') {
                         waiting.push(entry);
                     }
                 } else if path.extension().is_some_and(|it| it == extension) {

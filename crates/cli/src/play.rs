@@ -20,6 +20,9 @@ use tokio::net::TcpListener;
 ///
 /// Crash servers, cut links, lose messages, go back and act differently. The
 /// page runs the algorithm of this program, in simulated time.
+///
+/// In a clone of the repository, `cargo xtask page --out DIR` writes the page
+/// as static files for any web server.
 #[derive(Args, Debug)]
 pub(crate) struct PlayArguments {
     /// Serve the page at this address.
