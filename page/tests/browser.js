@@ -141,6 +141,12 @@ export class Browser {
     );
   }
 
+  /** Waits until the page has drawn its state, and ends the transitions of its colours. */
+  async settled() {
+    await this.drawn();
+    await this.evaluate("for (const animation of document.getAnimations()) animation.finish()");
+  }
+
   /** Lets this many milliseconds pass for the page. @param {number} time */
   async pass(time) {
     await this.evaluate(`pass(${time})`);

@@ -55,7 +55,7 @@ describe("the lessons", { skip }, () => {
 
   /** Checks that a text says what is drawn, and that nothing is out of view. @param {string} name @param {string} selector @param {string} text */
   async function look(name, selector, text) {
-    await browser.drawn();
+    await browser.settled();
     if (process.env.PICTURES) writeFileSync(`${process.env.PICTURES}/${name}.png`, await browser.picture());
     const drawn = await inPage(fillFromPicture, text.replaceAll("**", ""));
     assert.equal(await textOf(selector), drawn, name);
@@ -64,6 +64,7 @@ describe("the lessons", { skip }, () => {
 
   /** @param {string} name */
   async function checkAccess(name) {
+    await browser.settled();
     const options = {
       resultTypes: ["violations"],
       rules: { "target-size": { enabled: true }, "label-content-name-mismatch": { enabled: true } },

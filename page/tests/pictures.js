@@ -42,8 +42,7 @@ for (const [name, moment] of Object.entries(moments)) {
     height + (await browser.evaluate(`document.querySelector(".logs")?.offsetHeight ?? 0`)),
   );
   await browser.drawn();
-  await browser.drawn();
-  await browser.evaluate("Promise.all(document.getAnimations().map((it) => it.finished))");
+  await browser.settled();
   save(name, await browser.picture());
 }
 await visitor.end();
