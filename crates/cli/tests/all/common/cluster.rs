@@ -6,7 +6,6 @@ use super::{
 };
 use rustix::process::Signal;
 use serde_json::Value;
-use std::net::TcpListener;
 use std::path::PathBuf;
 use std::process::Output;
 use tempfile::TempDir;
@@ -26,7 +25,8 @@ impl Cluster {
         let mut places = Vec::new();
         while places.len() < members {
             let (client, peer) = first_ports();
-            for step in [0, 20_000, 30_000, 40_000] {
+            // Outgoing connections take ports from 32768 on, also while a member is down.
+            for step in [0, 6_000, 20_000, 30_000] {
                 let (client, peer) = (client + step, peer + step);
                 let name = format!("n{}", places.len() + 1);
                 if places.len() < members && is_free(client) && is_free(peer) {
@@ -56,7 +56,7 @@ impl Cluster {
         let (mut cluster, network) = (Self::of(3), Network::default());
         let all = cluster.initial_cluster(3);
         let names = ["n1", "n2", "n3"];
-        let listen = names.map(|_| free_port());
+        let listen = names.map(|_| first_ports().1);
         for (name, port) in names.iter().zip(listen) {
             let own = format!("--listen-peer-urls=http://127.0.0.1:{port}");
             cluster.start(name, "new", &all, &[more, &[&own]].concat());
@@ -237,9 +237,4 @@ impl Cluster {
             Some(leader["name"].as_str()?.to_owned())
         })
     }
-}
-
-fn free_port() -> u16 {
-    let listener = TcpListener::bind("127.0.0.1:0").expect("free port");
-    listener.local_addr().expect("local address").port()
 }
