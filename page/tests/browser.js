@@ -160,7 +160,7 @@ export class Browser {
         const element = ${element};
         element?.scrollIntoView({ block: "nearest" });
         const box = element?.getBoundingClientRect();
-        if (!box?.width) return;
+        if (!box?.width || element.disabled) return;
         // The middle of a line can be outside of the middle of its box.
         const middle = element instanceof SVGPathElement && element.getPointAtLength(element.getTotalLength() / 2);
         const { x, y } = middle

@@ -564,6 +564,8 @@ describe("the controls", { skip }, () => {
     await visitor.openRun(led(), NOW);
     await visitor.use("cluster");
     await visitor.write("drawnSeed", "5");
+    // Drawing the page again must keep what was typed.
+    await visitor.see("app.changed()");
     await visitor.use("open");
     await visitor.until(`run.seed === 5 && !app.dialog`);
     const { servers, end } = await visitor.see(

@@ -32,5 +32,7 @@ export function checkbox(name, label, isChecked, change) {
 }
 /** A field of a form, which is called like the control. */
 export function input(name, value, type = "text") {
-    return h("input", { name, "data-control": name, type, value, autocomplete: "off", size: 8 });
+    // The value is set only once. The page is drawn again while the visitor types.
+    const created = (element) => element.setAttribute("value", value);
+    return h("input", { name, "data-control": name, type, created, autocomplete: "off", size: 8 });
 }
