@@ -68,6 +68,10 @@ impl World {
     /// Checks that the steps from `begin` on lost no acknowledged write. Figure 3 does not cover
     /// this, because it assumes that disks last.
     pub(crate) fn check_writes(&mut self, begin: usize) {
+        // A loss is reported once, and the search for a lost write reads all logs.
+        if !self.recorder.seen(&["broken", Property::NoLostWrite.name()]).is_null() {
+            return;
+        }
         let may_lose = |event: &StepEvent| match event {
             StepEvent::Writing { record, .. } => record.truncate_from.is_some(),
             StepEvent::Action { .. }
