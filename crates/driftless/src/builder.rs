@@ -95,6 +95,14 @@ impl<M: StateMachine> Builder<M> {
         self
     }
 
+    /// Adds a [member](Self::member) for each peer address, with the IDs 1, 2, 3 and so on. Give
+    /// every member the same addresses in the same order.
+    #[must_use]
+    pub fn members(mut self, addresses: impl IntoIterator<Item = impl Into<String>>) -> Self {
+        self.members.extend((1..).map(NodeId).zip(addresses.into_iter().map(Into::into)));
+        self
+    }
+
     /// Adds addresses of peers whose IDs are not known. A member with data tries them for every peer,
     /// if its own address has changed.
     #[doc(hidden)]

@@ -29,8 +29,14 @@ use tokio::time::Instant;
 /// after a change of leader, until the deadline. A command is applied at most once, even if it
 /// is retried. (Only a transfer of leadership must be requested at the leader.)
 pub struct Handle<M: StateMachine> {
-    shared: Arc<Shared<M::Reader>>,
+    pub(crate) shared: Arc<Shared<M::Reader>>,
+    timeout: Duration,
 }
+
+/// How long a call without a deadline argument may take, by default.
+const TIMEOUT: Duration = Duration::from_secs(10);
+/// Longer timeouts mean "never", and could overflow an `Instant`.
+const TIMEOUT_MAX: Duration = Duration::from_secs(30 * 365 * 24 * 3600);
 
 /// Shared by all handles of a node.
 pub(crate) struct Shared<R> {
@@ -55,7 +61,20 @@ pub struct Applied {
 
 impl<M: StateMachine> Handle<M> {
     pub(crate) fn new(shared: Shared<M::Reader>) -> Self {
-        Self { shared: Arc::new(shared) }
+        Self { shared: Arc::new(shared), timeout: TIMEOUT }
+    }
+
+    /// A handle of the same node whose calls without a deadline argument wait for the cluster for
+    /// at most `timeout`. The default is 10 seconds. Clones keep the timeout.
+    #[must_use]
+    pub fn with_timeout(&self, timeout: Duration) -> Self {
+        Self { shared: self.shared.clone(), timeout: timeout.min(TIMEOUT_MAX) }
+    }
+
+    /// The deadline of a call that begins now.
+    #[allow(dead_code)]
+    pub(crate) fn deadline(&self) -> Instant {
+        Instant::now() + self.timeout
     }
 
     /// Replicates and applies `command` once, and returns the reply of the state machine.
@@ -389,7 +408,7 @@ impl<M: StateMachine> Handle<M> {
 
 impl<M: StateMachine> Clone for Handle<M> {
     fn clone(&self) -> Self {
-        Self { shared: self.shared.clone() }
+        Self { shared: self.shared.clone(), timeout: self.timeout }
     }
 }
 
