@@ -10,7 +10,8 @@ use driftless_raft::{MembershipEntry, Position};
 #[repr(u8)]
 pub enum EntryKind {
     /// Has no effect on the state machine or the members. A new leader appends one, so that its term
-    /// has an entry to commit (§8). With a payload, it is a step of a comparison of the states.
+    /// has an entry to commit (§8). With a payload, it is a tick of the agreed time, or a step of a
+    /// comparison of the states.
     Noop = 0,
     /// A command for the state machine, in the envelope of the node.
     Command = 1,

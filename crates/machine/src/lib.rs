@@ -7,6 +7,7 @@
 #![forbid(unsafe_code)]
 
 use bytes::Bytes;
+use std::time::Duration;
 
 /// The position of a log entry that a state machine has applied.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -38,6 +39,31 @@ pub struct Batch<'a> {
     /// disk must write it atomically with the batch. A state machine in memory does not call
     /// this function, which then costs nothing.
     pub sidecar: &'a dyn Fn(&[Bytes]) -> Bytes,
+}
+
+/// An entry of the log that advances the agreed time: see [`StateMachine::time_since`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Tick {
+    /// The time since the previous tick, by monotonic clocks. It is too short rather than too long.
+    pub passed: Duration,
+    /// The wall clock of the leader, since 1970. It may be wrong, and go back.
+    pub since_epoch: Duration,
+    /// A random number. It is not secret.
+    pub random: u64,
+}
+
+impl Tick {
+    /// A command reached the leader less than this long after the tick before it.
+    pub const RESOLUTION: Duration = Duration::from_millis(1);
+}
+
+/// Why a state machine cannot continue: see [`StateMachine::failure`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Failure {
+    /// The command of the batch that has failed, counted from 0. `None`: a tick or a snapshot.
+    pub command: Option<usize>,
+    /// The cause and the remedy.
+    pub why: String,
 }
 
 /// Why a snapshot could not be restored.
@@ -166,6 +192,32 @@ pub trait StateMachine: Send + 'static {
     /// [`StateMachine::apply`]. Never use [`StateMachine::newest_version`] there.
     fn use_version(&mut self, version: u32) {
         let _ = version;
+    }
+
+    /// The version from which this state machine uses agreed time, if it does. Once the members have
+    /// agreed on that version, the leader appends a [`Tick`] before commands and for timers.
+    ///
+    /// A program that begins to use time needs a new [version](StateMachine::newest_version) for it.
+    fn time_since(&self) -> Option<u32> {
+        None
+    }
+
+    /// The next batch begins with `tick`, and may have no commands. Keep it, and let
+    /// [`StateMachine::apply`] advance the time and fire timers: a batch that was declined is
+    /// announced again. The sum of the ticks is a part of the state.
+    fn use_tick(&mut self, tick: Tick) {
+        let _ = tick;
+    }
+
+    /// How long after the last applied tick the next timer is due. The leader appends a tick then.
+    fn next_timer(&self) -> Option<Duration> {
+        None
+    }
+
+    /// Why the last `apply` or `restore` has failed, if this program cannot continue. The member then
+    /// stops and names the entry. It uses no reply of that batch, and takes no snapshot.
+    fn failure(&self) -> Option<Failure> {
+        None
     }
 
     /// Whether the member must verify a whole snapshot before it calls [`StateMachine::restore`].

@@ -25,6 +25,7 @@ mod requests;
 mod retry;
 mod snapshots;
 mod storage;
+mod timekeeper;
 
 pub use apply::restored_state::{RestoredState, restored_state, restored_state_of};
 pub use comparison::{Comparison, ComparisonDone, ComparisonJob};

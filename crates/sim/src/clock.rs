@@ -1,11 +1,18 @@
 //! A member's clock, which may differ from the simulation's time.
 
-use driftless_node::raft::Time;
+use driftless_node::raft::{NodeId, Time};
+use std::time::Duration;
 
 /// Virtual time of the simulation, in microseconds since its start.
 pub(crate) type WorldTime = u64;
 
 const MILLION: u128 = 1_000_000;
+
+/// The wall clock of a member, since 1970. That of every second member is wrong by hours.
+pub(crate) fn wall_clock(member: NodeId, now: WorldTime) -> Duration {
+    let hours = [499_997, 500_000, 500_007, 500_000][member.0 as usize % 4];
+    Duration::from_secs(hours * 3_600) + Duration::from_micros(now)
+}
 
 /// A monotonic clock that may run fast or slow or jump ahead, but never goes back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

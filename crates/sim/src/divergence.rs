@@ -106,7 +106,8 @@ impl<'a, M: StateMachine, W: Workload<M>> World<'a, M, W> {
 
     /// Members never differ without a fault.
     pub(crate) fn check_comparison(&self, id: NodeId, report: &Report) -> Result<(), Breach> {
-        let is_found = matches!(report, Report::StateDiffers { .. } | Report::StatesUndecided);
+        let is_found =
+            matches!(report, Report::StateDiffers { .. } | Report::StatesUndecided { .. });
         let is_planted = self.divergence.as_ref().is_some_and(|it| it.planted > 0);
         ensure!(
             !is_found || is_planted,

@@ -318,6 +318,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
             Ok(mut node) => {
                 node.set_machine_version(machine.newest_version());
                 node.set_frees_space(M::frees_space);
+                node.observe_machine(&machine, &mut Vec::new());
                 if let Some(interval_us) = self.comparison_interval_us() {
                     node.compare_states(&mut machine, interval_us);
                 }

@@ -1,5 +1,6 @@
 //! A process: the steps of its node, and the work that the node requests.
 
+use crate::clock::wall_clock;
 use crate::member::SnapshotWork;
 use crate::network::Process;
 use crate::observer::{EventKind, StepInput};
@@ -13,7 +14,7 @@ use crate::world::{SimEvent, ToNode, World};
 use driftless_node::codec::frame::HelloRefusal;
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::{Membership, NodeId, Position, Role};
-use driftless_node::{Action, Event, Report, SnapshotJob, StopReason};
+use driftless_node::{Action, Event, Report, SnapshotDone, SnapshotJob, StopReason};
 
 impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
     /// Delivers an event to a process. Events for an earlier process are dropped, events for a
@@ -83,6 +84,9 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
         let Some(running) = &mut member.running else { return Ok(()) };
         let mut actions = Vec::new();
         let input = StepInput::of(&event);
+        if matches!(event, Event::Applied { .. } | Event::Snapshot(SnapshotDone::Loaded { .. })) {
+            running.node.observe_machine(&running.machine, &mut actions);
+        }
         running.node.handle(moment, event, &mut actions);
         self.observe_step(process, input, &actions);
         self.after_step(process, actions)?;
@@ -105,6 +109,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
         let moment = member.moment(now);
         let Some(running) = &mut member.running else { return Ok(()) };
         let mut actions = Vec::new();
+        running.node.set_wall_clock(wall_clock(process.member, now));
         running.node.flush(moment, &mut actions);
         self.begin_comparing(process, &mut actions);
         self.observe_step(process, StepInput::Other, &actions);
@@ -367,6 +372,8 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
     fn on_stop(&mut self, process: Process, reason: &StopReason) -> Result<(), Breach> {
         let id = process.member;
         self.announce(EventKind::Fault, || format!("member {id} STOPS: {reason}"));
+        let has_failed = matches!(reason, StopReason::MachineFailed { .. });
+        ensure!(!has_failed, Machine, "member {id} stops: {reason}");
         let is_damaged = self.members[&id].is_damaged();
         if matches!(reason, StopReason::SnapshotUnusable(_)) && is_damaged {
             self.replace_damaged_disk(id, &reason.to_string());

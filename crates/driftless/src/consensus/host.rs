@@ -8,6 +8,7 @@ use driftless_node::{
     Status, VersionStatus, apply_detached, try_apply_inline,
 };
 use std::collections::BTreeMap;
+use std::time::UNIX_EPOCH;
 
 /// A node. The tests of the consensus thread use a scripted one.
 pub(crate) trait Host: Send + 'static {
@@ -53,6 +54,8 @@ pub(crate) trait Host: Send + 'static {
     }
     /// Handles the result of such a job, and the time that it took.
     fn comparison_done(&mut self, _: Moment, _: ComparisonDone, _: u64, _: &mut Vec<Action>) {}
+    /// Notes the timers and the failure of the state machine, after it has changed.
+    fn observe_machine<M: StateMachine>(&mut self, _: &M, _: &mut Vec<Action>) {}
     /// Applies commands to the state machine, unless it declines them.
     fn try_apply<M: StateMachine>(&self, machine: &mut M, job: &ApplyJob) -> Option<Event>;
     /// Prepares declined commands for another thread.
@@ -65,7 +68,12 @@ impl Host for Node {
     }
 
     fn flush(&mut self, moment: Moment, actions: &mut Vec<Action>) {
+        self.set_wall_clock(UNIX_EPOCH.elapsed().unwrap_or_default());
         Node::flush(self, moment, actions);
+    }
+
+    fn observe_machine<M: StateMachine>(&mut self, machine: &M, actions: &mut Vec<Action>) {
+        Node::observe_machine(self, machine, actions);
     }
 
     fn deadline(&self) -> Option<Time> {

@@ -287,6 +287,11 @@ impl<H: Host, M: StateMachine> Consensus<H, M> {
 
     fn handle_event(&mut self, now: Time, event: Event) {
         let moment = self.moment(now);
+        if matches!(event, Event::Applied { .. } | Event::Snapshot(SnapshotDone::Loaded { .. }))
+            && let Some(machine) = &self.machine
+        {
+            self.host.observe_machine(machine, &mut self.actions);
+        }
         self.host.handle(moment, event, &mut self.actions);
     }
 

@@ -13,9 +13,11 @@ use crate::apply::tally::ComparisonEntry;
 use crate::envelope::{Envelope, OpenSession, SessionId};
 use crate::port::StopReason;
 use crate::storage::cache::entry_cost;
+use crate::timekeeper::tick_in;
 use bytes::Bytes;
 use driftless_codec::{Entry, EntryKind, Founders, PeerAddress, Version, Versions};
 use driftless_log::SnapshotMeta;
+use driftless_machine::Tick;
 use driftless_raft::{Index, Membership, Position};
 use std::vec::IntoIter;
 
@@ -28,6 +30,8 @@ pub(crate) struct Applier {
     target: Index,
     /// The batch that the state machine is applying.
     outstanding: Option<(Position, Vec<AdmittedCommand>)>,
+    /// The tick with which the last prepared batch begins.
+    tick: Option<Tick>,
     /// Whether entries are being read back from the log.
     reading: bool,
     /// The last reported membership.
@@ -78,6 +82,7 @@ impl Applier {
             members,
             target: applied.index,
             outstanding: None,
+            tick: None,
             reading: false,
             read_ahead: IntoIter::default(),
         }
@@ -104,6 +109,18 @@ impl Applier {
     /// Whether the state machine is applying a batch.
     pub(crate) fn is_busy(&self) -> bool {
         self.outstanding.is_some()
+    }
+
+    /// The tick with which the current batch begins.
+    pub(crate) fn tick(&self) -> Option<Tick> {
+        self.tick
+    }
+
+    /// The entry with a command of the current batch; without a command, its first entry.
+    pub(crate) fn entry_of(&self, command: Option<usize>) -> Index {
+        let admitted = self.outstanding.iter().flat_map(|(_, admitted)| admitted);
+        let found = command.and_then(|command| admitted.filter(|it| it.is_fresh).nth(command));
+        found.map_or(self.applied.index.next(), |admitted| admitted.position.index)
     }
 
     /// The Raft algorithm allows to apply the entries up to `last`.
@@ -216,14 +233,19 @@ impl Applier {
         };
         for entry in entries {
             // An entry that opens or ends sessions must begin a batch: see `sessions.rs`. So must
-            // an agreement on versions, because the state machine uses one version for all commands
-            // of a batch.
-            let begins_batch = matches!(
-                entry.kind,
-                EntryKind::Session | EntryKind::Membership | EntryKind::Versions
-            );
+            // a tick and an agreement on versions, because the state machine uses one time and one
+            // version for all commands of a batch.
+            let tick = tick_in(entry);
+            let begins_batch = tick.is_some()
+                || matches!(
+                    entry.kind,
+                    EntryKind::Session | EntryKind::Membership | EntryKind::Versions
+                );
             if begins_batch && prepared.entries > 0 {
                 break;
+            }
+            if prepared.entries == 0 {
+                self.tick = tick;
             }
             let next = prepared.through.index.next();
             assert_eq!(entry.position.index, next, "entries are applied in log order");

@@ -39,6 +39,8 @@ pub struct Comparison {
     pub is_undecided: bool,
     /// Whether a majority has had the state of this member in a comparison since its start.
     pub is_confirmed: bool,
+    /// The entry at which the states were found to differ, while they do.
+    pub found_at: Option<Index>,
 }
 
 /// The part that this process takes in comparisons.
@@ -251,17 +253,21 @@ impl Comparer {
             self.recoveries = 0;
         }
         let before = &self.verdict;
+        let is_found = tally.is_undecided || !tally.differing.is_empty();
         let now = Comparison {
+            found_at: is_found.then_some(before.found_at.unwrap_or(tally.at)),
             differing: tally.differing.keys().copied().collect(),
             is_undecided: tally.is_undecided,
             is_confirmed: before.is_confirmed || agrees,
         };
-        let differs = |member: &NodeId| Report::StateDiffers { member: *member };
+        let differs =
+            |&member: &NodeId| Report::StateDiffers { member, at: tally.differing[&member] };
+        let undecided = Report::StatesUndecided { at: tally.at };
         let is_member = |id: &&NodeId| members.membership().contains(**id);
         let agrees = |member: &NodeId| Report::StateAgrees { member: *member };
         let reports = (now.differing.difference(&before.differing).map(differs))
             .chain(before.differing.difference(&now.differing).filter(is_member).map(agrees))
-            .chain((now.is_undecided && !before.is_undecided).then_some(Report::StatesUndecided));
+            .chain((now.is_undecided && !before.is_undecided).then_some(undecided));
         actions.extend(reports.map(Action::Report));
         self.verdict = now;
     }

@@ -10,6 +10,7 @@ use crate::requests::{refuse, refuse_all};
 use crate::retry::HOUSEKEEPING_US;
 use crate::storage::log_space::entry_bytes;
 use crate::storage::payloads::new_entry;
+use crate::timekeeper::TICK_BYTES;
 use bytes::Bytes;
 use driftless_codec::frame::ForwardRefusal;
 use driftless_codec::{Entry, EntryKind, PeerFrame, Version};
@@ -106,9 +107,17 @@ impl Node {
     /// Makes one proposal from the waiting entries. Returns whether the proposal has reached its
     /// maximum size, in which case more entries may be waiting.
     fn propose_some(&mut self, moment: Moment, actions: &mut Vec<Action>) -> bool {
-        if self.requests.forwarded.is_empty() && !self.requests.proposals.is_waiting() {
+        let is_waiting =
+            !self.requests.forwarded.is_empty() || self.requests.proposals.is_waiting();
+        if !is_waiting && !self.timekeeper.is_due() {
             return false;
         }
+        let needs_tick = match self.timekeeper.is_used_at(self.agreed_versions().machine) {
+            Some(true) => self.timekeeper.is_outdated(moment.now, self.raft.term()),
+            // The entries of earlier leaders may contain the agreement, and ticks.
+            Some(false) if self.applier.applied().term != self.raft.term() => return false,
+            Some(false) | None => false,
+        };
         let is_out_of_space = self.is_out_of_space(moment.now);
         if is_out_of_space {
             self.refuse_for_full_disk(actions);
@@ -127,6 +136,9 @@ impl Node {
             free -= entry_bytes(open.len());
             entries.push(new_entry(EntryKind::Session, open));
         }
+        let tick_bytes = if needs_tick { entry_bytes(TICK_BYTES) } else { 0 };
+        let tick_fits = needs_tick && free >= tick_bytes;
+        free = free.saturating_sub(tick_bytes);
         let forwarded = self.requests.forwarded.take(&mut free);
         entries.extend(forwarded.iter().map(|(_, kind, bytes)| new_entry(*kind, bytes.clone())));
         let space = &self.storage.space;
@@ -135,7 +147,14 @@ impl Node {
         let is_full = own.len() == TAKEN_MAX;
         let sequences: Vec<u64> = own.iter().map(|(sequence, _)| *sequence).collect();
         entries.extend(own.into_iter().map(|(_, payload)| new_entry(EntryKind::Command, payload)));
-        self.claim_space(actions);
+        // The last space of a full disk is for commands that free some.
+        let is_for_timer = needs_tick && self.timekeeper.is_due() && !is_out_of_space;
+        let has_tick = tick_fits
+            && (is_for_timer || entries.iter().any(|entry| entry.kind == EntryKind::Command));
+        if has_tick {
+            entries.insert(0, new_entry(EntryKind::Noop, self.timekeeper.tick(moment)));
+        }
+        self.claim_space(tick_bytes, is_for_timer && !has_tick, actions);
         if entries.is_empty() {
             return false;
         }
@@ -148,8 +167,17 @@ impl Node {
             self.requests.proposals.put_back(sequences.into_iter());
             self.requests.forwarded.put_back(forwarded);
             self.refuse_forwarded(ForwardRefusal::NotLeader, actions);
+        } else if has_tick {
+            self.timekeeper.appended(moment.now, self.raft.last());
         }
         is_full && !is_refused
+    }
+
+    /// When this member must append a tick for a timer.
+    pub(super) fn tick_deadline(&self) -> Option<Time> {
+        let is_used = self.timekeeper.is_used_at(self.agreed_versions().machine)?;
+        let deadline = self.timekeeper.deadline(self.raft.term(), self.applier.applied().index);
+        deadline.filter(|_| is_used && self.raft.role() == Role::Leader)
     }
 
     /// Refuses all waiting commands except those that free space.
@@ -169,9 +197,10 @@ impl Node {
 
     /// The entries that are still waiting did not fit into the log. Asks the log for more space,
     /// and refuses forwarded entries if too many are waiting.
-    fn claim_space(&mut self, actions: &mut Vec<Action>) {
+    fn claim_space(&mut self, tick_bytes: u64, is_tick_waiting: bool, actions: &mut Vec<Action>) {
         let unfitting =
             self.requests.forwarded.next_bytes().or_else(|| self.requests.proposals.next_bytes());
+        let unfitting = unfitting.or(is_tick_waiting.then_some(0)).map(|bytes| bytes + tick_bytes);
         if let Some(job) = unfitting.and_then(|bytes| self.storage.space.request_claim(bytes)) {
             actions.push(Action::Log(job));
         }

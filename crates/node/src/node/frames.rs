@@ -101,6 +101,7 @@ impl Node {
                 done,
                 bytes,
             } => {
+                self.timekeeper.received_tick(moment.now);
                 let meta = SnapshotMeta { last, membership };
                 let chunk = SnapshotChunk { meta, maker, offset, bytes, done };
                 self.chunk_arrived(
@@ -165,6 +166,7 @@ impl Node {
         }
         self.drop_unfitting(moment.now, from, &mut message, &mut entries, actions);
         let acknowledged = self.acknowledged_by(&message);
+        self.timekeeper.received(moment.now, &entries);
         self.storage.payloads.offer(entries.into());
         self.step(moment, Input::Receive { from, message }, actions);
         self.storage.payloads.end_offer();

@@ -2,14 +2,38 @@
 
 use crate::apply::PendingSidecar;
 use crate::node::Node;
-use crate::port::{ApplyJob, Event};
+use crate::port::{Action, ApplyJob, Event, StopReason};
 use bytes::Bytes;
-use driftless_machine::{AppliedPosition, Batch, StateMachine};
+use driftless_machine::{AppliedPosition, Batch, Failure, StateMachine, Tick};
 use driftless_raft::Position;
+use std::time::Duration;
+
+impl Node {
+    /// Notes the timers of the state machine, and stops if it has failed. Call this before the first
+    /// event, and before each event that reports an applied batch or a loaded snapshot.
+    pub fn observe_machine(&mut self, machine: &impl StateMachine, actions: &mut Vec<Action>) {
+        self.timekeeper.observe(machine.time_since(), machine.next_timer());
+        if let Some(failure) = machine.failure() {
+            self.machine_failed(failure, actions);
+        }
+    }
+
+    fn machine_failed(&mut self, Failure { command, why }: Failure, actions: &mut Vec<Action>) {
+        let loading = self.snapshots.end_loading().map(|meta| meta.last.index);
+        let entry = loading.unwrap_or_else(|| self.applier.entry_of(command));
+        actions.push(Action::Stop(StopReason::MachineFailed { entry, why }));
+        self.stop(actions);
+    }
+
+    /// Sets the time since 1970 for the ticks that the next [`Node::flush`] appends.
+    pub fn set_wall_clock(&mut self, since_epoch: Duration) {
+        self.timekeeper.set_wall_clock(since_epoch);
+    }
+}
 
 /// Applies a batch of `node`, and returns the event with the replies.
 pub fn apply_inline<M: StateMachine>(node: &Node, machine: &mut M, job: &ApplyJob) -> Event {
-    machine.use_version(node.agreed_versions().machine);
+    announce(machine, node.agreed_versions().machine, node.applier.tick());
     let sidecar = |replies: &[Bytes]| PendingSidecar::of(&node.applier).sidecar_after(replies);
     Event::Applied { replies: machine.apply(&batch(job, &sidecar)) }
 }
@@ -20,7 +44,7 @@ pub fn try_apply_inline<M: StateMachine>(
     machine: &mut M,
     job: &ApplyJob,
 ) -> Option<Event> {
-    machine.use_version(node.agreed_versions().machine);
+    announce(machine, node.agreed_versions().machine, node.applier.tick());
     let sidecar = |replies: &[Bytes]| PendingSidecar::of(&node.applier).sidecar_after(replies);
     Some(Event::Applied { replies: machine.try_apply(&batch(job, &sidecar))? })
 }
@@ -31,8 +55,9 @@ pub fn apply_detached<M: StateMachine>(
     job: ApplyJob,
 ) -> impl FnOnce(&mut M) -> Event + Send + use<M> {
     let (version, state) = (node.agreed_versions().machine, PendingSidecar::of(&node.applier));
+    let tick = node.applier.tick();
     move |machine| {
-        machine.use_version(version);
+        announce(machine, version, tick);
         let sidecar = |replies: &[Bytes]| state.clone().sidecar_after(replies);
         Event::Applied { replies: machine.apply(&batch(&job, &sidecar)) }
     }
@@ -41,6 +66,13 @@ pub fn apply_detached<M: StateMachine>(
 /// Converts a position to the type of the state machine.
 pub fn applied_position(position: Position) -> AppliedPosition {
     AppliedPosition { term: position.term.0, index: position.index.0 }
+}
+
+fn announce(machine: &mut impl StateMachine, version: u32, tick: Option<Tick>) {
+    machine.use_version(version);
+    if let Some(tick) = tick {
+        machine.use_tick(tick);
+    }
 }
 
 fn batch<'a>(job: &'a ApplyJob, sidecar: &'a dyn Fn(&[Bytes]) -> Bytes) -> Batch<'a> {

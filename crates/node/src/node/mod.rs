@@ -37,6 +37,7 @@ use crate::retry::HOUSEKEEPING_US;
 use crate::snapshots::Snapshots;
 use crate::storage::Storage;
 use crate::storage::log_repair::can_be_repaired;
+use crate::timekeeper::Timekeeper;
 use driftless_codec::frame::{ForwardRefusal, Setup};
 use driftless_codec::{Version, Versions};
 use driftless_log::{Identity, KnownPeer, Recovered};
@@ -64,6 +65,7 @@ pub struct Node {
     applier: Applier,
     snapshots: Snapshots,
     comparer: Comparer,
+    timekeeper: Timekeeper,
     while_corrupt: Option<WhileCorrupt>,
     /// Whether this member does not lead, because its state machine is loading a snapshot.
     yields_while_loading: bool,
@@ -159,6 +161,7 @@ impl Node {
             applier: Applier::new(applied, sessions, applied_members),
             snapshots,
             comparer: Comparer::default(),
+            timekeeper: Timekeeper::default(),
             while_corrupt: None,
             yields_while_loading: false,
             options,
@@ -298,6 +301,7 @@ impl Node {
             .filter(|_| !self.storage.repair.is_repairing())
             .into_iter()
             .chain(own)
+            .chain(self.tick_deadline())
             .min()
     }
 
@@ -405,6 +409,9 @@ impl Node {
         if deadline.is_some_and(|deadline| deadline <= moment.now) {
             self.step(moment, Input::Wake, actions);
             self.serve_reads(actions);
+        }
+        if self.tick_deadline().is_some_and(|deadline| deadline <= moment.now) {
+            self.timekeeper.mark_due(moment.now);
         }
         self.send_due_notices(moment.now, actions);
         self.check_disk_stall(moment, actions);

@@ -51,6 +51,13 @@ pub enum StopReason {
         /// The number of replies.
         replies: usize,
     },
+    /// The state machine cannot continue with this program.
+    MachineFailed {
+        /// The entry that it could not apply, or the last one in the snapshot that it could not load.
+        entry: Index,
+        /// The cause and the remedy.
+        why: String,
+    },
     /// This member was removed from the cluster. This is not a failure.
     Removed,
 }
@@ -107,6 +114,9 @@ impl fmt::Display for StopReason {
                 "the state machine returned {replies} replies to {commands} commands: it must \
                  return one reply for each command, in order, even if the command is invalid"
             ),
+            Self::MachineFailed { entry, why } => {
+                write!(f, "the state machine cannot continue at entry {entry}: {why}")
+            }
             Self::Removed => f.write_str(
                 "this member was removed from the cluster; its data directory can be deleted",
             ),
@@ -261,6 +271,8 @@ pub enum Report {
     StateDiffers {
         /// The member, which may be this one.
         member: NodeId,
+        /// The entry at which the states were compared.
+        at: Index,
     },
     /// A member whose state differed has the state of the majority again.
     StateAgrees {
@@ -268,7 +280,10 @@ pub enum Report {
         member: NodeId,
     },
     /// The states of voters differ, and no majority of them agrees.
-    StatesUndecided,
+    StatesUndecided {
+        /// The entry at which the states were compared.
+        at: Index,
+    },
     /// The state of this member, which differs, was written to a file.
     StateSetAside {
         /// Its name in the directory of the log. It contains a snapshot of the state machine.
@@ -442,17 +457,20 @@ impl fmt::Display for Report {
             Self::SnapshotNotSent { to, why, .. } => {
                 write!(f, "sending a snapshot to member {to} failed: {why}")
             }
-            Self::StateDiffers { member } => write!(
+            Self::StateDiffers { member, at } => write!(
                 f,
-                "the state of member {member} differs from that of the majority: it refuses \
-                 requests until it has recovered from the others; check its memory and its disk"
+                "the state of member {member} differs from that of the majority at entry {at}: it \
+                 refuses requests until it has recovered from the others; check its memory and its \
+                 disk, and that the state machine is deterministic"
             ),
             Self::StateAgrees { member } => {
                 write!(f, "member {member} has the state of the majority again")
             }
-            Self::StatesUndecided => f.write_str(
-                "the states of the members differ, and no majority agrees so far: none is replaced \
-                 (docs/operators/recovery.md)",
+            Self::StatesUndecided { at } => write!(
+                f,
+                "the states of the members differ at entry {at}, and no majority agrees so far: none \
+                 is replaced; check that the state machine is deterministic \
+                 (docs/operators/recovery.md)"
             ),
             Self::StateSetAside { file } => write!(
                 f,
