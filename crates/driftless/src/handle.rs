@@ -414,6 +414,8 @@ impl<M: StateMachine> Clone for Handle<M> {
 
 impl<M: StateMachine> fmt::Debug for Handle<M> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Handle").field("status", &*self.shared.views.status.borrow()).finish()
+        f.debug_struct("Handle")
+            .field("status", &*self.shared.views.status.borrow())
+            .finish_non_exhaustive()
     }
 }
