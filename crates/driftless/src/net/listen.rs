@@ -4,10 +4,10 @@ use crate::error::StartError;
 use crate::net::address::{self, Address};
 use crate::net::security::{Security, no_tls};
 use crate::net::unix_socket::{UnixPeerListener, as_stream, unix_path};
-use socket2::{Domain, Protocol, Socket, Type};
+use socket2::{Domain, Protocol, SockRef, Socket, Type};
 use std::future::poll_fn;
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, ToSocketAddrs};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, Shutdown, SocketAddr, TcpListener, ToSocketAddrs};
 use std::task::Poll;
 use tokio::net::TcpStream;
 
@@ -206,6 +206,16 @@ impl PeerListener {
     }
 }
 
+impl Drop for PeerListener {
+    /// Closing is not enough: while another thread starts a program, the child process has a copy
+    /// of every socket, which would keep listening.
+    fn drop(&mut self) {
+        for port in &self.listeners {
+            let _ = SockRef::from(&port.listener).shutdown(Shutdown::Read);
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -247,6 +257,16 @@ mod tests {
                 tokio::join!(tokio::net::TcpStream::connect(address), listener.accept());
             assert_eq!(connected.unwrap().local_addr().unwrap(), accepted.unwrap().address);
         }
+    }
+
+    #[cfg(target_os = "linux")]
+    #[tokio::test]
+    async fn the_port_is_released_although_a_child_process_has_a_copy_of_the_socket() {
+        let listener = PeerListener::bind("127.0.0.1:0", None).unwrap();
+        let address = listener.local_addr();
+        let _copy = SockRef::from(&listener.listeners[0].listener).try_clone().unwrap();
+        drop(listener);
+        assert!(TcpStream::connect(address).is_err());
     }
 
     #[tokio::test]

@@ -32,11 +32,19 @@ pub struct RealDisk {
 struct Directory {
     path: PathBuf,
     /// The kernel releases the lock when the process ends, even if it is killed.
-    _lock: File,
+    lock: File,
     /// The directory and its subdirectory for snapshots. They are kept open, so that they can
     /// be synced even if the process has reached its limit of open files.
     root: File,
     snapshots: File,
+}
+
+impl Drop for Directory {
+    /// Closing is not enough: while another thread starts a program, the child process has a copy
+    /// of every open file, which would keep the lock.
+    fn drop(&mut self) {
+        let _ = flock(&self.lock, FlockOperation::Unlock);
+    }
 }
 
 /// A file in a data directory.
@@ -81,7 +89,7 @@ impl RealDisk {
         }
         create_directory(&path.join(SNAPSHOTS))?;
         let (root, snapshots) = (File::open(path)?, File::open(path.join(SNAPSHOTS))?);
-        let directory = Directory { path: path.to_owned(), _lock: lock, root, snapshots };
+        let directory = Directory { path: path.to_owned(), lock, root, snapshots };
         Ok(Self { directory: Arc::new(directory) })
     }
 

@@ -24,6 +24,15 @@ fn record(index: u64, payload: &[u8]) -> Record {
 }
 
 #[test]
+fn the_lock_is_released_although_a_child_process_has_a_copy_of_its_file() {
+    let directory = tempfile::tempdir().unwrap();
+    let disk = RealDisk::open(directory.path()).unwrap();
+    let _copy = disk.directory.lock.try_clone().unwrap();
+    drop(disk);
+    RealDisk::open(directory.path()).unwrap();
+}
+
+#[test]
 fn a_data_directory_is_locked_and_private() {
     let parent = tempfile::tempdir().unwrap();
     let path = parent.path().join("cluster/member");
