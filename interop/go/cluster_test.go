@@ -6,7 +6,6 @@ import (
 	"crypto/tls"
 	"flag"
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -105,16 +104,25 @@ func newCluster(t *testing.T) *cluster {
 	return c
 }
 
-// freePorts returns ports that no process uses at the moment.
+// freePorts returns ports that are reserved until the end of the test. The kernel gives the port of a bound
+// socket to no other, but a member can listen on it, because the socket has SO_REUSEADDR and does not listen.
 func freePorts(t *testing.T, count int) (ports []int) {
 	t.Helper()
-	for range count {
-		listener, err := net.Listen("tcp", "127.0.0.1:0")
+	check := func(err error) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer listener.Close()
-		ports = append(ports, listener.Addr().(*net.TCPAddr).Port)
+	}
+	for range count {
+		socket, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM, 0)
+		check(err)
+		syscall.CloseOnExec(socket)
+		t.Cleanup(func() { syscall.Close(socket) })
+		check(syscall.Bind(socket, &syscall.SockaddrInet4{}))
+		check(syscall.SetsockoptInt(socket, syscall.SOL_SOCKET, syscall.SO_REUSEADDR, 1))
+		address, err := syscall.Getsockname(socket)
+		check(err)
+		ports = append(ports, address.(*syscall.SockaddrInet4).Port)
 	}
 	return ports
 }

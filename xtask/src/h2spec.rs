@@ -3,9 +3,10 @@
 //! [h2spec](https://github.com/summerwind/h2spec) is a client that checks how a server reacts, mostly to
 //! invalid input. It runs against a member of its own on a loopback port that the system chooses.
 
+use crate::ports::reserve_port;
 use crate::workspace::Workspace;
 use crate::{Failure, Findings};
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
@@ -92,7 +93,7 @@ impl Member {
         if data.exists() {
             std::fs::remove_dir_all(&data)?;
         }
-        let (port, peer_port) = (free_port()?, free_port()?);
+        let (port, peer_port) = (reserve_port(), reserve_port());
         let (client, peer) =
             (format!("http://127.0.0.1:{port}"), format!("http://127.0.0.1:{peer_port}"));
         let process = Command::new(program)
@@ -125,10 +126,6 @@ impl Drop for Member {
         let _ = self.process.kill();
         let _ = self.process.wait();
     }
-}
-
-fn free_port() -> Result<u16, Failure> {
-    Ok(TcpListener::bind(("127.0.0.1", 0))?.local_addr()?.port())
 }
 
 /// A case in the report of h2spec.

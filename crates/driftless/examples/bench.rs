@@ -5,13 +5,15 @@
 //!
 //! Prints throughput, latency and the CPU time of each thread.
 
+#[path = "../tests/all/support/ports.rs"]
+mod ports;
+
 use driftless::machine::{Batch, Durable, RestoreError, Snapshot, StateMachine};
 use driftless::{Builder, Bytes, Handle, Metrics, NodeId, Running};
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::fs;
 use std::io::{self, Read};
-use std::net::TcpListener;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -61,9 +63,8 @@ fn main() -> Result<(), Box<dyn Error>> {
     let load = if args.get(3).is_some_and(|load| load == "read") { Load::Read } else { Load::Put };
 
     let directory = tempfile::tempdir_in(".")?;
-    let addresses: Vec<String> = (0..MEMBERS)
-        .map(|_| Ok(TcpListener::bind("127.0.0.1:0")?.local_addr()?.to_string()))
-        .collect::<io::Result<_>>()?;
+    let addresses: Vec<String> =
+        (0..MEMBERS).map(|_| format!("127.0.0.1:{}", ports::reserve_port())).collect();
     let mut running: Vec<Running<Sink>> = Vec::new();
     for id in (1..=MEMBERS).map(NodeId) {
         let mut builder = Builder::new(id, "bench", directory.path().join(id.to_string()), Sink(0));

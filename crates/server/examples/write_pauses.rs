@@ -12,6 +12,9 @@
 //! successful put. For the last row, the members and the clients run in isolated network
 //! namespaces, which requires root, `ip` and `unshare`.
 
+#[path = "../../driftless/tests/all/support/ports.rs"]
+mod ports;
+
 use driftless_server::pb;
 use driftless_server::pb::client::{KvClient, MaintenanceClient};
 use rustix::process::{Pid, Signal, kill_process};
@@ -209,13 +212,8 @@ impl<'a> Cluster<'a> {
                 |member| (format!("{}:2379", address(member)), format!("{}:2380", address(member)));
             (0..MEMBERS).map(host).collect()
         } else {
-            // All are bound at the same time, so that no port is allocated twice.
-            let bind = || std::net::TcpListener::bind("127.0.0.1:0");
-            let ports = (0..2 * MEMBERS).map(|_| bind()).collect::<std::io::Result<Vec<_>>>()?;
-            let hosts = ports.chunks(2).map(|pair| {
-                Ok((pair[0].local_addr()?.to_string(), pair[1].local_addr()?.to_string()))
-            });
-            hosts.collect::<std::io::Result<Vec<_>>>()?
+            let host = || format!("127.0.0.1:{}", ports::reserve_port());
+            (0..MEMBERS).map(|_| (host(), host())).collect()
         };
         let processes = (0..MEMBERS).map(|_| None).collect();
         Ok(Self { server, directory: tempfile::tempdir()?, hosts, processes, network })

@@ -176,10 +176,10 @@ fn directory(options: &Options, seed: u64) -> Result<(PathBuf, bool), Error> {
 }
 
 /// Members with free ports below the range for outgoing connections, which could otherwise use
-/// the port of a stopped member.
+/// the port of a stopped member. They are also below those that `up` gives to further members.
 fn members(nodes: u16, seed: u64) -> Result<Vec<LocalMember>, Error> {
     const LOWEST: u64 = 10_000;
-    const HIGHEST: u64 = 32_000;
+    const HIGHEST: u64 = 20_000;
     let mut random = Random::new(seed ^ u64::from(std::process::id()));
     for _ in 0..1_000 {
         let first = random.between(LOWEST, HIGHEST) as u16;

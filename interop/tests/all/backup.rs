@@ -3,7 +3,7 @@
 //!
 //! The programs are `$ETCD`, `$ETCDCTL` and `$ETCDUTL`, or those that are installed.
 
-use crate::support::{Process, driftless, etcd, eventually, free_port, report_skipped};
+use crate::support::{Process, driftless, etcd, eventually, report_skipped, reserve_port};
 use etcd_client::{
     Client, CompactionOptions, ConnectOptions, DeleteOptions, EventType, GetOptions, PutOptions,
     Txn, TxnOp, WatchOptions,
@@ -49,7 +49,7 @@ fn run(program: impl AsRef<std::ffi::OsStr>, arguments: &[&str]) -> String {
 /// A single member that uses `data`, which may exist.
 fn member(program: &Path, first: &[&str], data: &Path) -> Process {
     let url = |port: u16| format!("http://127.0.0.1:{port}");
-    let (client, peer) = (url(free_port()), url(free_port()));
+    let (client, peer) = (url(reserve_port()), url(reserve_port()));
     let mut arguments: Vec<String> = first.iter().map(|&word| word.to_owned()).collect();
     arguments.extend([
         "--name=m1".to_owned(),

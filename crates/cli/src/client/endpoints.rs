@@ -133,10 +133,15 @@ mod tests {
     #[test]
     fn the_first_reachable_endpoint_is_used() {
         let serve = || TcpListener::bind("127.0.0.1:0").unwrap();
-        let (gone, here, also_here) = (serve(), serve(), serve());
+        let (here, also_here) = (serve(), serve());
         let port = |listener: &TcpListener| listener.local_addr().unwrap().port();
-        let ports = [&gone, &here, &also_here].map(port);
-        drop(gone);
+        // Bound, so that no other test gets these ports, but not listening.
+        let sockets = [(); 2].map(|()| tokio::net::TcpSocket::new_v4().unwrap());
+        let closed = sockets.each_ref().map(|socket| {
+            socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+            socket.local_addr().unwrap().port()
+        });
+        let ports = [closed[0], port(&here), port(&also_here)];
         let named = |ports: &[u16]| {
             ports
                 .iter()
@@ -144,8 +149,7 @@ mod tests {
                 .collect::<Vec<_>>()
         };
         assert_eq!(present(ports), named(&ports[1..]));
-        drop((here, also_here));
-        assert_eq!(present(ports), named(&ports[..1]), "the first port is used");
+        assert_eq!(present(closed), named(&closed[..1]), "the first port is used");
     }
 
     #[test]

@@ -19,6 +19,8 @@ mod locks;
 mod maintenance;
 mod members;
 mod phases;
+#[path = "../../../driftless/tests/all/support/ports.rs"]
+mod ports;
 mod quiescence;
 mod released;
 mod replace_etcd;

@@ -1,13 +1,12 @@
 //! Membership changes while the cluster works, with real sockets, threads and disks.
 
-use crate::support::{Recorder, contents, soon};
+use crate::support::{Recorder, contents, reserve_port, soon};
 use driftless::raft::{Change, ChangeRefusal};
 use driftless::{
     Builder, Handle, LookupError, MemberChange, MemberKind, NodeFailure, NodeId, NodeOptions,
     RequestError, Role, Running, StopReason, lookup, recover,
 };
 use std::collections::BTreeMap;
-use std::net::TcpListener;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -46,8 +45,7 @@ impl Group {
     }
 
     fn assign_address(&mut self, id: u64) {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        self.addresses.insert(id, listener.local_addr().unwrap().to_string());
+        self.addresses.insert(id, format!("127.0.0.1:{}", reserve_port()));
     }
 
     fn directory_of(&self, id: u64) -> PathBuf {

@@ -3,9 +3,9 @@
 //! only the entries after the snapshot, and a member that was down receives the snapshot in
 //! chunks.
 
+use crate::ports::reserve_port;
 use driftless::{Builder, Handle, LogOptions, NodeId, NodeOptions, RequestError, Running};
 use driftless_kv::{Command, CompactionRequest, PutRequest, Store};
-use std::net::TcpListener;
 use std::path::Path;
 use std::time::Duration;
 use tokio::task::JoinSet;
@@ -41,10 +41,7 @@ struct Cluster {
 
 impl Cluster {
     fn new() -> Self {
-        // Open at the same time, so that the ports differ.
-        let listeners: Vec<TcpListener> =
-            (0..3).map(|_| TcpListener::bind("127.0.0.1:0").unwrap()).collect();
-        let addresses = listeners.iter().map(|l| l.local_addr().unwrap().to_string()).collect();
+        let addresses = (0..3).map(|_| format!("127.0.0.1:{}", reserve_port())).collect();
         Self { root: tempfile::tempdir().unwrap(), addresses }
     }
 

@@ -17,6 +17,8 @@ mod local_backend;
 mod locks;
 mod long_run;
 mod maintenance;
+#[path = "../../../driftless/tests/all/support/ports.rs"]
+mod ports;
 mod range_stream;
 mod stop;
 mod support;

@@ -1,10 +1,10 @@
 //! Work moves between the threads of a member, and values between its memory and its disk. Clients do
 //! not notice.
 
+use crate::ports::reserve_port;
 use driftless_server::config::CommandLine;
 use driftless_server::pb::{self, client};
 use driftless_server::run;
-use std::net::TcpListener;
 use std::path::Path;
 use std::thread::JoinHandle;
 use std::time::Duration;
@@ -33,8 +33,7 @@ struct Member {
 
 impl Member {
     async fn start(home: &Path, client_threads: usize) -> Self {
-        let ports = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
-        let [clients, peers] = ports.map(|port| format!("http://{}", port.local_addr().unwrap()));
+        let [clients, peers] = [(); 2].map(|()| format!("http://127.0.0.1:{}", reserve_port()));
         let arguments = [
             format!("--client-threads={client_threads}"),
             "--value-cache-bytes=0".to_owned(),

@@ -1,10 +1,10 @@
 //! Three members with etcd's TLS options, and a real `etcdctl` if one is installed.
 
+use crate::ports::reserve_port;
 use driftless_server::config::CommandLine;
 use driftless_server::run;
 use driftless_server::tls::testing::{Authority, Issued};
 use driftless_server::tls::{Tls, TlsOptions};
-use std::net::TcpListener;
 use std::path::Path;
 use std::process::Command;
 use std::thread::JoinHandle;
@@ -23,10 +23,9 @@ struct Member {
 type Running = (oneshot::Sender<()>, JoinHandle<()>);
 
 fn free_ports() -> Vec<Member> {
-    let listeners: Vec<TcpListener> =
-        (0..9).map(|_| TcpListener::bind("127.0.0.1:0").unwrap()).collect();
-    let port = |at: usize| listeners[at].local_addr().unwrap().port();
-    (0..3).map(|n| Member { client: port(n), peer: port(n + 3), metrics: port(n + 6) }).collect()
+    (0..3)
+        .map(|_| Member { client: reserve_port(), peer: reserve_port(), metrics: reserve_port() })
+        .collect()
 }
 
 fn start(at: usize, members: &[Member], home: &Path, tls: &[String]) -> Running {

@@ -1,9 +1,10 @@
 //! Three processes count while the leader is killed repeatedly. No acknowledged increment may be
 //! lost, and none may be applied twice.
 
+use crate::ports::reserve_port;
 use std::collections::BTreeSet;
 use std::io::{self, BufRead, BufReader, Write};
-use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::net::{SocketAddr, TcpStream};
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -26,12 +27,11 @@ struct Cluster {
 
 impl Cluster {
     fn start() -> Self {
-        let addresses = free_addresses(2 * MEMBERS);
-        let (peers, clients) = addresses.split_at(MEMBERS);
+        let address = |_| SocketAddr::from(([127, 0, 0, 1], reserve_port()));
         let mut cluster = Self {
             directory: tempfile::tempdir().unwrap(),
-            peers: peers.to_vec(),
-            clients: clients.to_vec(),
+            peers: (0..MEMBERS).map(address).collect(),
+            clients: (0..MEMBERS).map(address).collect(),
             processes: (0..MEMBERS).map(|_| None).collect(),
         };
         for member in 0..MEMBERS {
@@ -79,13 +79,6 @@ impl Drop for Cluster {
             let _ = process.wait();
         }
     }
-}
-
-/// Addresses with free ports.
-fn free_addresses(count: usize) -> Vec<SocketAddr> {
-    let listeners: Vec<TcpListener> =
-        (0..count).map(|_| TcpListener::bind("127.0.0.1:0").unwrap()).collect();
-    listeners.iter().map(|listener| listener.local_addr().unwrap()).collect()
 }
 
 struct Connection(BufReader<TcpStream>);

@@ -1,12 +1,13 @@
 //! Helpers for all tests: members as processes, and free ports for them.
 
+#[path = "../../../../crates/driftless/tests/all/support/ports.rs"]
+mod ports;
 mod process;
 
+pub(crate) use ports::reserve_port;
 pub(crate) use process::{Process, etcd, report_skipped};
 
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
@@ -33,7 +34,8 @@ impl Cluster {
 
     fn start(program: &Path, first: &[&str], members: usize) -> Self {
         let directory = tempfile::tempdir().unwrap();
-        let ports: Vec<(u16, u16)> = (0..members).map(|_| (free_port(), free_port())).collect();
+        let ports: Vec<(u16, u16)> =
+            (0..members).map(|_| (reserve_port(), reserve_port())).collect();
         let url = |port: u16| format!("http://127.0.0.1:{port}");
         let peers: Vec<String> =
             (1..).zip(&ports).map(|(n, (_, peer))| format!("m{n}={}", url(*peer))).collect();
@@ -87,18 +89,6 @@ pub(crate) fn driftless() -> PathBuf {
         program.display()
     );
     program
-}
-
-/// A free port, below the range for outgoing connections.
-pub(crate) fn free_port() -> u16 {
-    const FIRST: u16 = 24_000;
-    const COUNT: u16 = 6_000;
-    static NEXT: AtomicU16 = AtomicU16::new(0);
-    let begin = (std::process::id() % u32::from(COUNT)) as u16;
-    (0..COUNT)
-        .map(|_| FIRST + (begin + NEXT.fetch_add(1, Ordering::Relaxed)) % COUNT)
-        .find(|port| TcpListener::bind(("127.0.0.1", *port)).is_ok())
-        .expect("a free port")
 }
 
 /// Polls until `found` returns a value.

@@ -2,8 +2,9 @@
 
 use super::network::Network;
 use super::{
-    Client, DRIFTLESS, LoggedProcess, command, eventually, failed, first_ports, is_free, signal,
+    Client, DRIFTLESS, LoggedProcess, PORT_STEPS, command, eventually, failed, first_ports, signal,
 };
+use crate::ports::reserve_port;
 use rustix::process::Signal;
 use serde_json::Value;
 use std::path::PathBuf;
@@ -25,13 +26,8 @@ impl Cluster {
         let mut places = Vec::new();
         while places.len() < members {
             let (client, peer) = first_ports();
-            // Outgoing connections take ports from 32768 on, also while a member is down.
-            for step in [0, 6_000, 20_000, 30_000] {
-                let (client, peer) = (client + step, peer + step);
-                let name = format!("n{}", places.len() + 1);
-                if places.len() < members && is_free(client) && is_free(peer) {
-                    places.push((name, client, peer));
-                }
+            for step in PORT_STEPS.into_iter().take(members - places.len()) {
+                places.push((format!("n{}", places.len() + 1), client + step, peer + step));
             }
         }
         Self { home, places, running: Vec::new() }
@@ -56,7 +52,7 @@ impl Cluster {
         let (mut cluster, network) = (Self::of(3), Network::default());
         let all = cluster.initial_cluster(3);
         let names = ["n1", "n2", "n3"];
-        let listen = names.map(|_| first_ports().1);
+        let listen = names.map(|_| reserve_port());
         for (name, port) in names.iter().zip(listen) {
             let own = format!("--listen-peer-urls=http://127.0.0.1:{port}");
             cluster.start(name, "new", &all, &[more, &[&own]].concat());

@@ -4,13 +4,13 @@
 pub(crate) mod cluster;
 pub(crate) mod network;
 
+use crate::ports::hold_port;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpStream;
 use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Output, Stdio};
-use std::sync::atomic::{AtomicU16, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -21,28 +21,24 @@ pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 /// The program under test.
 pub(crate) const DRIFTLESS: &str = env!("CARGO_BIN_EXE_driftless");
 
-/// The first client port and the first peer port of three members whose ports are all free,
-/// below the range for outgoing connections.
+/// The distances from `first_ports` at which a test may use further pairs of ports.
+pub(crate) const PORT_STEPS: [u16; 4] = [0, 6_000, 20_000, 30_000];
+
+/// The first client port and the first peer port of three members, from which `up` derives the
+/// others. All are free, and below the range for outgoing connections. The first one stays reserved,
+/// so that no other test or test program chooses the same ports.
 pub(crate) fn first_ports() -> (u16, u16) {
     const FIRST: u16 = 1_100;
     const COUNT: u16 = 800;
-    static NEXT: AtomicU16 = AtomicU16::new(0);
-    let begin = (std::process::id() % u32::from(COUNT)) as u16;
-    for _ in 0..COUNT {
-        let turn = NEXT.fetch_add(1, Ordering::Relaxed);
-        let client = FIRST + (begin + turn) % COUNT * 2;
-        let peer = client + 1;
-        let all =
-            [client, peer].into_iter().flat_map(|first| [0, 20_000, 30_000].map(|n| first + n));
-        if all.into_iter().all(is_free) {
-            return (client, peer);
+    for client in (FIRST..).step_by(2).take(COUNT.into()) {
+        let Ok(reservation) = hold_port(client) else { continue };
+        let all = PORT_STEPS.into_iter().flat_map(|step| [client + step, client + step + 1]);
+        if all.skip(1).all(|port| hold_port(port).is_ok()) {
+            std::mem::forget(reservation);
+            return (client, client + 1);
         }
     }
     panic!("no free ports");
-}
-
-pub(crate) fn is_free(port: u16) -> bool {
-    TcpListener::bind(("127.0.0.1", port)).is_ok()
 }
 
 /// Polls until `found` returns a value.

@@ -1,11 +1,12 @@
 //! The members of a cluster in one process, each with its own thread and directory, and with
 //! real sockets.
 
+mod ports;
 pub(crate) mod recorder;
 
 use driftless::{Builder, NodeId, NodeOptions, Running, StartError};
+pub(crate) use ports::reserve_port;
 pub(crate) use recorder::{Recorder, contents, soon};
-use std::net::TcpListener;
 use std::path::PathBuf;
 
 /// The directories and addresses of three members.
@@ -17,12 +18,9 @@ pub(crate) struct Cluster {
 
 impl Cluster {
     pub(crate) fn new(members: usize, options: fn(NodeId) -> NodeOptions) -> Self {
-        let listeners: Vec<TcpListener> =
-            (0..members).map(|_| TcpListener::bind("127.0.0.1:0").unwrap()).collect();
-        let address = |listener: &TcpListener| listener.local_addr().unwrap().to_string();
         Self {
             directory: tempfile::tempdir().unwrap(),
-            addresses: listeners.iter().map(address).collect(),
+            addresses: (0..members).map(|_| format!("127.0.0.1:{}", reserve_port())).collect(),
             options,
         }
     }
