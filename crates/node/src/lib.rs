@@ -28,6 +28,8 @@ mod storage;
 mod timekeeper;
 
 pub use apply::restored_state::{RestoredState, restored_state, restored_state_of};
+#[doc(hidden)]
+pub use apply::restored_state::{continued_state, versions_in};
 pub use comparison::{Comparison, ComparisonDone, ComparisonJob};
 pub use driftless_codec as codec;
 pub use driftless_log as log;

@@ -7,7 +7,7 @@ use crate::apply::applied_members::AppliedMembers;
 use crate::apply::sessions::Sessions;
 use crate::apply::sidecar;
 use bytes::Bytes;
-use driftless_codec::{BootstrapId, Entries, Founders, PeerAddress};
+use driftless_codec::{BootstrapId, Entries, Founders, PeerAddress, Versions};
 use driftless_log::{KnownCluster, Record, SnapshotMeta};
 use driftless_raft::{GroupId, HardState, Index, Membership, NodeId, Position, Term};
 use std::collections::BTreeMap;
@@ -48,6 +48,38 @@ pub fn restored_state_of(
     addresses: &BTreeMap<NodeId, String>,
     checksum: u64,
 ) -> RestoredState {
+    state_at(RESTORED_AT, Versions::default(), group, membership, addresses, checksum)
+}
+
+/// The same for a cluster that continues another one from its snapshot at `last`, in which `agreed`
+/// were the agreed versions.
+///
+/// Neither versions nor positions go back. The new snapshot is later than `last`, so a state machine
+/// that has stored `last` with the sidecar of the other cluster loads it again after a crash.
+pub fn continued_state(
+    group: GroupId,
+    addresses: &BTreeMap<NodeId, String>,
+    checksum: u64,
+    last: Position,
+    agreed: Versions,
+) -> RestoredState {
+    let at = Position { term: Term(last.term.0 + 1), index: last.index.next() };
+    state_at(at, agreed, group, Membership::of(addresses.keys().copied()), addresses, checksum)
+}
+
+/// The agreed versions in the sidecar of a snapshot; `None` if it cannot be decoded.
+pub fn versions_in(sidecar: &Bytes) -> Option<Versions> {
+    Some(sidecar::decode(sidecar).ok()??.1.agreed())
+}
+
+fn state_at(
+    at: Position,
+    agreed: Versions,
+    group: GroupId,
+    membership: Membership,
+    addresses: &BTreeMap<NodeId, String>,
+    checksum: u64,
+) -> RestoredState {
     let founding = BootstrapId::by(&membership).completed(checksum ^ checksum >> 32);
     let address =
         |(id, address): (&NodeId, &String)| PeerAddress { node_id: *id, address: address.clone() };
@@ -55,20 +87,17 @@ pub fn restored_state_of(
     published.push(founding.to_peer_address());
     let mut applied_members = AppliedMembers::of(membership.clone());
     let founders = Founders { membership: membership.clone(), contacts: published };
-    applied_members.apply_founders(RESTORED_AT.index, founders);
-    let meta = SnapshotMeta { last: RESTORED_AT, membership };
+    applied_members.apply_founders(at.index, founders);
+    applied_members.agree(agreed);
+    let meta = SnapshotMeta { last: at, membership };
     let record = Record {
         group,
-        hard_state: HardState {
-            current_term: RESTORED_AT.term,
-            voted_for: None,
-            commit_index: RESTORED_AT.index,
-        },
+        hard_state: HardState { current_term: at.term, voted_for: None, commit_index: at.index },
         truncate_from: None,
         snapshot: Some(Box::new(meta.clone())),
         entries: Entries::default(),
     };
-    let through = RESTORED_AT.index;
+    let through = at.index;
     let cluster = KnownCluster { founding, addresses: addresses.clone(), through };
     let sidecar = sidecar::encode(&Sessions::default(), &applied_members);
     RestoredState { meta, sidecar, record, cluster }

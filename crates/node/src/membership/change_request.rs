@@ -33,7 +33,8 @@ struct SentRequest {
 /// A change that a client waits for.
 #[derive(Debug)]
 pub(crate) struct ChangeRequest {
-    pub(crate) token: RequestToken,
+    /// `None` if a new member has asked for its own addition. It needs no answer.
+    pub(crate) token: Option<RequestToken>,
     change: MemberChange,
     deadline: Time,
     sent: Option<SentRequest>,
@@ -62,7 +63,7 @@ pub(crate) enum ChangeStep {
 
 impl ChangeRequest {
     pub(super) fn new(
-        token: RequestToken,
+        token: Option<RequestToken>,
         mut change: MemberChange,
         deadline: Time,
     ) -> Result<Self, RequestError> {
@@ -88,6 +89,11 @@ impl ChangeRequest {
             may_be_accepted: false,
             accepted_at: None,
         })
+    }
+
+    /// Whether this request has the same changes of members.
+    pub(super) fn is_for(&self, change: &MemberChange) -> bool {
+        self.change.changes == change.changes
     }
 
     /// Whether this change does nothing but remove `id`.

@@ -62,6 +62,28 @@ impl Changes {
         change: MemberChange,
         deadline: Time,
     ) -> Result<(), RequestError> {
+        self.add(Some(token), change, deadline)
+    }
+
+    /// Adds a change that a peer requests, unless it is pending. If it fails, the peer asks again.
+    pub(crate) fn submit_for_peer(&mut self, change: MemberChange, deadline: Time) {
+        if !self.requests.iter().any(|pending| pending.is_for(&change)) {
+            let _ = self.add(None, change, deadline);
+        }
+    }
+
+    /// The number for a request to another member, whose reply is ignored.
+    pub(crate) fn next_request(&mut self) -> u64 {
+        self.last_request = self.last_request.wrapping_add(1);
+        self.last_request
+    }
+
+    fn add(
+        &mut self,
+        token: Option<RequestToken>,
+        change: MemberChange,
+        deadline: Time,
+    ) -> Result<(), RequestError> {
         if self.requests.len() == CHANGE_REQUESTS_MAX {
             return Err(RequestError::Busy);
         }
@@ -105,7 +127,7 @@ impl Changes {
         let at = self.requests.iter().position(|pending| pending.was_sent_as(request))?;
         self.due = true;
         let answer = self.requests[at].on_leader_reply(now, applied, reply)?;
-        Some(Action::Answer { token: self.requests.remove(at).token, answer })
+        Some(Action::Answer { token: self.requests.remove(at).token?, answer })
     }
 
     /// The Raft algorithm has accepted or refused a change.
@@ -120,12 +142,12 @@ impl Changes {
     /// This member was removed. Returns the requests for exactly this change, which are complete.
     pub(crate) fn removed(&mut self, me: NodeId) -> Vec<RequestToken> {
         let is_it = |pending: &mut ChangeRequest| pending.only_removes(me);
-        self.requests.extract_if(.., is_it).map(|pending| pending.token).collect()
+        self.requests.extract_if(.., is_it).filter_map(|pending| pending.token).collect()
     }
 
     /// Ends all pending requests with `error` when the node stops.
     pub(crate) fn stop(&mut self, error: RequestError) -> Vec<(RequestToken, RequestError)> {
-        let requests = self.requests.drain(..).map(|pending| pending.token);
+        let requests = self.requests.drain(..).filter_map(|pending| pending.token);
         requests.chain(self.transfers.stop()).map(|token| (token, error)).collect()
     }
 }

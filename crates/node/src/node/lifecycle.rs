@@ -1,5 +1,6 @@
 //! The lifecycle of a node, from its start to its end.
 
+use crate::node::joining::Joining;
 use driftless_raft::Time;
 
 /// The phase of a node, and what it will do later.
@@ -13,6 +14,8 @@ pub(super) struct Lifecycle {
     /// Whether this member has received data in the form for witnesses, before it knew that it is a
     /// witness.
     pub(super) joins_as_witness: bool,
+    /// Set while this member adds itself to the cluster.
+    pub(super) joining: Option<Joining>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

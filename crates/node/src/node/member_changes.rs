@@ -20,7 +20,9 @@ impl Node {
                     is_blocked |= pending.blocks_others();
                     self.changes.put_back(pending);
                 }
-                Some(answer) => actions.push(Action::Answer { token: pending.token, answer }),
+                Some(answer) => {
+                    actions.extend(pending.token.map(|token| Action::Answer { token, answer }));
+                }
             }
         }
         self.settle_transfers(moment, actions);
@@ -100,6 +102,8 @@ impl Node {
     ) {
         let answer = if self.raft.membership().contains(peer) {
             self.start_change(moment, changes, forced, actions)
+        } else if changes == [Change::AddLearner(peer)] {
+            return self.on_join_request(moment.now, peer);
         } else {
             Err(ChangeRefusal::NotLeader { leader: None })
         };

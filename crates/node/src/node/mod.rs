@@ -8,6 +8,7 @@ mod effects;
 mod eligibility;
 mod frames;
 mod full_disks;
+mod joining;
 mod leader_requests;
 mod lifecycle;
 mod log_events;
@@ -236,6 +237,7 @@ impl Node {
         self.request_repair(moment.now, actions);
         self.advance_changes(moment, actions);
         self.update_links(moment, actions);
+        self.advance_joining(moment, actions);
         self.agree_on_versions(moment, actions);
         self.yield_while_corrupt(moment, actions);
         self.advance_comparison(moment, actions);
@@ -276,6 +278,7 @@ impl Node {
             && self.changes.versions.is_idle()
             && self.peers.is_idle()
             && self.lifecycle.stops_at.is_none()
+            && self.lifecycle.joining.is_none()
             && self.storage.repair.is_done()
             && self.while_corrupt.is_none()
             && !self.yields_while_loading

@@ -14,6 +14,17 @@ use driftless_log::SnapshotMeta;
 use driftless_raft::{Index, Input, Message, Moment, NodeId, Position, SnapshotOutcome, Term};
 
 impl Node {
+    /// Takes a snapshot as soon as possible, unless the newest one covers all applied entries.
+    /// Returns the last of them. [`Status::snapshot`](crate::Status) shows when it is covered.
+    pub fn demand_snapshot(&mut self, actions: &mut Vec<Action>) -> Index {
+        let least = self.applier.applied().index;
+        if !self.lifecycle.has_stopped() {
+            self.snapshots.demand(least);
+            self.advance_state_machine(actions);
+        }
+        least
+    }
+
     /// Starts to send a snapshot, as the leader or as its delegate.
     pub(super) fn begin_sending_snapshot(
         &mut self,
@@ -191,6 +202,9 @@ impl Node {
                 self.saved(moment, result, actions);
                 self.begin_waiting_transfers(moment, actions);
                 self.request_refused_chunk(actions);
+                if self.snapshots.is_demanded() {
+                    self.advance_state_machine(actions);
+                }
             }
             SnapshotDone::Loaded { result } => self.loaded(moment, result, actions),
             SnapshotDone::Chunk { to, result } => self.chunk_read(moment, to, result, actions),

@@ -238,6 +238,11 @@ impl Peers {
         self.versions.get(&peer).copied().filter(|_| self.reaches(peer))
     }
 
+    /// The address that a caller has reported for itself.
+    pub(crate) fn reported_address(&self, caller: NodeId) -> Option<&str> {
+        self.dialling.reported_address(caller)
+    }
+
     pub(crate) fn reaches(&self, peer: NodeId) -> bool {
         self.outbound.contains_key(&peer)
     }

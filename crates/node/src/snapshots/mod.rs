@@ -82,6 +82,8 @@ pub(crate) struct Snapshots {
     refused_chunk: Option<(ChunkSender, Position)>,
     /// Whether a follower needs a newer snapshot than the newest.
     wanted: bool,
+    /// The entry that the application wants a snapshot to cover; 0 if there is none.
+    demanded: Index,
     /// Whether the newest snapshot cannot be read, and must be replaced.
     newest_is_lost: bool,
     /// No snapshot is taken before this time: the last one failed, or was taken to free space.
@@ -106,6 +108,7 @@ impl Snapshots {
             writing: None,
             refused_chunk: None,
             wanted: false,
+            demanded: Index(0),
             newest_is_lost: false,
             retry_at: None,
             failures: 0,
@@ -183,6 +186,16 @@ impl Snapshots {
         !std::mem::replace(&mut self.is_wanted_by_log, true)
     }
 
+    /// The application wants a snapshot that covers `least`, which is applied.
+    pub(crate) fn demand(&mut self, least: Index) {
+        self.demanded = least;
+    }
+
+    /// Whether the application waits for a newer snapshot.
+    pub(crate) fn is_demanded(&self) -> bool {
+        self.demanded > Index(0) && !self.covers(self.demanded)
+    }
+
     /// Whether to take a snapshot now.
     pub(crate) fn due(&self, options: &NodeOptions, low_space: bool) -> bool {
         // On a full disk, deletions free space in the state machine. Only a snapshot frees it on
@@ -190,7 +203,7 @@ impl Snapshots {
         let may_shrink = self.entries_since > 0 && (low_space || self.is_wanted_by_log);
         let may = !self.saving && !self.is_paused();
         let enough = may_shrink || self.is_interval_over(options, 1);
-        may && (enough || self.newest_is_lost || self.wanted)
+        may && (enough || self.newest_is_lost || self.wanted || self.is_demanded())
     }
 
     /// Whether a witness should compact its log now, which costs a record.

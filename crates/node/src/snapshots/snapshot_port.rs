@@ -106,6 +106,13 @@ impl<D: Disk + Clone> SnapshotPort<D> {
         Ok(Some(sidecar))
     }
 
+    /// Opens the newest snapshot. Returns its sidecar, and the file at the data of the state machine.
+    pub fn open_newest(&self) -> Result<(Bytes, SnapshotReader<D::File>), SnapshotError> {
+        let newest = self.store.list(self.group)?.pop().ok_or(SnapshotError::NotFound)?;
+        let mut reader = self.store.read(self.group, newest)?;
+        Ok((read_sidecar(&mut reader)?, reader))
+    }
+
     /// Reads a chunk of a snapshot for `to`. A new transfer reads the newest snapshot. A transfer
     /// in progress always continues with its file. An interrupted transfer continues with
     /// `snapshot`, if that still exists.

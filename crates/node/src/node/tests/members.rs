@@ -488,3 +488,30 @@ fn a_membership_change_detects_a_hung_quiesced_leader() {
     cluster.advance(15_000_000);
     assert_eq!(cluster.answer(asked, 101), Some(&Answer::Changed));
 }
+
+#[test]
+fn a_member_adds_itself_although_the_leader_crashes_at_any_step() {
+    fn with_own_address(id: NodeId) -> NodeOptions {
+        let mut options = named(id);
+        options.addresses.insert(id, id.to_string());
+        options
+    }
+    for events in 0..120 {
+        let mut cluster = elected(3, with_own_address);
+        let leader = cluster.leader();
+        cluster.propose(leader, 1, "one");
+        cluster.join(4);
+        cluster.advance(1_000_000);
+        assert_eq!(cluster.voters(leader), [1, 2, 3], "it is added only if it asks");
+        cluster.members.get_mut(&4).unwrap().node.as_mut().unwrap().add_itself();
+        cluster.flush(4);
+        for _ in 0..events {
+            if !cluster.queue.is_empty() {
+                cluster.deliver_one();
+            }
+        }
+        cluster.kill(leader);
+        cluster.advance(10_000_000);
+        assert_eq!(cluster.voters(4), [1, 2, 3, 4], "after {events} events");
+    }
+}

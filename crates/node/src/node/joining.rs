@@ -1,0 +1,67 @@
+//! A new member that adds itself to the cluster: first as a learner, and as a voter once it has
+//! caught up (thesis §4.2.1).
+//!
+//! It knows no leader before it is a member. So it asks all peers that it reaches, and each of them
+//! requests the change as it would for a client. The requests are repeated until the log shows their
+//! effect, and their replies are ignored. Members of the first release ignore the request of a node
+//! that is not a member, but as leaders they make both changes.
+
+use crate::node::Node;
+use crate::port::{Action, MemberChange};
+use crate::retry::RETRY_AFTER_US;
+use driftless_codec::PeerFrame;
+use driftless_raft::{Change, Moment, NodeId, Time};
+use std::collections::BTreeMap;
+
+/// A peer gives up the addition after this time, unless the new member asks again.
+const ADDITION_TIMEOUT_US: u64 = 10 * RETRY_AFTER_US;
+
+/// The last request of a member that adds itself.
+#[derive(Debug, Default)]
+pub(super) struct Joining {
+    sent: Option<(Change, Time)>,
+}
+
+impl Node {
+    /// Lets this member request its own addition and promotion, until it is a voter. To be called
+    /// before the first event.
+    pub fn add_itself(&mut self) {
+        self.lifecycle.joining = Some(Joining::default());
+    }
+
+    /// Requests the next change that this member needs to become a voter.
+    pub(super) fn advance_joining(&mut self, moment: Moment, actions: &mut Vec<Action>) {
+        let Some(joining) = &mut self.lifecycle.joining else { return };
+        let (me, applied) = (self.raft.id(), self.applier.members().membership());
+        if applied.is_voter(me) {
+            self.lifecycle.joining = None;
+            return;
+        }
+        let (change, asked): (Change, Vec<NodeId>) = if applied.contains(me) {
+            (Change::Promote(me), self.raft.leader().into_iter().collect())
+        } else {
+            (Change::AddLearner(me), self.peers.reached().keys().copied().collect())
+        };
+        let is_recent = |(sent, at)| sent == change && moment.now.since(at) < RETRY_AFTER_US;
+        if asked.is_empty() || joining.sent.is_some_and(is_recent) {
+            return;
+        }
+        joining.sent = Some((change, moment.now));
+        let request = self.changes.next_request();
+        let frame = PeerFrame::AskChange { request, changes: vec![change], forced: false };
+        for peer in asked {
+            self.peers.send(peer, &frame, actions);
+        }
+    }
+
+    /// `peer`, which is not a member, asks to be added as a learner.
+    pub(super) fn on_join_request(&mut self, now: Time, peer: NodeId) {
+        // A member that lags could overwrite the address of a member that it does not know yet.
+        let is_current = self.raft.leader().is_some() && self.raft.last().term == self.raft.term();
+        if is_current && let Some(address) = self.peers.reported_address(peer) {
+            let contacts = BTreeMap::from([(peer, address.to_owned())]);
+            let change = MemberChange { contacts, ..Change::AddLearner(peer).into() };
+            self.changes.submit_for_peer(change, now.after(ADDITION_TIMEOUT_US));
+        }
+    }
+}
