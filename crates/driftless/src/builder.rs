@@ -8,13 +8,13 @@ use crate::links::{Dialler, LinkContext, LinkLimits};
 use crate::net::address;
 use crate::net::listen::PeerListener;
 use crate::net::security::Security;
+use crate::operations::join;
 use crate::running::{Running, run};
 use crate::storage::log_thread::LogThread;
 use crate::storage::release::LockRelease;
 use crate::storage::snapshot_thread::SnapshotThread;
 use crate::storage::{self, InitialState, Storage, owner_of};
-use driftless_node::StartMode;
-use driftless_node::log::{Options as LogOptions, Owner};
+use driftless_node::log::{OpenError, Options as LogOptions, Owner};
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::{Membership, NodeId};
 use driftless_node::{NodeOptions, Report, Status, check_log_options};
@@ -40,19 +40,36 @@ use tokio::runtime;
 /// # Ok(()) }
 /// ```
 pub struct Builder<M> {
-    node_id: NodeId,
-    cluster_id: ClusterId,
-    directory: PathBuf,
-    machine: M,
-    members: BTreeMap<NodeId, String>,
+    pub(crate) node_id: NodeId,
+    pub(crate) cluster_id: ClusterId,
+    pub(crate) directory: PathBuf,
+    pub(crate) machine: M,
+    pub(crate) members: BTreeMap<NodeId, String>,
     unassigned: Vec<String>,
     listen: Option<String>,
-    options: NodeOptions,
+    pub(crate) options: NodeOptions,
+    /// Whether the heartbeat interval was set, and does not follow the election timeout.
+    pub(crate) has_heartbeat_interval: bool,
     log_options: Option<LogOptions>,
-    start_mode: StartMode,
+    pub(crate) origin: Origin,
     compare_every: Duration,
     hints: Option<Hints>,
-    security: Option<Arc<dyn Security>>,
+    pub(crate) security: Option<Arc<dyn Security>>,
+}
+
+/// How a member with a new directory starts.
+#[derive(PartialEq, Eq)]
+pub(crate) enum Origin {
+    /// As a founder of a cluster with an empty state.
+    Bootstrap,
+    /// As a founder of a cluster with the state in this file.
+    Export(PathBuf),
+    /// It waits until it is added to a running cluster.
+    Join,
+    /// It adds itself to the cluster that has a member at this address.
+    Through(String),
+    /// It has lost its disk, and waits until it is re-admitted.
+    ReplaceDisk,
 }
 
 impl<M: StateMachine> Builder<M> {
@@ -74,8 +91,9 @@ impl<M: StateMachine> Builder<M> {
             unassigned: Vec::new(),
             listen: None,
             options: NodeOptions::new(node_id),
+            has_heartbeat_interval: false,
             log_options: None,
-            start_mode: StartMode::Bootstrap,
+            origin: Origin::Bootstrap,
             compare_every: COMPARE_EVERY,
             hints: None,
             security: None,
@@ -125,7 +143,7 @@ impl<M: StateMachine> Builder<M> {
     /// given here are only addresses to connect to. An existing directory is used as it is.
     #[must_use]
     pub fn join(mut self) -> Self {
-        self.start_mode = StartMode::Join;
+        self.origin = Origin::Join;
         self
     }
 
@@ -137,14 +155,16 @@ impl<M: StateMachine> Builder<M> {
     /// used as it is.
     #[must_use]
     pub fn replace_lost_disk(mut self) -> Self {
-        self.start_mode = StartMode::ReplaceDisk;
+        self.origin = Origin::ReplaceDisk;
         self
     }
 
-    /// Sets limits and timeouts. The builder sets the member's ID in them.
+    /// Sets all limits and timeouts, also those that other methods have set before. The builder
+    /// sets the member's ID in them.
     #[must_use]
     pub fn options(mut self, options: NodeOptions) -> Self {
         self.options = options;
+        self.has_heartbeat_interval = false;
         self.options.raft.id = self.node_id;
         self
     }
@@ -245,7 +265,7 @@ impl<M: StateMachine> Builder<M> {
         self.options.addresses = self.members.clone();
         // Before anything is created on the disk.
         self.options.check().map_err(StartError::Node)?;
-        let log_options = self.log_options.unwrap_or_else(|| log_options(&self.options));
+        let log_options = self.log_options.take().unwrap_or_else(|| log_options(&self.options));
         check_log_options(&log_options)
             .map_err(|error| StartError::Node(driftless_node::StartError::Setting(error)))?;
         let node_id = self.node_id;
@@ -257,6 +277,7 @@ impl<M: StateMachine> Builder<M> {
         let listen_at = self.listen.as_deref().filter(|_| own.is_some() || has_data()).or(own);
         let listen_at = listen_at.ok_or(StartError::NotAMember { node_id })?;
         let listener = PeerListener::bind(listen_at, self.security.as_deref())?;
+        let initial = self.initial_state()?;
         if let Some(security) = &self.security {
             security.reload_changed_files().map_err(StartError::System)?;
         }
@@ -265,16 +286,10 @@ impl<M: StateMachine> Builder<M> {
         let mut assembly = Assembly::new(&self.options)?;
         let (inbox, counters) = (assembly.inbox.clone(), assembly.counters.clone());
         let owner = Owner { cluster_id: self.cluster_id.0, node_id };
-        let given = Membership::of(self.members.keys().copied());
-        let initial = match self.start_mode {
-            StartMode::Bootstrap => InitialState { membership: given.clone(), replacement: false },
-            StartMode::Join => InitialState::default(),
-            StartMode::ReplaceDisk => InitialState { replacement: true, ..InitialState::default() },
-        };
         let promise_us = self.options.raft.prior_promise_us();
         let Storage { log, identity, recovered, known_peers, snapshots } =
             storage::open(&self.directory, owner, &initial, log_options, promise_us, &counters)?;
-        if self.start_mode == StartMode::Bootstrap && recovered.membership != given {
+        if self.origin == Origin::Bootstrap && recovered.membership != initial.membership {
             let members: Vec<String> =
                 recovered.membership.iter().map(|id| id.to_string()).collect();
             log::info!(
@@ -283,10 +298,17 @@ impl<M: StateMachine> Builder<M> {
             );
         }
 
+        let found = join::recorded(&self.directory)
+            .map_err(|error| StartError::Directory { directory: self.directory.clone(), error })?;
+        let is_joining = found.is_some();
+        self.options.addresses = found.into_iter().flatten().chain(self.members).collect();
         let stored = (identity, recovered, known_peers);
         let mut node =
             assembly.node(self.options, stored, &mut self.machine, self.compare_every)?;
         node.set_unassigned_addresses(&self.unassigned);
+        if is_joining {
+            node.add_itself();
+        }
 
         let name = |what| format!("{what}-{node_id}");
         let release = LockRelease::new();
@@ -301,12 +323,33 @@ impl<M: StateMachine> Builder<M> {
         let Assembled { consensus, handle, ended } =
             assembly.finish(node, self.machine, log, snapshots, dialler);
         let consensus = consensus.log_reports_with(ReportLogger::new(self.hints));
+        let members = handle.watch_members();
+        let joining = async move {
+            if is_joining {
+                join::complete(self.directory, node_id, members).await;
+            }
+        };
         let running = Running { handle, node_id, peer_address, runtime };
         let node = async move {
-            let outcome = run(consensus, links, listener, release).await;
+            let (outcome, ()) = tokio::join!(run(consensus, links, listener, release), joining);
             ended.send_replace(Some(outcome));
         };
         Ok((running, node))
+    }
+
+    /// The state with which a new directory begins. One that begins with an export is created here.
+    fn initial_state(&self) -> Result<InitialState, StartError> {
+        let is_new =
+            || matches!(owner_of(&self.directory), Ok(None) | Err(OpenError::RestoreInterrupted));
+        let mut initial = InitialState::default();
+        match &self.origin {
+            Origin::Bootstrap => initial.membership = Membership::of(self.members.keys().copied()),
+            Origin::Export(file) if is_new() => self.import(file)?,
+            Origin::Through(address) if is_new() => initial.found = self.find_members(address)?,
+            Origin::ReplaceDisk => initial.replacement = true,
+            Origin::Export(_) | Origin::Through(_) | Origin::Join => {}
+        }
+        Ok(initial)
     }
 }
 

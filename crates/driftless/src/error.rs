@@ -1,5 +1,8 @@
 //! Errors of starting and running a node, with their remedies.
 
+use crate::operations::join::JoinError;
+use crate::storage::export_file::ExportFileError;
+use crate::storage::restore::RestoreMemberError;
 use driftless_node::StopReason;
 use driftless_node::log::OpenError;
 use driftless_node::raft::NodeId;
@@ -50,6 +53,27 @@ pub enum StartError {
     /// Creating a thread or a random number failed.
     #[error("system error: {0}")]
     System(#[source] io::Error),
+    /// The member cannot [join through](crate::Builder::join_through) this address.
+    #[error("cannot join through {address}: {error}")]
+    Join {
+        /// The address.
+        address: String,
+        /// The cause.
+        #[source]
+        error: JoinError,
+    },
+    /// The member cannot [start from](crate::Builder::start_from) this file.
+    #[error("cannot start from {}: {error}", file.display())]
+    Export {
+        /// The file.
+        file: PathBuf,
+        /// The cause.
+        #[source]
+        error: ExportFileError,
+    },
+    /// The data directory could not be created from an export.
+    #[error("{0}")]
+    Restore(RestoreMemberError),
 }
 
 /// Explains why listening on `address` has failed.

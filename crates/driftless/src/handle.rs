@@ -72,7 +72,6 @@ impl<M: StateMachine> Handle<M> {
     }
 
     /// The deadline of a call that begins now.
-    #[allow(dead_code)]
     pub(crate) fn deadline(&self) -> Instant {
         Instant::now() + self.timeout
     }

@@ -58,6 +58,7 @@ mod links;
 mod local;
 mod metrics;
 mod net;
+mod operations;
 mod running;
 mod storage;
 
@@ -92,9 +93,13 @@ pub use net::lookup::lookup_with_tls;
 pub use net::lookup::{Found, LookupError, lookup};
 #[doc(hidden)]
 pub use net::unix_socket::bind_unix;
+pub use operations::join::JoinError;
+pub use operations::leadership::Follower;
+pub use operations::snapshots::SnapshotError;
 pub use running::Running;
 #[doc(hidden)]
 pub use storage::disk::{RealDisk, RealFile};
+pub use storage::export_file::ExportFileError;
 #[doc(hidden)]
 pub use storage::owner_of;
 pub use storage::recover::{RecoverError, recover};
@@ -112,4 +117,6 @@ mod manual {
     struct Readme;
     #[doc = include_str!("../../../docs/library/guide.md")]
     struct Library;
+    #[doc = include_str!("../../../docs/library/operating.md")]
+    struct Operating;
 }

@@ -7,16 +7,18 @@ use crate::handle::Handle;
 use crate::links::{Dialler, LocalNetwork};
 use crate::storage::Snapshots;
 use crate::storage::log_worker::LogWorker;
+use crate::storage::release::LockRelease;
 use crate::storage::snapshot_thread::SnapshotThread;
 use driftless_node::log::Identity;
 use driftless_node::log::memory::MemoryDisk;
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::{Membership, NodeId};
-use driftless_node::{MemoryLog, NodeOptions};
+use driftless_node::{MemberKind, MemoryLog, NodeOptions};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::runtime;
 use tokio::sync::oneshot;
 
@@ -25,7 +27,8 @@ use tokio::sync::oneshot;
 ///
 /// The members run the same code as real ones, including elections, sessions, snapshots and
 /// encoded frames. Only threads, sockets and disks are missing. The data is lost when the
-/// process ends. A stopped member keeps its data and can be started again.
+/// process ends. A member that was stopped or [killed](Self::kill_member) keeps its data and can be
+/// started again. Links can be [cut](Self::cut) and healed.
 ///
 /// ```
 /// # use driftless::machine::{Batch, Durable, RestoreError, Snapshot, StateMachine};
@@ -84,6 +87,8 @@ struct LocalMember<M: StateMachine> {
     snapshots: MemoryDisk,
     /// `None` after it was stopped. It may also have ended by itself.
     handle: Option<Handle<M>>,
+    /// Kills the member.
+    kill: Option<oneshot::Sender<()>>,
 }
 
 impl<M: StateMachine> LocalMember<M> {
@@ -93,6 +98,7 @@ impl<M: StateMachine> LocalMember<M> {
             log: Arc::new(Mutex::new(MemoryLog::new(GROUP, membership))),
             snapshots: MemoryDisk::new(),
             handle: None,
+            kill: None,
         }
     }
 
@@ -105,6 +111,9 @@ impl<M: StateMachine> LocalMember<M> {
 
 /// The address of all members of a [`LocalCluster`], which is not used.
 const ADDRESS: &str = "local";
+
+/// The time between two searches for the leader.
+const LEADER_CHECK_INTERVAL: Duration = Duration::from_millis(1);
 
 impl<M: StateMachine> LocalCluster<M> {
     /// Starts members 1 to `members` on a new thread. `machine` creates the state machine of
@@ -212,21 +221,30 @@ impl<M: StateMachine> LocalCluster<M> {
         let inbox = assembly.inbox.clone();
         let snapshots = Snapshots::open(member.snapshots.clone()).map_err(StartError::System)?;
         let name = format!("snapshots-{id}");
-        let snapshots = SnapshotThread::start(name, snapshots, inbox.clone());
+        let release = LockRelease::new();
+        let snapshots = SnapshotThread::start(name, release.hold(snapshots), inbox.clone());
         let Assembled { consensus, handle, ended } = assembly.finish(
             node,
             machine,
             LogWorker::Memory(member.log.clone()),
             snapshots.map_err(StartError::System)?,
-            Dialler::local(self.network.dialler(inbox.clone())),
+            Dialler::local(self.network.dialler(id, inbox.clone())),
         );
-        let registration = self.network.register(id, inbox);
+        let registration = self.network.register(id, inbox.clone());
+        let (kill, killed) = oneshot::channel();
         self.runtime.spawn(async move {
-            let outcome = consensus.run().await.map_err(NodeFailure::Stopped);
+            let outcome = tokio::select! {
+                biased;
+                Ok(()) = killed => Ok(()),
+                outcome = consensus.run() => outcome.map_err(NodeFailure::Stopped),
+            };
             drop(registration);
+            inbox.close();
+            // The snapshot thread of a killed member must not write after the next start.
+            release.wait().await;
             ended.send_replace(Some(outcome));
         });
-        member.handle = Some(handle);
+        (member.handle, member.kill) = (Some(handle), Some(kill));
         Ok(())
     }
 
@@ -240,6 +258,41 @@ impl<M: StateMachine> LocalCluster<M> {
         handle.stop().await;
     }
 
+    /// Ends a member between two of its turns, as a crash of its process would: it handles no waiting
+    /// message, and sends nothing more. Pending requests fail with
+    /// [`Stopped`](crate::RequestError::Stopped). Its data is kept for
+    /// [`start_member`](Self::start_member).
+    ///
+    /// # Panics
+    /// If there is no such member, or it was stopped already.
+    pub async fn kill_member(&mut self, id: NodeId) {
+        let member = self.members.get_mut(&id).expect("a member of this cluster");
+        let (handle, kill) = member.handle.take().zip(member.kill.take()).expect("it runs");
+        let _ = kill.send(());
+        let _ = handle.ended().await;
+    }
+
+    /// Cuts the link between two members in both directions, until it is healed. Both see that their
+    /// connection is lost. The cut outlasts restarts.
+    pub fn cut(&self, one: NodeId, other: NodeId) {
+        self.network.cut(one, other);
+    }
+
+    /// [Cuts](Self::cut) the links between a member and all others that exist now.
+    pub fn isolate(&self, id: NodeId) {
+        self.members.keys().filter(|other| **other != id).for_each(|other| self.cut(id, *other));
+    }
+
+    /// Heals the link between two members.
+    pub fn heal(&self, one: NodeId, other: NodeId) {
+        self.network.heal(one, other);
+    }
+
+    /// Heals all links.
+    pub fn heal_all(&self) {
+        self.network.heal_all();
+    }
+
     /// The handle of a member. If it ended by itself, [`Handle::ended`] returns the reason.
     ///
     /// # Panics
@@ -249,22 +302,38 @@ impl<M: StateMachine> LocalCluster<M> {
         handle.expect("a member that runs").clone()
     }
 
-    /// The leader. Waits until there is one, which may be forever if too few members run.
+    /// The leader that a majority of the voters follows and is not cut off from. Waits until there is
+    /// one, which may be forever if too few members run.
     ///
     /// # Panics
     /// If no member runs.
     pub async fn leader(&self) -> Handle<M> {
         loop {
-            let mut running = self.members.values().filter_map(LocalMember::running);
-            let mut status = running.next().expect("a member that runs").watch_status();
-            let leader = |leader: Option<NodeId>| self.members.get(&leader?)?.running();
-            // If this member ends meanwhile, another one is asked.
-            if let Ok(status) = status.wait_for(|status| leader(status.leader).is_some()).await
-                && let Some(leader) = leader(status.leader)
-            {
+            let mut running = self.members.values().filter_map(LocalMember::running).peekable();
+            assert!(running.peek().is_some(), "a member that runs");
+            if let Some(leader) = running.find(|member| self.is_followed(member)) {
                 return leader.clone();
             }
+            // The caller's runtime need not have timers.
+            let pause = {
+                let _within = self.runtime.enter();
+                tokio::time::sleep(LEADER_CHECK_INTERVAL)
+            };
+            pause.await;
         }
+    }
+
+    /// Whether `member` leads a majority of the voters.
+    fn is_followed(&self, member: &Handle<M>) -> bool {
+        let own = member.status();
+        let follows = |id: &&NodeId| {
+            let status = self.members.get(id).and_then(LocalMember::running).map(Handle::status);
+            status.is_some_and(|status| (status.term, status.leader) == (own.term, own.leader))
+                && !self.network.is_cut(own.node_id, **id)
+        };
+        let mut voters = member.members().members;
+        voters.retain(|_, member| member.kind != MemberKind::Learner);
+        own.leader == Some(own.node_id) && 2 * voters.keys().filter(follows).count() > voters.len()
     }
 
     /// Stops all members.

@@ -1,8 +1,9 @@
 //! The interface between the consensus thread and the node.
 
 use crate::consensus::apply_thread::ApplyWork;
+use crate::operations::leadership::Follower;
 use driftless_node::machine::StateMachine;
-use driftless_node::raft::{Moment, NodeId, Time};
+use driftless_node::raft::{Index, Moment, NodeId, Time};
 use driftless_node::{
     Action, ApplyJob, Comparison, ComparisonDone, ComparisonJob, Event, FullDisks, Members, Node,
     Status, VersionStatus, apply_detached, try_apply_inline,
@@ -36,6 +37,14 @@ pub(crate) trait Host: Send + 'static {
     /// When the next heartbeat is due, if this member sends any.
     fn next_heartbeat(&self) -> Option<Time> {
         None
+    }
+    /// The other members, if this one leads.
+    fn followers(&self) -> impl Iterator<Item = Follower> {
+        std::iter::empty()
+    }
+    /// Takes a snapshot soon. Returns the entry that it covers at least.
+    fn demand_snapshot(&mut self, _: &mut Vec<Action>) -> Index {
+        Index(0)
     }
     /// Whether new reads would only wait for the confirmation of earlier ones.
     fn is_confirming_reads(&self) -> bool;
@@ -106,6 +115,19 @@ impl Host for Node {
 
     fn next_heartbeat(&self) -> Option<Time> {
         self.raft().next_heartbeat()
+    }
+
+    fn followers(&self) -> impl Iterator<Item = Follower> {
+        self.raft().followers().map(|(id, progress)| Follower {
+            id,
+            match_index: progress.match_index(),
+            lag: self.raft().last().index.0.saturating_sub(progress.match_index().0),
+            is_connected: Node::reached(self).contains_key(&id),
+        })
+    }
+
+    fn demand_snapshot(&mut self, actions: &mut Vec<Action>) -> Index {
+        Node::demand_snapshot(self, actions)
     }
 
     fn is_confirming_reads(&self) -> bool {

@@ -9,6 +9,7 @@ mod apply_thread;
 mod deadline_timer;
 pub(crate) mod host;
 pub(crate) mod report_logger;
+pub(crate) mod snapshot_demands;
 pub(crate) mod views;
 
 use crate::clock::{Clock, Reading};
@@ -17,7 +18,8 @@ use crate::consensus::apply_thread::ApplyThread;
 use crate::consensus::deadline_timer::DeadlineTimer;
 use crate::consensus::host::Host;
 use crate::consensus::report_logger::{ReportLogger, log_leadership};
-use crate::consensus::views::StatusPublishers;
+use crate::consensus::snapshot_demands::SnapshotDemands;
+use crate::consensus::views::{StatusPublishers, publish_change};
 use crate::inbox::answers::{Answers, Clients};
 use crate::inbox::{Inbox, Message, PeerLink};
 use crate::links::Dialler;
@@ -71,6 +73,7 @@ pub(crate) struct Consensus<H, M> {
     clients: Slab<Clients>,
     answers: Answers,
     application: Application,
+    snapshot_demands: SnapshotDemands,
     /// Commands to apply and snapshot jobs, in order, to execute after the turn's writes.
     deferred: VecDeque<Action>,
     status_changed: bool,
@@ -124,6 +127,7 @@ impl<H: Host, M: StateMachine> Consensus<H, M> {
             unflushed: Vec::new(),
             clients: Slab::new(),
             answers: Answers::default(),
+            snapshot_demands: SnapshotDemands::default(),
             deferred: VecDeque::new(),
             status_changed: true,
             report_logger: ReportLogger::default(),
@@ -160,6 +164,7 @@ impl<H: Host, M: StateMachine> Consensus<H, M> {
                 _ => log::error!("member {id} stops: {reason}"),
             }
         }
+        self.publishers.leadership.send_replace(None);
         drop(closing);
         for (_, waiting) in std::mem::take(&mut self.clients) {
             self.answers.send(waiting, Answer::Refused(RequestError::Stopped));
@@ -245,6 +250,9 @@ impl<H: Host, M: StateMachine> Consensus<H, M> {
                         if matches!(done, SnapshotDone::Loaded { .. }) {
                             self.machine = self.snapshots.take_machine();
                         }
+                        if let SnapshotDone::Saved { result: Err(why) } = done {
+                            self.snapshot_demands.fail(why);
+                        }
                         self.counters.snapshot_done(done);
                     }
                     _ => {}
@@ -279,6 +287,10 @@ impl<H: Host, M: StateMachine> Consensus<H, M> {
                 let ((done, busy), moment) = (*compared, self.moment(now.time));
                 self.host.comparison_done(moment, done, busy.as_micros() as u64, &mut self.actions);
             }
+            Message::Snapshot(reply) => {
+                self.snapshot_demands.add(self.host.demand_snapshot(&mut self.actions), reply);
+            }
+            Message::OpenSnapshot(reply) => self.snapshots.submit(SnapshotWork::Open(reply)),
             Message::Stop => return true,
             Message::Panicked(thread) => panic!("{thread} panicked: this node must stop"),
         }
@@ -378,14 +390,7 @@ impl<H: Host, M: StateMachine> Consensus<H, M> {
                 self.counters.forget_peer(peer);
             }
             Action::StatusChanged => self.status_changed = true,
-            Action::MembersChanged => {
-                let members = self.host.members();
-                self.publishers.members.send_if_modified(|current| {
-                    let changed = *current != members;
-                    *current = members;
-                    changed
-                });
-            }
+            Action::MembersChanged => publish_change(&self.publishers.members, self.host.members()),
             Action::ReachedChanged => {
                 self.publishers.reached.send_replace(self.host.reached());
             }
@@ -452,9 +457,11 @@ impl<H: Host, M: StateMachine> Consensus<H, M> {
     fn publish(&mut self) {
         self.inbox.set_deadline(self.host.deadline());
         let status = self.host.status();
+        let newest_snapshot = status.snapshot;
         self.counters.reads_by_lease.store(self.host.reads_by_lease(), Relaxed);
         let changed = std::mem::take(&mut self.status_changed);
         self.publishers.set_term(status.term);
+        self.publishers.set_leadership(&self.host, &status);
         self.publishers.status.send_if_modified(|current| {
             if changed {
                 log_leadership(current, &status, &self.counters);
@@ -462,23 +469,14 @@ impl<H: Host, M: StateMachine> Consensus<H, M> {
             *current = status;
             changed
         });
-        let full_disks = self.host.full_disks(self.clock.now());
-        self.publishers.full_disks.send_if_modified(|current| {
-            let changed = *current != full_disks;
-            *current = full_disks;
-            changed
-        });
+        self.snapshot_demands.answer(newest_snapshot);
+        publish_change(&self.publishers.full_disks, self.host.full_disks(self.clock.now()));
         if let Some(comparison) = self.host.comparison()
             && *self.publishers.comparison.borrow() != *comparison
         {
             self.publishers.comparison.send_replace(comparison.clone());
         }
-        let versions = self.host.versions();
-        self.publishers.versions.send_if_modified(|current| {
-            let changed = *current != versions;
-            *current = versions;
-            changed
-        });
+        publish_change(&self.publishers.versions, self.host.versions());
     }
 }
 

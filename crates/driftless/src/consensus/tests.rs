@@ -257,7 +257,7 @@ fn start(client_bytes_max: usize) -> TestNode {
         fastrand::Rng::with_seed(1),
         counters.clone(),
         publishers,
-        Dialler::local(LocalNetwork::new().dialler(inbox.clone())),
+        Dialler::local(LocalNetwork::new().dialler(NodeId(1), inbox.clone())),
     );
     tokio::spawn(async move {
         let ended = node.run().await.map_err(NodeFailure::Stopped);

@@ -1,7 +1,8 @@
 //! The published state of a node, for handles.
 
 use crate::consensus::host::Host;
-use driftless_node::raft::{NodeId, Term, Time};
+use crate::operations::leadership::Leadership;
+use driftless_node::raft::{NodeId, Role, Term, Time};
 use driftless_node::{Comparison, FullDisks, Members, Status, VersionStatus};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,6 +17,8 @@ pub(crate) struct StatusPublishers {
     pub(crate) versions: watch::Sender<VersionStatus>,
     pub(crate) full_disks: watch::Sender<FullDisks>,
     pub(crate) comparison: watch::Sender<Comparison>,
+    /// Notifies when a leadership of this member begins or ends.
+    pub(crate) leadership: watch::Sender<Option<Leadership>>,
     term: Arc<AtomicU64>,
 }
 
@@ -27,10 +30,31 @@ pub(crate) struct StatusReceivers {
     pub(crate) versions: watch::Receiver<VersionStatus>,
     pub(crate) full_disks: watch::Receiver<FullDisks>,
     pub(crate) comparison: watch::Receiver<Comparison>,
+    pub(crate) leadership: watch::Receiver<Option<Leadership>>,
     term: Arc<AtomicU64>,
 }
 
+/// Publishes `value`, and notifies the watchers if it has changed.
+pub(crate) fn publish_change<T: PartialEq>(publisher: &watch::Sender<T>, value: T) {
+    publisher.send_if_modified(|current| std::mem::replace(current, value) != *current);
+}
+
 impl StatusPublishers {
+    pub(crate) fn set_leadership(&self, node: &impl Host, status: &Status) {
+        let term = (status.role == Role::Leader).then_some(status.term);
+        self.leadership.send_if_modified(|current| {
+            let changed = current.as_ref().map(|leadership| leadership.term) != term;
+            if changed {
+                *current = term.map(|term| Leadership { term, followers: Vec::new() });
+            }
+            if let Some(Leadership { followers, .. }) = current {
+                followers.clear();
+                followers.extend(node.followers());
+            }
+            changed
+        });
+    }
+
     pub(crate) fn set_term(&self, term: Term) {
         // Each write removes the value from the caches of the other cores.
         if self.term.load(Relaxed) != term.0 {
@@ -53,6 +77,7 @@ pub(crate) fn views(node: &impl Host) -> (StatusPublishers, StatusReceivers) {
     let (versions, versions_view) = watch::channel(node.versions());
     let (full_disks, full_disks_view) = watch::channel(FullDisks::default());
     let (comparison, comparison_view) = watch::channel(Comparison::default());
+    let (leadership, leadership_view) = watch::channel(None);
     let term = Arc::new(AtomicU64::new(node.status().term.0));
     let views = StatusReceivers {
         status: status_view,
@@ -61,7 +86,20 @@ pub(crate) fn views(node: &impl Host) -> (StatusPublishers, StatusReceivers) {
         versions: versions_view,
         full_disks: full_disks_view,
         comparison: comparison_view,
+        leadership: leadership_view,
         term: Arc::clone(&term),
     };
-    (StatusPublishers { status, members, reached, versions, full_disks, comparison, term }, views)
+    (
+        StatusPublishers {
+            status,
+            members,
+            reached,
+            versions,
+            full_disks,
+            comparison,
+            leadership,
+            term,
+        },
+        views,
+    )
 }

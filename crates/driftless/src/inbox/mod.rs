@@ -7,7 +7,9 @@
 
 pub(crate) mod answers;
 
+use crate::consensus::snapshot_demands::SnapshotReply;
 use crate::inbox::answers::Client;
+use crate::storage::snapshot_thread::OpenReply;
 use bytes::Bytes;
 use driftless_node::raft::Time;
 use driftless_node::{Answer, ClientRequest, Event, Frame, LinkId, RequestError, RequestToken};
@@ -58,6 +60,10 @@ pub(crate) enum Message {
     Handler(RequestHandler, runtime::Handle),
     /// The result of a job for a comparison, and the time that the work on it took.
     Compared(Box<(driftless_node::ComparisonDone, Duration)>),
+    /// Take a snapshot.
+    Snapshot(SnapshotReply),
+    /// Open the newest snapshot for an export.
+    OpenSnapshot(OpenReply),
     /// Stop the node.
     Stop,
     /// A thread of this node panicked, so the node must stop.

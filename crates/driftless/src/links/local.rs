@@ -2,15 +2,15 @@
 //! consensus thread adds them directly to the inbox of the other one, without a system call.
 //!
 //! As with sockets, a link that ended is dialled again while the peer runs, until the node hangs
-//! up.
+//! up. A link that is cut closes, and is dialled again when it is healed.
 
 use crate::inbox::{Inbox, Message, PeerLink};
 use driftless_node::raft::NodeId;
 use driftless_node::{Event, Frame, LinkId};
 use parking_lot::Mutex;
-use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep};
@@ -29,8 +29,17 @@ const REDIAL_MAX: Duration = Duration::from_millis(500);
 /// The running members of one process, and the links between them.
 #[derive(Clone)]
 pub(crate) struct LocalNetwork {
-    running: Arc<watch::Sender<BTreeMap<NodeId, Arc<Inbox>>>>,
+    state: Arc<watch::Sender<NetworkState>>,
     next_link: Arc<AtomicU64>,
+}
+
+#[derive(Default)]
+struct NetworkState {
+    running: BTreeMap<NodeId, Arc<Inbox>>,
+    /// The pairs of members that cannot connect, in both orders.
+    cut: BTreeSet<(NodeId, NodeId)>,
+    /// The newest link from each member to each other one.
+    links: Mutex<BTreeMap<(NodeId, NodeId), Weak<LinkState>>>,
 }
 
 /// A running member in its [`LocalNetwork`]. Peers can connect to it until this is dropped.
@@ -44,33 +53,60 @@ pub(crate) struct Registration {
 #[derive(Clone)]
 pub(crate) struct LocalDialler {
     network: LocalNetwork,
+    node_id: NodeId,
     inbox: Arc<Inbox>,
 }
 
 impl LocalNetwork {
     pub(crate) fn new() -> Self {
-        let (running, _) = watch::channel(BTreeMap::new());
-        Self { running: Arc::new(running), next_link: Arc::new(AtomicU64::new(1)) }
+        Self { state: Arc::default(), next_link: Arc::new(AtomicU64::new(1)) }
     }
 
     /// Lets the other members connect to `node_id`, whose messages go to `inbox`.
     pub(crate) fn register(&self, node_id: NodeId, inbox: Arc<Inbox>) -> Registration {
-        self.running.send_modify(|running| {
-            running.insert(node_id, inbox.clone());
+        self.state.send_modify(|state| {
+            state.running.insert(node_id, inbox.clone());
         });
         Registration { network: self.clone(), node_id, inbox }
     }
 
     /// The dialler of the member with this `inbox`.
-    pub(crate) fn dialler(&self, inbox: Arc<Inbox>) -> LocalDialler {
-        LocalDialler { network: self.clone(), inbox }
+    pub(crate) fn dialler(&self, node_id: NodeId, inbox: Arc<Inbox>) -> LocalDialler {
+        LocalDialler { network: self.clone(), node_id, inbox }
+    }
+
+    /// Closes the links between two members, and prevents new ones.
+    pub(crate) fn cut(&self, one: NodeId, other: NodeId) {
+        self.state.send_modify(|state| {
+            for ends in [(one, other), (other, one)] {
+                state.cut.insert(ends);
+                if let Some(link) = state.links.get_mut().get(&ends).and_then(Weak::upgrade) {
+                    link.close();
+                }
+            }
+        });
+    }
+
+    /// Lets all members connect again.
+    pub(crate) fn heal_all(&self) {
+        self.state.send_modify(|state| state.cut.clear());
+    }
+
+    /// Lets two members connect again.
+    pub(crate) fn heal(&self, one: NodeId, other: NodeId) {
+        let is_other = |ends: &(NodeId, NodeId)| *ends != (one, other) && *ends != (other, one);
+        self.state.send_modify(|state| state.cut.retain(is_other));
+    }
+
+    pub(crate) fn is_cut(&self, one: NodeId, other: NodeId) -> bool {
+        self.state.borrow().cut.contains(&(one, other))
     }
 }
 
 impl Drop for Registration {
     fn drop(&mut self) {
         let is_this = |inbox: &Arc<Inbox>| Arc::ptr_eq(inbox, &self.inbox);
-        self.network.running.send_if_modified(|running| {
+        self.network.state.send_if_modified(|NetworkState { running, .. }| {
             // If the member was restarted, its new registration is kept.
             running.get(&self.node_id).is_some_and(is_this)
                 && running.remove(&self.node_id).is_some()
@@ -81,16 +117,24 @@ impl Drop for Registration {
 impl LocalDialler {
     /// Keeps a link to `peer` open until the future is dropped.
     pub(crate) async fn dial(self, peer: NodeId) {
-        let mut running = self.network.running.subscribe();
+        let mut network = self.network.state.subscribe();
+        let ends = (self.node_id, peer);
+        let can_connect =
+            |state: &NetworkState| state.running.contains_key(&peer) && !state.cut.contains(&ends);
         let mut pause = REDIAL_MIN;
         loop {
-            let remote = match running.wait_for(|running| running.contains_key(&peer)).await {
-                Ok(running) => running[&peer].clone(),
+            let link = Arc::new(LinkState::default());
+            let remote = match network.wait_for(can_connect).await {
+                // The state is locked here, so a later cut finds the link.
+                Ok(state) => {
+                    state.links.lock().insert(ends, Arc::downgrade(&link));
+                    state.running[&peer].clone()
+                }
                 Err(_) => return,
             };
             let opened = Instant::now();
             let id = LinkId(self.network.next_link.fetch_add(1, Ordering::Relaxed));
-            OpenLink::open(id, &self.inbox, &remote, peer).ended().await;
+            OpenLink::open(id, link, &self.inbox, &remote, peer).ended().await;
             if opened.elapsed() > REDIAL_MAX {
                 pause = REDIAL_MIN;
                 continue;
@@ -124,17 +168,21 @@ impl LinkState {
 
 impl OpenLink {
     /// Opens a link from the dialling member with the inbox `from` to `peer` with the inbox `to`.
-    fn open(id: LinkId, from: &Arc<Inbox>, to: &Arc<Inbox>, peer: NodeId) -> Self {
-        let state = Arc::new(LinkState::default());
+    fn open(
+        id: LinkId,
+        state: Arc<LinkState>,
+        from: &Arc<Inbox>,
+        to: &Arc<Inbox>,
+        peer: NodeId,
+    ) -> Self {
         let end = |remote: &Arc<Inbox>| {
             let (remote, state) = (remote.clone(), state.clone());
             Arc::new(LocalLink { id, remote, state, queue: Mutex::default() })
         };
-        let open = Self { id, ends: [from.clone(), to.clone()], state: state.clone() };
         // The accepting end comes first, because the dialling end sends its hello at once.
         to.push(Message::opened(end(from), Event::Accepted { link: id }));
         from.push(Message::opened(end(to), Event::Connected { link: id, peer }));
-        open
+        Self { id, ends: [from.clone(), to.clone()], state }
     }
 
     async fn ended(self) {

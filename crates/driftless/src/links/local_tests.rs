@@ -21,7 +21,7 @@ async fn a_link_closed_by_either_end_is_redialled() {
     let network = LocalNetwork::new();
     let (here, there) = (Arc::new(Inbox::new(1)), Arc::new(Inbox::new(1)));
     let peer = NodeId(2);
-    let task = tokio::spawn(network.dialler(here.clone()).dial(peer));
+    let task = tokio::spawn(network.dialler(NodeId(1), here.clone()).dial(peer));
     // The peer starts later than it is dialled.
     let registration = network.register(peer, there.clone());
     for which in [0, 1, 0] {

@@ -69,7 +69,7 @@ pub async fn lookup_with_tls(
     ask(addresses, own, Some(tls)).await
 }
 
-async fn ask(
+pub(crate) async fn ask(
     addresses: &[String],
     own: &str,
     security: Option<&dyn Security>,

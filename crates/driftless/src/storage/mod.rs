@@ -1,6 +1,7 @@
 //! The data directory of a member, and the jobs on it.
 
 pub(crate) mod disk;
+pub(crate) mod export_file;
 pub(crate) mod log_thread;
 pub(crate) mod log_worker;
 mod metered;
@@ -12,7 +13,9 @@ pub(crate) mod snapshot_thread;
 use crate::cluster_id::{ClusterId, GROUP};
 use crate::error::StartError;
 use crate::metrics::Counters;
+use crate::operations::join;
 use crate::storage::disk::RealDisk;
+use crate::storage::export_file::Export;
 use crate::storage::log_thread::LogWork;
 use crate::storage::metered::Metered;
 use crate::storage::snapshot_thread::{SnapshotFiles, SnapshotOutcome, SnapshotWork};
@@ -22,7 +25,7 @@ use driftless_node::machine::StateMachine;
 use driftless_node::raft::{Membership, NodeId};
 use driftless_node::{
     ComparisonDone, ComparisonJob, LogDone, LogJob, SnapshotDone, SnapshotJob, SnapshotPort,
-    run_log_jobs,
+    run_log_jobs, versions_in,
 };
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -52,6 +55,8 @@ pub(crate) struct InitialState {
     pub(crate) membership: Membership,
     /// Whether the directory replaces a lost one.
     pub(crate) replacement: bool,
+    /// The members that a member which adds itself has found.
+    pub(crate) found: BTreeMap<NodeId, String>,
 }
 
 /// Opens the directory, and creates a log as described by `initial` if there is none.
@@ -67,6 +72,7 @@ pub(crate) fn open(
 ) -> Result<Storage, StartError> {
     let refused = |error| StartError::Data { directory: directory.to_owned(), error };
     let disk = RealDisk::open(directory).map_err(refused)?;
+    let files = disk.path().to_owned();
     let disk = Metered::new(disk, counters.clone());
     let snapshots = disk.clone();
     options.drawn = getrandom::u64().map_err(|error| StartError::System(error.into()))?;
@@ -78,6 +84,7 @@ pub(crate) fn open(
         let Owner { cluster_id, node_id } = owner;
         let replacement = initial.replacement;
         let identity = Identity { replacement, ..Identity::new(cluster_id, node_id, incarnation) };
+        join::record(&files, &initial.found).map_err(|error| refused(error.into()))?;
         Log::create(disk, &identity, &[(GROUP, initial.membership.clone())], options)
     };
     let Opened { mut log, identity, groups } = opened.map_err(refused)?;
@@ -201,7 +208,7 @@ impl<D: Disk + Clone> Snapshots<D> {
 
 impl<D, M> SnapshotFiles<M> for Snapshots<D>
 where
-    D: Disk<File: Send> + Clone + Send + 'static,
+    D: Disk<File: Send + 'static> + Clone + Send + 'static,
     M: StateMachine,
 {
     fn run(&mut self, work: SnapshotWork<M>) -> SnapshotOutcome<M> {
@@ -214,6 +221,10 @@ where
                 (Some(port.load(&meta, &mut machine)), Some(machine))
             }
             SnapshotWork::Files(job) => (files(port, job), None),
+            SnapshotWork::Open(reply) => {
+                let _ = reply.send(open_newest(port));
+                (None, None)
+            }
             SnapshotWork::Compare(_) => unreachable!("the thread does this job in parts"),
         };
         SnapshotOutcome { done, machine }
@@ -222,6 +233,14 @@ where
     fn compare(&mut self, job: &mut ComparisonJob) -> Option<ComparisonDone> {
         self.port.compare(job)
     }
+}
+
+fn open_newest<D: Disk<File: Send + 'static> + Clone>(
+    port: &SnapshotPort<D>,
+) -> io::Result<Export> {
+    let (sidecar, reader) = port.open_newest().map_err(io::Error::other)?;
+    let agreed = versions_in(&sidecar).ok_or_else(|| io::Error::other("the sidecar is invalid"))?;
+    Ok(Export { last: reader.meta().last, agreed, state: Box::new(reader) })
 }
 
 fn files<D: Disk + Clone>(port: &mut SnapshotPort<D>, job: SnapshotJob) -> Option<SnapshotDone> {

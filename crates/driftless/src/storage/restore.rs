@@ -3,9 +3,9 @@
 use crate::cluster_id::{ClusterId, GROUP};
 use crate::storage::disk::{LOCK, RESTORING, RealDisk, SNAPSHOTS};
 use driftless_node::log::{Disk as _, Identity, Log, OpenError, Opened, Options, SnapshotStore};
-use driftless_node::machine::StateMachine;
+use driftless_node::machine::{Snapshot, StateMachine};
 use driftless_node::raft::{Membership, NodeId};
-use driftless_node::{SnapshotDone, SnapshotPort, restored_state_of};
+use driftless_node::{RestoredState, SnapshotDone, SnapshotPort, restored_state_of};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
@@ -101,11 +101,23 @@ impl Restoring {
         machine: &mut M,
         checksum: u64,
     ) -> Result<(), RestoreMemberError> {
-        if !members.contains_key(&node_id) {
+        let state = restored_state_of(GROUP, membership, members, checksum);
+        self.complete_with(cluster, node_id, state, machine.snapshot().as_mut())
+    }
+
+    /// The same with the node's part of the state, and the frozen part of the state machine.
+    pub(crate) fn complete_with(
+        &mut self,
+        cluster: ClusterId,
+        node_id: NodeId,
+        state: RestoredState,
+        frozen: &mut dyn Snapshot,
+    ) -> Result<(), RestoreMemberError> {
+        if !state.cluster.addresses.contains_key(&node_id) {
             return Err(RestoreMemberError::NotAMember(node_id));
         }
         let directory = || self.path().to_owned();
-        create(self.disk.clone(), cluster, node_id, membership, members, machine, checksum)
+        create(self.disk.clone(), cluster, node_id, state, frozen)
             .map_err(|error| RestoreMemberError::Open { directory: directory(), error })?;
         let unmarked = self.disk.remove(RESTORING).and_then(|()| self.disk.sync_directory(""));
         unmarked.map_err(|error| RestoreMemberError::Write { directory: directory(), error })?;
@@ -148,24 +160,20 @@ fn files_in(directory: &Path) -> io::Result<Vec<PathBuf>> {
     Ok(files)
 }
 
-fn create<M: StateMachine>(
+fn create(
     disk: RealDisk,
     cluster: ClusterId,
     node_id: NodeId,
-    membership: Membership,
-    members: &BTreeMap<NodeId, String>,
-    machine: &mut M,
-    checksum: u64,
+    state: RestoredState,
+    frozen: &mut dyn Snapshot,
 ) -> Result<(), OpenError> {
     let random = || getrandom::u64().map_err(io::Error::from);
     let identity = Identity::new(cluster.0, node_id, random()?);
     let options = Options { drawn: random()?, ..Options::default() };
-    let groups = [(GROUP, membership.clone())];
+    let groups = [(GROUP, state.meta.membership.clone())];
     let Opened { mut log, .. } = Log::create(disk.clone(), &identity, &groups, options)?;
-    let state = restored_state_of(GROUP, membership, members, checksum);
     let mut snapshots = SnapshotPort::new(SnapshotStore::open(disk)?, GROUP);
-    let mut frozen = machine.snapshot();
-    let saved = snapshots.save(&state.meta, &state.sidecar, identity.incarnation, frozen.as_mut());
+    let saved = snapshots.save(&state.meta, &state.sidecar, identity.incarnation, frozen);
     if let SnapshotDone::Saved { result: Err(error) } = saved {
         return Err(io::Error::other(error).into());
     }

@@ -7,6 +7,7 @@
 //! The digest for a comparison is computed in steps between the other jobs.
 
 use crate::inbox::{Inbox, Message, PanicGuard};
+use crate::storage::export_file::Export;
 use bytes::Bytes;
 use driftless_node::log::SnapshotMeta;
 use driftless_node::machine::Snapshot;
@@ -26,9 +27,14 @@ pub(crate) enum SnapshotWork<M> {
     Load { meta: SnapshotMeta, machine: M },
     /// Work for a comparison of the members' states.
     Compare(ComparisonJob),
+    /// Open the newest snapshot, for an export.
+    Open(OpenReply),
     /// Any other job.
     Files(SnapshotJob),
 }
+
+/// Gets an open snapshot. It stays readable when a newer one replaces it.
+pub(crate) type OpenReply = oneshot::Sender<io::Result<Export>>;
 
 /// The result of a job.
 pub(crate) struct SnapshotOutcome<M> {

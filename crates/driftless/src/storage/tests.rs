@@ -5,7 +5,7 @@ use super::*;
 fn open_with_promise(directory: &Path, promise_us: u64) -> Storage {
     let owner = Owner { cluster_id: 9, node_id: NodeId(1) };
     let membership = Membership::of([NodeId(1), NodeId(2)]);
-    let initial = InitialState { membership, replacement: false };
+    let initial = InitialState { membership, ..InitialState::default() };
     let (options, counters) = (Options::small(64 << 10), Arc::default());
     open(directory, owner, &initial, options, promise_us, &counters).unwrap()
 }

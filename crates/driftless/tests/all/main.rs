@@ -2,11 +2,14 @@
 #![allow(clippy::unwrap_used, reason = "what fails here fails the test")]
 
 mod cluster;
+mod export;
 mod full_disk;
+mod join;
 mod leader_requests;
 mod local;
 mod long_batches;
 mod members;
+mod operating;
 mod separate_bootstrap;
 mod settings;
 mod start;

@@ -1,0 +1,95 @@
+//! What only a leader has: followers, and the application's tasks for the time of its leadership.
+
+use crate::handle::Handle;
+use driftless_node::RequestError;
+use driftless_node::machine::StateMachine;
+use driftless_node::raft::{Index, NodeId, Term};
+use std::time::Duration;
+use tokio::task::JoinHandle;
+use tokio::time::sleep;
+
+/// The pause after a read barrier of a new leader has failed.
+const BARRIER_RETRY: Duration = Duration::from_millis(50);
+
+/// Another member, as its leader knows it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Follower {
+    /// Its ID.
+    pub id: NodeId,
+    /// The last entry that it has stored durably. 0 until it has answered this leader.
+    pub match_index: Index,
+    /// The number of entries in the leader's log after `match_index`.
+    pub lag: u64,
+    /// Whether the leader has a connection to it.
+    pub is_connected: bool,
+}
+
+/// The state of a member while it leads.
+#[derive(Debug)]
+pub(crate) struct Leadership {
+    pub(crate) term: Term,
+    pub(crate) followers: Vec<Follower>,
+}
+
+impl<M: StateMachine> Handle<M> {
+    /// The progress of all other members, ordered by ID. `None` unless this member leads.
+    pub fn followers(&self) -> Option<Vec<Follower>> {
+        let leadership = &self.shared.views.leadership;
+        // After a panic, the last value remains.
+        leadership.has_changed().ok()?;
+        leadership.borrow().as_ref().map(|leadership| leadership.followers.clone())
+    }
+
+    /// Calls `task` whenever this member becomes the leader, and drops its future when that
+    /// leadership ends. `task` gets the term. It starts once this member has applied all commands
+    /// of earlier leaders.
+    ///
+    /// A deposed leader does not know at once that another one was elected, so two tasks can run
+    /// for about an election timeout. The one with the higher term is the newer one.
+    ///
+    /// The returned task runs on the current runtime, until the node stops, `task` panics, or you
+    /// abort it. Dropping the `JoinHandle` does not end it.
+    ///
+    /// # Panics
+    /// Outside a tokio runtime.
+    pub fn while_leading<F>(
+        &self,
+        mut task: impl FnMut(Term) -> F + Send + 'static,
+    ) -> JoinHandle<()>
+    where
+        F: Future<Output = ()> + Send + 'static,
+    {
+        let handle = self.clone();
+        tokio::spawn(async move {
+            let mut leadership = handle.shared.views.leadership.clone();
+            loop {
+                let term = leadership.borrow_and_update().as_ref().map(|it| it.term);
+                let lead = async {
+                    if let Some(term) = term
+                        && handle.catch_up().await
+                    {
+                        task(term).await;
+                    }
+                    std::future::pending::<()>().await;
+                };
+                tokio::select! {
+                    biased;
+                    changed = leadership.changed() => if changed.is_err() { return },
+                    () = lead => {}
+                }
+            }
+        })
+    }
+
+    /// Waits for a read barrier. Returns false if the node has stopped.
+    async fn catch_up(&self) -> bool {
+        loop {
+            match self.read_barrier(self.deadline()).await {
+                Ok(()) => return true,
+                Err(RequestError::Stopped) => return false,
+                Err(_) => sleep(BARRIER_RETRY).await,
+            }
+        }
+    }
+}

@@ -1,0 +1,61 @@
+//! Leaving the cluster in order.
+
+use crate::handle::Handle;
+use driftless_node::machine::StateMachine;
+use driftless_node::raft::ChangeRefusal;
+use driftless_node::{MemberKind, RequestError};
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+/// The pause before a removal is requested again.
+const RETRY_PAUSE: Duration = Duration::from_millis(50);
+
+impl<M: StateMachine> Handle<M> {
+    /// Removes this member from the cluster, and returns when it has stopped. A leader first
+    /// transfers its leadership. The ID cannot be used again, and the directory can be deleted.
+    ///
+    /// The last voter cannot leave, nor can a member without which no quorum would be reachable.
+    /// After an error, the member continues to run. If [`RequestError::may_be_done`] is true, it may
+    /// still be removed, and then stops.
+    pub async fn leave(&self) -> Result<(), RequestError> {
+        let (now, deadline) = (Instant::now(), self.deadline());
+        let halfway = now + (deadline - now) / 2;
+        self.hand_over(halfway).await;
+        let removed = loop {
+            match self.remove(self.status().node_id, deadline).await {
+                // A new leader has not heard from all members yet.
+                Err(RequestError::Change(ChangeRefusal::QuorumUnreachable))
+                    if Instant::now() < halfway =>
+                {
+                    sleep(RETRY_PAUSE).await;
+                }
+                removed => break removed,
+            }
+        };
+        match removed {
+            Ok(_) => {
+                let _ = self.ended().await;
+                Ok(())
+            }
+            Err(RequestError::Stopped) if self.ended().await.is_err_and(|it| it.is_removal()) => {
+                Ok(())
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// As leader: transfers leadership to the voter that lags least, or else to another one. If none
+    /// takes over, the removal still works, because a removed leader steps down.
+    async fn hand_over(&self, deadline: Instant) {
+        let members = self.members().members;
+        let is_voter = |id| members.get(&id).is_some_and(|it| it.kind == MemberKind::Voter);
+        let mut candidates = self.followers().unwrap_or_default();
+        candidates.retain(|follower| follower.is_connected && is_voter(follower.id));
+        candidates.sort_by_key(|follower| follower.lag);
+        for candidate in candidates {
+            if self.transfer_leadership(candidate.id, deadline).await.is_ok() {
+                return;
+            }
+        }
+    }
+}

@@ -1,0 +1,81 @@
+//! Snapshots and exports on demand.
+//!
+//! An export is a copy of a snapshot file. So a state machine never has two snapshots in progress,
+//! and a slow destination delays nothing else.
+
+use crate::handle::Handle;
+use crate::inbox::Message;
+use crate::storage::export_file;
+use driftless_node::RequestError;
+use driftless_node::machine::StateMachine;
+use driftless_node::raft::{Index, Position};
+use std::io;
+use std::path::{Path, PathBuf};
+use tokio::sync::oneshot;
+
+/// Why a snapshot or an export has failed.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum SnapshotError {
+    /// The member has stopped or is a witness, or its read barrier has failed.
+    #[error("{0}")]
+    Request(#[from] RequestError),
+    /// The snapshot could not be written to the data directory. The member tries again by itself.
+    #[error("the snapshot could not be saved: {0}")]
+    Save(#[source] io::Error),
+    /// The snapshot could not be copied to the file.
+    #[error("cannot export to {}: {error}", file.display())]
+    Export {
+        /// The destination.
+        file: PathBuf,
+        /// The cause.
+        #[source]
+        error: io::Error,
+    },
+}
+
+impl<M: StateMachine> Handle<M> {
+    /// Takes a snapshot of all entries that this member has applied, unless it has one. Returns its
+    /// last entry once it is durable. Commands are applied meanwhile.
+    ///
+    /// The [timeout](Self::with_timeout) does not limit the time for writing. Dropping the future
+    /// does not cancel the snapshot.
+    pub async fn snapshot(&self) -> Result<Position, SnapshotError> {
+        let status = self.status();
+        if status.is_witness {
+            return Err(RequestError::Witness.into());
+        }
+        if status.applied_index == Index(0) {
+            // A snapshot needs a last entry.
+            self.read_barrier(self.deadline()).await?;
+        }
+        let (reply, saved) = oneshot::channel();
+        self.shared.inbox.push(Message::Snapshot(reply));
+        saved.await.map_err(|_| RequestError::Stopped)?.map_err(SnapshotError::Save)
+    }
+
+    /// Writes the state to `file`, from which a new cluster can
+    /// [start](crate::Builder::start_from). It contains all writes that any member has acknowledged
+    /// before this call. Returns its last entry once the file is durable.
+    ///
+    /// The file appears atomically, and replaces an existing one. Only its owner can read it. The
+    /// member takes a [`snapshot`](Self::snapshot), and copies it on another thread. The
+    /// [timeout](Self::with_timeout) limits only the wait for the cluster. If the future is dropped,
+    /// the file may still appear.
+    pub async fn export(&self, file: impl AsRef<Path>) -> Result<Position, SnapshotError> {
+        let file = file.as_ref().to_owned();
+        self.read_barrier(self.deadline()).await?;
+        self.snapshot().await?;
+        let (reply, opened) = oneshot::channel();
+        self.shared.inbox.push(Message::OpenSnapshot(reply));
+        let opened = opened.await.map_err(|_| RequestError::Stopped)?;
+        let (reply, written) = oneshot::channel();
+        let path = file.clone();
+        let copy = move || drop(reply.send(opened.and_then(|it| export_file::write(&path, it))));
+        let result = match std::thread::Builder::new().name("export".into()).spawn(copy) {
+            Ok(_) => written.await.unwrap_or_else(|_| Err(io::Error::other("its thread panicked"))),
+            Err(error) => Err(error),
+        };
+        result.map_err(|error| SnapshotError::Export { file, error })
+    }
+}

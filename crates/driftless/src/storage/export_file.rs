@@ -1,0 +1,191 @@
+//! The file of an export. All numbers are little-endian.
+//!
+//! | offset | size | content |
+//! |---|---|---|
+//! | 0 | 16 | `driftless export` |
+//! | 16 | 4 | format, 1 |
+//! | 20 | 8 + 8 | term and index of the last entry |
+//! | 36 | 2 + 4 | agreed versions of the protocol and of the state machine |
+//! | 42 | 8 | length of the state |
+//! | 50 | 4 | CRC32C of the bytes above |
+//! | 54 | | the state: the snapshot of the state machine |
+//! | | 4 | CRC32C of the state |
+//!
+//! Members, addresses and sessions belong to the old cluster, and are not exported.
+
+use bytes::{Buf, BufMut};
+use crc32c::{Crc32cReader, crc32c};
+use driftless_node::codec::{Version, Versions};
+use driftless_node::raft::Position;
+use std::fs::{self, File, OpenOptions};
+use std::io::{self, BufReader, BufWriter, Read, Seek, SeekFrom, Write};
+use std::os::unix::fs::{FileExt, OpenOptionsExt};
+use std::path::Path;
+
+const MAGIC: &[u8; 16] = b"driftless export";
+const FORMAT: u32 = 1;
+const HEADER_BYTES: usize = 54;
+const CHECKSUM_BYTES: usize = 4;
+const BUFFER_BYTES: usize = 256 << 10;
+/// The file is synced after this many bytes. One large sync would delay those of the log, if both
+/// are on the same disk.
+const SYNC_EVERY_BYTES: u64 = 8 << 20;
+
+/// Why a new cluster cannot start from a file.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum ExportFileError {
+    /// The file cannot be read.
+    #[error("{0}")]
+    Io(#[from] io::Error),
+    /// The file is of another kind.
+    #[error("it is not an export: use a file from `Handle::export`")]
+    NotAnExport,
+    /// A newer version of this library wrote the file.
+    #[error("it has format {0}, and this program reads format {FORMAT}: use a newer program")]
+    NewerFormat(u32),
+    /// The end of the file is missing.
+    #[error("it is truncated after {bytes} bytes: use a complete copy")]
+    Truncated {
+        /// The length of the file.
+        bytes: u64,
+    },
+    /// A checksum does not match, or bytes follow the end.
+    #[error("it is damaged, because {0}: use another copy")]
+    Damaged(&'static str),
+    /// The exported cluster used versions that this program does not support.
+    #[error(
+        "it needs version {agreed}, and this program supports {supported}: use a newer program"
+    )]
+    OlderProgram {
+        /// The versions that this program supports.
+        supported: Versions,
+        /// The versions that the exported cluster had agreed on.
+        agreed: Versions,
+    },
+}
+
+/// The state of a state machine after an entry.
+pub(crate) struct Export {
+    pub(crate) last: Position,
+    pub(crate) agreed: Versions,
+    pub(crate) state: Box<dyn Read + Send>,
+}
+
+/// Writes the file under another name, and renames it when it is durable. Returns its last entry.
+pub(crate) fn write(path: &Path, export: Export) -> io::Result<Position> {
+    let last = export.last;
+    let mut partial = path.as_os_str().to_owned();
+    partial.push(format!(".{:08x}.partial", getrandom::u32()?));
+    let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&partial)?;
+    if let Err(error) = write_to(&file, export).and_then(|()| fs::rename(&partial, path)) {
+        let _ = fs::remove_file(&partial);
+        return Err(error);
+    }
+    let directory = path.parent().filter(|parent| !parent.as_os_str().is_empty());
+    File::open(directory.unwrap_or(Path::new(".")))?.sync_all()?;
+    Ok(last)
+}
+
+fn write_to(file: &File, Export { last, agreed, state }: Export) -> io::Result<()> {
+    let mut out = BufWriter::with_capacity(BUFFER_BYTES, file);
+    out.write_all(&[0; HEADER_BYTES])?;
+    let mut state = Crc32cReader::new(state);
+    let mut length = 0;
+    loop {
+        let copied = io::copy(&mut state.by_ref().take(SYNC_EVERY_BYTES), &mut out)?;
+        length += copied;
+        if copied < SYNC_EVERY_BYTES {
+            break;
+        }
+        file.sync_data()?;
+    }
+    out.write_all(&state.crc32c().to_le_bytes())?;
+    out.flush()?;
+    let mut header = MAGIC.to_vec();
+    header.put_u32_le(FORMAT);
+    header.put_u64_le(last.term.0);
+    header.put_u64_le(last.index.0);
+    header.put_u16_le(agreed.protocol.0);
+    header.put_u32_le(agreed.machine);
+    header.put_u64_le(length);
+    header.put_u32_le(crc32c(&header));
+    file.write_all_at(&header, 0)?;
+    file.sync_all()
+}
+
+/// Verifies the whole file. Returns its content, and a checksum that identifies it.
+pub(crate) fn read(path: &Path) -> Result<(Export, u64), ExportFileError> {
+    let mut file = File::open(path)?;
+    let bytes = file.metadata()?.len();
+    let mut header = Vec::new();
+    (&file).take(HEADER_BYTES as u64).read_to_end(&mut header)?;
+    if !header.iter().zip(MAGIC).all(|(found, expected)| found == expected) {
+        return Err(ExportFileError::NotAnExport);
+    }
+    if header.len() < HEADER_BYTES {
+        return Err(ExportFileError::Truncated { bytes });
+    }
+    let mut fields = &header[MAGIC.len()..];
+    let format = fields.get_u32_le();
+    if format > FORMAT {
+        return Err(ExportFileError::NewerFormat(format));
+    }
+    let last = Position::new(fields.get_u64_le(), fields.get_u64_le());
+    let agreed = Versions { protocol: Version(fields.get_u16_le()), machine: fields.get_u32_le() };
+    let (length, header_checksum) = (fields.get_u64_le(), fields.get_u32_le());
+    if header_checksum != crc32c(&header[..HEADER_BYTES - CHECKSUM_BYTES]) {
+        return Err(ExportFileError::Damaged("the checksum of its header does not match"));
+    }
+    let expected = length.saturating_add((HEADER_BYTES + CHECKSUM_BYTES) as u64);
+    if bytes < expected {
+        return Err(ExportFileError::Truncated { bytes });
+    }
+    if bytes > expected {
+        return Err(ExportFileError::Damaged("other bytes follow its end"));
+    }
+    let mut state = Crc32cReader::new(BufReader::with_capacity(BUFFER_BYTES, (&file).take(length)));
+    io::copy(&mut state, &mut io::sink())?;
+    let state_checksum = state.crc32c();
+    let mut stored = [0; CHECKSUM_BYTES];
+    file.read_exact(&mut stored)?;
+    if stored != state_checksum.to_le_bytes() {
+        return Err(ExportFileError::Damaged("the checksum of its state does not match"));
+    }
+    file.seek(SeekFrom::Start(HEADER_BYTES as u64))?;
+    let checksum = u64::from(header_checksum) << 32 | u64::from(state_checksum);
+    Ok((Export { last, agreed, state: Box::new(file.take(length)) }, checksum))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Files outlive programs, so these bytes must stay readable.
+    #[test]
+    fn the_bytes_of_format_1_do_not_change() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("export");
+        let (last, agreed) = (Position::new(2, 7), Versions { protocol: Version(3), machine: 5 });
+        write(&path, Export { last, agreed, state: Box::new(&b"123456789"[..]) }).unwrap();
+        let mut expected = b"driftless export\x01\0\0\0\x02\0\0\0\0\0\0\0\x07\0\0\0\0\0\0\0\
+            \x03\0\x05\0\0\0\x09\0\0\0\0\0\0\0"
+            .to_vec();
+        expected.extend(crc32c(&expected).to_le_bytes());
+        expected.extend(b"123456789\x83\x92\x06\xe3");
+        assert_eq!(fs::read(&path).unwrap(), expected);
+    }
+
+    #[test]
+    fn a_state_that_is_synced_in_parts_is_read_back() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("export");
+        for length in [0, SYNC_EVERY_BYTES, SYNC_EVERY_BYTES + 1] {
+            let state = Box::new(io::repeat(7).take(length));
+            let (last, agreed) = (Position::new(1, 1), Versions::default());
+            write(&path, Export { last, agreed, state }).unwrap();
+            let (mut export, _) = read(&path).unwrap();
+            assert_eq!(io::copy(&mut export.state, &mut io::sink()).unwrap(), length);
+        }
+    }
+}
