@@ -131,7 +131,8 @@ pub trait StateMachine: Send + 'static {
     /// Applies the commands and returns one reply for each, in order. An invalid command needs
     /// a reply too. A state machine with a disk must write the batch and its sidecar
     /// atomically, and batches in order. Its disk may lag behind the log, which is then
-    /// applied again from that position.
+    /// applied again from that position. It may lag behind the newest snapshot too, which is
+    /// then restored, so it never has to sync.
     ///
     /// By default, this runs on the member's own thread. A batch that takes longer than an election
     /// timeout then costs the member its leadership: see [`StateMachine::try_apply`].
@@ -228,6 +229,10 @@ pub trait StateMachine: Send + 'static {
     }
 
     /// Replaces the state with that of a snapshot, atomically, even if the process crashes.
+    ///
+    /// A state machine with a disk learns its new position only from the next batch. If it is opened
+    /// before then, it must return `Durable::default()` and have the empty state, as `examples/ledger`
+    /// does.
     fn restore(&mut self, snapshot: &mut dyn std::io::Read) -> Result<(), RestoreError>;
 
     /// The same for a state machine that keeps the file, to load a part of it later. Its snapshot

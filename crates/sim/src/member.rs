@@ -426,6 +426,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
         }
         let in_between = disk.is_between_write_and_sync();
         let process = running.process;
+        self.workload.process_ends(id, loses_power);
         drop(running);
         if in_between {
             self.count(Situation::CrashBetweenWriteAndSync);

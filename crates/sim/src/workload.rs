@@ -21,6 +21,12 @@ pub trait Workload<M: StateMachine> {
     /// with a disk finds its data there.
     fn machine(&mut self, member: NodeId) -> M;
 
+    /// The process of `member` ends without a shutdown, and its machine is dropped next. A machine with
+    /// a disk must write nothing from now on. If the member `loses_power`, unsynced writes may be lost.
+    fn process_ends(&mut self, member: NodeId, loses_power: bool) {
+        let _ = (member, loses_power);
+    }
+
     /// The disk of `member` was lost, or replaced by an old copy: a machine that keeps data
     /// there has lost it.
     fn disk_lost(&mut self, member: NodeId) {
