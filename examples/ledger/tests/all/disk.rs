@@ -1,0 +1,90 @@
+//! A file in memory for redb, which loses and tears unsynced writes in a power cut.
+
+use driftless_sim::random::Random;
+use std::io;
+use std::sync::{Arc, Mutex};
+
+/// A write is torn at multiples of this size.
+const SECTOR_BYTES: usize = 512;
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Disk(Arc<Mutex<File>>);
+
+#[derive(Clone, Debug, Default)]
+struct File {
+    bytes: Vec<u8>,
+    /// The writes that the last sync has made durable.
+    synced: Vec<Overwritten>,
+    unsynced: Vec<Overwritten>,
+}
+
+/// The offset of a write, and the bytes that were there before.
+type Overwritten = (usize, Vec<u8>);
+
+impl Disk {
+    /// What the next process finds after a crash of this one. Later writes do not reach the copy.
+    pub(crate) fn copy(&self) -> Self {
+        Self(Arc::new(Mutex::new(self.0.lock().unwrap().clone())))
+    }
+
+    /// Undoes a part of the unsynced writes. Returns whether any data was lost.
+    pub(crate) fn cut_power(&self, random: &mut Random) -> bool {
+        let File { bytes, synced, unsynced } = &mut *self.0.lock().unwrap();
+        let before = bytes.clone();
+        // The simulator ends a process between two batches. To tear a commit too, half of the cuts
+        // go back to the middle of the last sync.
+        let undone = if random.chance(1, 2) {
+            vec![(&*unsynced, 100), (&*synced, random.below(30))]
+        } else {
+            vec![(&*unsynced, random.below(101))]
+        };
+        for (writes, percent) in undone {
+            for (offset, old) in writes.iter().rev() {
+                let written = bytes.get_mut(*offset..).unwrap_or_default();
+                for (sector, old) in written.chunks_mut(SECTOR_BYTES).zip(old.chunks(SECTOR_BYTES))
+                {
+                    if random.chance(percent, 100) {
+                        sector[..old.len()].copy_from_slice(old);
+                    }
+                }
+            }
+        }
+        synced.clear();
+        unsynced.clear();
+        *bytes != before
+    }
+}
+
+impl redb::StorageBackend for Disk {
+    fn len(&self) -> io::Result<u64> {
+        Ok(self.0.lock().unwrap().bytes.len() as u64)
+    }
+
+    fn read(&self, offset: u64, len: usize) -> io::Result<Vec<u8>> {
+        let file = self.0.lock().unwrap();
+        let bytes = file.bytes.get(offset as usize..offset as usize + len);
+        Ok(bytes.ok_or(io::ErrorKind::UnexpectedEof)?.to_vec())
+    }
+
+    /// The length is durable at once.
+    fn set_len(&self, len: u64) -> io::Result<()> {
+        let bytes = &mut self.0.lock().unwrap().bytes;
+        bytes.truncate(len as usize);
+        bytes.append(&mut vec![0; len as usize - bytes.len()]);
+        Ok(())
+    }
+
+    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+        let File { bytes, unsynced, .. } = &mut *self.0.lock().unwrap();
+        let place = &mut bytes[offset as usize..][..data.len()];
+        unsynced.push((offset as usize, place.to_vec()));
+        place.copy_from_slice(data);
+        Ok(())
+    }
+
+    fn sync_data(&self, _eventual: bool) -> io::Result<()> {
+        let File { synced, unsynced, .. } = &mut *self.0.lock().unwrap();
+        *synced = std::mem::take(unsynced);
+        Ok(())
+    }
+}
