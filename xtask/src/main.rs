@@ -20,6 +20,7 @@ mod search;
 mod source;
 mod tidy;
 mod upgrade;
+mod upgrade_library;
 mod workspace;
 
 use std::process::ExitCode;
@@ -54,7 +55,8 @@ Development commands of this workspace.
                                     of the page), and file lengths
   cargo xtask upgrade [ROUNDS] [COMMIT]
                                     builds an earlier release (by default each one), and
-                                    upgrades its members to this version under load, in 20 ROUNDS
+                                    upgrades its members to this version under load, in 20 ROUNDS;
+                                    then the same once for an application on the library
 ";
 
 /// The problems that a command has found. Empty if there are none.

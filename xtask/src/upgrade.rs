@@ -2,16 +2,19 @@
 //!
 //! The release is built from the history of this repository. `driftless torture` then begins with
 //! its members, replaces them one by one under load, back and forth, and checks every
-//! acknowledged write. It fails if a format has changed without a new version.
+//! acknowledged write. It fails if a format has changed without a new version. Then an application
+//! on the library is upgraded: see [`upgrade_library`].
 
 use crate::workspace::Workspace;
-use crate::{Failure, Findings};
+use crate::{Failure, Findings, upgrade_library};
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 /// Where the archives of the released data are; their names are the commits.
 const RELEASES: &str = "released";
+/// The programs of a release that are upgraded.
+const PROGRAMS: [&str; 2] = ["driftless", "counter"];
 
 /// Upgrades from `release`, by default from each one, in this number of rounds.
 pub(crate) fn run(
@@ -25,23 +28,33 @@ pub(crate) fn run(
     };
     let mut findings = vec![];
     for release in releases {
-        if !upgrade(workspace, &release, rounds)? {
-            findings.push(format!("the upgrade from {release} failed"));
-        }
+        findings.extend(upgrade(workspace, &release, rounds)?);
     }
     Ok(findings)
 }
 
-/// Returns whether the upgrade has passed.
-fn upgrade(workspace: &Workspace, release: &str, rounds: &str) -> Result<bool, Failure> {
-    let earlier = workspace.target().join(format!("upgrade/driftless-{release}"));
-    if !earlier.exists() {
+fn upgrade(workspace: &Workspace, release: &str, rounds: &str) -> Result<Findings, Failure> {
+    let [server, counter] = PROGRAMS.map(|name| program_of(workspace, name, release));
+    if !server.exists() || !counter.exists() {
         println!("building {release}");
-        build(workspace, release, &earlier)?;
+        build(workspace, release)?;
     }
+    let mut findings = vec![];
     let mut torture = Command::new(workspace.build_program()?);
-    torture.args(["torture", "--rounds", rounds, "--upgrade-from"]).arg(earlier);
-    Ok(torture.status()?.success())
+    torture.args(["torture", "--rounds", rounds, "--upgrade-from"]).arg(server);
+    if !torture.status()?.success() {
+        findings.push(format!("the upgrade from {release} failed"));
+    }
+    let timed_counter = workspace.target().join("debug/examples/timed_counter");
+    let folder = workspace.target().join("upgrade/data");
+    if let Err(why) = upgrade_library::run(&counter, &timed_counter, &folder) {
+        findings.push(format!("the upgrade of the library from {release} failed: {why}"));
+    }
+    Ok(findings)
+}
+
+fn program_of(workspace: &Workspace, name: &str, release: &str) -> PathBuf {
+    workspace.target().join(format!("upgrade/{name}-{release}"))
 }
 
 fn releases(workspace: &Workspace) -> Result<Vec<String>, Failure> {
@@ -50,25 +63,31 @@ fn releases(workspace: &Workspace) -> Result<Vec<String>, Failure> {
     Ok(names.filter_map(|name| Some(name.strip_suffix(".tar.gz")?.to_owned())).collect())
 }
 
-/// Builds the command of `release` as the file `program`. It uses the target folder and the settings
+/// Builds the programs of `release`. It uses the target folder and the settings
 /// for dependencies of this version, so that those are not compiled again.
-fn build(workspace: &Workspace, release: &str, program: &Path) -> Result<(), Failure> {
-    let sources = program.with_file_name("source");
+fn build(workspace: &Workspace, release: &str) -> Result<(), Failure> {
+    let sources = workspace.target().join("upgrade/source");
     unpack(workspace, release, &sources)?;
     let mut profile = workspace.manifest("Cargo.toml")?["profile"].clone();
     let packages = profile["dev"]["package"].as_table_mut().ok_or("the profile has no packages")?;
-    packages.retain(|name, _| !name.starts_with("driftless"));
+    packages.retain(|name, _| !name.starts_with("driftless") && name != "redb");
     let path = sources.join("Cargo.toml");
     let mut manifest: toml::Table = fs::read_to_string(&path)?.parse()?;
     manifest.insert("profile".to_owned(), profile);
     fs::write(path, manifest.to_string())?;
 
     let mut cargo = Command::new(env!("CARGO"));
-    cargo.args(["build", "--locked", "--package", "driftless-cli"]).current_dir(&sources);
+    cargo.args(["build", "--locked", "--package", "driftless-cli", "--package", "counter"]);
+    cargo.current_dir(&sources);
     if !cargo.env("CARGO_TARGET_DIR", workspace.target()).status()?.success() {
         return Err(format!("{} does not build", sources.display()).into());
     }
-    fs::copy(workspace.target().join("debug/driftless"), program)?;
+    for name in PROGRAMS {
+        fs::copy(
+            workspace.target().join("debug").join(name),
+            program_of(workspace, name, release),
+        )?;
+    }
     Ok(())
 }
 

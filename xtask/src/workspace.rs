@@ -41,7 +41,8 @@ impl Workspace {
     /// dependencies are those of `cargo test`, so that nothing is compiled twice.
     pub(crate) fn build_program(&self) -> Result<PathBuf, Failure> {
         let mut cargo = std::process::Command::new(env!("CARGO"));
-        cargo.args(["build", "--workspace", "--bins", "--tests"]).current_dir(&self.root);
+        cargo.args(["build", "--workspace", "--bins", "--tests", "--examples"]);
+        cargo.current_dir(&self.root);
         if !cargo.status()?.success() {
             return Err("the workspace does not build".into());
         }
