@@ -231,7 +231,7 @@ pub trait StateMachine: Send + 'static {
     /// Replaces the state with that of a snapshot, atomically, even if the process crashes.
     ///
     /// A state machine with a disk learns its new position only from the next batch. If it is opened
-    /// before then, it must return `Durable::default()` and have the empty state, as `examples/ledger`
+    /// before then, let it return `Durable::default()` and have the empty state, as `examples/ledger`
     /// does.
     fn restore(&mut self, snapshot: &mut dyn std::io::Read) -> Result<(), RestoreError>;
 
