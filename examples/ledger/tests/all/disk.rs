@@ -66,9 +66,10 @@ impl redb::StorageBackend for Disk {
         Ok(bytes.ok_or(io::ErrorKind::UnexpectedEof)?.to_vec())
     }
 
-    /// The length is durable at once.
+    /// The length is durable at once, so a later cut cannot go back to the sync before it.
     fn set_len(&self, len: u64) -> io::Result<()> {
-        let bytes = &mut self.0.lock().unwrap().bytes;
+        let File { bytes, synced, .. } = &mut *self.0.lock().unwrap();
+        synced.clear();
         bytes.truncate(len as usize);
         bytes.append(&mut vec![0; len as usize - bytes.len()]);
         Ok(())
