@@ -50,6 +50,12 @@ const PACKAGES: &[PackageRule] = &[
         imports: &[],
     },
     PackageRule {
+        name: "driftless-typed",
+        folder: "crates/typed",
+        what: "a serde struct as a state machine: timers, sessions, snapshots without a pause",
+        imports: &["driftless-machine"],
+    },
+    PackageRule {
         name: "driftless-log",
         folder: "crates/log",
         what: "the durable log: many groups, one sync for all",
@@ -77,13 +83,13 @@ const PACKAGES: &[PackageRule] = &[
         name: "driftless",
         folder: "crates/driftless",
         what: "what an application embeds: threads, sockets, disk, clock",
-        imports: &["driftless-node", "driftless-tls", "driftless-url"],
+        imports: &["driftless-node", "driftless-typed", "driftless-tls", "driftless-url"],
     },
     PackageRule {
         name: "driftless-sim",
         folder: "crates/sim",
         what: "the simulated world for the same node",
-        imports: &["driftless-node"],
+        imports: &["driftless-node", "driftless-typed"],
     },
     PackageRule {
         name: "driftless-kv",
@@ -208,6 +214,7 @@ const DETERMINISTIC: &[&str] = &[
     "crates/play",
     "crates/raft",
     "crates/sim",
+    "crates/typed",
 ];
 
 /// The `clippy.toml` of these packages. Each has a copy.

@@ -1,0 +1,95 @@
+//! The agreed time, the timers and the random numbers, which all follow from the ticks in the log.
+
+use driftless_machine::Tick;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// Identifies a timer. It can be stored in the state.
+// The time at which it is due, then its number: timers fire in this order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct TimerId(u64, u64);
+
+/// The time, and the commands that wait for a later one.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Agenda<C> {
+    elapsed_us: u64,
+    since_epoch_us: u64,
+    random: u64,
+    timers_set: u64,
+    timers: BTreeMap<TimerId, C>,
+}
+
+impl<C> Default for Agenda<C> {
+    fn default() -> Self {
+        Self { elapsed_us: 0, since_epoch_us: 0, random: 0, timers_set: 0, timers: BTreeMap::new() }
+    }
+}
+
+impl<C> Agenda<C> {
+    pub(crate) fn advance(&mut self, tick: Tick) {
+        self.elapsed_us = self.elapsed_after(tick);
+        self.since_epoch_us = micros(tick.since_epoch);
+        self.random ^= tick.random;
+    }
+
+    fn elapsed_after(&self, tick: Tick) -> u64 {
+        self.elapsed_us.saturating_add(micros(tick.passed))
+    }
+
+    pub(crate) fn elapsed(&self) -> Duration {
+        Duration::from_micros(self.elapsed_us)
+    }
+
+    pub(crate) fn since_epoch(&self) -> Duration {
+        Duration::from_micros(self.since_epoch_us)
+    }
+
+    /// SplitMix64 (Steele, Lea and Flood, 2014). Logs are replayed, so this can never change.
+    pub(crate) fn random(&mut self) -> u64 {
+        self.random = self.random.wrapping_add(0x9e37_79b9_7f4a_7c15);
+        mix(self.random)
+    }
+
+    pub(crate) fn schedule(&mut self, delay: Duration, command: C) -> TimerId {
+        // The command that sets the timer may be younger than the last tick.
+        let delay_us = micros(delay.saturating_add(Tick::RESOLUTION));
+        self.timers_set += 1;
+        let id = TimerId(self.elapsed_us.saturating_add(delay_us), self.timers_set);
+        self.timers.insert(id, command);
+        id
+    }
+
+    pub(crate) fn cancel(&mut self, timer: TimerId) -> bool {
+        self.timers.remove(&timer).is_some()
+    }
+
+    /// Removes the first timer if it is due.
+    pub(crate) fn take_due(&mut self) -> Option<C> {
+        let first = self.timers.first_entry()?;
+        (first.key().0 <= self.elapsed_us).then(|| first.remove())
+    }
+
+    /// Whether `tick` makes more than `count` timers due.
+    pub(crate) fn fires_more_than(&self, tick: Tick, count: usize) -> bool {
+        self.timers.range(..=TimerId(self.elapsed_after(tick), u64::MAX)).nth(count).is_some()
+    }
+
+    /// The time until the next timer is due.
+    pub(crate) fn next_timer(&self) -> Option<Duration> {
+        let (TimerId(due_us, _), _) = self.timers.first_key_value()?;
+        Some(Duration::from_micros(due_us.saturating_sub(self.elapsed_us)))
+    }
+}
+
+/// Lets each bit of `word` change about half of the bits of the result.
+#[inline]
+pub(crate) fn mix(word: u64) -> u64 {
+    let word = (word ^ (word >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+    let word = (word ^ (word >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+    word ^ (word >> 31)
+}
+
+pub(crate) fn micros(duration: Duration) -> u64 {
+    duration.as_micros().try_into().unwrap_or(u64::MAX)
+}

@@ -1,0 +1,97 @@
+//! What an application implements, and what it may use in `apply`.
+
+use crate::agenda::{Agenda, TimerId};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use std::time::Duration;
+
+/// The state of a replicated service. Every member begins with [`Default::default`], and applies the
+/// same commands in the same order.
+///
+/// Only the command, the state and the [`Context`] may influence `apply`. Do not use the system's
+/// clock, other random numbers, or the order of a `HashMap`. `apply` runs more than once for a command
+/// on each member, so it must have no effects outside of the state.
+pub trait App: Default + Serialize + DeserializeOwned + Send + Sync + 'static {
+    /// A change of the state.
+    type Command: Serialize + DeserializeOwned + Send + Sync + 'static;
+    /// The result of a command.
+    type Reply: Serialize + DeserializeOwned + Send + 'static;
+
+    /// The version of this program. Increase it with each change of the types or of `apply`.
+    const VERSION: u32 = 0;
+
+    /// Applies a command. A panic stops every member at this entry of the log.
+    fn apply(&mut self, command: Self::Command, context: &mut Context<'_, Self>) -> Self::Reply;
+
+    /// Refuses a command before it enters the log. The caller gets [`CallError::Invalid`](crate::CallError).
+    fn check(command: &Self::Command) -> Result<(), String> {
+        let _ = command;
+        Ok(())
+    }
+
+    /// The first version that knows this command. It is refused until all members have that version.
+    fn since(command: &Self::Command) -> u32 {
+        let _ = command;
+        0
+    }
+
+    /// Whether a command makes the state smaller. When disks are nearly full, only these are accepted.
+    fn frees_space(command: &Self::Command) -> bool {
+        let _ = command;
+        false
+    }
+}
+
+/// Reads for clients in other processes. They get no entry in the log. A member answers them if its
+/// state machine was created [`with_queries`](crate::Typed::with_queries).
+pub trait Queries: App {
+    /// A question about the state.
+    type Query: Serialize + DeserializeOwned;
+    /// The result of a query.
+    type Answer: Serialize + DeserializeOwned;
+
+    /// Answers a query. Commands wait meanwhile.
+    fn query(&self, query: Self::Query) -> Self::Answer;
+}
+
+/// Time, timers and random numbers for [`App::apply`]. They are the same on every member.
+pub struct Context<'a, A: App> {
+    pub(crate) agenda: &'a mut Agenda<A::Command>,
+    pub(crate) version: u32,
+}
+
+impl<A: App> Context<'_, A> {
+    /// The time that the cluster has run, to a millisecond. It never goes back, and does not depend on
+    /// any wall clock. Use it for everything that expires.
+    pub fn elapsed(&self) -> Duration {
+        self.agenda.elapsed()
+    }
+
+    /// The wall clock of the leader. It is as wrong as that clock, and may go back.
+    #[expect(clippy::disallowed_types, reason = "the value comes from the log")]
+    pub fn now(&self) -> std::time::SystemTime {
+        std::time::UNIX_EPOCH + self.agenda.since_epoch()
+    }
+
+    /// A random number. It is not fit for secrets.
+    pub fn random(&mut self) -> u64 {
+        self.agenda.random()
+    }
+
+    /// The newest [`App::VERSION`] that all members have. Decide by it if a command has another effect
+    /// since some version.
+    pub fn version(&self) -> u32 {
+        self.version
+    }
+
+    /// Applies `command` once, when `delay` has passed: never earlier, and later if the cluster has no
+    /// leader then. Its reply is dropped.
+    pub fn after(&mut self, delay: Duration, command: A::Command) -> TimerId {
+        self.agenda.schedule(delay, command)
+    }
+
+    /// Cancels a timer. Returns false if it has fired or was cancelled already.
+    pub fn cancel(&mut self, timer: TimerId) -> bool {
+        self.agenda.cancel(timer)
+    }
+}

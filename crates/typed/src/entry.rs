@@ -1,0 +1,155 @@
+//! What a typed state machine writes to the log, and what it replies (`docs/contributors/typed-format.md`).
+
+use crate::encoding::{decode_tolerantly, encode};
+use crate::error::CallError;
+use bytes::{Buf, BufMut, Bytes};
+use serde::{Deserialize, Serialize};
+
+/// The first byte of every entry and snapshot.
+pub(crate) const FORMAT: u8 = 1;
+
+const COMMAND: u8 = 0;
+const REQUEST: u8 = 1;
+const OPEN: u8 = 2;
+const ANNOUNCE: u8 = 3;
+
+/// The request of a client that a command belongs to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Origin {
+    /// The session of the client.
+    pub session: u64,
+    /// The number of the request in it.
+    pub sequence: u64,
+    /// The client repeats no request below this number.
+    pub done_below: u64,
+}
+
+impl Origin {
+    /// The length of its encoding.
+    pub const BYTES: usize = 24;
+
+    /// Appends it to `out`.
+    pub fn put(self, out: &mut Vec<u8>) {
+        for word in [self.session, self.sequence, self.done_below] {
+            out.put_u64_le(word);
+        }
+    }
+
+    /// Takes it from the start of `bytes`.
+    pub fn take(bytes: &mut &[u8]) -> Option<Self> {
+        let mut word = || bytes.try_get_u64_le().ok();
+        Some(Self { session: word()?, sequence: word()?, done_below: word()? })
+    }
+}
+
+/// Where a member listens for clients.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClientAddress {
+    /// The member.
+    pub member: u64,
+    /// Its peer address. A cluster that began with the state of another one has other peer addresses,
+    /// and must not send clients to the old members.
+    pub peer_address: String,
+    /// The address for clients.
+    pub address: String,
+}
+
+/// A command of the byte interface.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Entry<'a> {
+    /// A command of the application.
+    Command {
+        /// The version of the program that has accepted it.
+        writer: u32,
+        /// `None` for a call in a member's own process, which the node applies once.
+        origin: Option<Origin>,
+        /// The encoded command.
+        command: &'a [u8],
+    },
+    /// Opens a session. The limits are in the entry, because members may have different options.
+    Open {
+        /// The session ends when it was not used for this long.
+        timeout_us: u64,
+        /// No session is opened if there are this many.
+        sessions_max: u64,
+    },
+    /// A member tells the others where it listens for clients.
+    Announce(ClientAddress),
+}
+
+impl<'a> Entry<'a> {
+    /// The most bytes that an entry adds to a command.
+    pub const HEADER_BYTES_MAX: usize = 6 + Origin::BYTES;
+
+    /// Encodes it.
+    pub fn encode(&self) -> Bytes {
+        let mut out = Vec::new();
+        match self {
+            Self::Command { writer, origin, command } => {
+                // Without spare capacity, `Bytes` needs no second allocation.
+                out.reserve_exact(6 + origin.map_or(0, |_| Origin::BYTES) + command.len());
+                out.put_slice(&[FORMAT, if origin.is_some() { REQUEST } else { COMMAND }]);
+                out.put_u32_le(*writer);
+                origin.inspect(|origin| origin.put(&mut out));
+                out.put_slice(command);
+            }
+            Self::Open { timeout_us, sessions_max } => {
+                out.put_slice(&[FORMAT, OPEN]);
+                out.put_u64_le(*timeout_us);
+                out.put_u64_le(*sessions_max);
+            }
+            Self::Announce(address) => {
+                out.put_slice(&[FORMAT, ANNOUNCE]);
+                encode(address, &mut out).expect("numbers and texts can be encoded");
+            }
+        }
+        out.into()
+    }
+
+    /// `None` if this version of Driftless has not written these bytes.
+    pub fn decode(bytes: &'a [u8]) -> Option<Self> {
+        let (&[FORMAT, kind], mut rest) = bytes.split_first_chunk()? else { return None };
+        match kind {
+            COMMAND | REQUEST => {
+                let writer = rest.try_get_u32_le().ok()?;
+                let origin = if kind == REQUEST { Some(Origin::take(&mut rest)?) } else { None };
+                Some(Self::Command { writer, origin, command: rest })
+            }
+            OPEN => Some(Self::Open {
+                timeout_us: rest.try_get_u64_le().ok()?,
+                sessions_max: rest.try_get_u64_le().ok()?,
+            }),
+            ANNOUNCE => decode_tolerantly(rest).ok().map(Self::Announce),
+            _ => None,
+        }
+    }
+}
+
+/// The first byte of a result, which a value or a [`CallError`] follows.
+const VALUE: u8 = 0;
+const ERROR: u8 = 1;
+
+/// Encodes a result with a value. `buffer` is reused between calls.
+pub fn succeeded(value: &impl Serialize, buffer: &mut Vec<u8>) -> Result<Bytes, String> {
+    buffer.clear();
+    buffer.push(VALUE);
+    encode(value, buffer).map(|()| Bytes::copy_from_slice(buffer))
+}
+
+/// Encodes a result with an error.
+pub fn failed(error: &CallError) -> Bytes {
+    let mut out = vec![ERROR];
+    encode(error, &mut out).expect("numbers and texts can be encoded");
+    out.into()
+}
+
+/// The encoded value of a result, or its error.
+pub fn value_in(result: &Bytes) -> Result<Bytes, CallError> {
+    if result.first() == Some(&VALUE) {
+        return Ok(result.slice(1..));
+    }
+    Err(decode_tolerantly(result.get(1..).unwrap_or_default()).unwrap_or_else(|why| {
+        let why = format!("the member has sent an error that this program does not know ({why})");
+        CallError::Unavailable { why, may_be_done: true }
+    }))
+}

@@ -1,0 +1,194 @@
+//! The sessions of clients in other processes, which let a request be repeated (thesis §6.3).
+//!
+//! The cluster chooses the ID of a session. So a request that it cannot find is either new, or in a
+//! session that has ended, or below the floor of its session. Only the first kind is applied.
+
+use crate::entry::{Origin, failed};
+use crate::error::CallError;
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The most requests that are remembered. This decides what is applied, so it can never change.
+const RECORDS_MAX: usize = if cfg!(test) { 20 } else { 1_000_000 };
+/// The most bytes of replies that are kept. Programs may encode a reply differently, so their size
+/// must not decide what is applied.
+const REPLY_BYTES_MAX: usize = if cfg!(test) { 100 } else { 64 << 20 };
+
+/// The open sessions, and their requests that may be repeated.
+#[derive(Default, Serialize, Deserialize)]
+pub(crate) struct Sessions {
+    open: BTreeMap<u64, Session>,
+    /// For each session, a time before which it does not end.
+    expiries: BTreeSet<(u64, u64)>,
+    /// The applied requests, oldest first.
+    records: BTreeMap<u64, Record>,
+    recorded: u64,
+    /// The records below this one have lost their replies.
+    replies_from: u64,
+    reply_bytes: usize,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Session {
+    timeout_us: u64,
+    used_us: u64,
+    /// Requests below this number are not applied any more.
+    floor: u64,
+    /// The key in `records` for each sequence number.
+    requests: BTreeMap<u64, u64>,
+}
+
+/// The session, the sequence number and the reply. A tuple, because snapshots contain many.
+#[derive(Serialize, Deserialize)]
+struct Record(u64, u64, Bytes);
+
+impl Sessions {
+    pub(crate) fn count(&self) -> u64 {
+        self.open.len() as u64
+    }
+
+    /// Opens a session. Returns false if there is one with this ID.
+    pub(crate) fn open(&mut self, id: u64, now_us: u64, timeout_us: u64) -> bool {
+        let is_new = !self.open.contains_key(&id);
+        if is_new {
+            let session = Session { timeout_us, used_us: now_us, floor: 0, requests: [].into() };
+            self.open.insert(id, session);
+            self.expiries.insert((now_us.saturating_add(timeout_us), id));
+        }
+        is_new
+    }
+
+    /// Returns the result of a request that must not be applied. Otherwise, [`Sessions::record`] must
+    /// follow.
+    pub(crate) fn admit(&mut self, origin: Origin, now_us: u64) -> Result<(), Bytes> {
+        let expired = || failed(&CallError::Expired);
+        let session = self.open.get_mut(&origin.session).ok_or_else(expired)?;
+        session.used_us = now_us;
+        session.floor = session.floor.max(origin.done_below);
+        while let Some(first) = session.requests.first_entry()
+            && *first.key() < origin.done_below
+        {
+            let record = self.records.remove(&first.remove());
+            self.reply_bytes -= record.map_or(0, |record| record.2.len());
+        }
+        match session.requests.get(&origin.sequence) {
+            Some(&key) if key >= self.replies_from => Err(self.records[&key].2.clone()),
+            Some(_) => Err(failed(&CallError::ReplyLost("its reply is no longer stored".into()))),
+            // No floor can be above the last number.
+            None if origin.sequence < session.floor || origin.sequence == u64::MAX => {
+                Err(expired())
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// Remembers the reply to a request that was admitted, and forgets the oldest ones.
+    pub(crate) fn record(&mut self, origin: Origin, reply: Bytes) {
+        let session = self.open.get_mut(&origin.session).expect("the request was admitted");
+        session.requests.insert(origin.sequence, self.recorded);
+        self.reply_bytes += reply.len();
+        self.records.insert(self.recorded, Record(origin.session, origin.sequence, reply));
+        self.recorded += 1;
+        if self.records.len() > RECORDS_MAX
+            && let Some((_, Record(session, sequence, reply))) = self.records.pop_first()
+        {
+            let session = self.open.get_mut(&session).expect("records end with their session");
+            session.requests.remove(&sequence);
+            session.floor = session.floor.max(sequence + 1);
+            self.reply_bytes -= reply.len();
+        }
+        while self.reply_bytes > REPLY_BYTES_MAX
+            && let Some((key, record)) = self.records.range_mut(self.replies_from..).next()
+        {
+            self.reply_bytes -= std::mem::take(&mut record.2).len();
+            self.replies_from = key + 1;
+        }
+    }
+
+    /// Ends the sessions that were not used for their timeout.
+    pub(crate) fn expire(&mut self, now_us: u64) {
+        while let Some(&(at_us, id)) = self.expiries.first()
+            && at_us < now_us
+        {
+            self.expiries.pop_first();
+            let session = &self.open[&id];
+            let ends_us = session.used_us.saturating_add(session.timeout_us);
+            if ends_us >= now_us {
+                self.expiries.insert((ends_us, id));
+                continue;
+            }
+            for key in session.requests.values() {
+                self.reply_bytes -= self.records.remove(key).map_or(0, |record| record.2.len());
+            }
+            self.open.remove(&id);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::entry::value_in;
+
+    /// The model remembers every request for ever.
+    #[test]
+    fn no_request_is_applied_twice_whatever_is_forgotten() {
+        let mut seen = BTreeSet::new();
+        for seed in 0..200 {
+            let mut random = fastrand::Rng::with_seed(seed);
+            let (mut sessions, mut now_us) = (Sessions::default(), 0);
+            let mut applied: BTreeMap<(u64, u64), Bytes> = BTreeMap::new();
+            let mut used_us: Vec<u64> = Vec::new();
+            for step in 0..400_u64 {
+                now_us += random.u64(0..10);
+                sessions.expire(now_us);
+                if used_us.is_empty() || random.u8(..) < 8 {
+                    assert!(sessions.open(used_us.len() as u64, now_us, 100));
+                    used_us.push(now_us);
+                }
+                let index = random.usize(used_us.len().saturating_sub(4)..used_us.len());
+                let (session, sequence) = (index as u64, step / 4 + random.u64(0..12));
+                // Even sessions never confirm a reply, like those of request IDs.
+                let done_below = session % 2 * (step / 4 + random.u64(0..2));
+                let origin = Origin { session, sequence, done_below };
+                let is_open = now_us - used_us[index] <= 100;
+                assert_eq!(sessions.open.contains_key(&session), is_open, "seed {seed}");
+                let first = applied.get(&(session, sequence)).cloned();
+                let is_newest = applied.range((session, sequence)..(session + 1, 0)).count() == 0;
+                let case = match sessions.admit(origin, now_us).map_err(|it| (value_in(&it), it)) {
+                    Ok(()) => {
+                        assert!(is_open && first.is_none(), "seed {seed}: applied again");
+                        let reply = Bytes::from(format!("\0{step:0$}", random.usize(0..12)));
+                        applied.insert((session, sequence), reply.clone());
+                        sessions.record(origin, reply);
+                        "applied"
+                    }
+                    Err((Ok(_), reply)) => {
+                        assert_eq!(Some(reply), first, "seed {seed}");
+                        "repeated"
+                    }
+                    Err((Err(CallError::ReplyLost(_)), _)) => {
+                        assert!(first.is_some(), "seed {seed}");
+                        "lost"
+                    }
+                    Err((Err(error), _)) => {
+                        assert_eq!(error, CallError::Expired);
+                        assert!(!is_open || !is_newest || session % 2 == 1, "seed {seed}");
+                        if is_open { "below the floor" } else { "ended" }
+                    }
+                };
+                seen.insert(case);
+                if is_open {
+                    used_us[index] = now_us;
+                }
+                let bytes: usize = sessions.records.values().map(|record| record.2.len()).sum();
+                assert_eq!(bytes, sessions.reply_bytes);
+                assert!(bytes <= REPLY_BYTES_MAX && sessions.records.len() <= RECORDS_MAX);
+            }
+            sessions.expire(now_us + 101);
+            assert!(sessions.records.is_empty() && sessions.expiries.is_empty());
+        }
+        assert_eq!(seen.len(), 5, "{seen:?}");
+    }
+}
