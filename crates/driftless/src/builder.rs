@@ -14,6 +14,7 @@ use crate::storage::log_thread::LogThread;
 use crate::storage::release::LockRelease;
 use crate::storage::snapshot_thread::SnapshotThread;
 use crate::storage::{self, InitialState, Storage, owner_of};
+use crate::typed::port::PortPlan;
 use driftless_node::log::{OpenError, Options as LogOptions, Owner};
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::{Membership, NodeId};
@@ -55,6 +56,7 @@ pub struct Builder<M> {
     compare_every: Duration,
     hints: Option<Hints>,
     pub(crate) security: Option<Arc<dyn Security>>,
+    pub(crate) client_port: Option<PortPlan>,
 }
 
 /// How a member with a new directory starts.
@@ -97,6 +99,7 @@ impl<M: StateMachine> Builder<M> {
             compare_every: COMPARE_EVERY,
             hints: None,
             security: None,
+            client_port: None,
         }
     }
 
@@ -282,6 +285,9 @@ impl<M: StateMachine> Builder<M> {
             security.reload_changed_files().map_err(StartError::System)?;
         }
         let peer_address = listener.local_addr();
+        let open =
+            |port: PortPlan| port.open(self.cluster_id, &self.options, self.security.clone());
+        let mut client_port = self.client_port.map(open).transpose()?;
 
         let mut assembly = Assembly::new(&self.options)?;
         let (inbox, counters) = (assembly.inbox.clone(), assembly.counters.clone());
@@ -329,9 +335,13 @@ impl<M: StateMachine> Builder<M> {
                 join::complete(self.directory, node_id, members).await;
             }
         };
-        let running = Running { handle, node_id, peer_address, runtime };
+        let client_address = client_port.as_mut().map(|port| port.serve(&handle));
+        let running = Running { handle, node_id, peer_address, client_address, runtime };
         let node = async move {
             let (outcome, ()) = tokio::join!(run(consensus, links, listener, release), joining);
+            if let Some(port) = client_port {
+                port.finish().await;
+            }
             ended.send_replace(Some(outcome));
         };
         Ok((running, node))

@@ -20,8 +20,17 @@ pub enum StartError {
         node_id: NodeId,
     },
     /// Listening on the peer address failed.
-    #[error("{}", listen_failure(address, error))]
+    #[error("{}", listen_failure("peer", address, error))]
     Listen {
+        /// The address.
+        address: String,
+        /// The cause.
+        #[source]
+        error: io::Error,
+    },
+    /// Listening on the address for clients failed.
+    #[error("{}", listen_failure("client", address, error))]
+    ListenForClients {
         /// The address.
         address: String,
         /// The cause.
@@ -77,24 +86,24 @@ pub enum StartError {
 }
 
 /// Explains why listening on `address` has failed.
-fn listen_failure(address: &str, error: &io::Error) -> String {
+fn listen_failure(port: &str, address: &str, error: &io::Error) -> String {
     match error.kind() {
         io::ErrorKind::AddrInUse => format!(
-            "the peer address {address} is in use: \
+            "the {port} address {address} is in use: \
              stop the program that listens there, or choose another port"
         ),
         io::ErrorKind::AddrNotAvailable => format!(
-            "the peer address {address} is not an address of this machine: \
+            "the {port} address {address} is not an address of this machine: \
              listen on one that is, or on 0.0.0.0"
         ),
         io::ErrorKind::InvalidInput => {
-            format!("the peer address {address} is invalid: write it as host:port")
+            format!("the {port} address {address} is invalid: write it as host:port")
         }
         io::ErrorKind::PermissionDenied => format!(
-            "listening on the peer address {address} is not permitted: \
+            "listening on the {port} address {address} is not permitted: \
              choose a port above 1023"
         ),
-        _ => format!("cannot listen on the peer address {address}: {error}"),
+        _ => format!("cannot listen on the {port} address {address}: {error}"),
     }
 }
 

@@ -34,9 +34,9 @@ pub struct Handle<M: StateMachine> {
 }
 
 /// How long a call without a deadline argument may take, by default.
-const TIMEOUT: Duration = Duration::from_secs(10);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(10);
 /// Longer timeouts mean "never", and could overflow an `Instant`.
-const TIMEOUT_MAX: Duration = Duration::from_secs(30 * 365 * 24 * 3600);
+pub(crate) const TIMEOUT_MAX: Duration = Duration::from_secs(30 * 365 * 24 * 3600);
 
 /// Shared by all handles of a node.
 pub(crate) struct Shared<R> {

@@ -1,28 +1,60 @@
-//! Replicates a state machine with Raft: the result is a durable, linearizable service.
+//! A struct and one function become a replicated, durable, linearizable service, with Raft.
 //!
-//! This crate runs a [`driftless_node::Node`] with threads, sockets, files and a clock. It
-//! makes no decisions itself. Implement [`StateMachine`](machine::StateMachine), start each
-//! member with a
-//! [`Builder`], and use the cluster through any member's [`Handle`].
+//! The struct is the state. Every member begins with its `Default`, and calls [`App::apply`] with the
+//! same commands in the same order. Encoding, snapshots, locking and retries are the library's business.
 //!
-//! ```no_run
-//! # use driftless::machine::StateMachine;
-//! # async fn example(machine: impl StateMachine) -> Result<(), Box<dyn std::error::Error>> {
-//! use driftless::{Builder, NodeId};
-//! use std::time::Duration;
-//!
-//! let running = Builder::new(NodeId(1), "my-cluster", "./data-1", machine)
-//!     .member(NodeId(1), "10.0.0.1:7000")
-//!     .member(NodeId(2), "10.0.0.2:7000")
-//!     .member(NodeId(3), "10.0.0.3:7000")
-//!     .start()?;
-//! let handle = running.handle();
-//! let deadline = tokio::time::Instant::now() + Duration::from_secs(5);
-//! let applied = handle.propose("a command".into(), deadline).await?;
-//! handle.read_barrier(deadline).await?;
-//! let _fresh = handle.reader();
-//! # Ok(()) }
 //! ```
+//! use driftless::{App, Context, LocalCluster, Typed};
+//! use serde::{Deserialize, Serialize};
+//! use std::{collections::VecDeque, time::Duration};
+//!
+//! #[derive(Default, Serialize, Deserialize)]
+//! struct Queue {
+//!     jobs: VecDeque<String>,
+//! }
+//!
+//! #[derive(Serialize, Deserialize)]
+//! enum Command {
+//!     Push(String),
+//!     PushLater(Duration, String),
+//!     Pop,
+//! }
+//!
+//! impl App for Queue {
+//!     type Command = Command;
+//!     type Reply = Option<String>;
+//!
+//!     fn apply(&mut self, command: Command, context: &mut Context<Self>) -> Option<String> {
+//!         match command {
+//!             Command::Push(job) => self.jobs.push_back(job),
+//!             Command::PushLater(delay, job) => _ = context.after(delay, Command::Push(job)),
+//!             Command::Pop => return self.jobs.pop_front(),
+//!         }
+//!         None
+//!     }
+//! }
+//!
+//! #[tokio::main(flavor = "current_thread")]
+//! async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//!     // Three members in this process, for tests.
+//!     let cluster = LocalCluster::start(3, |_| Typed::<Queue>::new())?;
+//!     let queue = cluster.leader().await;
+//!     queue.call(Command::Push("report".into())).await?;
+//!     assert_eq!(queue.read(|queue| queue.jobs.len()).await?, 1);
+//!     Ok(())
+//! }
+//! ```
+//!
+//! The tutorial, `docs/library/guide.md` in the repository, continues from here:
+//!
+//! | next | see |
+//! |---|---|
+//! | time, timers and random numbers | [`Context`] |
+//! | members with disks and sockets | [`Builder`], [`Handle`] |
+//! | clients in other processes | [`Builder::listen_for_clients`], [`Client`], [`Queries`] |
+//! | tests with crashes and power cuts | `driftless_sim::simulate` |
+//! | a rolling upgrade | [`App::VERSION`], [`App::since`] |
+//! | your own encoding or disk | [`StateMachine`](machine::StateMachine) |
 //!
 //! # Threads
 //!
@@ -61,6 +93,7 @@ mod net;
 mod operations;
 mod running;
 mod storage;
+mod typed;
 
 pub use builder::Builder;
 pub use bytes::Bytes;
@@ -77,6 +110,7 @@ pub use driftless_node::{
 };
 #[cfg(feature = "tls")]
 pub use driftless_tls::{LoadError, Tls, TlsOptions};
+pub use driftless_typed::{App, CallError, Context, Queries, Reader, TimerId, Typed};
 pub use error::{NodeFailure, StartError};
 #[doc(hidden)]
 pub use former_names::*;
@@ -106,6 +140,7 @@ pub use storage::recover::{RecoverError, recover};
 #[doc(hidden)]
 pub use storage::restore::Restoring;
 pub use storage::restore::{RestoreMemberError, restore_member};
+pub use typed::{Client, ClientPort, InvalidRequestId, RequestId};
 
 /// The log target of changes of the leader.
 pub const LEADERSHIP_LOG_TARGET: &str = "driftless::leadership";
@@ -115,8 +150,8 @@ pub const LEADERSHIP_LOG_TARGET: &str = "driftless::leadership";
 mod manual {
     #[doc = include_str!("../../../README.md")]
     struct Readme;
-    #[doc = include_str!("../../../docs/library/guide.md")]
-    struct Library;
+    #[doc = include_str!("../../../docs/library/bytes.md")]
+    struct Bytes;
     #[doc = include_str!("../../../docs/library/operating.md")]
     struct Operating;
 }

@@ -26,6 +26,7 @@ pub struct Running<M: StateMachine> {
     pub(crate) handle: Handle<M>,
     pub(crate) node_id: NodeId,
     pub(crate) peer_address: SocketAddr,
+    pub(crate) client_address: Option<SocketAddr>,
     pub(crate) runtime: runtime::Handle,
 }
 
@@ -43,6 +44,11 @@ impl<M: StateMachine> Running<M> {
     /// The address on which it listens for peers.
     pub fn peer_address(&self) -> SocketAddr {
         self.peer_address
+    }
+
+    /// The address on which it [listens for clients](crate::Builder::listen_for_clients), if it does.
+    pub fn client_address(&self) -> Option<SocketAddr> {
+        self.client_address
     }
 
     /// The runtime of the node. Tasks on it can use the node without switching threads, but

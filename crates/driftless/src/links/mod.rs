@@ -419,7 +419,7 @@ async fn read_frames(
 /// TCP keepalive sends probes only if all data is acknowledged. Otherwise, the kernel would
 /// retransmit the data for a quarter of an hour, at growing intervals, and notice late that the
 /// peer is reachable again. On Linux, the TCP user timeout prevents this.
-fn configure_socket(stream: &TcpStream) -> io::Result<()> {
+pub(crate) fn configure_socket(stream: &TcpStream) -> io::Result<()> {
     if is_unix(stream) {
         return Ok(());
     }

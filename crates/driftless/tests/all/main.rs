@@ -15,4 +15,5 @@ mod settings;
 mod start;
 mod support;
 mod tls;
+mod typed;
 mod versions;
