@@ -71,6 +71,16 @@ impl Campaign {
         M: StateMachine,
         W: Workload<M>,
     {
+        self.run_plans(Plan::draw, workload, on_progress)
+    }
+
+    /// The same with other plans for the seeds.
+    pub(crate) fn run_plans<M: StateMachine, W: Workload<M>>(
+        &self,
+        plan: fn(u64) -> Plan,
+        workload: impl Fn(&Plan) -> W + Sync,
+        on_progress: impl Fn(Progress) + Sync,
+    ) -> Verdict {
         let next = AtomicU64::new(0);
         let ended = Mutex::new((0, Verdict::default()));
         let work = || {
@@ -79,7 +89,7 @@ impl Campaign {
                 if number >= self.seeds {
                     return;
                 }
-                let plan = Plan::draw(self.from + number);
+                let plan = plan(self.from + number);
                 let seed = plan.seed;
                 let workload = workload(&plan);
                 let outcome = World::<M, W>::new(plan, workload).run();

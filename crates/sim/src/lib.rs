@@ -12,7 +12,8 @@
 //!
 //! # Testing your own state machine
 //!
-//! Implement [`Workload`] for the machine: the requests of the clients, how to read its
+//! For a typed one, call [`simulate`]. Otherwise, implement [`Workload`] for the machine:
+//! the requests of the clients, how to read its
 //! replies, and the sequential [`Model`](linearizable::Model) that the history is checked
 //! against ([`register::Registers`] fits many machines). Then
 //!
@@ -81,6 +82,7 @@ mod rot;
 mod schedule;
 pub mod shrink;
 mod trace;
+mod typed;
 mod witnesses;
 pub mod workload;
 pub mod world;
@@ -92,5 +94,6 @@ pub use observer::{Observation, Observer};
 pub use plan::Plan;
 pub use property::{Failure, Property};
 pub use report::{Report, Situation};
+pub use typed::{SimulationError, simulate};
 pub use workload::{Ask, Request, Workload};
 pub use world::{Outcome, World};

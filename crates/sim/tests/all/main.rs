@@ -4,4 +4,5 @@
 mod mutations;
 mod simulations;
 mod support;
+mod typed;
 mod witnesses;

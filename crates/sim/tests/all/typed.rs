@@ -1,0 +1,125 @@
+//! Typed state machines in the simulator: agreed time, and the mistakes that `simulate` must name.
+
+use driftless_sim::{Plan, plan::Fault, simulate};
+use driftless_typed::{App, Context, TimerId};
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::time::{Duration, UNIX_EPOCH};
+
+/// One object with timers, and with a mistake if a command asks for it.
+#[derive(Default, Serialize, Deserialize)]
+struct Queue {
+    jobs: VecDeque<u64>,
+    /// For each timer: the time of the simulation at which it is due.
+    timers: BTreeMap<u64, (u64, TimerId)>,
+    timers_set: u64,
+    fired: u64,
+    fired_early: u64,
+    /// Whether a timer should have fired long ago.
+    is_overdue: bool,
+    #[serde(skip)]
+    forgotten: u64,
+    unit: Option<()>,
+}
+
+#[derive(Serialize, Deserialize)]
+enum Command {
+    Push,
+    Pop,
+    Set(Duration),
+    Cancel,
+    Fire { number: u64, due: Duration },
+    UseGlobal,
+    UseForgotten,
+    Nest,
+    Panic,
+}
+
+static GLOBAL: AtomicU64 = AtomicU64::new(0);
+
+impl App for Queue {
+    type Command = Command;
+    type Reply = Option<u64>;
+
+    fn apply(&mut self, command: Command, context: &mut Context<Self>) -> Option<u64> {
+        // The wall clocks of the members are wrong by whole hours.
+        let world_us = context.now().duration_since(UNIX_EPOCH).unwrap().as_micros() as u64;
+        let world_us = world_us % 3_600_000_000;
+        match command {
+            Command::Push => self.jobs.push_back(context.random()),
+            Command::Pop => return self.jobs.pop_front(),
+            Command::Set(delay) => {
+                self.timers_set += 1;
+                let fire =
+                    Command::Fire { number: self.timers_set, due: context.elapsed() + delay };
+                // The simulated clocks run up to 0.1% too fast.
+                let due_us = world_us + delay.as_micros() as u64 * 999 / 1_000;
+                self.timers.insert(self.timers_set, (due_us, context.after(delay, fire)));
+            }
+            Command::Cancel => assert!(context.cancel(self.timers.pop_last()?.1.1)),
+            Command::Fire { number, due } => {
+                let (due_us, timer) = self.timers.remove(&number).expect("it fires once");
+                assert!(context.elapsed() > due && !context.cancel(timer));
+                self.fired += 1;
+                self.fired_early += u64::from(world_us < due_us);
+            }
+            Command::UseGlobal => return Some(GLOBAL.fetch_add(1, Relaxed)),
+            Command::UseForgotten => {
+                self.forgotten += 1;
+                self.jobs = [self.forgotten].into();
+            }
+            Command::Nest => self.unit = Some(()),
+            Command::Panic => assert!(self.jobs.len() < 3, "too many jobs"),
+        }
+        // No simulated fault leaves the cluster without a leader for so long.
+        self.is_overdue = self.timers.values().any(|(due_us, _)| due_us + 60_000_000 < world_us);
+        None
+    }
+}
+
+fn has_true_clocks(seed: u64) -> bool {
+    let plan = Plan::draw(seed);
+    let is_wrong = |fault| matches!(fault, Fault::ClockLeap { .. } | Fault::ClockRate { .. });
+    plan.lease_drift_ppm.is_none() && !plan.faults.iter().any(|planned| is_wrong(planned.fault))
+}
+
+#[test]
+fn timers_fire_once_and_never_early_with_faults_and_wrong_wall_clocks() {
+    static FIRED: AtomicU64 = AtomicU64::new(0);
+    for seed in 0..40 {
+        let are_clocks_true = has_true_clocks(seed);
+        let holds = move |queue: &Queue| {
+            FIRED.fetch_max(queue.fired, Relaxed);
+            !queue.is_overdue && (queue.fired_early == 0 || !are_clocks_true)
+        };
+        let command = |random: &mut driftless_sim::random::Random| match random.below(6) {
+            0 => Command::Push,
+            1 => Command::Pop,
+            2 => Command::Cancel,
+            _ => Command::Set(Duration::from_micros(random.below(3_000_000))),
+        };
+        simulate(seed..seed + 1, command, holds).unwrap();
+    }
+    assert!(FIRED.load(Relaxed) > 100);
+}
+
+#[test]
+fn mistakes_are_named_with_their_seed_and_entry() {
+    type Mistake = fn() -> Command;
+    let mistakes: [(Mistake, &str); 5] = [
+        (|| Command::Push, "the invariant does not hold"),
+        (|| Command::UseGlobal, "not deterministic: this member has another reply"),
+        (|| Command::UseForgotten, "not deterministic: this member has another state"),
+        (|| Command::Nest, "the state cannot be stored: it contains Some(None)"),
+        (|| Command::Panic, "has panicked on its command (too many jobs)"),
+    ];
+    for (mistake, expected) in mistakes {
+        let command = |random: &mut driftless_sim::random::Random| {
+            if random.chance(1, 2) { mistake() } else { Command::Push }
+        };
+        let error = simulate(0..6, command, |queue: &Queue| queue.jobs.len() < 30).unwrap_err();
+        let text = error.to_string();
+        assert!(text.contains(expected) && text.contains(" at entry "), "{text}");
+    }
+}
