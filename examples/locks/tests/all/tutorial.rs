@@ -1,0 +1,160 @@
+//! The code of the tutorial, which is `docs/library/guide.md`.
+
+use crate::ports::reserve_port;
+use driftless::{App, Builder, Client, Context, LocalCluster, NodeId, Queries, Typed};
+use serde::{Deserialize, Serialize};
+use std::{collections::VecDeque, error::Error, time::Duration};
+
+#[derive(Default, Serialize, Deserialize)]
+struct Queue {
+    jobs: VecDeque<String>,
+}
+
+#[derive(Serialize, Deserialize)]
+enum Command {
+    Push(String),
+    PushLater(Duration, String),
+    Pop,
+}
+
+impl App for Queue {
+    type Command = Command;
+    type Reply = Option<String>;
+
+    fn apply(&mut self, command: Command, context: &mut Context<Self>) -> Option<String> {
+        match command {
+            Command::Push(job) => self.jobs.push_back(job),
+            Command::PushLater(delay, job) => _ = context.after(delay, Command::Push(job)),
+            Command::Pop => return self.jobs.pop_front(),
+        }
+        None
+    }
+}
+
+impl Queries for Queue {
+    type Query = ();
+    type Answer = usize;
+
+    fn query(&self, (): ()) -> usize {
+        self.jobs.len()
+    }
+}
+
+#[tokio::test]
+async fn first_command() -> Result<(), Box<dyn Error>> {
+    let cluster = LocalCluster::start(3, |_| Typed::<Queue>::new())?;
+    let queue = cluster.leader().await;
+    queue.call(Command::Push("report".into())).await?;
+    assert_eq!(queue.read(|queue| queue.jobs.len()).await?, 1);
+    assert_eq!(queue.call(Command::Pop).await?, Some("report".into()));
+    Ok(())
+}
+
+#[tokio::test]
+async fn processes_and_clients() -> Result<(), Box<dyn Error>> {
+    let addresses = || [(); 3].map(|()| format!("127.0.0.1:{}", reserve_port()));
+    let (peers, clients, temporary) = (addresses(), addresses(), tempfile::tempdir()?);
+    let mut members = Vec::new();
+    for (id, client_address) in (1..).zip(&clients) {
+        let (directory, peers) = (temporary.path().join(id.to_string()), &peers);
+        let member = Builder::new(NodeId(id), "queue", directory, Typed::<Queue>::with_queries())
+            .members(peers) // such as ["10.0.0.1:7000", "10.0.0.2:7000", "10.0.0.3:7000"]
+            .listen_for_clients(client_address) // such as "0.0.0.0:8000"
+            .start()?;
+        members.push(member);
+    }
+    let (addresses, file) = (clients.join(","), temporary.path().join("request"));
+
+    let queue = Client::<Queue>::connect("queue", addresses).await?; // "10.0.0.1:8000,10.0.0.2:8000"
+    queue.call(Command::Push("report".into())).await?;
+    assert_eq!(queue.query(()).await?, 1);
+
+    let id = queue.request_id().await?;
+    std::fs::write(&file, id.to_string())?; // store it first
+    let job = queue.call_once(id, Command::Pop).await?;
+
+    // After an error or a restart:
+    let id = std::fs::read_to_string(&file)?.parse()?;
+    assert_eq!(queue.call_once(id, Command::Pop).await?, job);
+
+    assert_eq!(job.as_deref(), Some("report"));
+    for member in members {
+        member.stop().await;
+    }
+    Ok(())
+}
+
+#[test]
+fn jobs_are_never_empty() {
+    let command = |random: &mut driftless_sim::random::Random| match random.below(3) {
+        0 => Command::Push(format!("job {}", random.below(100))),
+        1 => Command::PushLater(Duration::from_millis(random.below(2_000)), "late".into()),
+        _ => Command::Pop,
+    };
+    let invariant = |queue: &Queue| queue.jobs.iter().all(|job| !job.is_empty());
+    driftless_sim::simulate(0..20, command, invariant).unwrap();
+}
+
+mod upgraded {
+    use super::{App, Context, Deserialize, Duration, LocalCluster, Serialize, Typed, VecDeque};
+
+    #[derive(Default, Serialize, Deserialize)]
+    struct Queue {
+        jobs: VecDeque<String>,
+        #[serde(default)] // older snapshots lack it
+        duplicates: u64,
+    }
+
+    #[derive(Serialize, Deserialize)]
+    enum Command {
+        Push(String),
+        PushLater(Duration, String),
+        Pop,
+        Clear,
+    }
+
+    impl App for Queue {
+        type Command = Command;
+        type Reply = Option<String>;
+        const VERSION: u32 = 1;
+
+        fn since(command: &Command) -> u32 {
+            u32::from(matches!(command, Command::Clear))
+        }
+
+        fn apply(&mut self, command: Command, context: &mut Context<Self>) -> Option<String> {
+            match command {
+                Command::Push(job) if context.version() >= 1 && self.jobs.contains(&job) => {
+                    self.duplicates += 1;
+                }
+                Command::Push(job) => self.jobs.push_back(job),
+                Command::PushLater(delay, job) => _ = context.after(delay, Command::Push(job)),
+                Command::Pop => return self.jobs.pop_front(),
+                Command::Clear => self.jobs.clear(),
+            }
+            None
+        }
+    }
+
+    #[tokio::test]
+    async fn the_new_version_drops_duplicates() {
+        let cluster = LocalCluster::start(3, |_| Typed::<Queue>::new()).unwrap();
+        let queue = cluster.leader().await;
+        for command in [Command::Clear, Command::Push("a".into()), Command::Push("a".into())] {
+            queue.call(command).await.unwrap();
+        }
+        assert_eq!(queue.read(|queue| (queue.jobs.len(), queue.duplicates)).await, Ok((1, 1)));
+    }
+}
+
+#[test]
+fn the_tutorial_shows_this_code() {
+    let unindented = |text: &str| text.lines().map(str::trim).collect::<Vec<_>>().join("\n");
+    let tested = unindented(include_str!("tutorial.rs"));
+    let blocks = include_str!("../../../../docs/library/guide.md").split("```rust\n").skip(1);
+    let blocks: Vec<&str> = blocks.map(|rest| rest.split("```").next().unwrap()).collect();
+    assert!(blocks.len() > 5);
+    for block in blocks {
+        assert!(tested.contains(&unindented(block)), "this code is not tested:\n{block}");
+    }
+}
