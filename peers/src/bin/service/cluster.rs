@@ -1,0 +1,159 @@
+//! Three processes of one implementation. A member prints its status for each line of its input,
+//! and exits at the end of the input. So it also exits if this program is killed.
+
+use crate::{Implementation, Result, Settings, on_bytes, on_openraft, on_typed};
+use driftless::{Running, machine::StateMachine};
+use openraft::async_runtime::WatchReceiver;
+use std::io::{BufRead, BufReader, Write};
+use std::net::TcpListener;
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+use std::time::{Duration, Instant};
+use tempfile::TempDir;
+use tokio::runtime;
+
+/// What a member knows. 0 stands for none.
+#[derive(Clone, Copy)]
+pub struct Status {
+    pub term: u64,
+    pub leader: u64,
+    pub snapshot_index: u64,
+}
+
+pub struct Cluster {
+    members: Vec<Child>,
+    client_addresses: Vec<String>,
+    directory: TempDir,
+}
+
+impl Cluster {
+    pub fn start(service: Implementation, parent: &Path, snapshot_every: u64) -> Result<Self> {
+        let mut peers = free_addresses(6);
+        let client_addresses = peers.split_off(3);
+        let directory = TempDir::with_prefix_in("service-", parent)?;
+        let mut cluster = Self { members: Vec::new(), client_addresses, directory };
+        for (id, client_address) in (1..).zip(&cluster.client_addresses) {
+            let settings = [id.to_string(), snapshot_every.to_string(), peers.join(",")];
+            let mut command = Command::new(std::env::current_exe()?);
+            command.args(["member", service.name()]).args(settings).arg(client_address);
+            command.arg(cluster.directory.path().join(format!("member-{id}")));
+            cluster.members.push(command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?);
+        }
+        Ok(cluster)
+    }
+
+    /// Waits for a leader, and returns the addresses for clients. The leader's is the first.
+    pub fn wait_for_leader(&mut self) -> Result<Vec<String>> {
+        let begun = Instant::now();
+        while begun.elapsed() < Duration::from_secs(30) {
+            let statuses = self.statuses()?;
+            let leader = statuses[0].leader;
+            if leader != 0 && statuses.iter().all(|status| status.leader == leader) {
+                let mut addresses = self.client_addresses.clone();
+                addresses.rotate_left(leader as usize - 1);
+                return Ok(addresses);
+            }
+            std::thread::sleep(Duration::from_millis(20));
+        }
+        Err("no leader after 30 s".into())
+    }
+
+    pub fn statuses(&mut self) -> Result<Vec<Status>> {
+        self.members.iter_mut().map(ask).collect()
+    }
+
+    pub fn term(&mut self) -> Result<u64> {
+        Ok(self.statuses()?.iter().map(|status| status.term).max().unwrap_or(0))
+    }
+}
+
+impl Drop for Cluster {
+    fn drop(&mut self) {
+        for member in &mut self.members {
+            let _ = member.kill();
+            let _ = member.wait();
+        }
+    }
+}
+
+/// Ports below those of outgoing connections, which could take one before its member starts.
+fn free_addresses(count: usize) -> Vec<String> {
+    let ports = 20_000 + std::process::id() % 1000 * 10..32_000;
+    let addresses = ports.map(|port| format!("127.0.0.1:{port}"));
+    addresses.filter(|address| TcpListener::bind(address).is_ok()).take(count).collect()
+}
+
+fn ask(member: &mut Child) -> Result<Status> {
+    member.stdin.as_mut().expect("piped").write_all(b"\n")?;
+    let mut line = String::new();
+    BufReader::new(member.stdout.as_mut().expect("piped")).read_line(&mut line)?;
+    match line.split_whitespace().map(str::parse).collect::<Result<Vec<_>, _>>()?[..] {
+        [term, leader, snapshot_index] => Ok(Status { term, leader, snapshot_index }),
+        _ => Err("a member has exited".into()),
+    }
+}
+
+/// The process of one member, with the arguments from [`Cluster::start`].
+pub fn run_member(arguments: &[String]) -> Result<()> {
+    let [name, id, snapshot_every, peers, client_address, directory] = arguments else {
+        return Err("a member needs six arguments".into());
+    };
+    let settings = Settings {
+        id: id.parse()?,
+        peers: (1..).zip(peers.split(',').map(String::from)).collect(),
+        client_address: client_address.clone(),
+        directory: directory.into(),
+        snapshot_every: snapshot_every.parse()?,
+    };
+    let service = Implementation::ALL.into_iter().find(|service| service.name() == name);
+    let service = service.ok_or("unknown implementation")?;
+    // Each library gets the runtime of its examples.
+    let mut runtime = match service {
+        Implementation::Openraft => runtime::Builder::new_multi_thread(),
+        _ => runtime::Builder::new_current_thread(),
+    };
+    runtime.enable_all().build()?.block_on(async {
+        match service {
+            Implementation::Typed => report_driftless(on_typed::start(settings)?).await,
+            Implementation::Bytes => report_driftless(on_bytes::start(settings).await?).await,
+            Implementation::Openraft => report_openraft(on_openraft::start(settings).await?).await,
+        }
+    })
+}
+
+async fn report_driftless<M: StateMachine>(member: Running<M>) -> Result<()> {
+    let handle = member.handle();
+    report(move || {
+        let status = handle.status();
+        Status {
+            term: status.term.0,
+            leader: status.leader.map_or(0, |leader| leader.0),
+            snapshot_index: status.snapshot.map_or(0, |snapshot| snapshot.index.0),
+        }
+    });
+    Ok(member.wait().await?)
+}
+
+async fn report_openraft(member: on_openraft::Raft) -> Result<()> {
+    let metrics = member.metrics();
+    report(move || {
+        let metrics = metrics.borrow_watched();
+        metrics.running_state.as_ref().expect("openraft is running");
+        Status {
+            term: metrics.current_term,
+            leader: metrics.current_leader.unwrap_or(0),
+            snapshot_index: metrics.snapshot.map_or(0, |snapshot| snapshot.index),
+        }
+    });
+    std::future::pending().await
+}
+
+fn report(status: impl Fn() -> Status + Send + 'static) {
+    let reporter = std::thread::spawn(move || {
+        for _ in std::io::stdin().lines() {
+            let Status { term, leader, snapshot_index } = status();
+            println!("{term} {leader} {snapshot_index}");
+        }
+    });
+    std::thread::spawn(move || std::process::exit(reporter.join().is_err().into()));
+}

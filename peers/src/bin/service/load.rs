@@ -1,0 +1,145 @@
+//! The load generator. Each caller has its own keys and waits for each reply, so it knows the
+//! previous value that the reply must contain.
+
+use crate::wire::Connection;
+use crate::{Implementation, Result, on_bytes, on_openraft, on_typed};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::time::{Duration, Instant};
+use tokio::runtime::{self, Runtime};
+use tokio::task::JoinSet;
+
+/// A run fails if no command is answered for this time.
+const STALL_MAX: Duration = Duration::from_secs(30);
+
+pub struct Load {
+    runtime: Runtime,
+    shared: Arc<Shared>,
+}
+
+struct Shared {
+    client: Client,
+    /// How often each key was set. Its value is this number.
+    versions: Vec<AtomicU64>,
+    answered: AtomicU64,
+    repeated: AtomicU64,
+    stopped: AtomicBool,
+}
+
+enum Client {
+    Typed(driftless::Client<on_typed::Map>),
+    Bytes(Connection),
+    Openraft(Connection),
+}
+
+pub struct Measured {
+    pub per_second: f64,
+    pub wait_max: Duration,
+}
+
+impl Load {
+    pub fn connect(service: Implementation, addresses: Vec<String>, keys: usize) -> Result<Self> {
+        let runtime = runtime::Builder::new_current_thread().enable_all().build()?;
+        let client = runtime.block_on(async {
+            Result::<_>::Ok(match service {
+                Implementation::Typed => Client::Typed(on_typed::connect(addresses).await?),
+                Implementation::Bytes => Client::Bytes(Connection::new(addresses)),
+                Implementation::Openraft => Client::Openraft(Connection::new(addresses)),
+            })
+        })?;
+        let shared = Shared {
+            client,
+            versions: (0..keys).map(|_| 0.into()).collect(),
+            answered: 0.into(),
+            repeated: 0.into(),
+            stopped: false.into(),
+        };
+        Ok(Self { runtime, shared: Arc::new(shared) })
+    }
+
+    /// Sets each key once.
+    pub fn fill(&self) -> Result<()> {
+        self.run_passes(1024, 1, || Ok(false)).map(drop)
+    }
+
+    /// Runs until `is_done`, which is called ten times a second on another thread than the callers.
+    pub fn run(&self, callers: usize, is_done: impl FnMut() -> Result<bool>) -> Result<Measured> {
+        self.run_passes(callers, u64::MAX, is_done)
+    }
+
+    /// The number of commands that were applied more than once.
+    pub fn repeated(&self) -> u64 {
+        self.shared.repeated.load(Relaxed)
+    }
+
+    fn run_passes(
+        &self,
+        callers: usize,
+        passes: u64,
+        mut is_done: impl FnMut() -> Result<bool>,
+    ) -> Result<Measured> {
+        let shared = &self.shared;
+        shared.stopped.store(false, Relaxed);
+        shared.answered.store(0, Relaxed);
+        std::thread::scope(|scope| {
+            let running = scope.spawn(|| self.runtime.block_on(measure(shared, callers, passes)));
+            let mut done = Ok(false);
+            while matches!(done, Ok(false)) && !running.is_finished() {
+                std::thread::sleep(Duration::from_millis(100));
+                done = is_done();
+            }
+            shared.stopped.store(true, Relaxed);
+            done.and(running.join().expect("the callers do not panic"))
+        })
+    }
+}
+
+async fn measure(shared: &Arc<Shared>, callers: usize, passes: u64) -> Result<Measured> {
+    let begun = Instant::now();
+    let caller = |first| call(shared.clone(), first, callers, passes);
+    let mut tasks: JoinSet<_> = (0..callers).map(caller).collect();
+    let mut wait_max = Duration::ZERO;
+    loop {
+        let answered = shared.answered.load(Relaxed);
+        match tokio::time::timeout(STALL_MAX, tasks.join_next()).await {
+            Ok(Some(ended)) => wait_max = wait_max.max(ended??),
+            Ok(None) => {
+                let per_second = answered as f64 / begun.elapsed().as_secs_f64();
+                return Ok(Measured { per_second, wait_max });
+            }
+            Err(_) if shared.answered.load(Relaxed) > answered => {}
+            Err(_) => return Err(format!("no reply for {STALL_MAX:?}").into()),
+        }
+    }
+}
+
+/// One caller. Returns its longest wait.
+async fn call(shared: Arc<Shared>, first: usize, step: usize, passes: u64) -> Result<Duration> {
+    let mut wait_max = Duration::ZERO;
+    let numbers = (0..passes).flat_map(|_| (first..shared.versions.len()).step_by(step));
+    for number in numbers {
+        if shared.stopped.load(Relaxed) {
+            break;
+        }
+        // An odd factor scatters the keys over the map, without collisions.
+        let key = format!("{:016x}", (number as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15));
+        let value = |version: u64| (version > 0).then(|| format!("{key}{version:016x}"));
+        let version = shared.versions[number].fetch_add(1, Relaxed);
+        let (new_key, new_value) = (key.clone(), value(version + 1).expect("above 0"));
+        let begun = Instant::now();
+        let previous = match &shared.client {
+            Client::Typed(client) => on_typed::set(client, new_key, new_value).await?,
+            Client::Bytes(client) => on_bytes::set(client, new_key, new_value).await?,
+            Client::Openraft(client) => on_openraft::set(client, new_key, new_value).await?,
+        };
+        wait_max = wait_max.max(begun.elapsed());
+        shared.answered.fetch_add(1, Relaxed);
+        if previous != value(version) {
+            if previous != value(version + 1) {
+                return Err(format!("{key} was {previous:?}, not {:?}", value(version)).into());
+            }
+            shared.repeated.fetch_add(1, Relaxed);
+        }
+    }
+    Ok(wait_max)
+}

@@ -1,0 +1,216 @@
+//! Compares implementations of one service, a durable map of strings, and prints a Markdown table.
+//! The README describes the method.
+//!
+//!     service [SECONDS [OBJECTS [DIRECTORY]]]
+//!
+//! `SECONDS` (3) is the length of each run that measures throughput. `OBJECTS` (1000000) is the size
+//! of the state for the longest wait. The data is kept in `DIRECTORY`, by default beside this program.
+
+#![forbid(unsafe_code)]
+
+mod cluster;
+mod layered_map;
+mod load;
+mod on_bytes;
+mod on_openraft;
+mod on_typed;
+mod wire;
+
+use cluster::Cluster;
+use load::Load;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+type Result<T, E = Box<dyn std::error::Error + Send + Sync>> = std::result::Result<T, E>;
+
+const CALLERS: [usize; 3] = [1, 64, 1024];
+const ROUNDS: usize = 3;
+/// The size of the state while throughput is measured.
+const FEW_OBJECTS: usize = 10_240;
+/// The longest wait is measured until each member has completed this many snapshots.
+const SNAPSHOTS: usize = 3;
+
+/// What a member of any implementation is started with.
+struct Settings {
+    id: u64,
+    peers: BTreeMap<u64, String>,
+    client_address: String,
+    directory: PathBuf,
+    /// In log entries.
+    snapshot_every: u64,
+}
+
+#[derive(Clone, Copy)]
+enum Implementation {
+    Typed,
+    Bytes,
+    Openraft,
+}
+
+impl Implementation {
+    const ALL: [Self; 3] = [Self::Typed, Self::Bytes, Self::Openraft];
+
+    fn name(self) -> &'static str {
+        match self {
+            Self::Typed => "typed",
+            Self::Bytes => "bytes",
+            Self::Openraft => "openraft",
+        }
+    }
+
+    /// Member and client, without blank lines and comments.
+    fn lines_of_code(self) -> usize {
+        let (wire, map) = (include_str!("wire.rs"), include_str!("layered_map.rs"));
+        let files: &[&str] = match self {
+            Self::Typed => &[include_str!("on_typed.rs")],
+            Self::Bytes => &[include_str!("on_bytes.rs"), wire, map],
+            Self::Openraft => &[
+                include_str!("on_openraft/mod.rs"),
+                include_str!("on_openraft/log.rs"),
+                include_str!("on_openraft/machine.rs"),
+                include_str!("on_openraft/network.rs"),
+                wire,
+                map,
+            ],
+        };
+        let lines = files.iter().flat_map(|file| file.lines()).map(str::trim);
+        lines.filter(|line| !line.is_empty() && !line.starts_with("//")).count()
+    }
+}
+
+struct Comparison {
+    length: Duration,
+    objects: usize,
+    directory: PathBuf,
+}
+
+/// The results of one implementation.
+#[derive(Default)]
+struct Column {
+    /// For each of `CALLERS`, the commands per second of each round.
+    rates: [Vec<f64>; CALLERS.len()],
+    wait_max: Duration,
+    /// The terms that began under load.
+    elections: u64,
+}
+
+fn main() -> Result<()> {
+    let arguments: Vec<String> = std::env::args().skip(1).collect();
+    if arguments.first().is_some_and(|first| first == "member") {
+        return cluster::run_member(&arguments[1..]);
+    }
+    let comparison = Comparison::parse(&arguments)
+        .ok_or("usage: service [SECONDS [OBJECTS (at least 1024) [DIRECTORY]]]")?;
+    let mut columns = Implementation::ALL.map(|service| (service, Column::default()));
+    // The implementations take turns, because the speed of a machine drifts.
+    for round in 1..=ROUNDS {
+        for (service, column) in &mut columns {
+            eprintln!("{}: throughput, round {round} of {ROUNDS}", service.name());
+            comparison.measure_throughput(*service, column)?;
+        }
+    }
+    for (service, column) in &mut columns {
+        eprintln!("{}: longest wait", service.name());
+        comparison.measure_wait(*service, column)?;
+    }
+    print_table(&columns, comparison.objects);
+    Ok(())
+}
+
+impl Comparison {
+    fn parse(arguments: &[String]) -> Option<Self> {
+        let seconds = arguments.first().map_or(Ok(3.0), |seconds| seconds.parse()).ok()?;
+        let objects = arguments.get(1).map_or(Ok(1_000_000), |objects| objects.parse()).ok()?;
+        // The system's temporary directory may be in memory, where a sync costs nothing.
+        let beside_program = std::env::current_exe().ok()?.parent()?.into();
+        let directory = arguments.get(2).map_or(beside_program, PathBuf::from);
+        let length = Duration::try_from_secs_f64(seconds).ok()?;
+        (objects >= 1024 && arguments.len() <= 3).then_some(Self { length, objects, directory })
+    }
+
+    fn measure_throughput(&self, service: Implementation, column: &mut Column) -> Result<()> {
+        column.elections += self.with_cluster(service, FEW_OBJECTS, |_, load| {
+            for (callers, rates) in CALLERS.into_iter().zip(&mut column.rates) {
+                let begun = Instant::now();
+                rates.push(load.run(callers, || Ok(begun.elapsed() >= self.length))?.per_second);
+            }
+            Ok(())
+        })?;
+        Ok(())
+    }
+
+    fn measure_wait(&self, service: Implementation, column: &mut Column) -> Result<()> {
+        column.elections += self.with_cluster(service, self.objects, |cluster, load| {
+            let begun = Instant::now();
+            // For each member, the snapshot from before this run and those since.
+            let mut seen = vec![BTreeSet::new(); 3];
+            let measured = load.run(64, || {
+                if begun.elapsed() > Duration::from_secs(120) {
+                    return Err(format!("fewer than {SNAPSHOTS} snapshots in two minutes").into());
+                }
+                for (seen, status) in seen.iter_mut().zip(cluster.statuses()?) {
+                    seen.insert(status.snapshot_index);
+                }
+                Ok(seen.iter().all(|seen| seen.len() > SNAPSHOTS))
+            })?;
+            let (rate, length) = (measured.per_second, begun.elapsed());
+            eprintln!("  {rate:.0} commands per second for {length:.1?}, snapshots at {seen:?}");
+            column.wait_max = measured.wait_max;
+            Ok(())
+        })?;
+        Ok(())
+    }
+
+    /// Runs `measure` on a new cluster with this many objects. Returns the number of new terms.
+    fn with_cluster(
+        &self,
+        service: Implementation,
+        objects: usize,
+        measure: impl FnOnce(&mut Cluster, &Load) -> Result<()>,
+    ) -> Result<u64> {
+        let mut cluster = Cluster::start(service, &self.directory, self.objects as u64 / 10)?;
+        let load = Load::connect(service, cluster.wait_for_leader()?, objects)?;
+        let term = cluster.term()?;
+        load.fill()?;
+        measure(&mut cluster, &load)?;
+        let (elections, repeated) = (cluster.term()? - term, load.repeated());
+        // The client in `wire` repeats its commands when the leader changes.
+        if repeated > 0 && (elections == 0 || matches!(service, Implementation::Typed)) {
+            return Err(format!("{repeated} commands were applied twice").into());
+        }
+        Ok(elections)
+    }
+}
+
+fn print_table(columns: &[(Implementation, Column)], objects: usize) {
+    let row = |title: &str, cell: &dyn Fn(Implementation, &Column) -> String| {
+        let cells: Vec<_> =
+            columns.iter().map(|(service, column)| cell(*service, column)).collect();
+        println!("| {title} | {} |", cells.join(" | "));
+    };
+    row("", &|service, _| service.name().into());
+    println!("|---|{}", "---|".repeat(columns.len()));
+    row("lines of code", &|service, _| service.lines_of_code().to_string());
+    for (index, callers) in CALLERS.into_iter().enumerate() {
+        let noun = if callers == 1 { "caller" } else { "callers" };
+        row(&format!("commands per second, {} {noun}", grouped(callers)), &|_, column| {
+            let mut rates: Vec<_> = column.rates[index].iter().map(|rate| *rate as usize).collect();
+            rates.sort_unstable();
+            let [lowest, median, highest] = [0, ROUNDS / 2, ROUNDS - 1].map(|i| grouped(rates[i]));
+            format!("{median} ({lowest} to {highest})")
+        });
+    }
+    row(&format!("longest wait, snapshots of {} objects", grouped(objects)), &|_, column| {
+        format!("{} ms", column.wait_max.as_millis())
+    });
+    row("elections under load", &|_, column| column.elections.to_string());
+}
+
+/// The number with commas between the thousands.
+fn grouped(number: usize) -> String {
+    match number {
+        0..1000 => number.to_string(),
+        _ => format!("{},{:03}", grouped(number / 1000), number % 1000),
+    }
+}
