@@ -198,6 +198,7 @@ impl Cluster {
         let moment = self.moment();
         let mut actions = Vec::new();
         if let Some(node) = self.members.get_mut(&id).and_then(|member| member.node.as_mut()) {
+            node.set_wall_clock(std::time::Duration::from_micros(moment.now.0));
             node.flush(moment, &mut actions);
         }
         self.carry_out(id, actions);
@@ -220,6 +221,7 @@ impl Cluster {
         let mut actions = Vec::new();
         if let Some(node) = self.members.get_mut(&id).and_then(|member| member.node.as_mut()) {
             node.handle(moment, event, &mut actions);
+            node.set_wall_clock(std::time::Duration::from_micros(moment.now.0));
             node.flush(moment, &mut actions);
             self.carry_out(id, actions);
         }

@@ -13,3 +13,4 @@ mod member;
 mod members;
 mod peers;
 mod snapshots;
+mod ticks;
