@@ -10,14 +10,16 @@ mod leader_request;
 mod members;
 mod report;
 mod settings;
+mod stop_reason;
 
 pub use client::{Answer, ClientRequest, RequestError, RequestToken};
 pub use jobs::{ApplyJob, LogDone, LogJob, ReadFailure, SnapshotChunk, SnapshotDone, SnapshotJob};
 pub use leader_request::{LeaderReply, LeaderRequestRefusal, ReplyTo};
 pub use members::{Member, MemberChange, MemberKind, Members, StartMode};
-pub use report::{FrameFault, Report, Status, StopReason, VersionStatus};
+pub use report::{FrameFault, Report, Status, VersionStatus};
 pub(crate) use settings::MESSAGE_PAYLOAD_MAX;
 pub use settings::{SettingError, StartError, check_log_options};
+pub use stop_reason::StopReason;
 
 use bytes::Bytes;
 use driftless_raft::NodeId;
