@@ -5,6 +5,7 @@ pub mod codec;
 pub mod etcd_files;
 #[path = "../../crates/http2/tests/fuzz/targets.rs"]
 pub mod http2;
+pub mod typed;
 
 /// Writes the first inputs of a target to the directory in `FUZZ_SEEDS`, if it is set.
 pub fn write_seeds(seeds: &[Vec<u8>]) {

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// The programs in `fuzz/src/bin`.
-const TARGETS: [&str; 8] = [
+const TARGETS: [&str; 9] = [
     "http2",
     "hpack",
     "grpc",
@@ -19,6 +19,7 @@ const TARGETS: [&str; 8] = [
     "etcd_database",
     "etcd_wal",
     "backup_log",
+    "typed",
 ];
 
 /// The compiler flags with which libFuzzer detects the code that an input reaches.
