@@ -70,7 +70,6 @@ impl Assembly {
             .map_err(StartError::Node)?;
         node.set_machine_version(machine.newest_version());
         node.set_frees_space(M::frees_space);
-        node.observe_machine(machine, &mut Vec::new());
         node.compare_states(machine, compare_every.as_micros().try_into().unwrap_or(u64::MAX));
         Ok(node)
     }

@@ -215,7 +215,7 @@ pub trait StateMachine: Send + 'static {
         None
     }
 
-    /// Why the last `apply` or `restore` has failed, if this program cannot continue. The member then
+    /// Why `open`, `apply` or `restore` has failed, if this program cannot continue. The member then
     /// stops and names the entry. It uses no reply of that batch, and takes no snapshot.
     fn failure(&self) -> Option<Failure> {
         None

@@ -9,7 +9,7 @@ use crate::expected_log::ExpectedLog;
 use crate::network::{ConnectionId, PeerAddress, Process};
 use crate::observer::EventKind;
 use crate::plan::{Plan, Sabotage, zone};
-use crate::property::{Breach, Property};
+use crate::property::{Breach, Property, ensure};
 use crate::random::Random;
 use crate::report::Situation;
 use crate::rot::DiskDamage;
@@ -318,7 +318,9 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
             Ok(mut node) => {
                 node.set_machine_version(machine.newest_version());
                 node.set_frees_space(M::frees_space);
-                node.observe_machine(&machine, &mut Vec::new());
+                let mut stop = Vec::new();
+                node.observe_machine(&machine, &mut stop);
+                ensure!(stop.is_empty(), Starts, "member {id}: {:?}", machine.failure());
                 if let Some(interval_us) = self.comparison_interval_us() {
                     node.compare_states(&mut machine, interval_us);
                 }

@@ -146,6 +146,7 @@ impl<H: Host, M: StateMachine> Consensus<H, M> {
     /// Runs the node until it is stopped or stops by itself.
     pub(crate) async fn run(mut self) -> Ended {
         let closing = CloseInbox(self.inbox.clone());
+        self.host.observe_machine(self.machine.as_ref().expect(PRESENT), &mut self.actions);
         // A new node may already have actions, such as loading its snapshot.
         let mut turn = self.finish_turn();
         let ended = loop {

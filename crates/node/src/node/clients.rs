@@ -112,7 +112,7 @@ impl Node {
         if !is_waiting && !self.timekeeper.is_due() {
             return false;
         }
-        let needs_tick = match self.timekeeper.is_used_at(self.agreed_versions().machine) {
+        let needs_tick = match self.timekeeper.is_used_at(self.agreed_versions()) {
             Some(true) => self.timekeeper.is_outdated(moment.now, self.raft.term()),
             // The entries of earlier leaders may contain the agreement, and ticks.
             Some(false) if self.applier.applied().term != self.raft.term() => return false,
@@ -175,7 +175,7 @@ impl Node {
 
     /// When this member must append a tick for a timer.
     pub(super) fn tick_deadline(&self) -> Option<Time> {
-        let is_used = self.timekeeper.is_used_at(self.agreed_versions().machine)?;
+        let is_used = self.timekeeper.is_used_at(self.agreed_versions())?;
         let deadline = self.timekeeper.deadline(self.raft.term(), self.applier.applied().index);
         deadline.filter(|_| is_used && self.raft.role() == Role::Leader)
     }
