@@ -70,13 +70,13 @@ impl Timekeeper {
     /// A peer has sent entries.
     pub(crate) fn received(&mut self, now: Time, entries: &[Entry]) {
         if self.since.is_some() && entries.iter().any(|entry| tick_in(entry).is_some()) {
-            self.received_tick(now);
+            (self.anchor, self.proposed) = (Some(now), None);
         }
     }
 
-    /// A peer has sent a tick, or a part of a snapshot that may cover one.
-    pub(crate) fn received_tick(&mut self, now: Time) {
-        (self.anchor, self.proposed) = (Some(now), None);
+    /// A peer has sent a part of a snapshot, which may cover later ticks, or none at all.
+    pub(crate) fn received_snapshot(&mut self, now: Time) {
+        (self.anchor, self.proposed) = (self.anchor.and(Some(now)), None);
     }
 
     /// When this member has appended the last tick and where its proposal ends, if that was in `term`.

@@ -62,7 +62,7 @@ pub struct Context<'a, A: App> {
 
 impl<A: App> Context<'_, A> {
     /// The time that the cluster has run, to a millisecond. It never goes back, and does not depend on
-    /// any wall clock. Use it for everything that expires.
+    /// any wall clock. Without a pending timer, restarts can lose the time since the last command.
     pub fn elapsed(&self) -> Duration {
         self.agenda.elapsed()
     }

@@ -198,7 +198,7 @@ fn decode<A: App, T: DeserializeOwned>(
                 .into(),
             Ordering::Less => format!(
                 "run version {writer}, or a program that still reads its types (`#[serde(default)]` \
-                 for a new field, `#[serde(alias)]` for a new name)"
+                 for a new field, `#[serde(rename)]` for a new name)"
             ),
         };
         format!(

@@ -1,6 +1,7 @@
-//! A wrapper of a decoder that refuses unknown fields and deep nesting. Serde skips the first, and the
-//! decoder does not count the nesting of enums.
+//! A wrapper of a decoder that refuses what programs could read differently: unknown fields, and fields
+//! or variants by their position. It also limits the nesting, which the decoder does not do for enums.
 
+use serde::de::value::BorrowedStrDeserializer;
 use serde::de::{self, DeserializeSeed, Deserializer, Error as _, Visitor};
 use std::cell::Cell;
 use std::fmt;
@@ -58,8 +59,17 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for Strict<'_, 'de, D> {
         deserialize_option, deserialize_unit, deserialize_seq, deserialize_map, deserialize_identifier,
         deserialize_unit_struct(name: &'static str), deserialize_newtype_struct(name: &'static str),
         deserialize_tuple(length: usize), deserialize_tuple_struct(name: &'static str, length: usize),
-        deserialize_struct(name: &'static str, fields: Names),
         deserialize_enum(name: &'static str, variants: Names)
+    }
+
+    fn deserialize_struct<V: Visitor<'de>>(
+        self,
+        name: &'static str,
+        fields: Names,
+        visitor: V,
+    ) -> Result<V::Value, D::Error> {
+        let visitor = NamedFields(self.wrap(visitor));
+        self.inner.deserialize_struct(name, fields, visitor)
     }
 
     fn deserialize_ignored_any<V: Visitor<'de>>(self, _: V) -> Result<V::Value, D::Error> {
@@ -116,6 +126,21 @@ impl<'de, V: Visitor<'de>> Visitor<'de> for Strict<'_, 'de, V> {
     }
 }
 
+/// Takes a struct only from a map.
+struct NamedFields<V>(V);
+
+impl<'de, V: Visitor<'de>> Visitor<'de> for NamedFields<V> {
+    type Value = V::Value;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.expecting(f)
+    }
+
+    fn visit_map<C: de::MapAccess<'de>>(self, fields: C) -> Result<V::Value, C::Error> {
+        self.0.visit_map(fields)
+    }
+}
+
 impl<'de, S: DeserializeSeed<'de>> DeserializeSeed<'de> for Strict<'_, 'de, S> {
     type Value = S::Value;
 
@@ -162,15 +187,25 @@ impl<'a, 'de, C: de::EnumAccess<'de>> de::EnumAccess<'de> for Strict<'a, 'de, C>
         seed: S,
     ) -> Result<(S::Value, Self::Variant), C::Error> {
         let Self { inner, levels_left, last_text } = self;
-        let (name, inner) = inner.variant_seed(seed)?;
-        Ok((name, Strict { inner, levels_left, last_text }))
+        let (name, inner) = inner.variant()?;
+        let variant = seed.deserialize(BorrowedStrDeserializer::<C::Error>::new(name))?;
+        Ok((variant, Strict { inner, levels_left, last_text }))
     }
 }
 
 impl<'de, C: de::VariantAccess<'de>> de::VariantAccess<'de> for Strict<'_, 'de, C> {
     type Error = C::Error;
 
-    with_visitor!(tuple_variant(length: usize), struct_variant(fields: Names));
+    with_visitor!(tuple_variant(length: usize));
+
+    fn struct_variant<V: Visitor<'de>>(
+        self,
+        fields: Names,
+        visitor: V,
+    ) -> Result<V::Value, C::Error> {
+        let visitor = NamedFields(self.wrap(visitor));
+        self.inner.struct_variant(fields, visitor)
+    }
 
     fn unit_variant(self) -> Result<(), C::Error> {
         self.inner.unit_variant()

@@ -123,7 +123,8 @@ impl<A: App> Client<A> {
     }
 
     /// Applies `command`, unless the cluster has applied one with this ID. It then returns the reply to
-    /// that one. Any client may repeat the call, after any error.
+    /// that one. Any client may repeat the call, after any error. [`CallError::may_be_done`] knows nothing
+    /// of earlier calls with this ID.
     ///
     /// An ID that is older than the [session timeout](crate::ClientPort::session_timeout) may fail with
     /// [`CallError::Expired`]. Its command is never applied a second time.

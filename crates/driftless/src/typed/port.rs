@@ -140,6 +140,10 @@ impl PortPlan {
     ) -> Result<PortThread, StartError> {
         let Self { mut options, serve } = self;
         if let Some(security) = &options.security {
+            if !security.has_certificate() {
+                let error = io::Error::other("its TLS options have no certificate");
+                return Err(StartError::ListenForClients { address: options.address, error });
+            }
             security.reload_changed_files().map_err(StartError::System)?;
         }
         options.security = options.security.or(peer_security);

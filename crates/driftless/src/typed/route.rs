@@ -145,11 +145,11 @@ impl Route {
     fn addresses_after(&self, last: Option<&str>) -> Vec<String> {
         let mut addresses = self.given.clone();
         for (_, address) in self.learnt.lock().iter() {
-            if !addresses.contains(address) {
+            if !addresses.iter().any(|known| host(known) == host(address)) {
                 addresses.push(address.clone());
             }
         }
-        let position = addresses.iter().position(|address| Some(address.as_str()) == last);
+        let position = addresses.iter().position(|address| host(address) == last.and_then(host));
         addresses.rotate_left(position.map_or(0, |position| position + 1));
         addresses
     }
@@ -193,6 +193,10 @@ async fn attempt(
         Ok(Err(_)) => Err(closed(true)),
         Err(_) => Err(unavailable("no answer in time", true)),
     }
+}
+
+fn host(address: &str) -> Option<&str> {
+    address::parse(address).next().map(|address| address.host)
 }
 
 fn describe(what: &str, errors: &[(String, CallError)]) -> String {

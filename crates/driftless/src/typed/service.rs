@@ -90,12 +90,14 @@ impl<A: App> Service<A> {
     /// Announces the address of this member, and tells the connections those of all members.
     async fn share_addresses(&self, bound: SocketAddr) {
         let id = self.handle.status().node_id;
+        let has_certificate = self.options.security.as_ref().is_some_and(|it| it.has_certificate());
         loop {
             let members = self.handle.members().members;
             if let Some(me) = members.get(&id).filter(|me| me.kind != MemberKind::Witness)
                 && let Some(peer_address) = me.address.clone()
             {
-                let address = advertised(&self.options.address, bound, &peer_address);
+                let address =
+                    advertised(&self.options.address, bound, &peer_address, has_certificate);
                 let own = ClientAddress { member: id.0, peer_address, address };
                 if self.handle.reader().client_address(id.0).as_ref() != Some(&own) {
                     // After an error, the next round tries again.
@@ -276,7 +278,12 @@ impl<A: App> Service<A> {
 }
 
 /// The address at which clients reach a port that listens on `listen`.
-fn advertised(listen: &str, bound: SocketAddr, peer_address: &str) -> String {
+fn advertised(
+    listen: &str,
+    bound: SocketAddr,
+    peer_address: &str,
+    has_certificate: bool,
+) -> String {
     let host_of = |address: &str| {
         let host = address::parse(address).next()?.host;
         host.rsplit_once(':').map(|(host, _)| host.to_owned())
@@ -284,7 +291,11 @@ fn advertised(listen: &str, bound: SocketAddr, peer_address: &str) -> String {
     let Some(first) = address::parse(listen).next() else { return listen.to_owned() };
     let host = host_of(if bound.ip().is_unspecified() { peer_address } else { listen });
     match host.filter(|_| first.authority() == first.host) {
-        Some(host) => first.text.replacen(first.host, &format!("{host}:{}", bound.port()), 1),
+        Some(host) => {
+            // Without a scheme, a client would decide by whether it has a certificate itself.
+            let scheme = if first.uses_tls(has_certificate) { "https" } else { "http" };
+            format!("{scheme}://{host}:{}", bound.port())
+        }
         None => first.text.to_owned(),
     }
 }
@@ -296,13 +307,16 @@ mod tests {
     #[test]
     fn clients_learn_an_address_that_they_can_reach() {
         for (listen, bound, expected) in [
-            ("10.0.0.1:8000", "10.0.0.1:8000", "10.0.0.1:8000"),
-            (" https://0.0.0.0:8000", "[::]:8000", "https://peer:8000"),
-            ("localhost:0", "127.0.0.1:4711", "localhost:4711"),
-            ("[::1]:8000,10.0.0.1:8000", "[::1]:8000", "[::1]:8000"),
+            ("10.0.0.1:8000", "10.0.0.1:8000", "https://10.0.0.1:8000"),
+            (" http://0.0.0.0:8000", "[::]:8000", "http://peer:8000"),
+            ("localhost:0", "127.0.0.1:4711", "https://localhost:4711"),
+            ("[::1]:8000,10.0.0.1:8000", "[::1]:8000", "https://[::1]:8000"),
             ("unix:///run/a:1", "0.0.0.0:0", "unix:///run/a:1"),
         ] {
-            assert_eq!(advertised(listen, bound.parse().unwrap(), "http://peer:7000"), expected);
+            assert_eq!(
+                advertised(listen, bound.parse().unwrap(), "http://peer:7000", true),
+                expected
+            );
         }
     }
 }

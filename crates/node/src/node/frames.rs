@@ -101,7 +101,7 @@ impl Node {
                 done,
                 bytes,
             } => {
-                self.timekeeper.received_tick(moment.now);
+                self.timekeeper.received_snapshot(moment.now);
                 let meta = SnapshotMeta { last, membership };
                 let chunk = SnapshotChunk { meta, maker, offset, bytes, done };
                 self.chunk_arrived(

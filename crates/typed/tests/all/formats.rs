@@ -125,10 +125,13 @@ fn a_request_arrives_as_it_was_sent_or_is_refused() {
     assert_eq!(decode_tolerantly(&value_in(&reply).unwrap()), Ok(tree));
     assert!(encode_request(&Tree::Maybe(Some(())), &mut Vec::new()).is_err());
 
+    assert!(Typed::<One>::admit(b"\x91\x05", None, 1).is_err(), "a field by its position");
+
     let nested = |depth| [b"\x81\xa2In".repeat(depth), b"\x81\xa5Maybe\xc0".to_vec()].concat();
     assert!(Typed::<Trees>::admit(&nested(99), None, 0).is_ok());
     for (bytes, why) in [
         (nested(100), "nested too deeply"),
+        (b"\x81\x01\xc0".to_vec(), "expected a borrowed string"),
         (nested(400_000), "nested too deeply"),
         (b"\xa3\x1b[m".to_vec(), "unknown variant `\\u{1b}[m`"),
     ] {
