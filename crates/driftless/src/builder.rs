@@ -57,6 +57,8 @@ pub struct Builder<M> {
     hints: Option<Hints>,
     pub(crate) security: Option<Arc<dyn Security>>,
     pub(crate) client_port: Option<PortPlan>,
+    /// An address in [`Builder::members`] that cannot work. It would be a voter for ever.
+    bad_member: Option<String>,
 }
 
 /// How a member with a new directory starts.
@@ -100,6 +102,7 @@ impl<M: StateMachine> Builder<M> {
             hints: None,
             security: None,
             client_port: None,
+            bad_member: None,
         }
     }
 
@@ -120,7 +123,15 @@ impl<M: StateMachine> Builder<M> {
     /// every member the same addresses in the same order.
     #[must_use]
     pub fn members(mut self, addresses: impl IntoIterator<Item = impl Into<String>>) -> Self {
-        self.members.extend((1..).map(NodeId).zip(addresses.into_iter().map(Into::into)));
+        let addresses = addresses.into_iter().map(Into::into);
+        // A list may end with a comma.
+        for (id, address) in (1..).zip(addresses.filter(|it: &String| !it.trim().is_empty())) {
+            let is_repeated = self.members.values().any(|other| other.trim() == address.trim());
+            if is_repeated || !address::parse(&address).all(|it| it.is_complete()) {
+                self.bad_member = Some(address.clone());
+            }
+            self.members.insert(NodeId(id), address);
+        }
         self
     }
 
@@ -267,6 +278,9 @@ impl<M: StateMachine> Builder<M> {
     ) -> Result<(Running<M>, impl Future<Output = ()> + Send + 'static), StartError> {
         self.options.addresses = self.members.clone();
         // Before anything is created on the disk.
+        if let Some(address) = self.bad_member {
+            return Err(StartError::MemberAddress { address });
+        }
         self.options.check().map_err(StartError::Node)?;
         let log_options = self.log_options.take().unwrap_or_else(|| log_options(&self.options));
         check_log_options(&log_options)

@@ -19,6 +19,14 @@ pub enum StartError {
         /// The member.
         node_id: NodeId,
     },
+    /// An address in the list of members is incomplete, or occurs twice.
+    #[error(
+        "the members include {address:?}: give each member an address of its own, as host:port"
+    )]
+    MemberAddress {
+        /// The address.
+        address: String,
+    },
     /// Listening on the peer address failed.
     #[error("{}", listen_failure("peer", address, error))]
     Listen {

@@ -21,7 +21,8 @@ use std::ops::Range;
 use std::sync::{Arc, Mutex, PoisonError};
 
 /// Runs `A` in a simulated cluster for each of `seeds`, with crashes, power cuts, partitions, bad disks
-/// and wrong clocks. Time is virtual: a run covers 6 to 20 seconds of faults.
+/// and wrong clocks. Time is virtual: a run covers 6 to 20 seconds of faults, and a few hundred
+/// commands.
 ///
 /// Clients send what `command` generates. `invariant` sees the state after each command and timer, on
 /// each member. A run also fails if `apply` panics or is not deterministic, or if a snapshot does not
@@ -57,10 +58,15 @@ impl fmt::Debug for SimulationError {
     }
 }
 
+/// About so many commands are sent in a run.
+const COMMANDS: u64 = 300;
+
 /// The recovery from one survivor may discard entries that other members have applied.
 fn plan(seed: u64) -> Plan {
     let mut plan = Plan::draw(seed);
     plan.faults.retain(|planned| !matches!(planned.fault, Fault::LoseQuorum { .. }));
+    // The whole state is checked after each command, so the time grows with the square of their number.
+    plan.think_us_max = plan.think_us_max.max(2 * plan.active_us * plan.clients / COMMANDS);
     // Commands of any size must fit.
     plan.pending_bytes_max = plan.pending_bytes_max.max(64 << 20);
     plan

@@ -1,5 +1,6 @@
 //! Values as bytes: MessagePack with the names of fields and variants, so that a log outlives changes
-//! of their order.
+//! of their order. Types such as addresses have the form that they have in JSON, because serde expects
+//! that form inside of `flatten` and `tag`.
 
 use crate::error::CallError;
 use crate::fingerprint::fingerprint;
@@ -14,7 +15,8 @@ const STORED_LEVELS_MAX: u32 = 250;
 
 /// Appends `value` to `out`.
 pub fn encode(value: &impl Serialize, out: &mut Vec<u8>) -> Result<(), String> {
-    rmp_serde::encode::write_named(out, value).map_err(|error| error.to_string())
+    let encoder = &mut rmp_serde::Serializer::new(out).with_struct_map().with_human_readable();
+    value.serialize(encoder).map_err(|error| error.to_string())
 }
 
 /// Appends a command or a query, unless it would be decoded as another one.
@@ -24,7 +26,8 @@ pub fn encode_request(request: &impl Serialize, out: &mut Vec<u8>) -> Result<(),
 
 /// Decodes a value, and skips the fields that its type does not have.
 pub fn decode_tolerantly<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
-    rmp_serde::from_slice(bytes).map_err(|error| printable(&error.to_string()))
+    let decoder = &mut rmp_serde::Deserializer::from_read_ref(bytes).with_human_readable();
+    T::deserialize(decoder).map_err(|error| printable(&error.to_string()))
 }
 
 /// Decodes a value. A field that its type does not have is an error, because a program that has it
@@ -39,7 +42,7 @@ pub fn decode_request<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CallError>
 }
 
 fn decode_within<T: DeserializeOwned>(bytes: &[u8], levels: u32) -> Result<T, String> {
-    let decoder = &mut rmp_serde::Deserializer::from_read_ref(bytes);
+    let decoder = &mut rmp_serde::Deserializer::from_read_ref(bytes).with_human_readable();
     let decoded = T::deserialize(Strict::new(decoder, levels, &Cell::new("")));
     decoded.map_err(|error| printable(&error.to_string()))
 }

@@ -51,7 +51,7 @@ pub enum CallError {
     /// The command was applied, but its reply is no longer stored or cannot be delivered.
     #[error("the command was applied, but {0}")]
     ReplyLost(String),
-    /// The members refuse this client, or it refuses them. A retry does not help.
+    /// The client and the members do not fit together, or an address is wrong. A retry does not help.
     #[error("{0}")]
     Refused(String),
     /// No member has served the request in time.

@@ -179,10 +179,6 @@ impl<'a> ser::Serializer for &'a mut Hasher {
         items.into_iter().try_for_each(|item| item.serialize(&mut *self))?;
         self.serialize_u64(END)
     }
-
-    fn is_human_readable(&self) -> bool {
-        false
-    }
 }
 
 /// Processors differ in the bits of a NaN that they compute.

@@ -134,10 +134,10 @@ impl<A: App> Frozen<A> {
         let snapshot = Bytes::from(replica.encode().map_err(unstorable)?);
         drop(replica);
         // The snapshot replaces entries of the log, so it must not lose anything.
-        if Replica::<A>::decode(&snapshot).map_err(unstorable)?.fingerprint() != Ok(fingerprint) {
-            return Err(unstorable(
-                "it is decoded as another one; check its serde attributes".into(),
-            ));
+        let decoded = Replica::<A>::fingerprint_of(&snapshot);
+        if decoded != Ok(fingerprint) {
+            let why = decoded.err().unwrap_or_else(|| "it is decoded as another one".into());
+            return Err(unstorable(format!("{why}; check its types and their serde attributes")));
         }
         let mut shared = self.shared.lock();
         shared.mismatch = shared.mismatch.or(history.mismatch);

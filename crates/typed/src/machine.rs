@@ -66,7 +66,7 @@ impl<A: App> Typed<A> {
             let answer = reader.read(|app| app.query(query))?;
             let encoded = fingerprint(&answer).and_then(|_| succeeded(&answer, &mut Vec::new()));
             encoded
-                .map_err(|why| CallError::Invalid(format!("its answer cannot be encoded: {why}")))
+                .map_err(|why| CallError::Refused(format!("the answer cannot be encoded: {why}")))
         });
         machine
     }

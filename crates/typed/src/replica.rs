@@ -15,6 +15,9 @@ use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
+/// The format of a snapshot, and its two versions.
+const HEADER_BYTES: usize = 9;
+
 /// Everything that a snapshot contains.
 #[derive(Serialize, Deserialize)]
 #[serde(bound = "")]
@@ -163,6 +166,11 @@ impl<A: App> Replica<A> {
         out.put_u32_le(A::VERSION);
         out.put_u32_le(self.version);
         encode(self, &mut out).map(|()| out)
+    }
+
+    /// The fingerprint of what this program has just encoded, when it is decoded again.
+    pub(crate) fn fingerprint_of(snapshot: &[u8]) -> Result<u64, String> {
+        decode_strictly::<Self>(&snapshot[HEADER_BYTES..])?.fingerprint()
     }
 
     pub(crate) fn decode(mut snapshot: &[u8]) -> Result<Self, String> {

@@ -2,7 +2,7 @@
 //! host and the port of a URL are used.
 
 use crate::net::unix_socket::unix_path;
-use driftless_url::{Scheme, split_scheme};
+use driftless_url::{Scheme, host_and_port, split_scheme};
 
 /// One of the addresses of a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,6 +38,12 @@ impl<'a> Address<'a> {
     /// has a certificate.
     pub(crate) fn uses_tls(&self, has_certificate: bool) -> bool {
         self.requires_tls.unwrap_or(has_certificate)
+    }
+
+    /// Whether it has a host and a port, or is a Unix socket.
+    pub(crate) fn is_complete(&self) -> bool {
+        let is_one = !self.host.contains([' ', ';']);
+        unix_path(self.host).is_some() || is_one && host_and_port(self.host).is_ok()
     }
 
     /// The name that the certificate of the member must have: `host:port`, or the path of a Unix

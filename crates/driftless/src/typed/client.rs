@@ -5,6 +5,7 @@ use super::wire::Request;
 use super::{reply_in, without_effect};
 use crate::ClusterId;
 use crate::handle::{TIMEOUT, TIMEOUT_MAX};
+use crate::net::address;
 use crate::net::security::Security;
 use bytes::Bytes;
 use driftless_typed::internal::{Origin, decode_tolerantly, encode_request};
@@ -91,6 +92,14 @@ impl<A: App> Client<A> {
         addresses: &str,
         security: Option<Arc<dyn Security>>,
     ) -> Result<Self, CallError> {
+        for address in address::parse(addresses) {
+            let why = match () {
+                () if !address.is_complete() => "write host:port, and commas between addresses",
+                () if security.is_none() && address.uses_tls(false) => "use `connect_with_tls`",
+                () => continue,
+            };
+            return Err(CallError::Refused(format!("cannot connect to {:?}: {why}", address.text)));
+        }
         if let Some(security) = &security {
             security
                 .reload_changed_files()
@@ -144,7 +153,7 @@ impl<A: App> Client<A> {
         let query = encoded(&query)?;
         let answer = self.shared.route.send(Request::Query(&query), self.deadline()).await;
         decode_tolerantly(&answer.map_err(without_effect)?).map_err(|why| {
-            CallError::Invalid(format!("this program cannot decode its answer: {why}"))
+            CallError::Refused(format!("this program cannot decode the answer: {why}"))
         })
     }
 

@@ -6,6 +6,7 @@
 use super::service::Service;
 use crate::error::StartError;
 use crate::handle::Handle;
+use crate::net::address;
 use crate::net::listen::PeerListener;
 use crate::net::security::Security;
 use crate::{Builder, ClusterId, NodeOptions};
@@ -140,8 +141,10 @@ impl PortPlan {
     ) -> Result<PortThread, StartError> {
         let Self { mut options, serve } = self;
         if let Some(security) = &options.security {
-            if !security.has_certificate() {
-                let error = io::Error::other("its TLS options have no certificate");
+            let is_encrypted = address::parse(&options.address).all(|it| it.uses_tls(true));
+            if !is_encrypted || !security.has_certificate() {
+                let error =
+                    io::Error::other("TLS needs a certificate, and an address without http://");
                 return Err(StartError::ListenForClients { address: options.address, error });
             }
             security.reload_changed_files().map_err(StartError::System)?;

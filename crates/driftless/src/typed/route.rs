@@ -58,7 +58,7 @@ impl Route {
         deadline: Instant,
     ) -> Result<Bytes, CallError> {
         let (mut patience, mut pause) = (PATIENCE, Duration::from_millis(2));
-        let mut may_be_done = false;
+        let (mut may_be_done, mut previous) = (false, None);
         let error = loop {
             let link = match self.link(deadline).await {
                 Ok(link) => link,
@@ -81,8 +81,10 @@ impl Route {
                 link.close();
             }
             if now + pause >= deadline {
-                break error;
+                // An attempt that the deadline has cut short says less than the one before.
+                break previous.filter(|_| now >= deadline).unwrap_or(error);
             }
+            previous = Some(error);
             if now - began >= patience {
                 patience *= 2;
             }

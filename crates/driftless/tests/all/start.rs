@@ -124,3 +124,20 @@ async fn a_member_can_restart_immediately_after_it_stopped() {
         running.stop().await;
     }
 }
+
+#[tokio::test]
+async fn a_list_of_members_gives_no_voter_that_cannot_exist() {
+    let cluster = Cluster::new(1, fast_elections);
+    let own = &cluster.addresses[0];
+    let start = |list: String| {
+        let machine = crate::support::Recorder::default();
+        let builder = driftless::Builder::new(NodeId(1), "test", cluster.directory_of(1), machine);
+        builder.members(list.split(',')).start()
+    };
+    for wrong in [format!("{own}, {own}"), format!("{own},127.0.0.1")] {
+        assert!(refusal(start(wrong)).contains("an address of its own"));
+    }
+    let running = start(format!("{own}, ")).unwrap();
+    assert_eq!(running.handle().members().members.len(), 1);
+    running.stop().await;
+}

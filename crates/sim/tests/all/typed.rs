@@ -87,7 +87,7 @@ fn has_true_clocks(seed: u64) -> bool {
 #[test]
 fn timers_fire_once_and_never_early_with_faults_and_wrong_wall_clocks() {
     static FIRED: AtomicU64 = AtomicU64::new(0);
-    for seed in 0..40 {
+    for seed in 0..100 {
         let are_clocks_true = has_true_clocks(seed);
         let holds = move |queue: &Queue| {
             FIRED.fetch_max(queue.fired, Relaxed);
@@ -101,7 +101,7 @@ fn timers_fire_once_and_never_early_with_faults_and_wrong_wall_clocks() {
         };
         simulate(seed..seed + 1, command, holds).unwrap();
     }
-    assert!(FIRED.load(Relaxed) > 100);
+    assert!(FIRED.load(Relaxed) > 50);
 }
 
 #[test]

@@ -107,6 +107,13 @@ enum Tree {
     Leaf(serde_json::Value),
     Maybe(Option<()>),
     In(Box<Tree>),
+    Tagged(Tagged),
+}
+
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+#[serde(tag = "kind")]
+enum Tagged {
+    Host { address: std::net::IpAddr },
 }
 
 impl App for Trees {
@@ -120,9 +127,13 @@ impl App for Trees {
 
 #[test]
 fn a_request_arrives_as_it_was_sent_or_is_refused() {
-    let tree = Tree::Leaf(serde_json::json!({ "a": [null, 1.5, -1, {}, []] }));
-    let reply = apply(&mut Typed::<Trees>::new(), &[entry::<Trees>(&tree)]).remove(0);
-    assert_eq!(decode_tolerantly(&value_in(&reply).unwrap()), Ok(tree));
+    for tree in [
+        Tree::Leaf(serde_json::json!({ "a": [null, 1.5, -1, {}, []] })),
+        Tree::Tagged(Tagged::Host { address: [10, 0, 0, 1].into() }),
+    ] {
+        let reply = apply(&mut Typed::<Trees>::new(), &[entry::<Trees>(&tree)]).remove(0);
+        assert_eq!(decode_tolerantly(&value_in(&reply).unwrap()), Ok(tree));
+    }
     assert!(encode_request(&Tree::Maybe(Some(())), &mut Vec::new()).is_err());
 
     assert!(Typed::<One>::admit(b"\x91\x05", None, 1).is_err(), "a field by its position");

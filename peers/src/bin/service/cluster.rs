@@ -62,6 +62,16 @@ impl Cluster {
         self.members.iter_mut().map(ask).collect()
     }
 
+    /// The most memory that any member has had, in MiB.
+    pub fn memory_max(&self) -> Result<u64> {
+        let peak = |member: &Child| -> Result<u64> {
+            let status = std::fs::read_to_string(format!("/proc/{}/status", member.id()))?;
+            let (_, rest) = status.split_once("VmHWM:").ok_or("a member has exited")?;
+            Ok(rest.split_whitespace().next().unwrap_or_default().parse::<u64>()? >> 10)
+        };
+        self.members.iter().try_fold(0, |most, member| Ok(most.max(peak(member)?)))
+    }
+
     pub fn term(&mut self) -> Result<u64> {
         Ok(self.statuses()?.iter().map(|status| status.term).max().unwrap_or(0))
     }

@@ -91,6 +91,7 @@ struct Column {
     /// For each of `CALLERS`, the commands per second of each round.
     rates: [Vec<f64>; CALLERS.len()],
     wait_max: Duration,
+    memory_max_mib: u64,
     /// The terms that began under load.
     elections: u64,
 }
@@ -157,6 +158,7 @@ impl Comparison {
             let (rate, length) = (measured.per_second, begun.elapsed());
             eprintln!("  {rate:.0} commands per second for {length:.1?}, snapshots at {seen:?}");
             column.wait_max = measured.wait_max;
+            column.memory_max_mib = cluster.memory_max()?;
             Ok(())
         })?;
         Ok(())
@@ -204,6 +206,7 @@ fn print_table(columns: &[(Implementation, Column)], objects: usize) {
     row(&format!("longest wait, snapshots of {} objects", grouped(objects)), &|_, column| {
         format!("{} ms", column.wait_max.as_millis())
     });
+    row("peak memory of a member with them", &|_, column| format!("{} MiB", column.memory_max_mib));
     row("elections under load", &|_, column| column.elections.to_string());
 }
 

@@ -161,7 +161,9 @@ async fn a_client_that_cannot_connect_is_told_why() {
     };
     assert!(refusal("other", &members.clients[0]).await.contains("a cluster with another name"));
     assert!(refusal("test", " ").await.contains("no address was given"));
-    assert!(refusal("test", "127.0.0.1").await.contains("127.0.0.1"));
+    for address in ["127.0.0.1", ":8001", "127.0.0.1:80011", "127.0.0.1:1 127.0.0.1:2"] {
+        assert!(refusal("test", address).await.contains("write host:port"), "{address}");
+    }
     let _first = connect(&members.clients[0]).await;
     let (full, peer) = tokio::join!(
         refusal("test", &members.clients[0]),
@@ -208,6 +210,9 @@ async fn only_clients_with_a_trusted_certificate_are_served() {
         Tls::load(TlsOptions::mutual(&issued.certificate, &issued.key, trusted.certificate()))
             .unwrap()
     };
+    let plain = driftless::ClientPort::new("http://127.0.0.1:0").tls(tls(&trusted, "member"));
+    let refused = members.builder::<Counter>(1).listen_for_clients(plain).start();
+    assert!(matches!(refused, Err(StartError::ListenForClients { .. })));
     let _member = members.start(1, |port| port.tls(tls(&trusted, "member")));
     let address = &members.clients[0];
     let client =
