@@ -28,13 +28,9 @@ impl<C> Default for Agenda<C> {
 
 impl<C> Agenda<C> {
     pub(crate) fn advance(&mut self, tick: Tick) {
-        self.elapsed_us = self.elapsed_after(tick);
+        self.elapsed_us = self.elapsed_us.saturating_add(micros(tick.passed));
         self.since_epoch_us = micros(tick.since_epoch);
         self.random ^= tick.random;
-    }
-
-    fn elapsed_after(&self, tick: Tick) -> u64 {
-        self.elapsed_us.saturating_add(micros(tick.passed))
     }
 
     pub(crate) fn elapsed(&self) -> Duration {
@@ -68,11 +64,6 @@ impl<C> Agenda<C> {
     pub(crate) fn take_due(&mut self) -> Option<C> {
         let first = self.timers.first_entry()?;
         (first.key().0 <= self.elapsed_us).then(|| first.remove())
-    }
-
-    /// Whether `tick` makes more than `count` timers due.
-    pub(crate) fn fires_more_than(&self, tick: Tick, count: usize) -> bool {
-        self.timers.range(..=TimerId(self.elapsed_after(tick), u64::MAX)).nth(count).is_some()
     }
 
     /// The time until the next timer is due.

@@ -9,15 +9,10 @@ use crate::journal::{Content, Journal};
 use crate::replica::{Inspect, Output, Replica, Step, catching};
 use bytes::Bytes;
 use driftless_machine::{Batch, Durable, Failure, RestoreError, Snapshot, StateMachine, Tick};
-use parking_lot::{RwLock, RwLockWriteGuard};
+use parking_lot::RwLock;
 use std::io::{self, Read};
 use std::sync::Arc;
 use std::time::Duration;
-
-/// A batch with more commands or timers is applied on another thread, while heartbeats continue.
-const INLINE_STEPS_MAX: usize = 4_096;
-/// The same if a reader holds the state for longer.
-const INLINE_WAIT_MAX: Duration = Duration::from_micros(200);
 
 /// The state, or `None` after a failure has left it half changed.
 type State<A> = Option<Replica<A>>;
@@ -94,20 +89,6 @@ impl<A: App> Typed<A> {
         }
         Ok(Entry::Command { writer: A::VERSION, origin, command }.encode())
     }
-
-    fn apply_to(&mut self, mut state: RwLockWriteGuard<State<A>>, batch: &Batch<'_>) -> Vec<Bytes> {
-        let Some(replica) = state.as_mut() else { return Vec::new() };
-        let (tick, entries) = (self.tick.take(), batch.commands.iter().map(|entry| &**entry));
-        let mut output = Output::new(batch.commands.len(), self.inspect.as_deref());
-        if let Err(failure) = replica.apply(self.version, tick, entries, &mut output) {
-            (*state, self.failure) = (None, Some(failure));
-            return Vec::new();
-        }
-        self.next_timer = replica.agenda.next_timer();
-        drop(state);
-        self.journal.record(self.version, tick, batch, output.hash);
-        output.replies
-    }
 }
 
 impl<A: App> Default for Typed<A> {
@@ -124,17 +105,23 @@ impl<A: App> StateMachine for Typed<A> {
     }
 
     fn apply(&mut self, batch: &Batch<'_>) -> Vec<Bytes> {
-        let state = self.reader.state.clone();
-        self.apply_to(state.write(), batch)
+        let mut state = self.reader.state.write();
+        let Some(replica) = state.as_mut() else { return Vec::new() };
+        let (tick, entries) = (self.tick.take(), batch.commands.iter().map(|entry| &**entry));
+        let mut output = Output::new(batch.commands.len(), self.inspect.as_deref());
+        if let Err(failure) = replica.apply(self.version, tick, entries, &mut output) {
+            (*state, self.failure) = (None, Some(failure));
+            return Vec::new();
+        }
+        self.next_timer = replica.agenda.next_timer();
+        drop(state);
+        self.journal.record(self.version, tick, batch, output.hash);
+        output.replies
     }
 
-    fn try_apply(&mut self, batch: &Batch<'_>) -> Option<Vec<Bytes>> {
-        let state = self.reader.state.clone();
-        let state = state.try_write_for(INLINE_WAIT_MAX)?;
-        let has_many_timers = (state.as_ref().zip(self.tick))
-            .is_some_and(|(replica, tick)| replica.agenda.fires_more_than(tick, INLINE_STEPS_MAX));
-        let is_short = !has_many_timers && batch.commands.len() <= INLINE_STEPS_MAX;
-        is_short.then(|| self.apply_to(state, batch))
+    /// Any command can take long: a `HashMap` with a million keys needs a second to grow.
+    fn try_apply(&mut self, _: &Batch<'_>) -> Option<Vec<Bytes>> {
+        None
     }
 
     fn reader(&self) -> Reader<A> {

@@ -77,3 +77,19 @@ async fn a_new_command_waits_for_the_last_old_member_which_cannot_return() {
     let failure = members.builder::<Counter>(3).start().unwrap().wait().await.unwrap_err();
     assert!(failure.to_string().contains("upgrade this member"), "{failure}");
 }
+
+#[tokio::test]
+async fn a_member_answers_while_a_command_is_slow() {
+    let cluster = LocalCluster::start(3, |_| Typed::<Counter>::new()).unwrap();
+    let leader = cluster.leader().await;
+    leader.call(Command::Add(1)).await.unwrap();
+    let (caller, applied) = (leader.clone(), leader.metrics().applied);
+    let slow =
+        tokio::spawn(async move { caller.call(Command::Sleep(Duration::from_secs(3))).await });
+    until("the command begins", async || leader.metrics().applied > applied).await;
+    let began = Instant::now();
+    // The consensus thread answers this at once, whatever its role.
+    let _ = leader.promote_when_ready(Vec::new()).await;
+    assert!(began.elapsed() < Duration::from_secs(2));
+    assert_eq!(slow.await.unwrap(), Ok(1));
+}

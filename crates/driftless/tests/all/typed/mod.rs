@@ -21,6 +21,7 @@ enum Command {
     AddLater(Duration),
     Divide(u64),
     ReadClock,
+    Sleep(Duration),
     Ignore(String),
     New,
 }
@@ -37,6 +38,7 @@ impl<const VERSION: u32> App for Counter<VERSION> {
             Command::Divide(0) if VERSION >= 1 => {}
             Command::Divide(divisor) => self.count /= divisor,
             Command::ReadClock => self.count = UNIX_EPOCH.elapsed().unwrap().as_nanos() as u64,
+            Command::Sleep(time) => std::thread::sleep(time),
             Command::Ignore(_) | Command::New => {}
         }
         self.count
