@@ -126,6 +126,8 @@ impl<M: StateMachine> Builder<M> {
         let addresses = addresses.into_iter().map(Into::into);
         // A list may end with a comma.
         for (id, address) in (1..).zip(addresses.filter(|it: &String| !it.trim().is_empty())) {
+            // The list replaces an address that was given for this ID before.
+            self.members.remove(&NodeId(id));
             let is_repeated = self.members.values().any(|other| other.trim() == address.trim());
             if is_repeated || !address::parse(&address).all(|it| it.is_complete()) {
                 self.bad_member = Some(address.clone());
