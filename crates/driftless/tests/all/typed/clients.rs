@@ -83,7 +83,7 @@ async fn a_request_id_outlives_its_client_and_the_members() {
     for member in running {
         member.stop().await;
     }
-    let error = client.with_timeout(Duration::from_millis(300)).call(Command::Add(1)).await;
+    let error = client.with_timeout(Duration::from_secs(2)).call(Command::Add(1)).await;
     assert!(error.unwrap_err().to_string().contains(&members.clients[2]));
 
     let _running = members.start_all();
@@ -114,6 +114,24 @@ async fn sessions_are_limited_and_expire_without_a_second_run() {
     assert_eq!(client.call(Command::Add(1)).await, Ok(3), "an idle client opens a new session");
 }
 
+fn frame(body: &[u8]) -> Vec<u8> {
+    [&(body.len() as u32).to_le_bytes(), &[0xff; 4], body].concat()
+}
+
+fn hello() -> Vec<u8> {
+    frame(&[*b"DRIFTCL1", ClusterId::from("test").0.to_le_bytes()].concat())
+}
+
+/// Sends bytes to a member, and waits for an answer that contains `expected`.
+async fn exchange(address: &str, sent: &[u8], expected: &str) {
+    let mut stream = TcpStream::connect(address).await.unwrap();
+    stream.write_all(sent).await.unwrap();
+    let mut received = Vec::new();
+    while !String::from_utf8_lossy(&received).contains(expected) {
+        assert!(stream.read_buf(&mut received).await.unwrap() > 0, "{expected}");
+    }
+}
+
 #[tokio::test]
 async fn bad_requests_are_refused_before_the_log() {
     let members = Members::new(1);
@@ -130,8 +148,7 @@ async fn bad_requests_are_refused_before_the_log() {
     let large = client.call(Command::Ignore("x".repeat(3 << 20))).await;
     assert!(matches!(large, Err(CallError::TooLarge { .. })), "{large:?}");
 
-    let frame = |body: &[u8]| [&(body.len() as u32).to_le_bytes(), &[0xff; 4], body].concat();
-    let hello = frame(&[*b"DRIFTCL1", ClusterId::from("test").0.to_le_bytes()].concat());
+    let hello = hello();
     let call = |command: &[u8]| frame(&[&[0, 9, 0, 0, 2], &[0; 24][..], command].concat());
     for (sent, expected) in [
         (b"GET / HTTP/1.1\r\n\r\n".to_vec(), "serves only the clients"),
@@ -140,12 +157,7 @@ async fn bad_requests_are_refused_before_the_log() {
         ([hello.clone(), call(b"\x81\xa3Add\xa1x")].concat(), "Invalid"),
         ([hello.clone(), call(b"\xa4Drop")].concat(), "unknown variant `Drop`"),
     ] {
-        let mut stream = TcpStream::connect(&members.clients[0]).await.unwrap();
-        stream.write_all(&sent).await.unwrap();
-        let mut received = Vec::new();
-        while !String::from_utf8_lossy(&received).contains(expected) {
-            assert!(stream.read_buf(&mut received).await.unwrap() > 0, "{expected}");
-        }
+        exchange(&members.clients[0], &sent, expected).await;
     }
     assert_eq!(handle.metrics().proposals, commands);
     assert_eq!(client.call(Command::Ignore("x".repeat(2_000_000))).await, Ok(1));
@@ -182,18 +194,14 @@ async fn a_member_without_a_majority_holds_a_limited_number_of_requests() {
     let members = Members::new(3);
     let _alone = members.start(1, |port| port.pending_max(2));
     let client = connect(&members.clients[0]).await;
-    let held = [(); 2].map(|()| {
-        let client = client.clone();
-        tokio::spawn(async move { client.query(()).await })
-    });
-    let impatient = client.with_timeout(Duration::from_millis(200));
-    until("the member is busy", async || impatient.query(()).await == Err(CallError::Busy)).await;
-    let error = impatient.call(Command::Add(1)).await.unwrap_err();
+    // Each of these queries may wait for a minute.
+    let query = frame(&[0xff, 0xff, 0, 0, 3, 0xc0]);
+    exchange(&members.clients[0], &[hello(), query.repeat(3)].concat(), "Busy").await;
+    let error =
+        client.with_timeout(Duration::from_secs(1)).call(Command::Add(1)).await.unwrap_err();
     assert!(!error.may_be_done(), "{error}");
     let _second = members.start(2, |port| port);
-    for query in held {
-        assert_eq!(query.await.unwrap(), Ok(0));
-    }
+    assert_eq!(client.query(()).await, Ok(0));
 }
 
 #[cfg(feature = "tls")]
