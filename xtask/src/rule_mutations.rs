@@ -17,8 +17,15 @@ use std::time::{Duration, Instant};
 pub(crate) const TABLE: &str = "xtask/rule_mutations.toml";
 
 /// The packages in the copy: those that cite rules, their dependencies, and the simulator.
-const COPIED: [&str; 6] =
-    ["crates/raft", "crates/codec", "crates/machine", "crates/log", "crates/node", SIMULATOR];
+const COPIED: [&str; 7] = [
+    "crates/raft",
+    "crates/codec",
+    "crates/machine",
+    "crates/log",
+    "crates/node",
+    "crates/typed",
+    SIMULATOR,
+];
 
 /// The simulator, which is too slow without optimisation.
 const SIMULATOR: &str = "crates/sim";
