@@ -66,8 +66,13 @@ fn space_can_be_freed_after_the_store_filled_the_disk() {
     assert!(stored > 20, "{stored}");
     assert!(refused.contains("database space exceeded"), "{refused}");
     let endpoint = cluster.endpoint("n1");
-    let health = get(&endpoint, "/health").expect("member answers");
-    assert!(health.contains(" 503 ") && health.contains("ALARM NOSPACE"), "{health}");
+    // The alarm can follow the refusal, and a snapshot can free some space again.
+    eventually("the alarm is raised", || {
+        stored += 1;
+        put_large(&cluster, "n1", &format!("big/{stored}"));
+        let health = get(&endpoint, "/health").ok()?;
+        (health.contains(" 503 ") && health.contains("ALARM NOSPACE")).then_some(())
+    });
 
     cluster.exec(&["del", "--prefix", "big/"]);
     cluster.exec(&["compact"]);
