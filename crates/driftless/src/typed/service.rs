@@ -33,7 +33,7 @@ const PAUSE: Duration = Duration::from_millis(20);
 const PATIENCE_MAX: Duration = Duration::from_secs(60);
 /// A connection with more unsent bytes gets no further results, and is not read.
 const UNSENT_BYTES_MAX: usize = 16 << 20;
-/// So many connections beyond the limit are told the reason. Others are closed at once.
+/// The port sends an error to this many clients beyond its limit. It closes further connections at once.
 const REFUSALS_MAX: usize = 32;
 /// A request counts once towards the limit for each part of this size.
 const PENDING_UNIT_BYTES: usize = 4 << 10;
