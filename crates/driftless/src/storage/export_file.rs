@@ -11,7 +11,7 @@
 //! | 54 | | the state: the snapshot of the state machine |
 //! | | 4 | CRC32C of the state |
 //!
-//! Members, addresses and sessions belong to the old cluster, and are not exported.
+//! Members, their addresses and their own sessions belong to the old cluster, and are not exported.
 
 use bytes::{Buf, BufMut};
 use crc32c::{Crc32cReader, crc32c};
