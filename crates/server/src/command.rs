@@ -19,7 +19,7 @@ pub const DATA_LOST: u8 = 5;
 pub const WRONG_CONFIGURATION: u8 = 2;
 
 /// Runs `serve` with these arguments (those after `serve`) and the environment of this
-/// process. Messages go to standard error.
+/// process. Messages go to standard error, or to `--log-outputs`.
 pub fn serve_command(arguments: impl IntoIterator<Item = String>) -> ExitCode {
     let environment = std::env::vars_os()
         .filter_map(|(key, value)| Some((key.into_string().ok()?, value.into_string().ok()?)));
@@ -31,11 +31,14 @@ pub fn serve_command(arguments: impl IntoIterator<Item = String>) -> ExitCode {
         }
         Ok(CommandLine::Help) => return print(&config::help()),
         Err(error) => {
-            eprintln!("error: {error}");
+            logger::refuse_start(&error);
             return ExitCode::from(WRONG_CONFIGURATION);
         }
     };
-    logger::start(config.log_level);
+    if let Err(error) = logger::start(config.log_level, &config.log) {
+        logger::refuse_start(&format_args!("--log-outputs: cannot open {error}"));
+        return ExitCode::from(WRONG_CONFIGURATION);
+    }
     let parent = config.until_stdin_closes.then(|| {
         let (stop, stopped) = oneshot::channel();
         let token = config.auth.parent_token.clone();
@@ -62,7 +65,7 @@ pub fn serve_command(arguments: impl IntoIterator<Item = String>) -> ExitCode {
     match run(*config, stopped) {
         Ok(()) => ExitCode::SUCCESS,
         Err(ServeError::Config(error)) => {
-            eprintln!("error: {error}");
+            logger::refuse_start(&error);
             ExitCode::from(WRONG_CONFIGURATION)
         }
         Err(error) => {

@@ -142,7 +142,8 @@ pub async fn serve(
         // The task that distributes watch events runs on this runtime.
         let _entered = first_runtime.enter();
         let limits = Limits { auth, ..limits(&config) };
-        let metrics = Metrics::with_access_log(access_log.as_ref().map(AccessLog::sender));
+        let metrics = Metrics::with_access_log(access_log.as_ref().map(AccessLog::sender))
+            .warning_after(config.slow_request);
         Services::new(node.handle(), identity, limits, Arc::new(metrics))
     };
     // Other members forward questions to the services of the leader.

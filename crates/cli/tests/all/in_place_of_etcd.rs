@@ -75,6 +75,29 @@ fn the_systemd_unit_of_debian_starts_a_member() {
 }
 
 #[test]
+fn the_log_is_json_with_the_messages_of_etcd() {
+    let machine = Machine::new();
+    let (mut etcd, log) = (machine.etcd(), machine.path("log"));
+    etcd.arg("--data-dir").arg(machine.path("data"));
+    etcd.arg(format!("--listen-client-urls=http://127.0.0.1:{}", machine.client));
+    etcd.arg(format!("--listen-peer-urls=http://127.0.0.1:{}", machine.peer));
+    etcd.arg(format!("--log-outputs=stderr,{}", log.display()));
+    etcd.args(["--warning-unary-request-duration=1us", "--enable-log-rotation"]);
+    machine.serves(etcd);
+    let text = std::fs::read_to_string(log).unwrap();
+    let lines: Vec<serde_json::Value> =
+        text.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
+    assert!(lines.iter().all(|line| line["level"].is_string() && line["ts"].is_string()), "{text}");
+    for msg in ["ready to serve client requests", "request stats", "closed etcd server"] {
+        assert!(lines.iter().any(|line| line["msg"] == msg), "{msg}: {text}");
+    }
+
+    let refused = machine.etcd().arg("--log-format=xml").output().unwrap();
+    let line: serde_json::Value = serde_json::from_slice(&refused.stderr).unwrap();
+    assert_eq!(line["level"], "fatal");
+}
+
+#[test]
 fn the_version_has_the_format_of_etcd() {
     let output = Machine::new().etcd().arg("--version").output().expect("member is running");
     let text = crate::common::succeeded(&output);

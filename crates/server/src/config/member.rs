@@ -4,6 +4,7 @@ use super::corruption::CorruptionCheck;
 use super::default_host::default_host;
 use super::flag::{Setting, Support};
 use super::given::Given;
+use super::logging::LogConfig;
 use super::tls::{CLIENT_OPTIONS, PEER_OPTIONS, TlsConfig, check_urls};
 use super::values::switch;
 use super::{
@@ -99,6 +100,10 @@ pub struct MemberConfig {
     pub pre_vote: bool,
     /// The log level.
     pub log_level: LevelFilter,
+    /// The format and the outputs of the log.
+    pub(crate) log: LogConfig,
+    /// A request that takes longer is logged.
+    pub(crate) slow_request: Duration,
     /// The file to which calls of clients are logged.
     pub access_log: Option<PathBuf>,
     /// Whether to stop when standard input is closed. For members that another process started.
@@ -227,7 +232,13 @@ impl MemberConfig {
             keepalive_interval: given.get(&options::GRPC_KEEPALIVE_INTERVAL)?,
             keepalive_timeout: given.get(&options::GRPC_KEEPALIVE_TIMEOUT)?,
             pre_vote: given.get(&options::PRE_VOTE)?,
-            log_level: given.get(&options::LOG_LEVEL)?,
+            log_level: given.get(&options::LOG_LEVEL)?.max(if given.get(&options::DEBUG)? {
+                LevelFilter::Debug
+            } else {
+                LevelFilter::Off
+            }),
+            log: LogConfig::from_given(given)?,
+            slow_request: given.get(&options::WARNING_UNARY_REQUEST_DURATION)?,
             access_log: given.get(&options::ACCESS_LOG)?,
             until_stdin_closes: given.get(&options::UNTIL_STDIN_CLOSES)?,
             warnings,

@@ -12,6 +12,7 @@ mod flag;
 mod given;
 mod help;
 mod initial;
+mod logging;
 #[cfg(test)]
 mod manual;
 mod member;
@@ -31,6 +32,7 @@ pub use compaction::AutoCompaction;
 pub use driftless_member::{ConfigError, Endpoint, InitialCluster, InitialMember, Url};
 pub(crate) use help::help;
 pub use initial::{Bootstrap, InitialOptions};
+pub(crate) use logging::{LogConfig, LogFormat, LogOutput, Rotation};
 pub use member::MemberConfig;
 #[doc(hidden)]
 pub use released::{Invocation, ServeConfig};

@@ -237,6 +237,18 @@ options! {
             expected "a number of bytes";
         /// debug, info, warn or error
         LOG_LEVEL: LevelFilter = "log-level", value "LEVEL", default "info";
+        /// json, or console for lines of text [json if the program is named etcd and the output
+        /// is no terminal]
+        LOG_FORMAT: Option<String> = "log-format", value "FORMAT";
+        /// where the log goes: stderr, stdout, systemd/journal, or files
+        LOG_OUTPUTS: Vec<String> = "log-outputs", value "OUTPUT,...", default "stderr";
+        /// rotate the files of --log-outputs
+        ENABLE_LOG_ROTATION: bool = "enable-log-rotation";
+        /// maxsize in MiB, maxbackups or else maxage in days, and compress [100 MiB, keep all]
+        LOG_ROTATION_CONFIG_JSON: Option<String> = "log-rotation-config-json", value "JSON";
+        /// log requests that take longer, at most one in a second
+        WARNING_UNARY_REQUEST_DURATION: ZeroIsDefault<Duration> = "warning-unary-request-duration",
+            default "300ms";
         /// append a JSON object for each call of a client: who made it, its method and key, how
         /// long it took, and the sizes, but no values
         ACCESS_LOG: Option<PathBuf> = "access-log";
@@ -249,6 +261,9 @@ options! {
     // Internal options and old names, which the help and the manual omit.
     "" {
         HELP: bool = "help";
+        DEBUG: bool = "debug";
+        LOGGER: Option<String> = "logger";
+        LOG_OUTPUT: Option<Vec<String>> = "log-output";
         LISTEN_CLIENT_HTTP_URLS: Option<Vec<Endpoint>> = "listen-client-http-urls";
         UNTIL_STDIN_CLOSES: bool = "until-stdin-closes";
     }

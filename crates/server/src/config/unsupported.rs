@@ -11,10 +11,10 @@ const ABOUT_DISCOVERY: &str = "configures discovery, which is not supported";
 const NO_BBOLT: &str = "configures etcd's storage engine";
 const NO_WAL_FILES: &str = "configures the number of files, which are removed automatically";
 const NO_TUNING: &str = "tunes a part of etcd that is implemented differently";
+const NO_RAFT_HTTP: &str = "configures the HTTP streams between members of etcd";
 const NO_V2: &str = "configures etcd's v2 API";
 const NO_PROXY: &str = "configures etcd's proxy mode";
 const NO_TRACING: &str = "configures traces, which are not supported";
-const NO_LOG_FILES: &str = "configures log files: the log goes to standard error";
 const LEASE_CHECKPOINTS: &str = "enables checkpoints of leases, which are always written";
 
 pub(super) const CLIENT_CERT_FILE: Setting<Option<PathBuf>> =
@@ -52,13 +52,13 @@ pub(super) const UNSUPPORTED: &[Flag] = &[
         "skip-client-san-verification",
         "disables a check of the addresses of clients, which is not done",
     ),
-    ignored_switch("initial-election-tick-advance", NO_TUNING),
+    ignored_switch("initial-election-tick-advance", "advances the ticks of etcd's election timer"),
     ignored("grpc-keepalive-min-time", "limits the pings of clients; all of them are answered"),
     ignored_switch("socket-reuse-port", NO_TUNING),
     ignored_switch("socket-reuse-address", NO_TUNING),
     ignored_switch("set-member-localaddr", NO_TUNING),
-    ignored("raft-read-timeout", NO_TUNING),
-    ignored("raft-write-timeout", NO_TUNING),
+    ignored("raft-read-timeout", NO_RAFT_HTTP),
+    ignored("raft-write-timeout", NO_RAFT_HTTP),
     ignored("backend-batch-interval", NO_BBOLT),
     ignored("backend-batch-limit", NO_BBOLT),
     ignored("backend-bbolt-freelist-type", NO_BBOLT),
@@ -82,22 +82,14 @@ pub(super) const UNSUPPORTED: &[Flag] = &[
     ignored("distributed-tracing-service-name", NO_TRACING),
     ignored("distributed-tracing-instance-id", NO_TRACING),
     ignored("distributed-tracing-sampling-rate", NO_TRACING),
-    ignored("logger", NO_LOG_FILES),
-    ignored("log-outputs", NO_LOG_FILES),
-    ignored("log-output", NO_LOG_FILES),
-    ignored("log-format", NO_LOG_FILES),
-    ignored("log-package-levels", NO_LOG_FILES),
-    ignored_switch("disable-log-sampling", NO_LOG_FILES),
-    ignored_switch("enable-log-rotation", NO_LOG_FILES),
-    ignored("log-rotation-config-json", NO_LOG_FILES),
-    ignored_switch("debug", NO_LOG_FILES),
+    ignored("log-package-levels", "sets log levels for the Go packages of etcd"),
+    ignored_switch("disable-log-sampling", "disables sampling of the log, which is not done"),
     ignored_switch("enable-lease-checkpoint", LEASE_CHECKPOINTS),
     ignored_switch("enable-lease-checkpoint-persist", LEASE_CHECKPOINTS),
-    ignored_switch("txn-mode-write-with-shared-buffer", NO_TUNING),
+    ignored_switch("txn-mode-write-with-shared-buffer", NO_BBOLT),
     ignored_switch("stop-grpc-service-on-defrag", "configures defragmentation, which is not used"),
     ignored("downgrade-check-time", "configures downgrades of etcd"),
     ignored("warning-apply-duration", NO_TUNING),
-    ignored("warning-unary-request-duration", NO_TUNING),
 ];
 
 const fn ignored(name: &'static str, why: &'static str) -> Flag {

@@ -4,16 +4,16 @@
 //! disk delays no call. If the list is full, records are dropped and counted.
 
 use crate::grpc::Method;
-use crate::logger::timestamp;
+use crate::logger::{append_to, timestamp};
 use crate::metrics::client::Client;
 use crate::status::Code;
 use driftless_api::escape::escape_controls;
 use driftless_kv::auth::Caller;
 use parking_lot::Mutex;
 use serde_json::{Map, Value};
-use std::fs::{File, OpenOptions};
+use std::fs::File;
 use std::io::{self, Write};
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
@@ -167,7 +167,7 @@ impl LogFile {
 }
 
 fn open(path: &Path) -> io::Result<File> {
-    OpenOptions::new().append(true).create(true).mode(0o600).open(path)
+    append_to(path, 0o600)
 }
 
 /// A record as JSON.

@@ -189,6 +189,10 @@ impl Drop for CallTimer {
             let time_us = if waits_for_others(self.method) { 0 } else { took_us };
             let load = Load { requests: 1, bytes, time_us };
             self.meter.metrics.load.add(&self.meter.client.label, self.prefix.as_ref(), load, now);
+            let slow = &self.meter.metrics.slow_requests;
+            if took > slow.threshold && !waits_for_others(self.method) {
+                slow.warn(self.method, &self.meter.client, took, now);
+            }
         }
         if let Some(log) = &self.meter.metrics.access_log {
             log.add(AccessRecord {

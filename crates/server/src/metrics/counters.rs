@@ -3,9 +3,10 @@
 use super::access_log::AccessSender;
 use super::call_counters::CallCounters;
 use super::load::LoadTables;
+use super::slow_requests::SlowRequests;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering::Relaxed};
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// Counters of the RPC layer and the services.
 #[derive(Debug)]
@@ -22,6 +23,7 @@ pub struct Metrics {
     pub(crate) leases_renewed: AtomicU64,
     pub(crate) load: LoadTables,
     pub(super) access_log: Option<AccessSender>,
+    pub(super) slow_requests: SlowRequests,
 }
 
 impl Default for Metrics {
@@ -37,6 +39,7 @@ impl Default for Metrics {
             leases_renewed: AtomicU64::new(0),
             load: LoadTables::default(),
             access_log: None,
+            slow_requests: SlowRequests::new(Duration::MAX),
         }
     }
 }
@@ -45,6 +48,11 @@ impl Metrics {
     /// Also writes all calls to the access log, if there is one.
     pub(crate) fn with_access_log(access_log: Option<AccessSender>) -> Self {
         Self { access_log, ..Self::default() }
+    }
+
+    /// Also logs requests that take longer than `threshold`.
+    pub(crate) fn warning_after(self, threshold: Duration) -> Self {
+        Self { slow_requests: SlowRequests::new(threshold), ..self }
     }
 }
 

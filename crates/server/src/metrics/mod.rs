@@ -7,6 +7,7 @@ mod client;
 mod counters;
 mod exposition;
 mod load;
+mod slow_requests;
 mod text;
 
 pub(crate) use access_log::AccessLog;

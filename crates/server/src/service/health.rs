@@ -1,4 +1,4 @@
-//! `grpc.health.v1.Health`: a member is serving while it knows a leader.
+//! `grpc.health.v1.Health`: as in etcd, a member is serving also without a leader.
 
 use crate::backend::Backend;
 use crate::grpc::encode;
@@ -44,12 +44,9 @@ impl<B: Backend> Health<B> {
         let needs_data =
             ["", "etcdserverpb.KV", "etcdserverpb.Watch", "etcdserverpb.Lease"].contains(&service);
         if self.member.is_witness() && needs_data {
-            return ServingStatus::NotServing;
-        }
-        if self.member.backend().status().leader.is_some() {
-            ServingStatus::Serving
-        } else {
             ServingStatus::NotServing
+        } else {
+            ServingStatus::Serving
         }
     }
 

@@ -283,7 +283,7 @@ async fn invalid_bytes_on_the_client_port_are_tolerated() {
 }
 
 #[tokio::test]
-async fn the_health_protocol_follows_the_leader() {
+async fn the_health_protocol_says_serving_without_a_leader() {
     let server = start().await;
     let mut health = client::HealthClient::new(server.channel.clone());
     let request = HealthCheckRequest::default();
@@ -295,11 +295,8 @@ async fn the_health_protocol_follows_the_leader() {
     let mut watch = health.watch(request.clone()).await.unwrap().into_inner();
     assert_eq!(watch.message().await.unwrap().unwrap().status(), ServingStatus::Serving);
     server.backend.set_leader(None);
-    assert_eq!(watch.message().await.unwrap().unwrap().status(), ServingStatus::NotServing);
     let check = health.check(request).await.unwrap().into_inner();
-    assert_eq!(check.status(), ServingStatus::NotServing);
-    server.backend.set_leader(Some(1));
-    assert_eq!(watch.message().await.unwrap().unwrap().status(), ServingStatus::Serving);
+    assert_eq!(check.status(), ServingStatus::Serving);
 
     let mut watch = health.watch(unknown).await.unwrap().into_inner();
     assert_eq!(watch.message().await.unwrap().unwrap().status(), ServingStatus::ServiceUnknown);
