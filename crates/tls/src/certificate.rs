@@ -4,6 +4,7 @@ use std::net::IpAddr;
 use std::time::{SystemTime, UNIX_EPOCH};
 use x509_parser::asn1_rs::Tag;
 use x509_parser::prelude::{GeneralName, X509Certificate, X509Version};
+use x509_parser::public_key::PublicKey;
 
 /// What a certificate is presented for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,6 +21,22 @@ pub(crate) struct Certificate<'a>(pub(crate) X509Certificate<'a>);
 pub(crate) struct Hosts {
     pub(crate) names: Vec<String>,
     pub(crate) addresses: Vec<IpAddr>,
+}
+
+impl Hosts {
+    /// Whether one of them matches a host name or an address, as in Go's `VerifyHostname`. Unlike in
+    /// `webpki`, one label after a wildcard is enough, as for the pods of a service in Kubernetes.
+    pub(crate) fn matches(&self, host: &str) -> bool {
+        if let Ok(address) = host.parse::<IpAddr>() {
+            return self.addresses.iter().any(|it| it.to_canonical() == address.to_canonical());
+        }
+        let host = host.strip_suffix('.').unwrap_or(host);
+        let domain = host.split_once('.').filter(|(first, _)| !first.is_empty()).map(|it| it.1);
+        self.names.iter().any(|name| match (name.strip_prefix("*."), domain) {
+            (Some(wildcard), Some(domain)) => wildcard.eq_ignore_ascii_case(domain),
+            _ => !host.is_empty() && name.eq_ignore_ascii_case(host),
+        })
+    }
 }
 
 impl<'a> Certificate<'a> {
@@ -44,18 +61,26 @@ impl<'a> Certificate<'a> {
         }
     }
 
-    /// Whether it has extensions, which `rustls` requires. `openssl x509 -req` creates certificates of
-    /// version 1 by default.
+    /// Whether it may have extensions. `openssl x509 -req` creates certificates of version 1 by default.
     pub(crate) fn is_version_3(&self) -> bool {
         self.0.version() == X509Version::V3
+    }
+
+    /// Whether its key is one of RSA that is too short for `rustls`.
+    pub(crate) fn has_short_key(&self) -> bool {
+        let Ok(PublicKey::RSA(key)) = self.0.public_key().parsed() else { return false };
+        let mut bytes = key.modulus.iter().skip_while(|byte| **byte == 0);
+        let first_bits = bytes.next().map_or(0, |byte| 8 - byte.leading_zeros() as usize);
+        first_bits + 8 * bytes.count() < 2048
     }
 
     pub(crate) fn serial_number(&self) -> &[u8] {
         self.0.raw_serial()
     }
 
-    pub(crate) fn has_expired_at(&self, now: SystemTime) -> bool {
-        self.0.validity().not_after.timestamp() < seconds_since_1970(now)
+    /// The last second in which it is valid, since 1970.
+    pub(crate) fn end(&self) -> i64 {
+        self.0.validity().not_after.timestamp()
     }
 
     /// `None` if they are invalid.

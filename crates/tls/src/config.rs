@@ -1,11 +1,11 @@
 //! The configuration of `rustls`, from the options and the content of their files.
 
 use crate::address::VerifiedAddresses;
-use crate::certificate::{Certificate, Usage};
+use crate::certificate::{Certificate, Usage, seconds_since_1970};
 use crate::cipher::provider;
 use crate::error::{FileProblem, FileRole, LoadError};
 use crate::options::{IdentityFiles, TlsOptions};
-use crate::path::Authorities;
+use crate::path::{Authorities, StandIn};
 use crate::pem::PemFile;
 use crate::verify::{Requirements, Verifier};
 use rustls::crypto::CryptoProvider;
@@ -25,6 +25,8 @@ use std::time::SystemTime;
 pub(crate) struct Config {
     /// For accepting connections. `None` without a certificate.
     pub(crate) server: Option<Arc<ServerConfig>>,
+    /// The last second in which that certificate is valid, since 1970.
+    end: Option<i64>,
     pub(crate) verified_addresses: VerifiedAddresses,
     /// For opening connections. It is created when it is needed, because a server may need none, and
     /// the certificates of the operating system are many.
@@ -54,7 +56,11 @@ impl Config {
             None => identity.clone(),
         };
         let authorities = match &options.trusted_ca_file {
-            Some(path) => trusted(path).map_err(in_file(FileRole::TrustedCa, path))?.into(),
+            Some(path) => {
+                let own = [&identity, &client_identity].into_iter().flatten();
+                let own = own.flat_map(|identity| &identity.cert);
+                trusted(path, own).map_err(in_file(FileRole::TrustedCa, path))?.into()
+            }
             None => OnceLock::new(),
         };
         let revoked = match &options.revocation_file {
@@ -68,12 +74,18 @@ impl Config {
             authorities,
             requirements: Arc::new(Requirements { revoked, allowed_names }),
         };
+        let end = identity.as_ref().and_then(|it| Some(Certificate::parse(&it.cert[0])?.end()));
         let server = match identity {
             Some(identity) => Some(material.server(options, identity)?),
             None => None,
         };
         let verified_addresses = VerifiedAddresses::default();
-        Ok(Self { server, verified_addresses, client: OnceLock::new(), material })
+        Ok(Self { server, end, verified_addresses, client: OnceLock::new(), material })
+    }
+
+    /// Whether the certificate for accepting connections has expired.
+    pub(crate) fn has_expired(&self) -> bool {
+        self.end.is_some_and(|end| end < seconds_since_1970(SystemTime::now()))
     }
 
     /// The configuration for opening connections.
@@ -181,18 +193,18 @@ fn identity(
     let in_key = in_file(key_role, &files.key);
     let chain = PemFile::read(&files.certificate).and_then(|file| file.certificates());
     let chain = chain.map_err(&in_certificate)?;
-    let Some(first) = Certificate::parse(&chain[0]) else {
+    let (Some(first), Some(stand_in)) = (Certificate::parse(&chain[0]), StandIn::of_leaf(&chain[0]))
+    else {
         return Err(in_certificate(FileProblem::InvalidCertificate(1)));
     };
-    if !first.is_version_3() {
-        return Err(in_certificate(FileProblem::Version1));
+    if first.has_short_key() {
+        return Err(in_certificate(FileProblem::ShortKey(first.0.subject().to_string())));
     }
-    let has_expired = first.has_expired_at(SystemTime::now());
+    let has_expired = first.end() < seconds_since_1970(SystemTime::now());
     let key = PemFile::read(&files.key).and_then(|file| file.private_key()).map_err(&in_key)?;
     let key = provider.key_provider.load_private_key(key);
     let key = key.map_err(|_| in_key(FileProblem::InvalidKey))?;
-    let identity = CertifiedKey::new(chain, key);
-    match identity.keys_match() {
+    match CertifiedKey::new(vec![stand_in.der], key.clone()).keys_match() {
         Ok(()) | Err(rustls::Error::InconsistentKeys(InconsistentKeys::Unknown)) => {}
         Err(rustls::Error::InconsistentKeys(_)) => return Err(in_key(FileProblem::KeyMismatch)),
         Err(_) => return Err(in_certificate(FileProblem::InvalidCertificate(1))),
@@ -203,15 +215,22 @@ fn identity(
             files.certificate.display()
         );
     }
-    Ok(Arc::new(identity))
+    Ok(Arc::new(CertifiedKey::new(chain, key)))
 }
 
-fn trusted(path: &Path) -> Result<Arc<Authorities>, FileProblem> {
+/// Loads the trusted certificates. Fails if a side that trusts the same ones could not verify `own`.
+fn trusted<'a>(
+    path: &Path,
+    own: impl Iterator<Item = &'a CertificateDer<'a>>,
+) -> Result<Arc<Authorities>, FileProblem> {
     let mut authorities = Authorities::default();
     for (number, certificate) in (1..).zip(PemFile::read(path)?.certificates()?) {
         authorities.add(certificate).ok_or(FileProblem::InvalidCertificate(number))?;
     }
-    Ok(Arc::new(authorities))
+    match authorities.issuer_with_short_key(own) {
+        Some(issuer) => Err(FileProblem::ShortKey(issuer)),
+        None => Ok(Arc::new(authorities)),
+    }
 }
 
 /// The serial numbers in a revocation list. As in etcd, they count for certificates of all

@@ -3,9 +3,9 @@
 use std::path::PathBuf;
 use std::{fmt, io};
 
-/// The reason for the refusal of a certificate without extensions.
-pub(crate) const VERSION_1: &str = "it has version 1 of X.509, and version 3 is required: create it with \
-                                    extensions, for example with `openssl x509 -req -extfile`";
+/// The reason for the refusal of a certificate whose key Go accepts and `rustls` does not.
+pub(crate) const SHORT_KEY: &str = "has an RSA key of fewer than 2048 bits: issue it again for a new \
+                                    key, from `openssl req -new -newkey rsa:2048`";
 
 /// Why the certificates cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -59,8 +59,11 @@ pub enum FileProblem {
     NoCertificate,
     /// A certificate cannot be parsed. The first one has the number 1.
     InvalidCertificate(usize),
-    /// The certificate has version 1 of X.509.
+    /// No longer reported: certificates of version 1 of X.509 are accepted.
+    #[doc(hidden)]
     Version1,
+    /// The certificate with this subject has an RSA key of fewer than 2048 bits.
+    ShortKey(String),
     /// It contains no private key.
     NoKey,
     /// The private key is encrypted.
@@ -97,7 +100,8 @@ impl fmt::Display for FileProblem {
             Self::InvalidCertificate(number) => {
                 write!(f, "certificate {number} in it cannot be parsed")
             }
-            Self::Version1 => f.write_str(VERSION_1),
+            Self::Version1 => f.write_str("it has version 1 of X.509"),
+            Self::ShortKey(subject) => write!(f, "the certificate of `{subject}` {SHORT_KEY}"),
             Self::NoKey => f.write_str("it contains no private key (-----BEGIN PRIVATE KEY-----)"),
             Self::EncryptedKey => f.write_str(
                 "the private key is encrypted: decrypt it, for example with `openssl pkey`",

@@ -1,6 +1,6 @@
 //! Why a certificate is refused, if `rustls` has no error for it.
 
-use crate::error::VERSION_1;
+use crate::error::SHORT_KEY;
 use rustls::{CertificateError, Error, OtherError};
 use std::fmt;
 use std::sync::Arc;
@@ -18,8 +18,11 @@ pub(crate) enum Refusal {
     Invalid,
     #[error("it comes with a malformed certificate of an issuer")]
     InvalidIssuer,
-    #[error("{VERSION_1}")]
-    Version1,
+    #[error(
+        "it or an issuer is signed with an algorithm that is not supported, such as SHA-1: issue it \
+         again with `openssl x509 -req -sha256`"
+    )]
+    Algorithm,
     /// A certificate of the path has a flaw. `issuer` is its subject; `None` for the leaf.
     #[error("{} {flaw}", .issuer.as_ref().map_or("it".to_owned(), |name| {
         format!("its issuer `{name}`")
@@ -40,6 +43,7 @@ pub(crate) enum Flaw {
     PathLength,
     UncheckableName,
     Policy,
+    ShortKey,
 }
 
 impl fmt::Display for Flaw {
@@ -55,6 +59,7 @@ impl fmt::Display for Flaw {
             Self::PathLength => "allows fewer intermediate CAs (pathlen)",
             Self::UncheckableName => "has a name that the name constraints cannot be applied to",
             Self::Policy => "has a policy constraint or mapping that the path does not satisfy",
+            Self::ShortKey => SHORT_KEY,
         })
     }
 }

@@ -8,12 +8,15 @@ use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Weak};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use std::{fmt, io, thread};
 
 /// How often the files are checked. A changed file is loaded when the next check finds it unchanged,
 /// so that files are not loaded while they are written.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// When a renewal that has failed is repeated.
+const RENEWAL_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The certificates of one side, and its requirements for the other side. Clones share them.
 #[derive(Clone)]
@@ -28,7 +31,11 @@ struct Shared {
     loaded: Vec<FileState>,
     /// Whether a thread checks the files.
     is_watched: AtomicBool,
+    renew: Option<Renew>,
 }
+
+/// Replaces the files of an expired certificate.
+type Renew = Box<dyn Fn() + Send + Sync>;
 
 /// Identifies the content of a file: inode, size, and the time of the last change in seconds and
 /// nanoseconds. `None` if it cannot be read.
@@ -37,10 +44,24 @@ type FileState = Option<(u64, u64, i64, i64)>;
 impl Tls {
     /// Loads the files.
     pub fn load(options: TlsOptions) -> Result<Self, LoadError> {
+        Self::new(options, None)
+    }
+
+    /// Loads the files, and calls `renew` to replace them when the certificate has expired: now, and
+    /// while [changed files are loaded](Self::reload_changed_files).
+    #[doc(hidden)]
+    pub fn load_renewing(options: TlsOptions, renew: Renew) -> Result<Self, LoadError> {
+        if Config::load(&options)?.has_expired() {
+            renew();
+        }
+        Self::new(options, Some(renew))
+    }
+
+    fn new(options: TlsOptions, renew: Option<Renew>) -> Result<Self, LoadError> {
         let loaded = file_states(&options.files());
         let config = RwLock::new(Arc::new(Config::load(&options)?));
         let is_watched = AtomicBool::new(false);
-        Ok(Self { shared: Arc::new(Shared { options, config, loaded, is_watched }) })
+        Ok(Self { shared: Arc::new(Shared { options, config, loaded, is_watched, renew }) })
     }
 
     /// Loads files again after they have changed, as long as a clone of this value exists. New
@@ -55,6 +76,7 @@ impl Tls {
             seen: self.shared.loaded.clone(),
             loaded: self.shared.loaded.clone(),
             files,
+            renewed: None,
             shared: Arc::downgrade(&self.shared),
         };
         let run = move || {
@@ -93,12 +115,21 @@ struct Watcher {
     seen: Vec<FileState>,
     /// The states at the last attempt to load the files.
     loaded: Vec<FileState>,
+    /// The last attempt to renew the certificate.
+    renewed: Option<Instant>,
 }
 
 impl Watcher {
     /// Returns whether the files are still needed.
     fn check(&mut self) -> bool {
         let Some(shared) = self.shared.upgrade() else { return false };
+        if let Some(renew) = &shared.renew
+            && shared.config.read().has_expired()
+            && self.renewed.is_none_or(|renewed| renewed.elapsed() > RENEWAL_INTERVAL)
+        {
+            renew();
+            self.renewed = Some(Instant::now());
+        }
         let states = file_states(&self.files);
         let is_unchanged = states == self.seen;
         self.seen = states;

@@ -1,15 +1,13 @@
 //! Verifies the certificate of the other side: its [path](crate::path) to an authority, the name of a
 //! server, and the requirements of the options.
 
-use crate::certificate::{Certificate, Usage};
+use crate::certificate::{Certificate, Hosts, Usage};
 use crate::options::AllowedNames;
-use crate::path::Authorities;
+use crate::path::{Authorities, StandIn};
 use crate::refusal::Refusal;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::verify_server_name;
 use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use rustls::server::ParsedCertificate;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
 use std::collections::BTreeSet;
@@ -56,16 +54,21 @@ impl Requirements {
                 }
             }
             AllowedNames::HostNames(allowed) => {
-                let parsed = ParsedCertificate::try_from(certificate)?;
-                let is_valid_for = |name: &String| {
-                    ServerName::try_from(name.as_str())
-                        .is_ok_and(|name| verify_server_name(&parsed, &name).is_ok())
-                };
-                let is_allowed = allowed.iter().any(is_valid_for);
+                let hosts = hosts(certificate)?;
+                let is_allowed = allowed.iter().any(|name| hosts.matches(name));
                 if is_allowed { Ok(()) } else { Err(Refusal::HostName.into()) }
             }
         }
     }
+}
+
+fn hosts(certificate: &CertificateDer<'_>) -> Result<Hosts, Refusal> {
+    Certificate::parse(certificate).and_then(|it| it.hosts()).ok_or(Refusal::Invalid)
+}
+
+/// A certificate with the same key, which `rustls` can parse.
+fn stand_in(certificate: &CertificateDer<'_>) -> Result<CertificateDer<'static>, Refusal> {
+    Ok(StandIn::of_leaf(certificate).ok_or(Refusal::Invalid)?.der)
 }
 
 impl ClientCertVerifier for Verifier {
@@ -91,7 +94,7 @@ impl ClientCertVerifier for Verifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls12_signature(message, certificate, signature, &self.algorithms)
+        verify_tls12_signature(message, &stand_in(certificate)?, signature, &self.algorithms)
     }
 
     fn verify_tls13_signature(
@@ -100,7 +103,7 @@ impl ClientCertVerifier for Verifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls13_signature(message, certificate, signature, &self.algorithms)
+        verify_tls13_signature(message, &stand_in(certificate)?, signature, &self.algorithms)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
@@ -121,7 +124,13 @@ impl ServerCertVerifier for Verifier {
             return Ok(ServerCertVerified::assertion());
         };
         authorities.verify(end_entity, intermediates, Usage::Server, now, self.algorithms.all)?;
-        verify_server_name(&ParsedCertificate::try_from(end_entity)?, server_name)?;
+        let hosts = hosts(end_entity)?;
+        if !hosts.matches(&server_name.to_str()) {
+            let addresses = hosts.addresses.iter().map(ToString::to_string);
+            let presented = hosts.names.into_iter().chain(addresses).collect();
+            let expected = server_name.to_owned();
+            return Err(CertificateError::NotValidForNameContext { expected, presented }.into());
+        }
         self.requirements.check(end_entity, intermediates)?;
         Ok(ServerCertVerified::assertion())
     }
@@ -132,7 +141,7 @@ impl ServerCertVerifier for Verifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls12_signature(message, certificate, signature, &self.algorithms)
+        verify_tls12_signature(message, &stand_in(certificate)?, signature, &self.algorithms)
     }
 
     fn verify_tls13_signature(
@@ -141,7 +150,7 @@ impl ServerCertVerifier for Verifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls13_signature(message, certificate, signature, &self.algorithms)
+        verify_tls13_signature(message, &stand_in(certificate)?, signature, &self.algorithms)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {

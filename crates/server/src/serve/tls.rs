@@ -30,9 +30,9 @@ impl MemberTls {
                 _ => None,
             });
             let directory = config.data_dir.join("fixtures/client");
-            let mut tls = prepare(&config.client_tls, &directory, hosts)?;
+            let mut tls = config.client_tls.clone();
             tls.options.application_protocols = vec!["h2", "http/1.1"];
-            let tls = load(tls, &CLIENT_OPTIONS)?;
+            let tls = load(tls, &CLIENT_OPTIONS, &directory, hosts)?;
             tls.reload_changed_files().map_err(ServeError::System)?;
             Some(tls)
         } else {
@@ -40,47 +40,50 @@ impl MemberTls {
         };
         let hosts = config.listen_peer_urls.iter().filter(|url| !url.is_unspecified());
         let directory = config.data_dir.join("fixtures/peer");
-        let tls = prepare(&config.peer_tls, &directory, hosts.map(Url::host_name))?;
-        Ok(Self { clients, peers: load(tls, &PEER_OPTIONS)? })
+        let hosts = hosts.map(Url::host_name);
+        let peers = load(config.peer_tls.clone(), &PEER_OPTIONS, &directory, hosts)?;
+        Ok(Self { clients, peers })
     }
 }
 
-fn load(config: TlsConfig, names: &TlsOptionNames) -> Result<Tls, ServeError> {
-    Tls::load(config.options).map_err(|error| ServeError::Config(names.error(error)))
-}
-
-/// Adds a self-signed certificate in `directory`, if the options ask for one. As in etcd, it is
-/// created once: clients may trust it.
-fn prepare<'a>(
-    config: &TlsConfig,
+/// Loads the certificates of a port. If the options ask for a self-signed one, it is created in
+/// `directory`. It is kept until it expires, because clients may trust it.
+fn load<'a>(
+    config: TlsConfig,
+    names: &TlsOptionNames,
     directory: &Path,
     hosts: impl Iterator<Item = &'a str>,
-) -> Result<TlsConfig, ServeError> {
-    let mut config = config.clone();
-    let Some(years) = config.self_signed_years else { return Ok(config) };
+) -> Result<Tls, ServeError> {
+    let unusable = |error| ServeError::Config(names.error(error));
+    let mut options = config.options;
+    let Some(years) = config.self_signed_years else { return Tls::load(options).map_err(unusable) };
     let files =
         IdentityFiles { certificate: directory.join("cert.pem"), key: directory.join("key.pem") };
-    if !files.certificate.exists() || !files.key.exists() {
-        let local = ["localhost", "127.0.0.1", "::1"];
-        let hosts = hosts.map(|host| host.trim_start_matches('[').trim_end_matches(']'));
-        let hosts: BTreeSet<&str> = hosts.chain(local).collect();
-        create(&files, hosts, years).map_err(|error| {
-            ServeError::Config(ConfigError::Contradiction(format!(
-                "a self-signed certificate cannot be created in {}: {error}",
-                directory.display()
-            )))
-        })?;
-        log::info!("created the self-signed certificate {}", files.certificate.display());
+    let is_missing = !files.certificate.exists() || !files.key.exists();
+    options.identity = Some(files.clone());
+    let hosts = hosts.map(|host| host.trim_start_matches('[').trim_end_matches(']'));
+    let hosts = hosts.chain(["localhost", "127.0.0.1", "::1"]).map(str::to_owned).collect();
+    let create = move || {
+        let path = files.certificate.display();
+        create(&files, &hosts, years)
+            .map(|()| log::info!("created the self-signed certificate {path}"))
+            .map_err(|error| format!("the self-signed certificate {path} cannot be created: {error}"))
+    };
+    if is_missing {
+        create().map_err(|why| ServeError::Config(ConfigError::Contradiction(why)))?;
     }
-    config.options.identity = Some(files);
-    Ok(config)
+    let renew = move || create().unwrap_or_else(|why| log::warn!("{why}"));
+    Tls::load_renewing(options, Box::new(renew)).map_err(unusable)
 }
 
-fn create(files: &IdentityFiles, hosts: BTreeSet<&str>, years: u32) -> io::Result<()> {
-    let hosts = hosts.into_iter().map(str::to_owned).collect();
-    let created = self_signed(hosts, years).map_err(io::Error::other)?;
+fn create(files: &IdentityFiles, hosts: &BTreeSet<String>, years: u32) -> io::Result<()> {
+    let created = self_signed(hosts.iter().cloned().collect(), years).map_err(io::Error::other)?;
     if let Some(directory) = files.certificate.parent() {
         DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
+    }
+    // After an interruption, the old certificate must not remain beside the new key.
+    if files.certificate.exists() {
+        std::fs::remove_file(&files.certificate)?;
     }
     for (path, content) in [(&files.key, created.key), (&files.certificate, created.certificate)] {
         let mut options = OpenOptions::new();

@@ -54,7 +54,7 @@ fn changed(mut options: TlsOptions, change: impl FnOnce(&mut TlsOptions)) -> Tls
 
 /// Connects a client to a server. Returns the client's common name as the server sees it, or the
 /// error of the side that refuses the other.
-async fn connect(server: TlsOptions, client: TlsOptions) -> Result<Option<String>, String> {
+pub(crate) async fn connect(server: TlsOptions, client: TlsOptions) -> Result<Option<String>, String> {
     connect_from(None, server, client).await
 }
 
@@ -67,7 +67,7 @@ async fn connect_from(
     exchange(address, &server, &client).await
 }
 
-async fn exchange(
+pub(crate) async fn exchange(
     address: Option<IpAddr>,
     server: &Tls,
     client: &Tls,
