@@ -49,15 +49,19 @@ impl VerifiedAddresses {
 
 /// Whether one of the names is a name of this address. A name may begin with `*.`.
 fn has_name(address: IpAddr, names: &[String]) -> bool {
-    let own_name = dns_lookup::lookup_addr(&address).unwrap_or_default();
-    let own_name = own_name.trim_end_matches('.');
-    names.iter().any(|name| match name.strip_prefix('*') {
-        Some(domain) => domain.starts_with('.') && own_name.ends_with(domain),
-        None => {
-            name == own_name
-                || (name.as_str(), 0)
-                    .to_socket_addrs()
-                    .is_ok_and(|mut found| found.any(|found| found.ip() == address))
-        }
-    })
+    let is_listed = |own: &String| {
+        let own = own.trim_end_matches('.');
+        names.iter().any(|name| match name.strip_prefix('*') {
+            Some(domain) => domain.starts_with('.') && own.ends_with(domain),
+            None => name == own,
+        })
+    };
+    let leads_to_address = |name: &String| {
+        let found = (name.as_str(), 0).to_socket_addrs();
+        found.is_ok_and(|mut found| found.any(|found| found.ip() == address))
+    };
+    // The C library also knows other sources than the hosts file and name servers.
+    dns_lookup::lookup_addr(&address).is_ok_and(|own| is_listed(&own))
+        || names.iter().filter(|name| !name.starts_with('*')).any(leads_to_address)
+        || crate::reverse::names(address).iter().any(is_listed)
 }

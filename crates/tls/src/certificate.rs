@@ -99,6 +99,11 @@ impl<'a> Certificate<'a> {
     }
 }
 
+/// The `SubjectPublicKeyInfo` of a certificate in DER format. `None` if it is none.
+pub fn public_key(certificate: &[u8]) -> Option<&[u8]> {
+    Some(Certificate::parse(certificate)?.0.tbs_certificate.subject_pki.raw)
+}
+
 pub(crate) fn seconds_since_1970(time: SystemTime) -> i64 {
     let seconds = time.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
     seconds.try_into().unwrap_or(i64::MAX)

@@ -193,7 +193,8 @@ fn identity(
     let in_key = in_file(key_role, &files.key);
     let chain = PemFile::read(&files.certificate).and_then(|file| file.certificates());
     let chain = chain.map_err(&in_certificate)?;
-    let (Some(first), Some(stand_in)) = (Certificate::parse(&chain[0]), StandIn::of_leaf(&chain[0]))
+    let (Some(first), Some(stand_in)) =
+        (Certificate::parse(&chain[0]), StandIn::of_leaf(&chain[0]))
     else {
         return Err(in_certificate(FileProblem::InvalidCertificate(1)));
     };

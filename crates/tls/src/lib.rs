@@ -26,6 +26,7 @@ mod path;
 mod pem;
 mod refusal;
 mod reload;
+mod reverse;
 #[cfg(feature = "self-signed")]
 mod self_signed;
 mod stream;
@@ -35,6 +36,8 @@ pub mod testing;
 mod turns;
 mod verify;
 
+#[doc(hidden)]
+pub use certificate::public_key;
 pub use cipher::{CipherSuite, Versions};
 pub use error::{FileProblem, FileRole, LoadError};
 pub use failure::TlsFailure;

@@ -5,7 +5,8 @@ use std::path::PathBuf;
 
 const USE_RECOVER: &str =
     "use `driftless recover DIR`, which creates a cluster of one member from its data";
-const NO_OWN_CLIENT: &str = "configures the connections of etcd to its own client port";
+const NO_OWN_CLIENT: &str =
+    "is for the connection of etcd's JSON gateway to its own gRPC port; the gateway needs none";
 const NO_DISCOVERY: &str = "discovery is not supported: list the members with --initial-cluster";
 const ABOUT_DISCOVERY: &str = "configures discovery, which is not supported";
 const NO_BBOLT: &str = "configures etcd's storage engine";
@@ -50,7 +51,7 @@ pub(super) const UNSUPPORTED: &[Flag] = &[
     CLIENT_KEY_FILE.flag,
     ignored_switch(
         "skip-client-san-verification",
-        "disables a check of the addresses of clients, which is not done",
+        "disables a check of the addresses of clients, which etcd does only on its metrics URLs",
     ),
     ignored_switch("initial-election-tick-advance", "advances the ticks of etcd's election timer"),
     ignored("grpc-keepalive-min-time", "limits the pings of clients; all of them are answered"),

@@ -54,7 +54,10 @@ fn changed(mut options: TlsOptions, change: impl FnOnce(&mut TlsOptions)) -> Tls
 
 /// Connects a client to a server. Returns the client's common name as the server sees it, or the
 /// error of the side that refuses the other.
-pub(crate) async fn connect(server: TlsOptions, client: TlsOptions) -> Result<Option<String>, String> {
+pub(crate) async fn connect(
+    server: TlsOptions,
+    client: TlsOptions,
+) -> Result<Option<String>, String> {
     connect_from(None, server, client).await
 }
 

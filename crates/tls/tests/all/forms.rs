@@ -152,7 +152,8 @@ async fn version_1_is_accepted_and_a_short_key_is_named() {
         assert!(output.status.success(), "{output:?}");
     };
     let curve = "ec -pkeyopt ec_paramgen_curve:P-256";
-    let request = |name, key| format!("req -newkey {key} -nodes -keyout {name}.key -subj /CN={name}");
+    let request =
+        |name, key| format!("req -newkey {key} -nodes -keyout {name}.key -subj /CN={name}");
     openssl(request("ca", curve) + " -x509 -out ca.crt");
     openssl(request("short", "rsa:1024") + " -x509 -out short.crt");
     openssl(request("old", curve) + " -out old.csr");

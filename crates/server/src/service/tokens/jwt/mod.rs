@@ -11,8 +11,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use es512::Es512;
 use jsonwebtoken::{AlgorithmFamily, DecodingKey, EncodingKey, Header, Validation};
-use rustls_pki_types::pem::{PemObject as _, SectionKind};
-use rustls_pki_types::{PrivateKeyDer, SubjectPublicKeyInfoDer};
+use rustls_pki_types::PrivateKeyDer;
 use serde_json::{Value, json};
 
 /// How tokens are signed. The names are those of RFC 7518.
@@ -85,11 +84,7 @@ impl Signer {
     }
 
     fn of_private(algorithm: Algorithm, file: &[u8]) -> Option<Self> {
-        let key = || {
-            let mut sections =
-                <(SectionKind, Vec<u8>)>::pem_slice_iter(file).filter_map(Result::ok);
-            sections.find_map(|(kind, der)| PrivateKeyDer::from_pem(kind, der))
-        };
+        let key = || sections(file).find_map(|der| PrivateKeyDer::try_from(der).ok());
         let Algorithm::Library(algorithm) = algorithm else {
             return Es512::of_private(key()?.secret_der()).map(|keys| Self(Keys::Es512(keys)));
         };
@@ -122,7 +117,9 @@ impl Signer {
     }
 
     fn of_public(algorithm: Algorithm, file: &[u8]) -> Option<Self> {
-        let der = SubjectPublicKeyInfoDer::from_pem_slice(file).ok()?;
+        // A certificate, or a key in the format of X.509 or PKCS #1.
+        let der = sections(file).find(|der| PrivateKeyDer::try_from(&der[..]).is_err())?;
+        let der = driftless_tls::public_key(&der).unwrap_or(&der).to_vec();
         let Algorithm::Library(algorithm) = algorithm else {
             return Some(Self(Keys::Es512(Es512::of_public(&der))));
         };
@@ -154,6 +151,17 @@ impl Signer {
             Keys::Es512(keys) => keys.verify(token),
         }
     }
+}
+
+/// The keys and certificates in a PEM file. As in etcd, their labels are ignored.
+fn sections(file: &[u8]) -> impl Iterator<Item = Vec<u8>> {
+    const SEQUENCE: u8 = 0x30;
+    let text = String::from_utf8_lossy(file);
+    let sections = text.split("-----BEGIN ").skip(1).filter_map(|section| {
+        let lines = section.split("-----").nth(1)?;
+        STANDARD.decode(lines.split_whitespace().collect::<String>()).ok()
+    });
+    sections.filter(|der| der.first() == Some(&SEQUENCE)).collect::<Vec<_>>().into_iter()
 }
 
 /// etcd's checks of the registered claims (RFC 7519, section 4.1): `exp` and `nbf` if they are present,
@@ -213,6 +221,24 @@ mod tests {
         assert!(signer("HS256").verify(&token).is_some());
         assert!(signer("HS512").verify(&token).is_none());
         assert!(Algorithm::find("none").is_none());
+    }
+
+    #[test]
+    fn a_public_key_may_be_a_certificate_and_labels_are_ignored() {
+        let created = driftless_tls::self_signed(Vec::new(), 1).unwrap();
+        let rsa = aws_lc_rs::rsa::KeyPair::generate(aws_lc_rs::rsa::KeySize::Rsa2048).unwrap();
+        let pem = |der: &[u8]| {
+            format!("-----BEGIN ANY-----\n{}\n-----END ANY-----\n", STANDARD.encode(der))
+        };
+        let pkcs8 = aws_lc_rs::encoding::AsDer::as_der(&rsa).unwrap();
+        for (name, private, public) in [
+            ("ES256", created.key, created.certificate),
+            ("RS256", pem(pkcs8.as_ref()), pem(rsa.public_key().as_ref())),
+        ] {
+            let (algorithm, private) = (Algorithm::find(name).unwrap(), Some(private.as_bytes()));
+            assert_eq!(Signer::new(algorithm, private, Some(public.as_bytes())).err(), None);
+            assert_eq!(Signer::new(algorithm, None, private).err(), Some(KeyError::Public));
+        }
     }
 
     #[test]
