@@ -4,6 +4,7 @@
 //! The types are not validated here, apart from the checks in [`crate::check`]: any command
 //! that can be decoded can be applied, and gets a reply.
 
+use crate::alarm::Alarm;
 use crate::auth::AuthCommand;
 use crate::lease::LeaseCommand;
 use crate::standby::StandbyCommand;
@@ -268,6 +269,15 @@ pub enum Command {
     Auth(AuthCommand),
     /// Copies the changes of another cluster.
     Standby(StandbyCommand),
+    /// Raises or disarms an alarm. Propose it only after the members have agreed on version 4 of the
+    /// store.
+    #[doc(hidden)]
+    Alarm {
+        /// The alarm.
+        alarm: Alarm,
+        /// Whether it is raised afterwards.
+        is_raised: bool,
+    },
 }
 
 impl Command {
@@ -278,6 +288,7 @@ impl Command {
             Self::Txn(txn) => !txn.puts(),
             Self::Lease(lease) => lease.frees_space(),
             Self::Standby(standby) => standby.frees_space(),
+            Self::Alarm { is_raised, .. } => !is_raised,
             // The data about members is short, and necessary.
             _ => true,
         }

@@ -1,6 +1,7 @@
 //! The encoding of a [`Command`] in the replicated log: a version, a kind, and the fields of the
 //! request in their order.
 
+use crate::alarm::Alarm;
 use crate::auth::{self, AuthCommand, Caller};
 use crate::command::{
     Command, CompactionRequest, Compare, CompareResult, CompareTarget, DeleteRangeRequest,
@@ -24,6 +25,7 @@ const TXN: u8 = 3;
 const COMPACT: u8 = 4;
 const PUBLISH: u8 = 32;
 const DECLARE: u8 = 33;
+const ALARM: u8 = 34;
 /// Only within transactions.
 const RANGE: u8 = 5;
 
@@ -71,6 +73,11 @@ impl Command {
             Self::Lease(lease) => lease.encode(&mut out),
             Self::Auth(auth) => auth.encode(&mut out),
             Self::Standby(standby) => standby.encode(&mut out),
+            Self::Alarm { alarm, is_raised } => {
+                out.u8(ALARM);
+                alarm.encode(&mut out);
+                out.u8(u8::from(*is_raised));
+            }
         }
         out.finish()
     }
@@ -109,6 +116,7 @@ impl Command {
                 };
                 Self::Declare { id, intent }
             }
+            ALARM => Self::Alarm { alarm: Alarm::decode(&mut input)?, is_raised: input.bool()? },
             kind if auth::KINDS.contains(&kind) => {
                 Self::Auth(AuthCommand::decode(kind, &mut input)?)
             }
@@ -126,7 +134,7 @@ impl Command {
             Self::Put(put) => put_size_hint(put),
             Self::DeleteRange(delete) => delete.key.len() + delete.range_end.len() + 16,
             Self::Txn(txn) => txn_size_hint(txn),
-            Self::Compact(_) | Self::Declare { .. } => 16,
+            Self::Compact(_) | Self::Declare { .. } | Self::Alarm { .. } => 16,
             Self::Publish(_) | Self::Auth(_) => 128,
             Self::Lease(lease) => lease.size_hint(),
             Self::Standby(standby) => standby.size_hint(),

@@ -59,6 +59,7 @@ impl<'a> Budget<'a> {
             Command::Lease(LeaseCommand::Grant { .. } | LeaseCommand::TakeOver { .. })
             | Command::Compact(_)
             | Command::Publish(_)
+            | Command::Alarm { .. }
             | Command::Declare { .. } => self.spend(1),
             // They are rare, and can copy all users or remove all keys.
             Command::Auth(_) | Command::Standby(_) => None,

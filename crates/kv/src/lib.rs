@@ -30,6 +30,7 @@
 
 #![forbid(unsafe_code)]
 
+mod alarm;
 mod apply;
 pub mod auth;
 mod builder;
@@ -78,6 +79,7 @@ pub use watch::{Compacted, Events, Follower, RevisionEvents};
 // For the server and its backups.
 #[doc(hidden)]
 pub use {
+    alarm::{Alarm, AlarmKind},
     builder::{BuildError, StoreBuilder},
     history::{History, StateReplaced, Version},
     point::{KeyValueRef, PointResponse},

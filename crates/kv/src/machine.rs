@@ -39,8 +39,8 @@ enum Pace {
 }
 
 /// The newest version of the commands and their effects. Version 1 added leases, version 2
-/// authentication, version 3 standby clusters.
-const VERSION: u32 = 3;
+/// authentication, version 3 standby clusters, version 4 alarms.
+const VERSION: u32 = 4;
 
 /// The key-value state machine.
 pub struct Store {

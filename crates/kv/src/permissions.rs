@@ -79,7 +79,9 @@ impl StoreState {
             Command::Put(_) | Command::DeleteRange(_) | Command::Txn(_) => {
                 self.rights(caller)?.write_of_keys(command)
             }
-            Command::Auth(_) | Command::Standby(_) => self.auth.table.check_root(caller),
+            Command::Auth(_) | Command::Standby(_) | Command::Alarm { .. } => {
+                self.auth.table.check_root(caller)
+            }
             Command::Lease(lease) => match lease {
                 LeaseCommand::Grant { .. } => self.auth.table.check_user(caller),
                 LeaseCommand::Revoke { id } => self.rights(caller)?.write_lease(*id),

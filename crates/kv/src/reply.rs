@@ -104,6 +104,12 @@ pub enum Response {
     },
     /// To [`crate::Command::Standby`]: the state afterwards.
     Standby(StandbyStatus),
+    /// To [`crate::Command::Alarm`].
+    #[doc(hidden)]
+    Alarm {
+        /// Whether the alarm was raised before.
+        was_raised: bool,
+    },
 }
 
 /// Why a command had no effect. The same on every member.
@@ -154,6 +160,12 @@ pub enum ApplyError {
         /// Its revision.
         revision: i64,
     },
+    /// A client has raised the alarm `NOSPACE`.
+    #[error("mvcc: database space exceeded")]
+    NoSpace,
+    /// A client has raised the alarm `CORRUPT`.
+    #[error("corrupt cluster")]
+    Corrupt,
 }
 
 /// Why a read was refused.
@@ -208,6 +220,7 @@ const COMPACT: u8 = 4;
 const LEASE: u8 = 16;
 const LESSOR: u8 = 17;
 const PUBLISHED: u8 = 32;
+const ALARM: u8 = 34;
 const AUTH: u8 = 48;
 /// Only within transactions.
 const RANGE: u8 = 5;
@@ -244,6 +257,10 @@ impl Reply {
                 out.u8(AUTH);
                 out.i64(*revision);
             }
+            Ok(Response::Alarm { was_raised }) => {
+                out.u8(ALARM);
+                out.u8(u8::from(*was_raised));
+            }
             Ok(Response::Standby(status)) => {
                 out.u8(STANDBY);
                 status.encode(&mut out);
@@ -271,6 +288,8 @@ impl Reply {
                     ApplyError::NotStandby => 8,
                     ApplyError::NotEmpty => 9,
                     ApplyError::ResponseTooLarge => 10,
+                    ApplyError::NoSpace => 11,
+                    ApplyError::Corrupt => 12,
                     ApplyError::Auth(_) => AUTH_ERROR,
                     ApplyError::Diverged { .. } => DIVERGED,
                 });
@@ -292,6 +311,7 @@ impl Reply {
             LEASE => Ok(Response::Lease { revision: input.i64()? }),
             LESSOR => Ok(Response::Lessor { in_effect: input.bool()? }),
             AUTH => Ok(Response::Auth { revision: input.i64()? }),
+            ALARM => Ok(Response::Alarm { was_raised: input.bool()? }),
             STANDBY => Ok(Response::Standby(StandbyStatus::decode(&mut input)?)),
             ERROR => Err(match input.u8()? {
                 AUTH_ERROR => {
@@ -308,6 +328,8 @@ impl Reply {
                 8 => ApplyError::NotStandby,
                 9 => ApplyError::NotEmpty,
                 10 => ApplyError::ResponseTooLarge,
+                11 => ApplyError::NoSpace,
+                12 => ApplyError::Corrupt,
                 DIVERGED => ApplyError::Diverged { revision: input.i64()? },
                 _ => return Err(input.unknown("error")),
             }),

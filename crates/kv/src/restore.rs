@@ -3,6 +3,7 @@
 mod blocks;
 mod deferred;
 
+use crate::alarm::Alarm;
 use crate::auth::AuthTable;
 use crate::command::MemberAttributes;
 use crate::encoding::{Decoder, get_varint, unzigzag};
@@ -10,8 +11,8 @@ use crate::eviction::Eviction;
 use crate::key_value::RangeEnd;
 use crate::lease::table::{Lease, LeaseRecords};
 use crate::snapshot::{
-    AUTH, END, LEASES, LOG, META, SETTLED, STANDBY, VERSION_WITHOUT_AUTH, VERSION_WITHOUT_LEASES,
-    VERSION_WITHOUT_STANDBY, position,
+    AUTH, END, LEASES, LOG, META, SETTLED, STANDBY, VERSION_WITHOUT_ALARMS, VERSION_WITHOUT_AUTH,
+    VERSION_WITHOUT_LEASES, VERSION_WITHOUT_STANDBY, position,
 };
 use crate::standby::StandbyState;
 use crate::store::StoreState;
@@ -145,6 +146,13 @@ impl Loading {
                 .and_then(|head| Ok((head, rest.u64()?)))
                 .map_err(|_| "the data about leases is invalid")?
         };
+        let (alarms, needs_standby) = if version > VERSION_WITHOUT_ALARMS {
+            rest.list(Alarm::decode)
+                .and_then(|alarms| Ok((alarms, rest.bool()?)))
+                .map_err(|_| "the alarms are invalid")?
+        } else {
+            (Vec::new(), version > VERSION_WITHOUT_STANDBY)
+        };
         rest.end().map_err(|_| "the first block has unknown data at its end")?;
         if !(1..=REVISION_MAX).contains(&revision) || !(-1..=revision).contains(&compact_revision) {
             return Err("the revisions are invalid");
@@ -155,8 +163,8 @@ impl Loading {
         state.members = members.into_iter().map(|member| (member.id, member)).collect();
         state.learners = learners.into_iter().map(i64::cast_unsigned).collect();
         state.leases.records = lease_records;
+        state.alarms = alarms.into_iter().collect();
         let needs_auth = version > VERSION_WITHOUT_AUTH;
-        let needs_standby = version > VERSION_WITHOUT_STANDBY;
         Ok(Self {
             state,
             unindexed: Unindexed::default(),

@@ -14,7 +14,7 @@
 //!
 //! 1. One *meta* block: revision, compacted revision, the attributes of the members, and which
 //!    of them were added as learners. Since version 2 also the lease clock, the term of the lessor,
-//!    and the number of leases.
+//!    and the number of leases. Since version 5 also the alarms, and whether there is a standby block.
 //! 2. *Lease* blocks, since version 2: all leases.
 //! 3. One *auth* block, since version 3: the users and roles.
 //! 4. One *standby* block, since version 4: the state of a standby cluster.
@@ -25,9 +25,9 @@
 //! 7. One *end* block: the number of records.
 //!
 //! A store is written in the lowest version that has all of its content: version 1 without leases,
-//! version 2 without users and roles, version 3 if it is no standby. Programs that do not know them can
-//! then read it. Leases are granted, users and roles added, and standby clusters begun only after all
-//! members have agreed on a version that has them.
+//! version 2 without users and roles, version 3 if it is no standby, version 4 without alarms. Programs
+//! that do not know them can then read it. Each of these is added only after all members have agreed on
+//! a version that has it.
 //!
 //! The block boundaries depend only on the content, so the same state has the same snapshot on
 //! every member. Members compare these bytes, so any change of them needs a new version of the
@@ -36,6 +36,7 @@
 //! Freezing a state pins its compacted revision. The history is then kept, and is read in
 //! steps under the read lock while more commands are applied.
 
+use crate::alarm::Alarm;
 use crate::auth::AuthTable;
 use crate::command::MemberAttributes;
 use crate::encoding::{Encoder, put_varint, zigzag};
@@ -53,7 +54,8 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 
 pub(crate) const MAGIC: [u8; 8] = *b"DRIFTLKV";
-pub(crate) const VERSION: u32 = 4;
+pub(crate) const VERSION: u32 = 5;
+pub(crate) const VERSION_WITHOUT_ALARMS: u32 = 4;
 pub(crate) const VERSION_WITHOUT_STANDBY: u32 = 3;
 pub(crate) const VERSION_WITHOUT_AUTH: u32 = 2;
 pub(crate) const VERSION_WITHOUT_LEASES: u32 = 1;
@@ -87,6 +89,7 @@ pub(crate) struct FrozenState {
     leases: LeaseRecords,
     auth: Arc<AuthTable>,
     standby: Option<StandbyState>,
+    alarms: BTreeSet<Alarm>,
     next: Next,
     /// The records of the current block.
     block: ValueBuffer,
@@ -120,6 +123,7 @@ impl FrozenState {
         let leases = state.leases.records.clone();
         let auth = Arc::clone(&state.auth.table);
         let standby = state.standby.clone();
+        let alarms = state.alarms.clone();
         drop(state);
         Self {
             shared,
@@ -131,6 +135,7 @@ impl FrozenState {
             leases,
             auth,
             standby,
+            alarms,
             next: Next::Meta,
             block: ValueBuffer::default(),
             blocks: 0,
@@ -143,7 +148,8 @@ impl FrozenState {
     /// The lowest version that has all of the content.
     fn version(&self) -> u32 {
         match () {
-            () if self.standby.is_some() => VERSION,
+            () if !self.alarms.is_empty() => VERSION,
+            () if self.standby.is_some() => VERSION_WITHOUT_ALARMS,
             () if !self.auth.is_unused() => VERSION_WITHOUT_STANDBY,
             () if !self.leases.are_unused() => VERSION_WITHOUT_AUTH,
             () => VERSION_WITHOUT_LEASES,
@@ -171,6 +177,13 @@ impl FrozenState {
                 if version != VERSION_WITHOUT_LEASES {
                     self.leases.encode_head(&mut members);
                     members.count(self.leases.len());
+                }
+                if version > VERSION_WITHOUT_ALARMS {
+                    members.count(self.alarms.len());
+                    for alarm in &self.alarms {
+                        alarm.encode(&mut members);
+                    }
+                    members.u8(u8::from(self.standby.is_some()));
                 }
                 self.block.bytes_mut().extend_from_slice(&members.finish());
                 self.close_block(META);

@@ -211,7 +211,8 @@ impl Status {
         Code::InvalidArgument,
         "driftless: a member cannot be both a learner and a witness",
     );
-    /// Clients cannot raise alarms.
+    /// No longer used: clients can raise alarms.
+    #[doc(hidden)]
     pub const ALARM_BY_HAND: Self = Self::new(
         Code::Unimplemented,
         "driftless: clients cannot raise alarms; members do so while they are out of space",
@@ -258,6 +259,8 @@ impl From<ApplyError> for Status {
             ApplyError::ResponseTooLarge => {
                 Self::with(Code::ResourceExhausted, format!("driftless: {error}"))
             }
+            ApplyError::NoSpace => Self::NO_SPACE,
+            ApplyError::Corrupt => Self::new(Code::DataLoss, "etcdserver: corrupt cluster"),
             ApplyError::Standby => Self::STANDBY,
             ApplyError::NotStandby => Self::NOT_STANDBY,
             ApplyError::NotEmpty => Self::NOT_EMPTY,

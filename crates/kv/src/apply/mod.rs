@@ -26,6 +26,9 @@ pub(crate) fn apply(state: &mut StoreState, command: Decoded) -> Reply {
     if let Some(refused) = state.refuse_as_standby(&command) {
         return Reply(refused);
     }
+    if let Err(error) = state.check_alarms(&command) {
+        return Reply(Err(error));
+    }
     Reply(match command {
         Command::Put(put) => state.apply_put(&put).map(Response::Put),
         Command::DeleteRange(delete) => {
@@ -46,6 +49,7 @@ pub(crate) fn apply(state: &mut StoreState, command: Decoded) -> Reply {
             Ok(()) => Ok(Response::Auth { revision: state.revision }),
             Err(error) => Err(error.into()),
         },
+        Command::Alarm { alarm, is_raised } => Ok(state.apply_alarm(alarm, is_raised)),
         Command::Standby(standby) => state.apply_standby(standby),
     })
 }

@@ -24,6 +24,7 @@ impl StoreState {
         self.standby.as_ref()?;
         match command {
             Command::Standby(_)
+            | Command::Alarm { .. }
             | Command::Compact(_)
             | Command::Publish(_)
             | Command::Declare { .. } => None,

@@ -8,6 +8,7 @@ pub(crate) mod index;
 pub(crate) mod record;
 pub(crate) mod value;
 
+use crate::alarm::Alarm;
 use crate::auth::AuthState;
 use crate::command::{MemberAttributes, MemberIntent};
 use crate::key_value::{KeyValue, RangeEnd};
@@ -51,6 +52,7 @@ pub(crate) struct StoreState {
     pub(crate) auth: AuthState,
     /// `None`: this is no standby cluster.
     pub(crate) standby: Option<StandbyState>,
+    pub(crate) alarms: BTreeSet<Alarm>,
     /// The progress of removing obsolete versions.
     pub(crate) sweep: Sweep,
     /// Whether the keys were removed together with their history, which readers must be told.
@@ -95,6 +97,7 @@ impl StoreState {
             leases: LeaseTable::default(),
             auth: AuthState::default(),
             standby: None,
+            alarms: BTreeSet::new(),
             sweep: Sweep::default(),
             is_cleared: false,
         }

@@ -91,9 +91,31 @@ fn a_damaged_snapshot_does_not_change_the_state() {
 #[test]
 fn a_newer_format_is_refused_with_its_version() {
     let mut bytes = snapshot(&mut Store::new(), 1 << 16);
-    bytes[8] = 5;
+    bytes[8] = 6;
     let error = Store::new().restore(&mut &bytes[..]).unwrap_err();
-    assert!(matches!(error, RestoreError::NewerVersion { found: 5, known: 4 }), "{error}");
+    assert!(matches!(error, RestoreError::NewerVersion { found: 6, known: 5 }), "{error}");
+}
+
+#[test]
+fn alarms_are_in_a_snapshot_of_a_newer_format_only_while_they_are_raised() {
+    use driftless_kv::{Alarm, AlarmKind, Command, standby::StandbyCommand};
+    use driftless_machine::{AppliedPosition, Batch};
+    let alarm = Alarm { kind: AlarmKind::Corrupt, member: u64::MAX };
+    let mut store = Store::new();
+    for (command, format) in [
+        (Command::Alarm { alarm, is_raised: true }, 5),
+        (Command::Standby(StandbyCommand::Begin { source: 7 }), 5),
+        (Command::Alarm { alarm, is_raised: false }, 4),
+    ] {
+        let (through, commands) = (AppliedPosition { term: 1, index: 1 }, &[command.encode()]);
+        store.apply(&Batch { through, commands, sidecar: &|_| bytes::Bytes::new() });
+        let bytes = snapshot(&mut store, 1 << 16);
+        assert_eq!(bytes[8], format);
+        let mut restored = Store::new();
+        restored.restore(&mut &bytes[..]).unwrap();
+        assert_eq!(restored.reader().alarms().contains(&alarm), format == 5);
+        assert_eq!(snapshot(&mut restored, 1 << 16), bytes);
+    }
 }
 
 #[test]

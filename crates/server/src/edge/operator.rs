@@ -90,8 +90,9 @@ impl Query<'_> {
 /// is the alarm CORRUPT, because a restart would interrupt the recovery.
 async fn health<B: Backend>(services: &Services<B>, query: &Query<'_>) -> Page {
     let is_serializable = query.is_true("serializable");
-    let is_out_of_space =
-        !query.excludes("NOSPACE") && services.member().refuses_writes().is_some();
+    let is_out_of_space = !query.excludes("NOSPACE")
+        && (services.member().refuses_writes().is_some()
+            || services.member().has_alarm_of_client(driftless_kv::AlarmKind::NoSpace));
     let reason = if is_out_of_space {
         Some("ALARM NOSPACE".to_owned())
     } else if !is_serializable && !query.excludes("CORRUPT") && services.member().may_be_corrupt() {

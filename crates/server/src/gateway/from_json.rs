@@ -4,6 +4,7 @@
 //! both alphabets of base64 with and without padding, values of enums by name or number, both names of
 //! a field, and `null` for a field that is not set. Unknown fields and unknown names of values are ignored.
 
+use super::numbers::{integer, with_plain_integers};
 use base64::Engine as _;
 use base64::alphabet::{STANDARD, URL_SAFE};
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
@@ -12,7 +13,6 @@ use prost::encoding::{WireType, encode_key, encode_varint};
 use serde::de::{
     DeserializeSeed, Deserializer, Error, IgnoredAny, MapAccess, SeqAccess, Unexpected, Visitor,
 };
-use serde_json::Number;
 use std::fmt;
 
 const LENIENT: GeneralPurposeConfig = GeneralPurposeConfig::new()
@@ -23,6 +23,14 @@ const BASE64_URL: GeneralPurpose = GeneralPurpose::new(&URL_SAFE, LENIENT);
 
 /// Converts a JSON object to an encoded message.
 pub(crate) fn to_protobuf(message: &'static Message, json: &[u8]) -> serde_json::Result<Vec<u8>> {
+    // Other notations of integers are rare.
+    convert(message, json).or_else(|error| match with_plain_integers(json) {
+        plain if plain == json => Err(error),
+        plain => convert(message, &plain),
+    })
+}
+
+fn convert(message: &'static Message, json: &[u8]) -> serde_json::Result<Vec<u8>> {
     let mut out = Vec::new();
     let mut deserializer = serde_json::Deserializer::from_slice(json);
     Object { message, out: &mut out }.deserialize(&mut deserializer)?;
@@ -192,7 +200,7 @@ impl Visitor<'_> for Element<'_> {
     }
 
     fn visit_f64<E: Error>(self, value: f64) -> Result<(), E> {
-        self.put_integer(whole(value), Unexpected::Float(value))
+        self.put_integer(None, Unexpected::Float(value))
     }
 
     fn visit_str<E: Error>(self, text: &str) -> Result<(), E> {
@@ -208,8 +216,7 @@ impl Visitor<'_> for Element<'_> {
                 }
             }
             Kind::Scalar(_) => {
-                let integer = text.parse().ok().and_then(|number| integer(&number));
-                return self.put_integer(integer, Unexpected::Str(text));
+                return self.put_integer(integer(text), Unexpected::Str(text));
             }
             Kind::Message(_) => return Err(E::invalid_type(Unexpected::Str(text), &self)),
         }
@@ -252,16 +259,6 @@ fn encoded(kind: &Kind, integer: i128) -> Option<u64> {
         // Negative values are encoded with 64 bits.
         Scalar::Enum(_) => i32::try_from(integer).ok().map(|value| i64::from(value) as u64),
     }
-}
-
-/// The value of a JSON number, if it is an integer: also `5.0` and `5e0`.
-fn integer(number: &Number) -> Option<i128> {
-    let signed = number.as_i64().map(i128::from);
-    signed.or_else(|| number.as_u64().map(i128::from)).or_else(|| whole(number.as_f64()?))
-}
-
-fn whole(value: f64) -> Option<i128> {
-    (value.fract() == 0.0).then_some(value as i128)
 }
 
 /// Decodes base64, which may contain line breaks.

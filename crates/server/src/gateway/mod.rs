@@ -7,6 +7,7 @@
 
 mod documents;
 mod from_json;
+mod numbers;
 mod routes;
 #[cfg(test)]
 mod tests;

@@ -67,7 +67,9 @@ fn load<'a>(
         let path = files.certificate.display();
         create(&files, &hosts, years)
             .map(|()| log::info!("created the self-signed certificate {path}"))
-            .map_err(|error| format!("the self-signed certificate {path} cannot be created: {error}"))
+            .map_err(|error| {
+                format!("the self-signed certificate {path} cannot be created: {error}")
+            })
     };
     if is_missing {
         create().map_err(|why| ServeError::Config(ConfigError::Contradiction(why)))?;

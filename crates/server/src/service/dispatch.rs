@@ -90,7 +90,7 @@ impl<B: Backend> Services<B> {
             }
             Unary::MoveLeader => framed(cluster.move_leader(decode(message)?, call)).await,
             Unary::Status => Ok(encode(&maintenance.member_status())),
-            Unary::Alarm => Ok(encode(&maintenance.alarm(decode(message)?)?)),
+            Unary::Alarm => framed(maintenance.alarm(store, decode(message)?, call)).await,
             Unary::Defragment => framed(maintenance.defragment(call)).await,
             Unary::Hash => framed(maintenance.hash()).await,
             Unary::HashKv => framed(maintenance.hash_kv(decode(message)?)).await,

@@ -410,3 +410,32 @@ async fn metadata_is_sent_as_header_fields() {
     let head = format!("{head}\r\nGrpc-Metadata-Hasleader: true");
     assert_eq!(exchange(&server, &head, b"{}").await.0, 503);
 }
+
+/// The manual names these limits.
+#[tokio::test]
+async fn transactions_nest_as_deep_as_documented() {
+    let server = start().await;
+    for (depth, is_accepted) in [(42, true), (43, false)] {
+        let (mut text, leaf) = (String::new(), r#"{"success":[{"request_range":{"key":"YQ=="}}]}"#);
+        text.push_str(&r#"{"success":[{"request_txn":"#.repeat(depth - 1));
+        text = text + leaf + &"}]}".repeat(depth - 1);
+        let head = format!("POST /v3/kv/txn HTTP/1.1\r\nHost: x\r\nContent-Length: {}", text.len());
+        assert_eq!(
+            exchange(&server, &head, text.as_bytes()).await.0 == 200,
+            is_accepted,
+            "{depth}"
+        );
+    }
+    // At 50, this client could not decode the response, which has one more level.
+    for (depth, is_accepted) in [(49, true), (51, false)] {
+        use driftless_server::pb::{RequestOp, TxnRequest, request_op::Request};
+        let of = |op| TxnRequest {
+            success: vec![RequestOp { request: Some(op) }],
+            ..Default::default()
+        };
+        let leaf = of(Request::RequestRange(crate::support::range_request("a", "")));
+        let txn = (1..depth).fold(leaf, |txn, _| of(Request::RequestTxn(txn)));
+        let answer = server.kv().txn(txn).await;
+        assert_eq!(answer.is_ok(), is_accepted, "{depth}");
+    }
+}

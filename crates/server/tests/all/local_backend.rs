@@ -129,7 +129,7 @@ impl LocalBackend {
             refused_changes: Arc::default(),
             group,
             members,
-            store_version: Arc::new(Mutex::new(3)),
+            store_version: Arc::new(Mutex::new(4)),
             handler: Arc::default(),
             leader: Arc::default(),
             read_barriers: Arc::default(),
@@ -306,7 +306,7 @@ impl Backend for LocalBackend {
     fn versions(&self) -> VersionStatus {
         let mut versions = VersionStatus::default();
         versions.agreed.machine = *self.store_version.lock().unwrap();
-        versions.supported.machine = 3;
+        versions.supported.machine = 4;
         versions
     }
 

@@ -1,6 +1,6 @@
-//! Downgrades, and the load of a member.
+//! Downgrades, alarms, hashes, and the load of a member.
 
-use crate::support::{Server, start};
+use crate::support::{Server, put_request, range_request, start};
 use driftless_server::pb::{self, DowngradeAction, client::LoadClient};
 use tonic::{Code, Status};
 
@@ -29,7 +29,7 @@ async fn members_can_return_to_the_previous_release_until_all_run_this_one() {
         }
         assert_eq!(downgrade(&server, action, "3.6").await.unwrap(), "3.7");
 
-        server.backend.agree_on_store(3);
+        server.backend.agree_on_store(4);
         let status = downgrade(&server, action, "3.6.0").await.unwrap_err();
         assert_eq!(status.code(), Code::InvalidArgument);
         let text = "etcdserver: invalid downgrade target version: all members run this release";
@@ -54,4 +54,45 @@ async fn the_heaviest_clients_and_prefixes_are_known() {
     let prefixes: Vec<_> = load.prefixes.iter().map(|row| (&row.name[..], row.requests)).collect();
     let expected = [(&b"/registry/pods/"[..], 5), (b"/registry/nodes/", 5), (b"other", 1)];
     assert_eq!(prefixes, expected);
+}
+
+#[tokio::test]
+async fn an_alarm_of_a_client_refuses_writes_until_it_is_disarmed() {
+    use pb::AlarmAction::{Activate, Deactivate, Get};
+    use pb::AlarmType::{Corrupt, Nospace};
+    let server = start().await;
+    for (kind, code) in [(Nospace, Code::ResourceExhausted), (Corrupt, Code::DataLoss)] {
+        let alarm = async |action: pb::AlarmAction, member_id| {
+            let request = pb::AlarmRequest { action: action as i32, member_id, alarm: kind as i32 };
+            server.maintenance().alarm(request).await.unwrap().into_inner().alarms
+        };
+        let raised = [pb::AlarmMember { member_id: 123, alarm: kind as i32 }];
+        for action in [Activate, Activate, Get] {
+            assert_eq!(alarm(action, 123).await, raised);
+        }
+        assert_eq!(alarm(Deactivate, 0).await, []);
+        assert_eq!(server.kv().put(put_request("a", "1")).await.unwrap_err().code(), code);
+        let grant = pb::LeaseGrantRequest { ttl: 60, id: 0 };
+        assert_eq!(server.leases().lease_grant(grant).await.unwrap_err().code(), code);
+        let delete = pb::DeleteRangeRequest { key: "a".into(), ..Default::default() };
+        assert_eq!(server.kv().delete_range(delete).await.is_ok(), kind == Nospace);
+        server.kv().range(range_request("a", "")).await.unwrap();
+        assert_eq!(alarm(Deactivate, 123).await, raised);
+        assert_eq!(alarm(Get, 0).await, []);
+        server.put("a", "1").await;
+    }
+    server.backend.agree_on_store(3);
+    let raise = pb::AlarmRequest { action: Activate as i32, member_id: 0, alarm: Nospace as i32 };
+    assert_eq!(server.maintenance().alarm(raise).await.unwrap_err().code(), Code::Unavailable);
+}
+
+#[tokio::test]
+async fn the_hash_of_a_revision_stays_when_it_is_compacted() {
+    let server = start().await;
+    server.put("a", "1").await;
+    let revision = server.put("a", "2").await;
+    let hash = async || server.maintenance().hash_kv(pb::HashKvRequest { revision }).await.unwrap();
+    let before = hash().await.into_inner();
+    server.compact(revision).await;
+    assert_eq!(hash().await.into_inner(), before);
 }

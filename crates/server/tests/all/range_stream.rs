@@ -37,6 +37,8 @@ async fn the_merged_responses_are_the_range() {
         RangeRequest { keys_only: true, serializable: true, ..all.clone() },
         RangeRequest { count_only: true, ..all.clone() },
         RangeRequest { sort_order: SortOrder::Ascend as i32, limit: 3, ..all.clone() },
+        RangeRequest { sort_target: SortTarget::Mod as i32, keys_only: true, ..all.clone() },
+        RangeRequest { sort_target: SortTarget::Value as i32, limit: 3, ..all.clone() },
         range_request("k0001", ""),
         range_request("x", "y"),
     ] {
@@ -118,7 +120,7 @@ async fn requests_that_need_all_keys_at_once_are_refused() {
             "RangeStream does not support custom sort orders",
         ),
         (
-            RangeRequest { sort_target: SortTarget::Mod as i32, ..all.clone() },
+            RangeRequest { sort_target: SortTarget::Mod as i32, sort_order: 1, ..all.clone() },
             Code::Unimplemented,
             "RangeStream does not support custom sort orders",
         ),

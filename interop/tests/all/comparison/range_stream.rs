@@ -52,6 +52,7 @@ async fn streamed_ranges_have_the_same_content_as_in_etcd() {
         PbRangeRequest { revision: 99, ..all.clone() },
         PbRangeRequest { sort_order: 1, ..all.clone() },
         PbRangeRequest { sort_order: 2, ..all.clone() },
+        PbRangeRequest { sort_target: 3, ..range("k0001", "k0005") },
         PbRangeRequest { min_mod_revision: 3, ..all.clone() },
         range("k0001", ""),
         range("x", "y"),

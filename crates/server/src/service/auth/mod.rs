@@ -24,7 +24,7 @@ use crate::service::member::mismatched;
 use crate::status::{Code, Status};
 use bytes::Bytes;
 use driftless_api as pb;
-use driftless_kv::auth::{AuthCommand, AuthError, AuthTable, Caller};
+use driftless_kv::auth::{AuthCommand, AuthError, AuthTable, Caller, TokenKey};
 use driftless_kv::{Command, Reader, Response};
 use passwords::Passwords;
 use std::sync::Arc;
@@ -41,6 +41,13 @@ pub(crate) struct Credentials<'a> {
     pub(crate) token: Option<&'a AuthToken>,
     /// The user of a call without a token: the common name in the certificate of the connection.
     pub(crate) certificate_user: Option<&'a str>,
+}
+
+/// The user of an open stream. A `simple` token ends when it is not used, and a stream uses it as long
+/// as it is open. It still ends with the password, the user and authentication itself.
+pub(crate) struct StreamUser {
+    caller: Arc<Caller>,
+    token_key: TokenKey,
 }
 
 /// What authentication needs besides the replicated users and roles.
@@ -138,15 +145,33 @@ impl<B: Backend> Auth<B> {
         self.identify(credentials, &self.member.backend().reader().auth()).ok().flatten()
     }
 
+    /// The user of a stream that is opened with a valid `simple` token.
+    pub(crate) fn stream_user(&self, credentials: Credentials<'_>) -> Option<StreamUser> {
+        let token = credentials.token.filter(|_| !self.tokens.end_with_changes())?;
+        let table = self.member.backend().reader().auth();
+        let token_key = table.token_key()?;
+        Some(StreamUser { caller: self.tokens.verify(token, &table)?, token_key })
+    }
+
     /// Checks a watcher of these keys. Returns a reader for further checks while it is open.
     pub(crate) async fn authorize_watcher(
         &self,
         key: &[u8],
         range_end: &[u8],
         credentials: Credentials<'_>,
+        stream_user: Option<&StreamUser>,
     ) -> Result<Reader, Status> {
         let call = self.member.message_call();
-        let reader = self.authorize(Requirement::Keys, credentials, call).await?;
+        let store = self.member.backend().reader();
+        let table = store.auth();
+        let stream_user = stream_user.filter(|user| {
+            table.token_key() == Some(user.token_key)
+                && table.check_user(Some(&user.caller)).is_ok()
+        });
+        let reader = match stream_user {
+            Some(user) => store.with_caller(Some(Arc::clone(&user.caller))),
+            None => self.authorize(Requirement::Keys, credentials, call).await?,
+        };
         if reader.check_range(key, range_end).is_err() {
             self.member.catch_up(call).await;
             reader.check_range(key, range_end)?;

@@ -28,6 +28,7 @@ pub(crate) enum Requirement {
 /// call has changed something and must not be reported as refused.
 pub(crate) fn is_checked_again(method: Method, requirement: Requirement) -> bool {
     matches!(requirement, Requirement::User | Requirement::Root)
+        && (method, requirement) != (Method::Alarm, Requirement::Root)
         && !matches!(
             method,
             Method::Compact

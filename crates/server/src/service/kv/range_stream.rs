@@ -1,6 +1,6 @@
 //! `KV.RangeStream`: a range in parts, so that it needs little memory however large it is.
 
-use super::Kv;
+use super::{Kv, check_response_size};
 use crate::backend::Backend;
 use crate::convert;
 use crate::grpc::encode;
@@ -8,7 +8,8 @@ use crate::service::call::{Call, Requests, Responses, load, only_request};
 use crate::status::{Code, Status};
 use driftless_api as pb;
 use driftless_kv::Reader;
-use driftless_kv::{KeyValue, RangePart, RangeParts};
+use driftless_kv::{KeyValue, RangePart, RangeParts, SortOrder};
+use std::sync::Arc;
 
 /// The approximate size of a response. Smaller ones cost more for each key, larger ones more memory for
 /// each slow client.
@@ -30,7 +31,7 @@ impl<B: Backend> Kv<B> {
         call: Call,
     ) -> Result<(), Status> {
         let range = convert::range(only_request(requests).await?)?;
-        if !RangeParts::supports(&range) {
+        if !RangeParts::supports(&range) && range.sort_order != SortOrder::None {
             return Err(ORDERED);
         }
         let filters = [
@@ -43,6 +44,18 @@ impl<B: Backend> Kv<B> {
             return Err(FILTERED);
         }
         self.prepare_read(range.serializable, range.revision, call).await?;
+        if !RangeParts::supports(&range) {
+            // A target without an order means ascending. Sorting needs all keys at once.
+            let (member, store) = (Arc::clone(&self.member), store.clone());
+            let read = move || {
+                let whole = store.range(&range)?;
+                let header = member.header(whole.revision);
+                let frame = framed(convert::range_response(whole, header));
+                check_response_size(frame.len()).map(|()| frame)
+            };
+            let _ = responses.send(self.long_reads.run(call, read).await?).await;
+            return Ok(());
+        }
         let mut parts = store.range_parts(&range, PART_BYTES);
         loop {
             let (response, is_last) = match load(parts.next_part_unloaded()?).await? {
@@ -56,14 +69,17 @@ impl<B: Backend> Kv<B> {
                     (convert::range_response(end, header), true)
                 }
             };
-            let response = encode(&pb::RangeStreamResponse { range_response: Some(response) });
-            if responses.send(response).await.is_err() || is_last {
+            if responses.send(framed(response)).await.is_err() || is_last {
                 return Ok(());
             }
             // The next part may be ready at once, but others have their turn.
             tokio::task::yield_now().await;
         }
     }
+}
+
+fn framed(response: pb::RangeResponse) -> bytes::Bytes {
+    encode(&pb::RangeStreamResponse { range_response: Some(response) })
 }
 
 fn keys(kvs: Vec<KeyValue>) -> pb::RangeResponse {

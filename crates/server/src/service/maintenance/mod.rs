@@ -1,5 +1,6 @@
 //! `etcdserverpb.Maintenance`: status, hashes, defragmentation and downgrades.
 
+mod alarms;
 mod snapshot;
 mod standby;
 
@@ -12,7 +13,10 @@ use crate::status::{Code, Status};
 use crate::version::{ETCD_CLUSTER_VERSION, ETCD_VERSION};
 use bytes::Bytes;
 use driftless_api as pb;
+use driftless_kv::StateHash;
+use parking_lot::Mutex;
 use standby::STANDBY_NOTE;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::time::sleep;
@@ -26,6 +30,9 @@ const RECLAIM_PAUSE: Duration = Duration::from_millis(2);
 
 /// The maximum number of clients, and of prefixes, in a [`pb::LoadResponse`].
 const LOAD_ROWS: usize = 10;
+
+/// How many answers of `HashKV` are kept.
+const HASHES_MAX: usize = 100;
 
 /// The etcd version of the previous release, which is one minor version lower, as etcd requires it.
 const PREVIOUS_VERSION: (u64, u64) = (3, 6);
@@ -45,11 +52,13 @@ const UNKNOWN_ACTION: Status = Status::new(Code::Unknown, "etcdserver: unknown m
 pub(super) struct Maintenance<B> {
     member: Arc<LocalMember<B>>,
     watches: Hub,
+    /// The answers of `HashKV` for the highest revisions.
+    hashes: Mutex<BTreeMap<i64, StateHash>>,
 }
 
 impl<B: Backend> Maintenance<B> {
     pub(super) fn new(member: Arc<LocalMember<B>>, watches: Hub) -> Self {
-        Self { member, watches }
+        Self { member, watches, hashes: Mutex::default() }
     }
 
     pub(crate) fn member_status(&self) -> pb::StatusResponse {
@@ -93,22 +102,6 @@ impl<B: Backend> Maintenance<B> {
             role: role as i32,
             versions: Some(self.member.backend().versions().into()),
         }
-    }
-
-    /// Lists alarms. For a request to disarm alarms, returns the ones that it matches.
-    pub(crate) fn alarm(&self, request: pb::AlarmRequest) -> Result<pb::AlarmResponse, Status> {
-        let is_list = request.action == pb::AlarmAction::Get as i32;
-        if !is_list && request.action != pb::AlarmAction::Deactivate as i32 {
-            return Err(Status::ALARM_BY_HAND);
-        }
-        let is_requested = |alarm: &pb::AlarmMember| {
-            let is_any = request.alarm == pb::AlarmType::None as i32;
-            (is_any || request.alarm == alarm.alarm)
-                && (is_list || request.member_id == 0 || request.member_id == alarm.member_id)
-        };
-        let alarms = self.member.alarms().into_iter().filter(is_requested).collect();
-        let header = self.member.header(self.member.backend().reader().revision());
-        Ok(pb::AlarmResponse { header: Some(header), alarms })
     }
 
     /// Background work: releases the memory of compacted revisions. Writes do this too, but a store that
@@ -155,12 +148,27 @@ impl<B: Backend> Maintenance<B> {
         let reader = self.member.backend().reader().clone();
         let revision = request.revision;
         let hash = off_thread(move || reader.hash(revision)).await??;
+        let hash = self.as_before_compaction(revision, hash);
         Ok(pb::HashKvResponse {
             header: Some(self.member.header(self.member.backend().reader().revision())),
             hash: (hash.hash ^ hash.hash >> 32) as u32,
             compact_revision: hash.compact_revision,
             hash_revision: hash.revision,
         })
+    }
+
+    /// As in etcd, the hash of a revision does not change when that revision is compacted. etcd computes
+    /// it with each compaction. This member only repeats its earlier answer.
+    fn as_before_compaction(&self, requested: i64, hash: StateHash) -> StateHash {
+        let mut hashes = self.hashes.lock();
+        if hash.revision == hash.compact_revision {
+            return hashes.get(&requested).copied().unwrap_or(hash);
+        }
+        hashes.insert(hash.revision, hash);
+        if hashes.len() > HASHES_MAX {
+            hashes.pop_first();
+        }
+        hash
     }
 
     /// The heaviest clients and key prefixes of this member in the last minute.

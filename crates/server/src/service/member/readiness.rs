@@ -120,10 +120,12 @@ impl<B: Backend> LocalMember<B> {
         }
     }
 
-    /// Whether the store of this member differs from that of the majority, or may.
+    /// Whether the store of this member differs from that of the majority, or may, or a client
+    /// has reported so.
     pub(crate) fn may_be_corrupt(&self) -> bool {
         let comparison = self.backend().watch_comparison().borrow().clone();
         !self.is_witness() && (comparison.is_undecided || self.differs(&comparison))
+            || self.has_alarm_of_client(driftless_kv::AlarmKind::Corrupt)
     }
 
     fn differs(&self, comparison: &Comparison) -> bool {

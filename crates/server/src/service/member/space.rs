@@ -1,14 +1,15 @@
 //! The quota of the store, full disks, and etcd's alarms.
 //!
-//! In etcd an alarm is replicated and lasts until an operator disarms it. Here it depends on
-//! the current state. NOSPACE is raised while the store has reached its quota or a disk is nearly
-//! full, and CORRUPT while members differ. Disarming an alarm is accepted but not needed.
+//! In etcd an alarm is replicated and lasts until an operator disarms it. Here that holds for the alarms
+//! of clients. Members raise NOSPACE while the store has reached its quota or a disk is nearly full, and
+//! CORRUPT while they differ. Disarming these is accepted but not needed.
 
 use super::LocalMember;
 use crate::backend::Backend;
 use crate::metrics::{MemberCondition, OutOfSpace};
 use crate::status::Status;
 use driftless_api as pb;
+use driftless_kv::AlarmKind;
 use std::collections::BTreeSet;
 
 /// The name of an active alarm in etcd's messages and metrics.
@@ -44,9 +45,29 @@ impl<B: Backend> LocalMember<B> {
         self.backend().full_disks().refuses_writes.then_some(OutOfSpace::Disk)
     }
 
-    /// The active alarms: NOSPACE for each member that is known to be out of space, and CORRUPT for
-    /// each that differs. As in etcd, the member is 0 if no majority shows which one is wrong.
+    /// Whether a client has raised an alarm of this kind.
+    pub(crate) fn has_alarm_of_client(&self, kind: AlarmKind) -> bool {
+        self.backend().reader().alarms().iter().any(|alarm| alarm.kind == kind)
+    }
+
+    /// The active alarms, of members and of clients.
     pub(crate) fn alarms(&self) -> Vec<pb::AlarmMember> {
+        let mut alarms = self.alarms_of_members();
+        alarms.extend(self.backend().reader().alarms().into_iter().map(|it| {
+            let alarm = match it.kind {
+                AlarmKind::NoSpace => pb::AlarmType::Nospace,
+                AlarmKind::Corrupt => pb::AlarmType::Corrupt,
+            };
+            pb::AlarmMember { member_id: it.member, alarm: alarm as i32 }
+        }));
+        alarms.sort_by_key(|it| (it.alarm, it.member_id));
+        alarms.dedup();
+        alarms
+    }
+
+    /// NOSPACE for each member that is known to be out of space, and CORRUPT for
+    /// each that differs. As in etcd, the member is 0 if no majority shows which one is wrong.
+    pub(crate) fn alarms_of_members(&self) -> Vec<pb::AlarmMember> {
         let full = self.backend().full_disks().members;
         let mut members: BTreeSet<u64> = full.into_iter().map(|member| member.0).collect();
         if self.is_at_quota() {

@@ -9,7 +9,7 @@ use super::output::{CANCELED, Output};
 use crate::backend::Backend;
 use crate::grpc::MESSAGE_BYTES_MAX;
 use crate::metrics::Count;
-use crate::service::auth::{Auth, Credentials};
+use crate::service::auth::{Auth, Credentials, Requirement, StreamUser};
 use crate::service::call::{Requests, Responses, decode, wait_until_true};
 use crate::service::member::LocalMember;
 use crate::status::Status;
@@ -37,6 +37,7 @@ pub(super) struct WatchStream<'a, B> {
     member: &'a LocalMember<B>,
     auth: &'a Auth<B>,
     credentials: Credentials<'a>,
+    user: Option<StreamUser>,
     /// The users and roles with which all watchers were checked: see [`Reader::auth_epoch`].
     auth_epoch: u64,
     /// Detects that the client has disconnected.
@@ -87,6 +88,7 @@ impl<'a, B: Backend> WatchStream<'a, B> {
             output: Output::new(responses.clone(), stopping.clone()),
             responses,
             credentials,
+            user: auth.stream_user(credentials),
             auth_epoch: member.backend().reader().auth_epoch(),
             hub: hub.open(Arc::clone(&wake)),
             wake,
@@ -169,10 +171,18 @@ impl<'a, B: Backend> WatchStream<'a, B> {
         let mut reader = None;
         if self.hub.reader().auth_epoch() != 0 {
             let (key, range_end) = range.as_request();
-            match self.auth.authorize_watcher(key, range_end, self.credentials).await {
+            match self
+                .auth
+                .authorize_watcher(key, range_end, self.credentials, self.user.as_ref())
+                .await
+            {
                 Ok(authorized) => reader = Some(Box::new(authorized)),
                 Err(status) => return self.refuse(revision, &cancel_reason(&status)).await,
             }
+        }
+        // This member may not have known the token when the stream was opened.
+        if self.user.is_none() {
+            self.user = self.auth.stream_user(self.credentials);
         }
         let watch_id = if create.watch_id == 0 {
             while self.watchers.contains_key(&self.next_id) {
@@ -251,7 +261,12 @@ impl<'a, B: Backend> WatchStream<'a, B> {
         }
         self.auth_epoch = epoch;
         let mut refused = Vec::new();
-        for (watch_id, watcher) in &self.watchers {
+        for (watch_id, watcher) in &mut self.watchers {
+            // It is older than authentication, but its connection may have a user.
+            if watcher.reader.as_ref().is_none_or(|reader| reader.caller().is_none()) {
+                let reader = self.auth.try_authorize(Requirement::Keys, self.credentials);
+                watcher.reader = reader.ok().map(Box::new);
+            }
             let reader = watcher.reader.as_deref().unwrap_or(self.hub.reader());
             let (key, range_end) = watcher.range.as_request();
             if let Err(error) = reader.check_range(key, range_end) {
