@@ -11,7 +11,6 @@ const NO_DISCOVERY: &str = "discovery is not supported: list the members with --
 const ABOUT_DISCOVERY: &str = "configures discovery, which is not supported";
 const NO_BBOLT: &str = "configures etcd's storage engine";
 const NO_WAL_FILES: &str = "configures the number of files, which are removed automatically";
-const NO_TUNING: &str = "tunes a part of etcd that is implemented differently";
 const NO_RAFT_HTTP: &str = "configures the HTTP streams between members of etcd";
 const NO_V2: &str = "configures etcd's v2 API";
 const NO_PROXY: &str = "configures etcd's proxy mode";
@@ -55,9 +54,12 @@ pub(super) const UNSUPPORTED: &[Flag] = &[
     ),
     ignored_switch("initial-election-tick-advance", "advances the ticks of etcd's election timer"),
     ignored("grpc-keepalive-min-time", "limits the pings of clients; all of them are answered"),
-    ignored_switch("socket-reuse-port", NO_TUNING),
-    ignored_switch("socket-reuse-address", NO_TUNING),
-    ignored_switch("set-member-localaddr", NO_TUNING),
+    ignored_switch("socket-reuse-port", "sets SO_REUSEPORT, which is not supported"),
+    ignored_switch("socket-reuse-address", "sets SO_REUSEADDR, which is always set"),
+    ignored_switch(
+        "set-member-localaddr",
+        "selects the source address for peers; the system chooses it",
+    ),
     ignored("raft-read-timeout", NO_RAFT_HTTP),
     ignored("raft-write-timeout", NO_RAFT_HTTP),
     ignored("backend-batch-interval", NO_BBOLT),
@@ -90,7 +92,7 @@ pub(super) const UNSUPPORTED: &[Flag] = &[
     ignored_switch("txn-mode-write-with-shared-buffer", NO_BBOLT),
     ignored_switch("stop-grpc-service-on-defrag", "configures defragmentation, which is not used"),
     ignored("downgrade-check-time", "configures downgrades of etcd"),
-    ignored("warning-apply-duration", NO_TUNING),
+    ignored("warning-apply-duration", "limits the time of an apply, which is not measured"),
 ];
 
 const fn ignored(name: &'static str, why: &'static str) -> Flag {
