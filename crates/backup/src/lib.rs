@@ -22,6 +22,8 @@ mod database;
 mod download;
 mod error;
 mod follow;
+#[doc(hidden)]
+pub mod hand_back;
 mod load;
 mod loader;
 mod replay;

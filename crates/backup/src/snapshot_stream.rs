@@ -9,6 +9,7 @@ use driftless_etcd_files::schema::{
     self, KeyValue, Lease, Member, Meta, RawAuth, RevisionKey, cluster_id_entry,
 };
 use driftless_etcd_files::snapshot::{CHECKSUM_BYTES, Checksum};
+use driftless_etcd_files::wal::writer::Snapshot;
 use driftless_kv::{History, StateReplaced, Version};
 use prost::Message as _;
 use std::ops::ControlFlow;
@@ -53,6 +54,19 @@ pub enum StreamError {
 impl SnapshotPlan {
     pub fn new(history: History, cluster: &ClusterData) -> Result<Self, StreamError> {
         let small_buckets = small_buckets(&history, cluster);
+        Self::with_buckets(history, small_buckets)
+    }
+
+    /// The database in the data directory of an etcd member. It has no entries of Driftless.
+    pub(crate) fn for_etcd_member(history: History, at: &Snapshot) -> Result<Self, StreamError> {
+        let small_buckets = buckets_with(&history, at, Vec::new(), &[]);
+        Self::with_buckets(history, small_buckets)
+    }
+
+    fn with_buckets(
+        history: History,
+        small_buckets: Vec<(&'static str, Vec<Entry>)>,
+    ) -> Result<Self, StreamError> {
         let mut planner = Planner::default();
         for (name, entries) in &small_buckets {
             planner.bucket(name)?;
@@ -149,12 +163,6 @@ fn encoded(version: Version<'_>) -> (RevisionKey, KeyValue<'_>) {
 
 /// All buckets except that of the versions.
 fn small_buckets(history: &History, cluster: &ClusterData) -> Vec<(&'static str, Vec<Entry>)> {
-    let leases = history.leases().0.iter().map(|lease| {
-        let id = lease.grant.id;
-        // etcd would renew the lease only to its remaining time. The supplement has that.
-        let value = Lease { id, ttl: lease.ttl, remaining_ttl: 0 }.encode_to_vec();
-        Entry { key: id.to_be_bytes().to_vec().into(), value: value.into() }
-    });
     let member = |member: &pb::Member| Member {
         id: member.id,
         peer_urls: member.peer_urls.clone(),
@@ -164,23 +172,44 @@ fn small_buckets(history: &History, cluster: &ClusterData) -> Vec<(&'static str,
     };
     let members: Vec<Member> = cluster.members.iter().map(member).collect();
     let cluster_id = cluster_id_entry(cluster.cluster_id, &members);
-    let mut members: Vec<Entry> = members.iter().map(Member::entry).collect();
-    members.sort_unstable_by(|a, b| a.key.cmp(&b.key));
+    let own_entries = vec![cluster_id, Supplement::new(history, cluster).entry()];
+    let (term, index) = (cluster.term, cluster.applied_index);
+    let at = Snapshot { term, index, members, removed: Vec::new() };
+    buckets_with(history, &at, own_entries, &cluster.token_seed.0)
+}
+
+fn buckets_with(
+    history: &History,
+    at: &Snapshot,
+    cluster: Vec<Entry>,
+    token_seed: &[u8],
+) -> Vec<(&'static str, Vec<Entry>)> {
+    let leases = history.leases().0.iter().map(|lease| {
+        let id = lease.grant.id;
+        // etcd would renew the lease only to its remaining time. The supplement has that.
+        let value = Lease { id, ttl: lease.ttl, remaining_ttl: 0 }.encode_to_vec();
+        Entry { key: id.to_be_bytes().to_vec().into(), value: value.into() }
+    });
+    let sorted = |mut entries: Vec<Entry>| {
+        entries.sort_unstable_by(|a, b| a.key.cmp(&b.key));
+        entries
+    };
+    let removed = |id| Entry { key: format!("{id:x}").into(), value: "removed".into() };
     let meta = Meta {
-        consistent_index: cluster.applied_index,
-        term: cluster.term,
+        consistent_index: at.index,
+        term: at.term,
         compact_revision: history.compact_revision().max(0),
     };
-    let RawAuth { state, users, roles } = auth::buckets(history.auth(), &cluster.token_seed.0);
+    let RawAuth { state, users, roles } = auth::buckets(history.auth(), token_seed);
     vec![
         (schema::ALARM, Vec::new()),
         (schema::AUTH, state),
         (schema::AUTH_ROLES, roles),
         (schema::AUTH_USERS, users),
-        (schema::CLUSTER, vec![cluster_id, Supplement::new(history, cluster).entry()]),
+        (schema::CLUSTER, cluster),
         (schema::LEASE, leases.collect()),
-        (schema::MEMBERS, members),
-        (schema::MEMBERS_REMOVED, Vec::new()),
+        (schema::MEMBERS, sorted(at.members.iter().map(Member::entry).collect())),
+        (schema::MEMBERS_REMOVED, sorted(at.removed.iter().map(removed).collect())),
         (schema::META, meta.entries()),
     ]
 }

@@ -6,6 +6,7 @@ mod backup;
 mod bench;
 mod client;
 mod failure;
+mod hand_back;
 mod output;
 mod play;
 mod recover;
@@ -85,6 +86,7 @@ enum Command {
     #[command(subcommand)]
     Snapshot(snapshot::SnapshotCommand),
     Import(snapshot::ImportArguments),
+    HandBack(hand_back::HandBackArguments),
 }
 
 fn main() -> ExitCode {
@@ -109,6 +111,7 @@ fn main() -> ExitCode {
         Command::Backup(command) => backup::run(command),
         Command::Snapshot(command) => snapshot::run(command),
         Command::Import(arguments) => snapshot::import(&arguments),
+        Command::HandBack(arguments) => hand_back::run(&arguments),
     };
     result.map_or_else(Failure::report, |()| ExitCode::SUCCESS)
 }

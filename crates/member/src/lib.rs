@@ -10,6 +10,8 @@ mod config_error;
 pub mod data_dir;
 mod initial_cluster;
 mod read_only;
+#[doc(hidden)]
+pub mod stopped;
 mod url;
 #[doc(hidden)]
 pub mod value_file;

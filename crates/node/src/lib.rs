@@ -27,6 +27,8 @@ mod snapshots;
 mod storage;
 mod timekeeper;
 
+#[doc(hidden)]
+pub use apply::replay::Replay;
 pub use apply::restored_state::{RestoredState, restored_state, restored_state_of};
 #[doc(hidden)]
 pub use apply::restored_state::{continued_state, versions_in};

@@ -65,6 +65,7 @@ impl ServeError {
             DataDirError::MixedData => OriginError::MixedData { directory },
             DataDirError::MemberFolderChanged => OriginError::MemberFolderChanged { directory },
             DataDirError::FilesMissing => OriginError::FilesMissing { directory },
+            DataDirError::HandingBack => OriginError::HandingBack { directory },
             DataDirError::Open(error) => return Self::Start(StartError::Data { directory, error }),
         })
     }
@@ -238,6 +239,12 @@ pub enum OriginError {
          {directory}/upgraded away"
     )]
     MemberFolderChanged {
+        /// The data directory.
+        directory: PathBuf,
+    },
+    /// The data directory is partly that of etcd.
+    #[error("`driftless hand-back {directory}` was interrupted: repeat it, and then start etcd")]
+    HandingBack {
         /// The data directory.
         directory: PathBuf,
     },

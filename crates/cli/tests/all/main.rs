@@ -12,6 +12,7 @@ mod damage;
 mod etcdctl;
 mod follow;
 mod full_disk;
+mod hand_back;
 mod in_place_of_etcd;
 mod lease_expiry;
 mod leases;

@@ -10,6 +10,8 @@
 
 #[cfg(test)]
 mod tests;
+#[doc(hidden)]
+pub mod writer;
 
 use crate::bbolt::ReadAt;
 use bytes::{Buf as _, Bytes};

@@ -19,8 +19,11 @@ use std::io::{self, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
+mod hand_back;
 #[cfg(test)]
 mod tests;
+
+pub use hand_back::HandBack;
 
 const MEMBER: &str = "member";
 const FILES: &str = RealDisk::SERVER_FILES;
@@ -47,6 +50,8 @@ pub enum DataDirError {
     MemberFolderChanged,
     /// The folder `member` points to files that do not exist.
     FilesMissing,
+    /// `driftless hand-back` was interrupted.
+    HandingBack,
     /// It cannot be read or written.
     Open(OpenError),
 }
@@ -62,6 +67,9 @@ impl DataDir {
     /// Examines the directory, and completes an interrupted move of its files.
     pub fn open(root: &Path) -> Result<Self, DataDirError> {
         let mut this = Self { root: root.to_owned(), has_released_layout: false };
+        if this.is_handing_back() {
+            return Err(DataDirError::HandingBack);
+        }
         let (is_upgraded, files) = (this.at(UPGRADED).exists(), this.at(FILES));
         if is_upgraded && this.is_moving() {
             this.move_files().map_err(DataDirError::Open)?;

@@ -1,0 +1,52 @@
+//! `driftless hand-back`: turns the data directory of a stopped member into that of etcd.
+
+use crate::failure::Failure;
+use crate::output::print;
+use clap::Args;
+use driftless_backup::hand_back::{HandBackError, HandedBack, Written, hand_back};
+use std::path::PathBuf;
+
+/// Turn the data directory of a stopped member into that of an etcd member
+#[derive(Args)]
+#[command(after_help = "\
+Stop one member, run this command, and start etcd (3.5 to 3.7) there with the same options. Then
+continue with the next member. The side that has a majority of the members serves, and no
+acknowledged write is lost. If the command is interrupted, repeat it.
+
+Example:
+  driftless hand-back /var/lib/etcd")]
+pub(crate) struct HandBackArguments {
+    /// The data directory of the member, which must not be running
+    dir: PathBuf,
+    /// The directory for the write-ahead log; required if etcd is started with --wal-dir
+    #[arg(long, value_name = "DIR")]
+    wal_dir: Option<PathBuf>,
+}
+
+/// Runs it.
+pub(crate) fn run(arguments: &HandBackArguments) -> Result<(), Failure> {
+    let shown = arguments.dir.display();
+    let failed = |error| match error {
+        HandBackError::Interrupted(_) => Failure::new(format!("{shown}: {error}")),
+        error => Failure::new(format!("{shown} was not handed back: {error}")),
+    };
+    let HandedBack { written, kept } =
+        hand_back(&arguments.dir, arguments.wal_dir.as_deref()).map_err(failed)?;
+    let content = written.map(|Written { owner, revision, committed, last }| {
+        format!(
+            "Member {:x} of cluster {:x} has revision {revision}. Later entries, which etcd's leader \
+             commits or replaces: {}.\n",
+            owner.node_id,
+            owner.cluster_id,
+            last.index.0 - committed.index.0,
+        )
+    });
+    let kept = kept.map(|kept| {
+        format!("The files of Driftless are in {}. Delete them once etcd serves.\n", kept.display())
+    });
+    print(&format!(
+        "{shown} belongs to etcd\n{}{}Next: start etcd with this member's usual options.\n",
+        content.unwrap_or_default(),
+        kept.unwrap_or_default(),
+    ))
+}

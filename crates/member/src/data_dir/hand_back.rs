@@ -1,0 +1,196 @@
+//! Replaces the files of Driftless in a data directory by those of etcd.
+//!
+//! | step | starts afterwards |
+//! |---|---|
+//! | etcd's files are written to `member/hand-back.new` | Driftless |
+//! | that folder is renamed to `member/hand-back` | neither: the remaining steps can be repeated |
+//! | the write-ahead log is copied to its place | neither |
+//! | `member/driftless` is renamed to `member/driftless.old` | neither |
+//! | the file `member/snap` is exchanged with etcd's folder | etcd |
+
+use super::{
+    DataDir, ETCD_LOG, FILES, GUARD, GUARD_TEXT, MEMBER, create_directory, file_options, sync,
+};
+use rustix::fs::{CWD, FlockOperation, RenameFlags, flock, renameat_with};
+use rustix::io::Errno;
+use std::fs::{self, File};
+use std::io;
+use std::os::unix::fs::{MetadataExt as _, chown};
+use std::path::{Path, PathBuf};
+
+const INCOMPLETE: &str = "member/hand-back.new";
+const COMPLETE: &str = "member/hand-back";
+const KEPT: &str = "member/driftless.old";
+const SNAP: &str = "snap";
+const WAL: &str = "wal";
+
+impl DataDir {
+    /// Whether a hand-back has begun to replace the files, and has not ended.
+    pub(super) fn is_handing_back(&self) -> bool {
+        self.at(COMPLETE).join(SNAP).is_dir()
+    }
+
+    /// Whether the files are where releases before 0.1.2 have them.
+    pub fn has_released_layout(&self) -> bool {
+        self.has_released_layout
+    }
+}
+
+/// The change of a data directory. etcd's files are removed if this is dropped before
+/// [`HandBack::commit`].
+pub struct HandBack {
+    directory: DataDir,
+    wal_directory: PathBuf,
+    /// Keeps out a second hand-back.
+    _lock: File,
+}
+
+impl HandBack {
+    /// Locks the directory. `wal_directory` is etcd's `--wal-dir`.
+    pub fn new(root: &Path, wal_directory: Option<&Path>) -> io::Result<Self> {
+        let directory = DataDir { root: root.to_owned(), has_released_layout: false };
+        let lock = File::open(root)?;
+        flock(&lock, FlockOperation::NonBlockingLockExclusive)
+            .map_err(|_| io::Error::other("another process has locked the directory"))?;
+        let wal_directory = wal_directory.map_or_else(|| directory.at(ETCD_LOG), Path::to_owned);
+        Ok(Self { directory, wal_directory, _lock: lock })
+    }
+
+    /// Creates the empty folders for etcd's files.
+    pub fn begin(&self) -> io::Result<()> {
+        for name in [INCOMPLETE, COMPLETE] {
+            remove_folder(&self.directory.at(name))?;
+        }
+        self.check_wal_directory()?;
+        [SNAP, WAL].iter().try_for_each(|name| create_directory(&self.incomplete(name)))
+    }
+
+    /// Creates a file for the folder `snap`.
+    pub fn create_snap_file(&self, name: &str) -> io::Result<File> {
+        file_options().create_new(true).open(self.incomplete(SNAP).join(name))
+    }
+
+    /// Creates a file of the write-ahead log.
+    pub fn create_wal_file(&self, name: &str) -> io::Result<File> {
+        file_options().create_new(true).open(self.incomplete(WAL).join(name))
+    }
+
+    /// Makes etcd's files durable. Driftless does not start afterwards.
+    pub fn commit(&self) -> io::Result<()> {
+        for folder in [SNAP, WAL].map(|name| self.incomplete(name)) {
+            for file in fs::read_dir(&folder)? {
+                self.persist(&file?.path())?;
+            }
+            self.persist(&folder)?;
+        }
+        // A mistake in `--wal-dir` shows while Driftless can still start.
+        if self.wal_directory != self.directory.at(ETCD_LOG) {
+            self.create_wal_directory()?;
+            tempfile::tempfile_in(&self.wal_directory)?;
+        }
+        self.directory.write(GUARD, GUARD_TEXT)?;
+        self.persist(&self.directory.at(INCOMPLETE))?;
+        fs::rename(self.directory.at(INCOMPLETE), self.directory.at(COMPLETE))?;
+        sync(&self.directory.at(MEMBER))
+    }
+
+    /// Does the steps after [`HandBack::commit`].
+    pub fn finish(&self) -> io::Result<()> {
+        let (member, complete) = (self.directory.at(MEMBER), self.directory.at(COMPLETE));
+        self.check_wal_directory()?;
+        self.create_wal_directory()?;
+        for file in fs::read_dir(complete.join(WAL))? {
+            let (file, copy) = (file?, self.wal_directory.join("hand-back.tmp"));
+            fs::copy(file.path(), &copy)?;
+            self.persist(&copy)?;
+            fs::rename(copy, self.wal_directory.join(file.file_name()))?;
+        }
+        sync(&self.wal_directory)?;
+        if self.directory.at(FILES).exists() {
+            let number = self.kept_numbers().max().map_or(0, |last| last + 1);
+            fs::rename(self.directory.at(FILES), self.kept_folder(number))?;
+        }
+        sync(&member)?;
+        let (snap, guard) = (complete.join(SNAP), self.directory.at(GUARD));
+        match renameat_with(CWD, &snap, CWD, &guard, RenameFlags::EXCHANGE) {
+            // Some file systems cannot exchange. If etcd starts in between, it finds no database.
+            Err(Errno::INVAL | Errno::NOSYS | Errno::NOTSUP | Errno::NOENT) => {
+                fs::remove_file(&guard).or_else(|_| remove_folder(&guard))?;
+                fs::rename(snap, guard)?;
+            }
+            exchanged => exchanged?,
+        }
+        // The repeated command has exchanged two folders if etcd has created one meanwhile.
+        if complete.join(SNAP).is_dir() {
+            fs::rename(complete.join(SNAP), complete.join("replaced"))?;
+        }
+        sync(&complete)?;
+        sync(&member)?;
+        remove_folder(&complete)
+    }
+
+    /// Where the last hand-back has put the files of Driftless, if they still exist.
+    pub fn kept(&self) -> Option<PathBuf> {
+        self.kept_numbers().max().map(|number| self.kept_folder(number))
+    }
+
+    fn kept_folder(&self, number: u64) -> PathBuf {
+        self.directory.at(&if number == 0 { KEPT.to_owned() } else { format!("{KEPT}.{number}") })
+    }
+
+    fn kept_numbers(&self) -> impl Iterator<Item = u64> {
+        let entries = fs::read_dir(self.directory.at(MEMBER)).into_iter().flatten().flatten();
+        entries.filter_map(|entry| {
+            match format!("{MEMBER}/{}", entry.file_name().to_str()?).strip_prefix(KEPT)? {
+                "" => Some(0),
+                number => number.strip_prefix('.')?.parse::<u32>().ok().map(u64::from),
+            }
+        })
+    }
+
+    /// Refuses a log other than the one of this hand-back: it may belong to another member.
+    fn check_wal_directory(&self) -> io::Result<()> {
+        for file in fs::read_dir(&self.wal_directory).into_iter().flatten() {
+            let file = file?;
+            let own = self.directory.at(COMPLETE).join(WAL).join(file.file_name());
+            if own.extension().is_some_and(|extension| extension == "wal")
+                && !(own.exists() && fs::read(own)? == fs::read(file.path())?)
+            {
+                return Err(io::Error::other(format!(
+                    "{} contains a write-ahead log: move it away if it is an old one of this member",
+                    self.wal_directory.display()
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    fn create_wal_directory(&self) -> io::Result<()> {
+        if self.wal_directory.is_dir() {
+            return Ok(());
+        }
+        create_directory(&self.wal_directory)?;
+        self.persist(&self.wal_directory)
+    }
+
+    /// Syncs a file or folder, and gives it the owner of `member`, because root may run the command.
+    fn persist(&self, path: &Path) -> io::Result<()> {
+        let owner = self.directory.at(MEMBER).metadata()?;
+        let _ = chown(path, Some(owner.uid()), Some(owner.gid()));
+        File::open(path)?.sync_all()
+    }
+
+    fn incomplete(&self, name: &str) -> PathBuf {
+        self.directory.at(INCOMPLETE).join(name)
+    }
+}
+
+impl Drop for HandBack {
+    fn drop(&mut self) {
+        let _ = remove_folder(&self.directory.at(INCOMPLETE));
+    }
+}
+
+fn remove_folder(path: &Path) -> io::Result<()> {
+    if path.exists() { fs::remove_dir_all(path) } else { Ok(()) }
+}
