@@ -47,6 +47,7 @@ pub struct Builder<M> {
     pub(crate) machine: M,
     pub(crate) members: BTreeMap<NodeId, String>,
     unassigned: Vec<String>,
+    is_closed: bool,
     listen: Option<String>,
     pub(crate) options: NodeOptions,
     /// Whether the heartbeat interval was set, and does not follow the election timeout.
@@ -93,6 +94,7 @@ impl<M: StateMachine> Builder<M> {
             machine,
             members: BTreeMap::new(),
             unassigned: Vec::new(),
+            is_closed: false,
             listen: None,
             options: NodeOptions::new(node_id),
             has_heartbeat_interval: false,
@@ -143,6 +145,14 @@ impl<M: StateMachine> Builder<M> {
     #[must_use]
     pub fn unassigned_addresses(mut self, addresses: Vec<String>) -> Self {
         self.unassigned = addresses;
+        self
+    }
+
+    /// Only members can add members: see [`Node::close_cluster`](driftless_node::Node::close_cluster).
+    #[doc(hidden)]
+    #[must_use]
+    pub fn closed_cluster(mut self) -> Self {
+        self.is_closed = true;
         self
     }
 
@@ -328,6 +338,9 @@ impl<M: StateMachine> Builder<M> {
         let mut node =
             assembly.node(self.options, stored, &mut self.machine, self.compare_every)?;
         node.set_unassigned_addresses(&self.unassigned);
+        if self.is_closed {
+            node.close_cluster();
+        }
         if is_joining {
             node.add_itself();
         }

@@ -23,6 +23,10 @@ pub trait Disk: Send + 'static {
     fn sync_directory(&self, directory: &str) -> io::Result<()>;
     /// The free space in bytes, as reported by the disk.
     fn available(&self) -> io::Result<u64>;
+    /// The free space for snapshots, if they are on another file system than the segments.
+    fn available_for_snapshots(&self) -> Option<u64> {
+        None
+    }
 }
 
 /// A file of a [`Disk`]. Reads and writes specify an offset.

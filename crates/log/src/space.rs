@@ -202,12 +202,15 @@ impl<D: Disk> Log<D> {
         let kept = self.options.keep_free_bytes.max(next_snapshot);
         // With plenty of free space, the sizes of the snapshot files do not matter.
         let plenty = kept.saturating_add(2 * TIGHT * self.options.low_space_bytes);
-        let passing = if free < plenty { self.passing_snapshot_bytes() } else { 0 };
-        let left = (free + passing).saturating_sub(kept);
+        // On another file system too, the log must not outgrow the space for its next snapshot.
+        let apart = self.disk.available_for_snapshots();
+        let for_snapshots = apart.unwrap_or(free);
+        let passing = if for_snapshots < plenty { self.passing_snapshot_bytes() } else { 0 };
+        let left = (for_snapshots + passing).saturating_sub(kept);
         DiskSpace {
             for_segments: left.min(free),
-            for_segments_soon: left,
-            next_snapshot_fits: free + passing >= next_snapshot,
+            for_segments_soon: if apart.is_some() { left.min(free) } else { left },
+            next_snapshot_fits: for_snapshots + passing >= next_snapshot,
             since_snapshot,
         }
     }

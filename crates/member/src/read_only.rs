@@ -34,9 +34,20 @@ pub fn verify_log(directory: &Path) -> Result<Report, VerifyError> {
     Ok(verify(&ReadOnly::open(directory)?))
 }
 
+/// Why the segments in `folder` cannot be opened as the log of the locked directory `files`.
+pub(crate) fn problem_of_log_in(files: &Path, folder: &Path) -> Option<String> {
+    let disk = ReadOnly { directory: files.to_owned(), log: folder.to_owned(), _lock: None };
+    let Report { end, problems, .. } = verify(&disk);
+    // The advice after the cause is for a log that is lost.
+    let cause = problems.first()?.split(';').next()?;
+    end.is_none().then(|| cause.to_owned())
+}
+
 /// A data directory that is only read.
 struct ReadOnly {
     directory: PathBuf,
+    /// The folder with the segments.
+    log: PathBuf,
     /// Prevents the member from starting meanwhile.
     _lock: Option<File>,
 }
@@ -55,8 +66,28 @@ impl ReadOnly {
             flock(lock, FlockOperation::NonBlockingLockShared)
                 .map_err(|error| VerifyError::Locked(root.to_owned(), error.into()))?;
         }
-        Ok(Self { directory, _lock: lock })
+        let log = RealDisk::log_folder(&directory);
+        let log = log.map_err(|error| VerifyError::Io(root.to_owned(), error))?;
+        let log = log.unwrap_or_else(|| directory.clone());
+        log.metadata().map_err(|error| VerifyError::Io(log.clone(), error))?;
+        Ok(Self { directory, log, _lock: lock })
     }
+}
+
+fn files_in(directory: &Path) -> io::Result<Vec<String>> {
+    let entries = match std::fs::read_dir(directory) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+        entries => entries?,
+    };
+    let mut names = Vec::new();
+    for entry in entries {
+        let entry = entry?;
+        // Other programs' files may have names that are not valid text.
+        if let (true, Ok(name)) = (entry.file_type()?.is_file(), entry.file_name().into_string()) {
+            names.push(name);
+        }
+    }
+    Ok(names)
 }
 
 fn refused<T>() -> io::Result<T> {
@@ -67,7 +98,8 @@ impl Disk for ReadOnly {
     type File = ReadOnlyFile;
 
     fn open(&self, name: &str) -> io::Result<ReadOnlyFile> {
-        File::open(self.directory.join(name)).map(ReadOnlyFile)
+        let folder = if RealDisk::is_segment(name) { &self.log } else { &self.directory };
+        File::open(folder.join(name)).map(ReadOnlyFile)
     }
 
     fn create(&self, _name: &str) -> io::Result<ReadOnlyFile> {
@@ -75,19 +107,10 @@ impl Disk for ReadOnly {
     }
 
     fn list(&self, directory: &str) -> io::Result<Vec<String>> {
-        let entries = match std::fs::read_dir(self.directory.join(directory)) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
-            entries => entries?,
-        };
-        let mut names = Vec::new();
-        for entry in entries {
-            let entry = entry?;
-            // Other programs' files may have names that are not valid text.
-            if let (true, Ok(name)) =
-                (entry.file_type()?.is_file(), entry.file_name().into_string())
-            {
-                names.push(name);
-            }
+        let mut names = files_in(&self.directory.join(directory))?;
+        if directory.is_empty() {
+            names.retain(|name| !RealDisk::is_segment(name));
+            names.extend(files_in(&self.log)?.into_iter().filter(|it| RealDisk::is_segment(it)));
         }
         names.sort_unstable();
         Ok(names)

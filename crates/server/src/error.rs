@@ -93,6 +93,7 @@ impl ServeError {
             Self::Origin(OriginError::NoAnswer { error }) => {
                 matches!(error, LookupError::NoAddress)
             }
+            Self::Origin(OriginError::NotInDns { .. }) => false,
             Self::Origin(error) => !matches!(error, OriginError::NotAdded { .. }),
             Self::Start(error) => match error {
                 StartError::NotAMember { .. } => true,
@@ -194,6 +195,16 @@ pub enum OriginError {
         peer_urls: String,
         /// Their cluster.
         cluster_id: u64,
+    },
+    /// No SRV record of `--discovery-srv` leads to this member.
+    #[error(
+        "--discovery-srv: no SRV record leads to this member's peer URL {peer_urls}: {details}"
+    )]
+    NotInDns {
+        /// Its peer URLs.
+        peer_urls: String,
+        /// The results of the lookups.
+        details: String,
     },
     /// The options describe a new cluster, but this member belongs to a running one.
     #[error(

@@ -11,6 +11,7 @@ mod moved;
 mod node;
 mod publish;
 mod start;
+mod storage;
 mod supervisor;
 mod tls;
 
@@ -88,6 +89,7 @@ pub async fn serve(
     let mut interrupt = signal(SignalKind::interrupt()).map_err(ServeError::System)?;
     let unusable = |error| ServeError::of_data_dir(&config.data_dir, error);
     let data_dir = DataDir::open(&config.data_dir).map_err(unusable)?;
+    let config = crate::discovery::discover(&config, &data_dir).await?;
     let tls = MemberTls::load(&config)?;
     let auth = config.auth.load().map_err(ServeError::Config)?;
     let Origin { identity, start_mode, is_witness, addresses, unassigned } =
@@ -128,6 +130,7 @@ pub async fn serve(
     let (cluster_id, node_id) = (ClusterId(identity.cluster_id), NodeId(identity.member_id));
     let options = NodeOptions { witness: is_witness, ..node_options(&config, node_id) };
     data_dir.claim().map_err(unusable)?;
+    storage::prepare_log(&config, &data_dir)?;
     let (store, files) = (Store::new(), data_dir.files());
     let evictor = config.value_cache_bytes.map(|bytes| Evictor::start(&store, &files, bytes));
     let _evictor = evictor.transpose().map_err(ServeError::System)?;

@@ -42,7 +42,7 @@ impl Tls {
         socket: S,
         authority: &str,
     ) -> Result<TlsStream<S>, TlsFailure> {
-        let name = server_name(authority);
+        let name = self.options().server_name.as_deref().unwrap_or_else(|| server_name(authority));
         let name = ServerName::try_from(name.to_owned())
             .map_err(|_| TlsFailure::HostName(name.to_owned()))?;
         let config = self.config();

@@ -28,6 +28,8 @@ pub struct TlsOptions {
     /// Whether to accept any certificate of a server. The connection is then encrypted, but the
     /// server may be an impostor.
     pub accept_any_server: bool,
+    /// The name for which the certificate of every server must be valid. `None`: its host.
+    pub server_name: Option<String>,
     /// The versions of the protocol.
     pub versions: Versions,
     /// The cipher suites for TLS 1.2. Empty: all that are supported. Those of TLS 1.3 are always

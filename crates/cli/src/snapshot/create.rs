@@ -6,6 +6,7 @@ use crate::output::{print, print_json};
 use clap::Args;
 use driftless_backup::RestoreTarget;
 use driftless_backup::{Backup, BackupError, LoadOptions, NewCluster};
+use driftless_member::data_dir::{DataDir, LogDirError, check_unused};
 use serde_json::json;
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
@@ -49,6 +50,9 @@ pub(crate) struct RestoreOptions {
     /// Name of the new member
     #[arg(long, default_value = DEFAULT_NAME)]
     name: String,
+    /// The directory for the log of the new member [default: the data directory]
+    #[arg(long, value_name = "DIR")]
+    wal_dir: Option<PathBuf>,
     /// Increase the revision by this number
     #[arg(long, default_value_t = 0, value_name = "REVISIONS", requires = "mark_compacted")]
     bump_revision: u64,
@@ -205,9 +209,16 @@ impl RestoreOptions {
     ) -> Result<(), Failure> {
         // Before the backup is read, which may take long.
         let cluster = self.member.cluster(&self.name)?;
+        let refused = |error: LogDirError| Failure::new(error.to_string());
+        self.wal_dir.as_deref().map_or(Ok(()), check_unused).map_err(refused)?;
         let target = self.member.reserve(&self.name)?;
         let backup = load(self.bump_revision, target.directory())?;
-        self.member.create(backup, &self.name, &cluster, target)
+        self.member.create(backup, &self.name, &cluster, target)?;
+        // If this is interrupted, the first start of the member moves the log.
+        match (&self.wal_dir, DataDir::open(&self.member.directory(&self.name))) {
+            (Some(wal_dir), Ok(restored)) => restored.place_log(Some(wal_dir)).map_err(refused),
+            _ => Ok(()),
+        }
     }
 }
 

@@ -22,6 +22,7 @@ mod members;
 mod phases;
 #[path = "../../../driftless/tests/all/support/ports.rs"]
 mod ports;
+mod procedures;
 mod quiescence;
 mod released;
 mod replace_etcd;

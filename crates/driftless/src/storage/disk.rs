@@ -2,9 +2,11 @@
 
 use driftless_node::log::{Disk, DiskFile, OpenError};
 use rustix::fs::{FlockOperation, flock, fstatvfs};
+use std::ffi::OsString;
 use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io;
-use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
+use std::os::unix::ffi::OsStringExt;
+use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -26,6 +28,34 @@ const FILE_MODE: u32 = 0o600;
 #[derive(Clone, Debug)]
 pub struct RealDisk {
     directory: Arc<Directory>,
+    /// `None` if the segments are in the directory itself.
+    log: Option<Arc<LogFolder>>,
+}
+
+/// The folder with the segments. It is locked too, because a copy of the directory also names it.
+#[derive(Debug)]
+struct LogFolder {
+    path: PathBuf,
+    file: File,
+    is_on_other_device: bool,
+}
+
+impl LogFolder {
+    fn open(path: PathBuf, root: &File) -> Result<Self, OpenError> {
+        let file = File::open(&path).map_err(|error| {
+            let text = format!("cannot open {}, which has the log: {error}", path.display());
+            io::Error::new(error.kind(), text)
+        })?;
+        lock_exclusively(&file)?;
+        let is_on_other_device = file.metadata()?.dev() != root.metadata()?.dev();
+        Ok(Self { path, file, is_on_other_device })
+    }
+}
+
+impl Drop for LogFolder {
+    fn drop(&mut self) {
+        let _ = flock(&self.file, FlockOperation::Unlock);
+    }
 }
 
 #[derive(Debug)]
@@ -58,9 +88,37 @@ impl RealDisk {
     #[doc(hidden)]
     pub const SERVER_FILES: &str = "member/driftless";
 
+    /// The file with the path of the segments, if the server keeps them in another folder.
+    #[doc(hidden)]
+    pub const LOG_FOLDER: &str = "log-folder";
+
     /// Locks the directory at `path`, and creates it if necessary. Returns
     /// [`OpenError::Locked`] if another process uses it.
     pub fn open(path: &Path) -> Result<Self, OpenError> {
+        let mut disk = Self::open_without_log(path)?;
+        if let Some(folder) = Self::log_folder(disk.path())? {
+            disk.log = Some(Arc::new(LogFolder::open(folder, &disk.directory.root)?));
+        }
+        Ok(disk)
+    }
+
+    /// The folder with the segments of the directory `files`, if that is another one.
+    #[doc(hidden)]
+    pub fn log_folder(files: &Path) -> io::Result<Option<PathBuf>> {
+        match fs::read(files.join(Self::LOG_FOLDER)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            path => Ok(Some(OsString::from_vec(path?).into())),
+        }
+    }
+
+    /// Whether the file with this name is, was or will be a segment.
+    #[doc(hidden)]
+    pub fn is_segment(name: &str) -> bool {
+        name == "filling" || name.starts_with("segment-") || name.starts_with("free-")
+    }
+
+    /// Sufficient for reading the identity.
+    pub(crate) fn open_without_log(path: &Path) -> Result<Self, OpenError> {
         let disk = Self::lock(&Self::locate(path))?;
         if disk.at(RESTORING).exists() { Err(OpenError::RestoreInterrupted) } else { Ok(disk) }
     }
@@ -83,14 +141,11 @@ impl RealDisk {
         create_directory(path)?;
         let lock_path = path.join(LOCK);
         let lock = file_options().create(true).truncate(false).open(lock_path)?;
-        match flock(&lock, FlockOperation::NonBlockingLockExclusive) {
-            Err(rustix::io::Errno::WOULDBLOCK) => return Err(OpenError::Locked),
-            other => other.map_err(io::Error::from)?,
-        }
+        lock_exclusively(&lock)?;
         create_directory(&path.join(SNAPSHOTS))?;
         let (root, snapshots) = (File::open(path)?, File::open(path.join(SNAPSHOTS))?);
         let directory = Directory { path: path.to_owned(), lock, root, snapshots };
-        Ok(Self { directory: Arc::new(directory) })
+        Ok(Self { directory: Arc::new(directory), log: None })
     }
 
     /// Whether the directory at `path` has been used by a member. Opening any other directory
@@ -106,8 +161,35 @@ impl RealDisk {
     }
 
     fn at(&self, name: &str) -> PathBuf {
-        self.directory.path.join(name)
+        match &self.log {
+            Some(log) if Self::is_segment(name) => log.path.join(name),
+            _ => self.directory.path.join(name),
+        }
     }
+}
+
+fn lock_exclusively(file: &File) -> Result<(), OpenError> {
+    match flock(file, FlockOperation::NonBlockingLockExclusive) {
+        Err(rustix::io::Errno::WOULDBLOCK) => Err(OpenError::Locked),
+        other => Ok(other.map_err(io::Error::from)?),
+    }
+}
+
+fn files_in(directory: &Path) -> io::Result<Vec<String>> {
+    let mut names = Vec::new();
+    for entry in fs::read_dir(directory)? {
+        let entry = entry?;
+        if entry.file_type()?.is_file() {
+            // The log's files all have valid text as names.
+            names.extend(entry.file_name().into_string());
+        }
+    }
+    Ok(names)
+}
+
+fn available_in(directory: &File) -> io::Result<u64> {
+    let stats = fstatvfs(directory)?;
+    Ok(stats.f_bavail.saturating_mul(stats.f_frsize))
 }
 
 fn file_options() -> OpenOptions {
@@ -145,13 +227,10 @@ impl Disk for RealDisk {
     }
 
     fn list(&self, directory: &str) -> io::Result<Vec<String>> {
-        let mut names = Vec::new();
-        for entry in fs::read_dir(self.at(directory))? {
-            let entry = entry?;
-            if entry.file_type()?.is_file() {
-                // The log's files all have valid text as names.
-                names.extend(entry.file_name().into_string());
-            }
+        let mut names = files_in(&self.at(directory))?;
+        if let Some(log) = self.log.as_ref().filter(|_| directory.is_empty()) {
+            names.retain(|name| !Self::is_segment(name));
+            names.extend(files_in(&log.path)?.into_iter().filter(|name| Self::is_segment(name)));
         }
         names.sort_unstable();
         Ok(names)
@@ -167,15 +246,22 @@ impl Disk for RealDisk {
 
     fn sync_directory(&self, directory: &str) -> io::Result<()> {
         match directory {
-            "" => self.directory.root.sync_all(),
+            "" => {
+                self.log.iter().try_for_each(|log| log.file.sync_all())?;
+                self.directory.root.sync_all()
+            }
             SNAPSHOTS => self.directory.snapshots.sync_all(),
             other => File::open(self.at(other))?.sync_all(),
         }
     }
 
     fn available(&self) -> io::Result<u64> {
-        let stats = fstatvfs(&self.directory.root)?;
-        Ok(stats.f_bavail.saturating_mul(stats.f_frsize))
+        available_in(self.log.as_ref().map_or(&self.directory.root, |log| &log.file))
+    }
+
+    fn available_for_snapshots(&self) -> Option<u64> {
+        let is_apart = self.log.as_ref().is_some_and(|log| log.is_on_other_device);
+        is_apart.then(|| available_in(&self.directory.root).unwrap_or(0))
     }
 }
 

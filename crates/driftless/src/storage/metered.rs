@@ -49,6 +49,10 @@ impl<D: Disk> Disk for Metered<D> {
     fn available(&self) -> io::Result<u64> {
         self.disk.available()
     }
+
+    fn available_for_snapshots(&self) -> Option<u64> {
+        self.disk.available_for_snapshots()
+    }
 }
 
 /// A file of a [`Metered`] disk.

@@ -111,7 +111,7 @@ pub fn owner_of(directory: impl AsRef<Path>) -> Result<Option<(ClusterId, NodeId
     if !RealDisk::is_at(directory) {
         return Ok(None);
     }
-    let owner = Log::owner(&RealDisk::open(directory)?)?;
+    let owner = Log::owner(&RealDisk::open_without_log(directory)?)?;
     Ok(owner.map(|Owner { cluster_id, node_id }| (ClusterId(cluster_id), node_id)))
 }
 

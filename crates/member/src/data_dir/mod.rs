@@ -20,10 +20,12 @@ use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
 mod hand_back;
+mod log_dir;
 #[cfg(test)]
 mod tests;
 
 pub use hand_back::HandBack;
+pub use log_dir::{LogDirError, check_unused};
 
 const MEMBER: &str = "member";
 const FILES: &str = RealDisk::SERVER_FILES;

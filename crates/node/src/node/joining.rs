@@ -10,8 +10,8 @@ use crate::node::Node;
 use crate::port::{Action, MemberChange};
 use crate::retry::RETRY_AFTER_US;
 use driftless_codec::PeerFrame;
-use driftless_raft::{Change, Moment, NodeId, Time};
-use std::collections::BTreeMap;
+use driftless_raft::{Change, Index, Membership, Moment, NodeId, Time};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A peer gives up the addition after this time, unless the new member asks again.
 const ADDITION_TIMEOUT_US: u64 = 10 * RETRY_AFTER_US;
@@ -27,6 +27,23 @@ impl Node {
     /// before the first event.
     pub fn add_itself(&mut self) {
         self.lifecycle.joining = Some(Joining::default());
+    }
+
+    /// Refuses nodes that add themselves, for a host that checks the permission to add members.
+    ///
+    /// Also refuses former members before their removal is applied again after a restart. After a
+    /// recovery from one survivor, they may have a leader whose entries would replace that removal.
+    /// To be called before the first event.
+    #[doc(hidden)]
+    pub fn close_cluster(&mut self) {
+        let (log_terms, commit_index) = (self.raft.log_terms(), self.raft.commit_index());
+        let committed = log_terms.membership_at(commit_index);
+        let indexes = log_terms.base().index.0..commit_index.0;
+        let earlier = indexes.map(|index| log_terms.membership_at(Index(index)));
+        let earlier = earlier.filter(|it| !std::ptr::eq(*it, committed)).flat_map(Membership::iter);
+        let mut former = BTreeSet::new();
+        former.extend(earlier.filter(|id| !committed.contains(*id)));
+        self.peers.former_members = Some(former);
     }
 
     /// Requests the next change that this member needs to become a voter.

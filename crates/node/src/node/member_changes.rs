@@ -102,7 +102,7 @@ impl Node {
     ) {
         let answer = if self.raft.membership().contains(peer) {
             self.start_change(moment, changes, forced, actions)
-        } else if changes == [Change::AddLearner(peer)] {
+        } else if changes == [Change::AddLearner(peer)] && !self.peers.is_closed() {
             return self.on_join_request(moment.now, peer);
         } else {
             Err(ChangeRefusal::NotLeader { leader: None })

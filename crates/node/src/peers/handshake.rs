@@ -89,6 +89,8 @@ impl Peers {
             Some(HelloRefusal::NotAMember)
         } else if view.is_removed(caller) {
             Some(HelloRefusal::Removed)
+        } else if self.is_outsider(caller, view) {
+            Some(HelloRefusal::NotAMember)
         } else {
             // Callers that are not members may belong to a membership that this member does not
             // have yet (§6: a server accepts entries from a leader that it does not know).
@@ -183,7 +185,7 @@ impl Peers {
         let change = self.closed(link, actions);
         // Only members of the same cluster can know an earlier state of this member.
         let stop = match refusal {
-            _ if cluster_id != self.identity.cluster_id => None,
+            _ if cluster_id != self.identity.cluster_id || self.is_outsider(peer, view) => None,
             HelloRefusal::Removed => Some(StopReason::Removed),
             HelloRefusal::OlderDisk => Some(StopReason::OlderDisk { peer }),
             HelloRefusal::Incarnation => {

@@ -65,6 +65,8 @@ pub(crate) struct Peers {
     inbound: BTreeMap<NodeId, LinkId>,
     /// Peers that have refused this member's data directory and have not accepted it since.
     refused_by: BTreeSet<NodeId>,
+    /// In a closed cluster, the members whose removal was committed before this process started.
+    pub(crate) former_members: Option<BTreeSet<NodeId>>,
 }
 
 /// How a change of links affects the rest of the node.
@@ -110,7 +112,21 @@ impl Peers {
             outbound: BTreeMap::new(),
             inbound: BTreeMap::new(),
             refused_by: BTreeSet::new(),
+            former_members: None,
         }
+    }
+
+    /// Whether only members can add members.
+    pub(crate) fn is_closed(&self) -> bool {
+        self.former_members.is_some()
+    }
+
+    /// Whether `peer` cannot be a member of this closed cluster, not even by an entry that this
+    /// member lacks. The only voter lacks none.
+    fn is_outsider(&self, peer: NodeId, view: MembershipView<'_>) -> bool {
+        let Some(former) = &self.former_members else { return false };
+        let is_only_voter = view.in_force.voters.iter().eq([&view.me]) && !view.in_force.is_joint();
+        !view.in_force.contains(peer) && (is_only_voter || former.contains(&peer))
     }
 
     pub(crate) fn set_machine_version(&mut self, version: u32) {

@@ -55,6 +55,12 @@ pub(super) fn from_arguments(
                 .next()
                 .map_or(Ok(given), |argument| Err(ConfigError::NotAFlag { argument }));
         }
+        if matches!(argument.as_str(), "grpc-proxy" | "gateway") {
+            return Err(ConfigError::Contradiction(format!(
+                "Driftless has no `{argument}`: run `etcd {argument}` with etcd's own program, \
+                 which works in front of Driftless"
+            )));
+        }
         let rest = argument.strip_prefix("--").or_else(|| argument.strip_prefix('-'));
         let Some(rest) = rest.filter(|rest| !rest.is_empty()) else {
             return Err(ConfigError::NotAFlag { argument });

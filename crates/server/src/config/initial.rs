@@ -22,6 +22,8 @@ pub struct InitialOptions {
     pub cluster_id: Option<String>,
     /// `--initial-advertise-peer-urls`.
     pub advertise_peer_urls: Option<String>,
+    /// Where DNS lists the members, until they are in `cluster`.
+    pub(crate) srv: Option<SrvDiscovery>,
     /// The peer URL if `--initial-advertise-peer-urls` is not given.
     default_peer_url: String,
     /// An unsupported option that was given, and the reason why it is refused.
@@ -30,6 +32,14 @@ pub struct InitialOptions {
     file: Option<String>,
     /// The initial cluster, if a program specified it instead of the options.
     checked: Option<Bootstrap>,
+}
+
+/// `--discovery-srv` and `--discovery-srv-name`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct SrvDiscovery {
+    pub(crate) domain: String,
+    /// The end of the names of the services: empty, or a dash and a name.
+    pub(crate) suffix: String,
 }
 
 /// The initial cluster of a member without data, from the `--initial-*` options.
@@ -49,7 +59,11 @@ impl InitialOptions {
             Support::RefusedWithoutData(why) => Some((flag.name, why)),
             _ => None,
         });
+        let suffix = given.text(&options::DISCOVERY_SRV_NAME).map(|name| format!("-{name}"));
+        let suffix = suffix.unwrap_or_default();
+        let domain = given.text(&options::DISCOVERY_SRV);
         Self {
+            srv: domain.map(|domain| SrvDiscovery { domain: domain.to_owned(), suffix }),
             cluster: text(&options::INITIAL_CLUSTER),
             state: text(&options::INITIAL_CLUSTER_STATE),
             token: text(&options::INITIAL_CLUSTER_TOKEN),
@@ -75,7 +89,21 @@ impl InitialOptions {
         }
     }
 
+    /// The URLs by which this member recognises itself in the results of a discovery.
+    pub(crate) fn peer_urls_to_discover(&self) -> Result<Vec<Url>, ConfigError> {
+        if self.cluster.is_some() {
+            let text = "give only one of --initial-cluster and --discovery-srv";
+            return Err(ConfigError::Contradiction(text.to_owned()));
+        }
+        let urls = self.advertise_peer_urls.as_deref().unwrap_or(&self.default_peer_url);
+        Url::parse_list(options::INITIAL_ADVERTISE_PEER_URLS.name, urls)
+    }
+
     fn check(&self, name: &str) -> Result<Bootstrap, ConfigError> {
+        if self.srv.is_some() {
+            let why = "the members are known only when the member starts";
+            return Err(ConfigError::NotSupported { name: options::DISCOVERY_SRV.name, why });
+        }
         if let Some((name, why)) = self.unsupported {
             return Err(ConfigError::NotSupported { name, why });
         }

@@ -23,6 +23,10 @@ pub struct MemberConfig {
     pub name: String,
     /// The directory of the log and the snapshots.
     pub data_dir: PathBuf,
+    /// The directory for the segments of the log. `None`: the data directory.
+    pub wal_dir: Option<PathBuf>,
+    /// Whether a member with data removes all other members when it starts.
+    pub force_new_cluster: bool,
     /// The URLs to listen on for clients.
     pub listen_client_urls: Vec<Endpoint>,
     /// The client URLs that are advertised to clients.
@@ -194,6 +198,8 @@ impl MemberConfig {
         Ok(Self {
             name,
             data_dir: PathBuf::from(data_dir),
+            wal_dir: given.get(&options::WAL_DIR)?,
+            force_new_cluster: given.get(&options::FORCE_NEW_CLUSTER)?,
             listen_client_urls,
             advertise_client_urls: reachable(advertise_client_urls),
             listen_peer_urls,

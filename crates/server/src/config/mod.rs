@@ -31,6 +31,7 @@ pub use command_line::CommandLine;
 pub use compaction::AutoCompaction;
 pub use driftless_member::{ConfigError, Endpoint, InitialCluster, InitialMember, Url};
 pub(crate) use help::help;
+pub(crate) use initial::SrvDiscovery;
 pub use initial::{Bootstrap, InitialOptions};
 pub(crate) use logging::{LogConfig, LogFormat, LogOutput, Rotation};
 pub use member::MemberConfig;

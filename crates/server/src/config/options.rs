@@ -40,6 +40,8 @@ options! {
         NAME: String = "name", value "NAME", default "default";
         /// directory of the log and the snapshots
         DATA_DIR: PathBuf = "data-dir", value "DIR", default "NAME.etcd";
+        /// directory for the log, such as one on a disk of its own [the data directory]
+        WAL_DIR: Option<PathBuf> = "wal-dir", value "DIR";
         /// URLs to listen on for clients: http://HOST:PORT or unix:///PATH, and with TLS
         /// https://HOST:PORT or unixs:///PATH
         LISTEN_CLIENT_URLS: Vec<Endpoint> = "listen-client-urls", default "http://localhost:2379";
@@ -128,6 +130,13 @@ options! {
             default "etcd-cluster";
         /// cluster ID in hexadecimal; must be the same on each initial member [computed]
         INITIAL_CLUSTER_ID: Option<String> = "initial-cluster-id", value "ID";
+        /// domain whose SRV records list the initial members, in place of --initial-cluster
+        DISCOVERY_SRV: Option<String> = "discovery-srv", value "DOMAIN";
+        /// suffix of the services in these records: _etcd-server-NAME and _etcd-server-ssl-NAME
+        DISCOVERY_SRV_NAME: Option<String> = "discovery-srv-name", value "NAME";
+        /// keep the data and the IDs, and remove all other members, at every start with this
+        /// option. Only for one survivor, after a majority is lost for good
+        FORCE_NEW_CLUSTER: bool = "force-new-cluster", default "false";
         /// refuse membership changes that could leave no majority of started members
         STRICT_RECONFIG_CHECK: bool = "strict-reconfig-check", default "true";
         /// maximum number of learners

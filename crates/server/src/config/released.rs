@@ -147,6 +147,10 @@ impl TryFrom<MemberConfig> for ServeConfig {
     type Error = ConfigError;
 
     fn try_from(config: MemberConfig) -> Result<Self, ConfigError> {
+        if config.force_new_cluster {
+            let why = "a ServeConfig does not support it; a MemberConfig does";
+            return Err(ConfigError::NotSupported { name: options::FORCE_NEW_CLUSTER.name, why });
+        }
         let bootstrap = config.initial.bootstrap(&config.name)?;
         let [listen_peer_url] = &config.listen_peer_urls[..] else {
             let given = format!("{} URLs", config.listen_peer_urls.len());

@@ -127,7 +127,7 @@ fn other_options_are_ignored_with_a_configuration_file() {
         ("election-timeout: soon", "invalid value `soon` for --election-timeout"),
         ("client-transport-security: {key-file: k}", "--key-file requires --cert-file"),
         ("peer-transport-security: {key-file: k}", "--peer-key-file requires --peer-cert-file"),
-        ("discovery-config: {endpoints: [http://h:1], token: t}", "discovery is not supported"),
+        ("discovery-config: {endpoints: [http://h:1], token: t}", "service is not supported"),
         ("initial-cluster: other=http://h:1", "does not contain this member"),
     ] {
         std::fs::write(file.path(), text).unwrap();
@@ -236,8 +236,9 @@ fn errors_for_unknown_options_suggest_a_similar_one() {
 
 #[test]
 fn unsupported_options_are_refused_if_ignoring_them_is_unsafe() {
-    for flag in ["--force-new-cluster", "--proxy=on"] {
-        assert!(matches!(parse(&[flag]), Err(ConfigError::NotSupported { .. })), "{flag}");
+    assert!(matches!(parse(&["--proxy=on"]), Err(ConfigError::NotSupported { .. })));
+    for proxy in ["grpc-proxy", "gateway"] {
+        assert!(message(&[proxy, "start"]).contains("works in front of Driftless"));
     }
     let config =
         parse(&["--auth-token=simple", "--force-new-cluster=false", "--proxy=off"]).unwrap();

@@ -3,12 +3,11 @@
 use super::flag::{Flag, Kind, Setting, Support};
 use std::path::PathBuf;
 
-const USE_RECOVER: &str =
-    "use `driftless recover DIR`, which creates a cluster of one member from its data";
 const NO_OWN_CLIENT: &str =
     "is for the connection of etcd's JSON gateway to its own gRPC port; the gateway needs none";
-const NO_DISCOVERY: &str = "discovery is not supported: list the members with --initial-cluster";
-const ABOUT_DISCOVERY: &str = "configures discovery, which is not supported";
+const NO_DISCOVERY: &str =
+    "a discovery service is not supported: use --initial-cluster or --discovery-srv";
+const ABOUT_DISCOVERY: &str = "configures a discovery service, which is not supported";
 const NO_BBOLT: &str = "configures etcd's storage engine";
 const NO_WAL_FILES: &str = "configures the number of files, which are removed automatically";
 const NO_RAFT_HTTP: &str = "configures the HTTP streams between members of etcd";
@@ -23,13 +22,10 @@ pub(super) const CLIENT_KEY_FILE: Setting<Option<PathBuf>> =
     Setting::new("client-key-file", Support::Ignored(NO_OWN_CLIENT));
 
 pub(super) const UNSUPPORTED: &[Flag] = &[
-    Flag::new("force-new-cluster", Kind::Switch, Support::Refused("false", USE_RECOVER)),
     Flag::new("proxy", Kind::Text, Support::Refused("off", "the proxy mode is not supported")),
     Flag::new("discovery", Kind::Text, Support::RefusedWithoutData(NO_DISCOVERY)),
-    Flag::new("discovery-srv", Kind::Text, Support::RefusedWithoutData(NO_DISCOVERY)),
     Flag::new("discovery-endpoints", Kind::Text, Support::RefusedWithoutData(NO_DISCOVERY)),
     Flag::new("discovery-token", Kind::Text, Support::RefusedWithoutData(NO_DISCOVERY)),
-    ignored("discovery-srv-name", ABOUT_DISCOVERY),
     ignored("discovery-fallback", ABOUT_DISCOVERY),
     ignored("discovery-proxy", ABOUT_DISCOVERY),
     ignored("discovery-dial-timeout", ABOUT_DISCOVERY),
@@ -43,7 +39,6 @@ pub(super) const UNSUPPORTED: &[Flag] = &[
     ignored("discovery-cacert", ABOUT_DISCOVERY),
     ignored("discovery-user", ABOUT_DISCOVERY),
     ignored("discovery-password", ABOUT_DISCOVERY),
-    ignored("wal-dir", "selects a directory for the log, which is always in the data directory"),
     ignored("max-wals", NO_WAL_FILES),
     ignored("max-snapshots", NO_WAL_FILES),
     CLIENT_CERT_FILE.flag,

@@ -31,7 +31,7 @@ pub(super) fn start_node(
         Some(StartMode::Join) | None => builder.join(),
         Some(StartMode::ReplaceDisk) => builder.replace_lost_disk(),
     };
-    builder = builder.compare_every(config.corruption_check.interval);
+    builder = builder.closed_cluster().compare_every(config.corruption_check.interval);
     let readmits = config.readmit_lost_disks;
     builder = builder.hints(move |report, status| operator_hint(readmits, report, status));
     let listen: Vec<String> = config.listen_peer_urls.iter().map(Url::to_string).collect();

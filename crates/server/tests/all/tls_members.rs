@@ -173,3 +173,31 @@ async fn self_signed_certificates_are_created_once() {
         member.join().unwrap();
     }
 }
+
+/// Only `MemberAdd` checks the permission to add a member.
+#[tokio::test]
+async fn a_node_cannot_add_itself_through_the_peer_port() {
+    let (home, members) = (tempfile::tempdir().unwrap(), free_ports());
+    let options = ["--auto-tls".to_owned(), "--peer-auto-tls".to_owned()];
+    let running: Vec<_> = (0..3).map(|at| start(at, &members, home.path(), &options)).collect();
+    for member in &members {
+        is_healthy(member.metrics, None).await;
+    }
+    let mut options = TlsOptions::default();
+    options.accept_any_server = true;
+    let tls = Tls::load(options).unwrap();
+    let seed = [format!("https://127.0.0.1:{}", members[0].peer)];
+    let own = format!("http://127.0.0.1:{}", reserve_port());
+    let lookup = async || driftless::lookup_with_tls(&seed, &own, &tls).await.unwrap();
+    let (id, store) = (driftless::NodeId(7), driftless_kv::Store::new());
+    let node = driftless::Builder::new(id, lookup().await.cluster_id, home.path().join("x"), store);
+    let node = node.member(id, &own).tls(tls.clone()).join_through(&seed[0]).start().unwrap();
+    // The node asks several times meanwhile.
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    assert_eq!(lookup().await.members.members.len(), 3);
+    node.stop().await;
+    for (stop, member) in running {
+        drop(stop);
+        member.join().unwrap();
+    }
+}

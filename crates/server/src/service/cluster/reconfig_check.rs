@@ -2,8 +2,7 @@
 //! its majority, like etcd (`mayAddMember` and others in its `server.go`).
 //!
 //! The check uses what this member knows by itself: which members have ever started (they have
-//! published their names), and how long it has been connected to them. Since 3.6.11, etcd also
-//! adds members while a minority is down. This check is that of 3.4 and most of 3.5.
+//! published their names), and how long it has been connected to them.
 
 use crate::status::Status;
 use driftless_api as pb;
@@ -62,13 +61,14 @@ impl ReconfigCheck {
     }
 
     /// The started voters must be a majority after adding one that has not started, except
-    /// that a single member can always get a second one. All voters must be healthy.
+    /// that a single member can always get a second one. The healthy ones must be too, and etcd
+    /// requires that also for adding a learner.
     pub(super) fn may_add(&self, is_learner: bool) -> Result<(), Status> {
         let (count, started) = (self.voters.len(), self.started());
         if !is_learner && (count, started) != (1, 1) && started <= count.div_ceil(2) {
             return Err(Status::NOT_ENOUGH_STARTED);
         }
-        if self.healthy() < count {
+        if count > 1 && self.healthy() <= count.div_ceil(2) {
             return Err(Status::UNHEALTHY);
         }
         Ok(())
@@ -163,9 +163,12 @@ mod tests {
         assert_eq!(three(None).may_remove(2), Ok(()), "a member that is down");
         assert_eq!(three(SHORT).may_remove(2), no, "a recent connection");
         let five = reconfig_check(5, &[None, LONG, LONG, LONG, None]);
-        assert_eq!(five.may_remove(1), Ok(()));
+        assert_eq!((five.may_remove(1), five.may_add(false)), (Ok(()), Ok(())));
+        assert_eq!(reconfig_check(4, &[None, LONG, LONG, None]).may_add(false), Ok(()));
+        assert_eq!(reconfig_check(4, &[None, LONG, SHORT, None]).may_add(true), no);
         let five = reconfig_check(5, &[None, LONG, LONG, None, None]);
         assert_eq!(five.may_remove(1), no);
+        assert_eq!(five.may_add(true), no);
         assert_eq!(reconfig_check(2, &[None, LONG]).may_remove(1), Ok(()));
         assert_eq!(
             reconfig_check(3, &[None, None, None]).may_remove(9),
