@@ -49,7 +49,7 @@ impl Assembly {
         let seed = getrandom::u64().map_err(|error| StartError::System(error.into()))?;
         Ok(Self {
             inbox: Arc::new(Inbox::new(options.pending_bytes_max)),
-            counters: Arc::new(Counters::default()),
+            counters: Arc::new(Counters::new(options.raft.heartbeat_interval_us)),
             clock: Clock::start(),
             random: fastrand::Rng::with_seed(seed),
         })

@@ -4,9 +4,9 @@ use crate::assembly::{Assembled, Assembly, COMPARE_EVERY};
 use crate::cluster_id::ClusterId;
 use crate::consensus::report_logger::{Hints, ReportLogger};
 use crate::error::StartError;
-use crate::links::{Dialler, LinkContext, LinkLimits};
+use crate::links::{Dialler, HttpHandler, LinkContext, LinkLimits};
 use crate::net::address;
-use crate::net::listen::PeerListener;
+use crate::net::listen::{Binder, PeerListener};
 use crate::net::security::Security;
 use crate::operations::join;
 use crate::running::{Running, run};
@@ -56,6 +56,8 @@ pub struct Builder<M> {
     pub(crate) origin: Origin,
     compare_every: Duration,
     hints: Option<Hints>,
+    http: Option<HttpHandler>,
+    reuses_port: bool,
     pub(crate) security: Option<Arc<dyn Security>>,
     pub(crate) client_port: Option<PortPlan>,
     /// An address in [`Builder::members`] that cannot work. It would be a voter for ever.
@@ -102,6 +104,8 @@ impl<M: StateMachine> Builder<M> {
             origin: Origin::Bootstrap,
             compare_every: COMPARE_EVERY,
             hints: None,
+            http: None,
+            reuses_port: false,
             security: None,
             client_port: None,
             bad_member: None,
@@ -222,6 +226,26 @@ impl<M: StateMachine> Builder<M> {
         self
     }
 
+    /// Answers HTTP requests on the peer port. `respond` gets the request line, and returns the
+    /// complete response.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn answer_http<F: Future<Output = String> + Send + 'static>(
+        mut self,
+        respond: impl Fn(String) -> F + Send + Sync + 'static,
+    ) -> Self {
+        self.http = Some(Box::new(move |line| Box::pin(respond(line))));
+        self
+    }
+
+    /// Whether the peer port has the option `SO_REUSEPORT`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn reuse_port(mut self, reuses_port: bool) -> Self {
+        self.reuses_port = reuses_port;
+        self
+    }
+
     /// Encrypts connections between members. Changed certificates are loaded while the member runs.
     ///
     /// An address with the scheme `https` is encrypted, and one with `http` is not. An address
@@ -305,7 +329,8 @@ impl<M: StateMachine> Builder<M> {
         let has_data = || matches!(owner_of(&self.directory), Ok(Some(_)));
         let listen_at = self.listen.as_deref().filter(|_| own.is_some() || has_data()).or(own);
         let listen_at = listen_at.ok_or(StartError::NotAMember { node_id })?;
-        let listener = PeerListener::bind(listen_at, self.security.as_deref())?;
+        let binder = Binder::default().reuse_port(self.reuses_port);
+        let listener = PeerListener::bind_with(binder, listen_at, self.security.as_deref())?;
         let initial = self.initial_state()?;
         if let Some(security) = &self.security {
             security.reload_changed_files().map_err(StartError::System)?;
@@ -352,7 +377,8 @@ impl<M: StateMachine> Builder<M> {
             .map_err(StartError::System)?;
         let snapshots = SnapshotThread::start(name("snapshots"), snapshots, inbox.clone())
             .map_err(StartError::System)?;
-        let links = LinkContext::new(inbox, counters, LinkLimits::default(), self.security);
+        let mut links = LinkContext::new(inbox, counters, LinkLimits::default(), self.security);
+        links.http = self.http;
         let links = Arc::new(links);
         let dialler = Dialler::new(links.clone());
         let Assembled { consensus, handle, ended } =

@@ -73,6 +73,8 @@ pub struct Metrics {
     pub heartbeat_delay_us: Histogram,
     /// Those of these heartbeats that were at least 10 ms late.
     pub late_heartbeats: u64,
+    /// Heartbeats that were late by more than their interval, counted for each follower.
+    pub missed_heartbeats: u64,
     /// Batches that were applied on another thread, because they could take long.
     pub long_batches: u64,
     /// Commands of clients of this node that are waiting for their reply.
@@ -172,6 +174,8 @@ pub(crate) struct Counters {
     pub(crate) timer_delay_us: AtomicHistogram,
     heartbeat_delay_us: AtomicHistogram,
     late_heartbeats: AtomicU64,
+    missed_heartbeats: AtomicU64,
+    heartbeat_interval_us: u64,
     pub(crate) long_batches: AtomicU64,
     pub(crate) proposals_pending: AtomicU64,
     pub(crate) proposals_failed: AtomicU64,
@@ -205,11 +209,18 @@ impl Drop for PendingProposal<'_> {
 }
 
 impl Counters {
+    pub(crate) fn new(heartbeat_interval_us: u64) -> Self {
+        Self { heartbeat_interval_us, ..Self::default() }
+    }
+
     /// Counts a heartbeat that has begun `delay_us` after it was due.
-    pub(crate) fn heartbeat_began(&self, delay_us: u64) {
+    pub(crate) fn heartbeat_began(&self, delay_us: u64, followers: usize) {
         const LATE_US: u64 = 10_000;
         self.heartbeat_delay_us.add(delay_us);
         add(&self.late_heartbeats, u64::from(delay_us >= LATE_US));
+        if delay_us > self.heartbeat_interval_us {
+            add(&self.missed_heartbeats, followers as u64);
+        }
     }
 
     /// Adds a sync.
@@ -295,6 +306,7 @@ impl Counters {
             timer_delay_us: self.timer_delay_us.read(),
             heartbeat_delay_us: self.heartbeat_delay_us.read(),
             late_heartbeats: self.late_heartbeats.load(Relaxed),
+            missed_heartbeats: self.missed_heartbeats.load(Relaxed),
             long_batches: self.long_batches.load(Relaxed),
             proposals_pending: self.proposals_pending.load(Relaxed),
             proposals_failed: self.proposals_failed.load(Relaxed),
@@ -324,12 +336,13 @@ mod tests {
 
     #[test]
     fn heartbeats_are_late_after_ten_milliseconds() {
-        let counters = Counters::default();
+        let counters = Counters::new(100_000);
         for delay_us in [0, 9_999, 10_000, 1_000_000] {
-            counters.heartbeat_began(delay_us);
+            counters.heartbeat_began(delay_us, 2);
         }
         let metrics = counters.read();
         assert_eq!((metrics.heartbeat_delay_us.count(), metrics.late_heartbeats), (4, 2));
+        assert_eq!(metrics.missed_heartbeats, 2);
     }
 
     #[test]

@@ -44,6 +44,7 @@ mod history;
 mod key_value;
 pub mod lease;
 mod machine;
+mod operations;
 mod permissions;
 mod point;
 mod range;
@@ -82,6 +83,7 @@ pub use {
     alarm::{Alarm, AlarmKind},
     builder::{BuildError, StoreBuilder},
     history::{History, StateReplaced, Version},
+    operations::Operations,
     point::{KeyValueRef, PointResponse},
     range_parts::{RangePart, RangeParts},
     unloaded::Unloaded,

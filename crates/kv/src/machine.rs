@@ -18,6 +18,7 @@ use parking_lot::RwLockWriteGuard;
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 /// Readers can get the lock after this many commands of a batch.
 const COMMANDS_PER_LOCK: usize = 64;
@@ -42,9 +43,16 @@ enum Pace {
 /// authentication, version 3 standby clusters, version 4 alarms.
 const VERSION: u32 = 4;
 
+/// Measures batches. The store has no clock of its own.
+struct BatchTimer {
+    clock: Box<dyn Fn() -> Duration + Send + Sync>,
+    hook: Box<dyn Fn(Duration, usize) + Send + Sync>,
+}
+
 /// The key-value state machine.
 pub struct Store {
     shared: Arc<Shared>,
+    batch_timer: Option<BatchTimer>,
 }
 
 impl Store {
@@ -61,11 +69,22 @@ impl Store {
     /// maximum. For tests: small segments are released more often.
     #[doc(hidden)]
     pub fn with_segment_bytes(segment_bytes: usize) -> Self {
-        Self { shared: Arc::new(Shared::new(StoreState::new(segment_bytes), segment_bytes)) }
+        let shared = Arc::new(Shared::new(StoreState::new(segment_bytes), segment_bytes));
+        Self { shared, batch_timer: None }
     }
 
     pub(crate) fn from_state(state: StoreState) -> Self {
-        Self { shared: Arc::new(Shared::new(state, SEGMENT_BYTES)) }
+        Self { shared: Arc::new(Shared::new(state, SEGMENT_BYTES)), batch_timer: None }
+    }
+
+    /// Calls `hook` after each batch, with its duration by `clock` and the number of its commands.
+    #[doc(hidden)]
+    pub fn time_batches(
+        &mut self,
+        clock: impl Fn() -> Duration + Send + Sync + 'static,
+        hook: impl Fn(Duration, usize) + Send + Sync + 'static,
+    ) {
+        self.batch_timer = Some(BatchTimer { clock: Box::new(clock), hook: Box::new(hook) });
     }
 
     /// Calls `hook` with the new revision after each batch or restored snapshot that changed
@@ -95,6 +114,7 @@ impl Store {
             self.shared.generation.fetch_add(1, Ordering::Release);
             // Counters for metrics must not decrease.
             state.leases.counts = current.leases.counts;
+            state.operations = current.operations;
             state.auth.epoch = Arc::clone(&current.auth.epoch);
             state.auth.publish();
             std::mem::replace(&mut *current, state)
@@ -129,6 +149,7 @@ impl Store {
         commands: impl ExactSizeIterator<Item = Decoded>,
         pace: Pace,
     ) -> Vec<Bytes> {
+        let timed = self.batch_timer.as_ref().map(|timer| (timer, (timer.clock)()));
         let mut replies = Vec::with_capacity(commands.len());
         let (written, lease_commands) = (state.written, state.leases.commands);
         for (n, command) in commands.enumerate() {
@@ -150,6 +171,9 @@ impl Store {
         self.shared.publish_revision(revision);
         if has_lease_commands {
             self.shared.publish_leases(clock_ms);
+        }
+        if let Some((timer, began)) = timed {
+            (timer.hook)((timer.clock)().saturating_sub(began), replies.len());
         }
         replies
     }

@@ -264,6 +264,12 @@ impl Reader {
         self.shared.state.read().live_keys as u64
     }
 
+    /// The operations of the commands that this process has applied.
+    #[doc(hidden)]
+    pub fn operations(&self) -> crate::Operations {
+        self.shared.state.read().operations
+    }
+
     /// The approximate size of the store.
     pub fn size(&self) -> Size {
         let state = self.shared.state.read();

@@ -9,6 +9,7 @@ mod ignored;
 mod listen;
 mod moved;
 mod node;
+mod peer_pages;
 mod publish;
 mod start;
 mod storage;
@@ -34,6 +35,7 @@ use ignored::ignored_options;
 use listen::{connections_possible, listen};
 use moved::publish_new_address;
 use node::{node_options, start_node};
+use peer_pages::PeerPages;
 use publish::{attributes, publish};
 use start::{wait_for_own_log, wait_for_state};
 use std::future::Future;
@@ -116,7 +118,7 @@ pub async fn serve(
         AccessLog::open(path).map_err(failed)
     });
     let access_log = access_log.transpose()?;
-    let mut binder = Binder::default();
+    let mut binder = Binder::default().reuse_port(config.reuse_port);
     let client_threads = ClientThreads::start(config.client_threads).map_err(ServeError::System)?;
     let first_runtime = client_threads.first();
     let (clients, operators) = {
@@ -131,11 +133,16 @@ pub async fn serve(
     let options = NodeOptions { witness: is_witness, ..node_options(&config, node_id) };
     data_dir.claim().map_err(unusable)?;
     storage::prepare_log(&config, &data_dir)?;
-    let (store, files) = (Store::new(), data_dir.files());
+    let (mut store, files) = (Store::new(), data_dir.files());
+    let metrics = Metrics::with_access_log(access_log.as_ref().map(AccessLog::sender));
+    let metrics = Arc::new(metrics.warning_after(config.slow_request));
+    metrics.count_slow_applies(&mut store, config.slow_apply);
     let evictor = config.value_cache_bytes.map(|bytes| Evictor::start(&store, &files, bytes));
     let _evictor = evictor.transpose().map_err(ServeError::System)?;
     let builder =
         Builder::new(node_id, cluster_id, files, store).tls(tls.peers.clone()).options(options);
+    let peer_pages = PeerPages::new(identity.cluster_id);
+    let builder = peer_pages.serve_on(builder);
     let builder = builder.unassigned_addresses(unassigned);
     let node = start_node(&config, builder, start_mode, addresses).map_err(ServeError::Start)?;
     let runtimes = client_threads.runtimes();
@@ -145,10 +152,12 @@ pub async fn serve(
         // The task that distributes watch events runs on this runtime.
         let _entered = first_runtime.enter();
         let limits = Limits { auth, ..limits(&config) };
-        let metrics = Metrics::with_access_log(access_log.as_ref().map(AccessLog::sender))
-            .warning_after(config.slow_request);
-        Services::new(node.handle(), identity, limits, Arc::new(metrics))
+        Services::new(node.handle(), identity, limits, metrics)
     };
+    peer_pages.list_members_with({
+        let services = services.clone();
+        move || services.member().members()
+    });
     // Other members forward questions to the services of the leader.
     services.backend().answer_requests(services.leader_request_handler());
     services.set_has_state(false);

@@ -14,3 +14,11 @@ pub const ETCD_VERSION: &str = etcd_version!();
 
 /// The etcd cluster version: `ETCD_VERSION` without its patch number.
 pub const ETCD_CLUSTER_VERSION: &str = "3.7.0";
+
+/// The page `/version`.
+pub(crate) fn version_page() -> String {
+    format!(
+        "{{\"etcdserver\":\"{ETCD_VERSION}\",\"etcdcluster\":\"{ETCD_CLUSTER_VERSION}\",\
+         \"storage\":\"{ETCD_CLUSTER_VERSION}\"}}"
+    )
+}

@@ -307,10 +307,11 @@ fn invalid_and_oversized_requests_do_not_affect_a_cluster() {
     for member in ["n1", "n2", "n3"] {
         let log = std::fs::read_to_string(home.path().join(member).with_extension("log")).unwrap();
         assert!(!log.contains("panicked"), "{log}");
-        // One line for each stream with invalid frames; a truncated stream is not reported.
+        // One line for each stream with invalid frames; a truncated stream and an HTTP/1.1
+        // request are not reported.
         let errors = log.lines().filter(|line| line.contains("invalid peer frame"));
         let errors: Vec<&str> = errors.collect();
-        assert_eq!(errors.len(), 5, "{log}");
+        assert_eq!(errors.len(), 4, "{log}");
         assert!(errors.iter().all(|line| line.contains("from 127.0.0.1 ended")), "{errors:?}");
         assert!(log.contains("checksum does not match (from 127.0.0.1:"), "{log}");
     }

@@ -228,7 +228,7 @@ impl<H: Host, M: StateMachine> Consensus<H, M> {
         if let Some(deadline) = self.host.deadline().filter(|deadline| *deadline <= now) {
             self.counters.timer_delay_us.add(now.since(deadline));
             if let Some(due) = self.host.next_heartbeat().filter(|due| *due <= now) {
-                self.counters.heartbeat_began(now.since(due));
+                self.counters.heartbeat_began(now.since(due), self.host.followers().count());
             }
             self.handle_event(now, Event::Wake);
         }

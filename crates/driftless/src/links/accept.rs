@@ -1,5 +1,6 @@
 //! The accepting side of peer links.
 
+use super::http::answer_if_http;
 use super::{Direction, LinkContext, LinkEnd, configure_socket, peer_address, run_link};
 use crate::net::listen::{Accepted, PeerListener};
 use crate::net::security::Connection;
@@ -55,7 +56,12 @@ pub(crate) async fn accept(context: Arc<LinkContext>, listener: PeerListener) {
             let from = peer_address(&stream);
             let host = from.rsplit_once(':').map_or(&*from, |(host, _)| host).to_owned();
             let end = match open(&context, stream, uses_tls).await {
-                Ok(connection) => run_link(&context, connection, Direction::Accepted).await.end,
+                Ok(mut connection) => match answer_if_http(&context, &mut connection).await {
+                    Ok(first) => {
+                        run_link(&context, connection, Direction::Accepted(&first)).await.end
+                    }
+                    Err(end) => end,
+                },
                 Err(end) => end,
             };
             if end.is_expected() {

@@ -12,11 +12,13 @@ mod accept;
 mod dial;
 mod frame_decoder;
 mod halves;
+mod http;
 mod local;
 mod probe;
 
 pub(crate) use accept::accept;
 pub(crate) use dial::Dialler;
+pub(crate) use http::HttpHandler;
 pub(crate) use local::LocalNetwork;
 
 use crate::inbox::{Inbox, Message, PeerLink};
@@ -47,6 +49,8 @@ pub(crate) struct LinkContext {
     pub(crate) limits: LinkLimits,
     /// Encrypts links. `None`: the options name no certificates.
     security: Option<Arc<dyn Security>>,
+    /// Answers HTTP requests. `None`: they are invalid frames.
+    pub(crate) http: Option<HttpHandler>,
     failures: FailureLog,
     /// Notified when a connection is accepted, because an unreachable peer may be up again.
     accepted: Notify,
@@ -95,6 +99,7 @@ impl LinkContext {
             counters,
             limits,
             security,
+            http: None,
             failures: FailureLog::default(),
             accepted: Notify::new(),
             next_id: AtomicU64::new(1),
@@ -301,8 +306,9 @@ impl Outbound {
 
 /// The direction in which a link was opened.
 #[derive(Clone, Copy)]
-enum Direction {
-    Accepted,
+enum Direction<'a> {
+    /// With the bytes that were already read.
+    Accepted(&'a [u8]),
     Dialled(driftless_node::raft::NodeId),
 }
 
@@ -310,7 +316,7 @@ enum Direction {
 async fn run_link(
     context: &LinkContext,
     connection: Connection,
-    direction: Direction,
+    direction: Direction<'_>,
 ) -> LinkReport {
     let opened = Instant::now();
     let (mut read, write) = split(connection);
@@ -323,9 +329,9 @@ async fn run_link(
         queue_bytes_max: context.limits.queue_bytes_max,
         counters: context.counters.clone(),
     });
-    let event = match direction {
-        Direction::Accepted => Event::Accepted { link: id },
-        Direction::Dialled(peer) => Event::Connected { link: id, peer },
+    let (event, first) = match direction {
+        Direction::Accepted(first) => (Event::Accepted { link: id }, first),
+        Direction::Dialled(peer) => (Event::Connected { link: id, peer }, &[][..]),
     };
     // Notifies the consensus thread of the end, even if this future is dropped.
     let closing = Closing { context, link: link.clone() };
@@ -333,7 +339,7 @@ async fn run_link(
     let mut hello_received = false;
     let end = tokio::select! {
         biased;
-        end = read_frames(context, &mut read, id, &mut hello_received, opened) => end,
+        end = read_frames(context, first, &mut read, id, &mut hello_received, opened) => end,
         end = link.write_when_full(context.limits.stall_max) => end,
     };
     // Report the first cause, because ending a link also ends its reader.
@@ -360,12 +366,15 @@ impl Drop for Closing<'_> {
 
 async fn read_frames(
     context: &LinkContext,
+    first: &[u8],
     read: &mut ReadHalf,
     link: LinkId,
     hello_received: &mut bool,
     opened: Instant,
 ) -> LinkEnd {
     let mut decoder = FrameDecoder::default();
+    decoder.free_space().extend_from_slice(first);
+    add(&context.counters.bytes_in, first.len() as u64);
     let mut frames = Vec::new();
     let handshake_until = opened + context.limits.handshake_max;
     loop {

@@ -19,9 +19,17 @@ use tokio::net::TcpStream;
 #[derive(Debug, Default)]
 pub struct Binder {
     bound: Vec<SocketAddr>,
+    reuses_port: bool,
 }
 
 impl Binder {
+    /// Whether the ports have the option `SO_REUSEPORT`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn reuse_port(self, reuses_port: bool) -> Self {
+        Self { reuses_port, ..self }
+    }
+
     /// Listens on `host:port`. Returns no listeners if earlier ones of this binder already cover
     /// the address.
     pub fn bind(&mut self, address: &str) -> io::Result<Vec<TcpListener>> {
@@ -41,7 +49,7 @@ impl Binder {
                 is_covered = true;
                 continue;
             }
-            match bind(address) {
+            match bind(address, self.reuses_port) {
                 Ok(listener) => {
                     let local = listener.local_addr()?;
                     chosen_port = local.port();
@@ -71,19 +79,19 @@ impl Binder {
     }
 }
 
-fn bind(address: SocketAddr) -> io::Result<TcpListener> {
+fn bind(address: SocketAddr, reuses_port: bool) -> io::Result<TcpListener> {
     if address.ip().is_unspecified() {
         let all = SocketAddr::new(Ipv6Addr::UNSPECIFIED.into(), address.port());
-        match bind_socket(all) {
+        match bind_socket(all, reuses_port) {
             // Without IPv6, listen on the IPv4 addresses.
             Err(_) if address.is_ipv4() => {}
             bound => return bound,
         }
     }
-    bind_socket(address)
+    bind_socket(address, reuses_port)
 }
 
-fn bind_socket(address: SocketAddr) -> io::Result<TcpListener> {
+fn bind_socket(address: SocketAddr, reuses_port: bool) -> io::Result<TcpListener> {
     let socket = Socket::new(Domain::for_address(address), Type::STREAM, Some(Protocol::TCP))?;
     if address.is_ipv6() {
         socket.set_only_v6(!address.ip().is_unspecified())?;
@@ -91,6 +99,9 @@ fn bind_socket(address: SocketAddr) -> io::Result<TcpListener> {
     // Allow binding a port that still has connections in the state TIME_WAIT.
     #[cfg(unix)]
     socket.set_reuse_address(true)?;
+    if reuses_port {
+        socket.set_reuse_port(true)?;
+    }
     socket.bind(&address.into())?;
     // The kernel reduces the backlog to its maximum.
     socket.listen(i32::MAX)?;
@@ -127,12 +138,20 @@ impl PeerListener {
         addresses: &str,
         security: Option<&dyn Security>,
     ) -> Result<Self, StartError> {
+        Self::bind_with(Binder::default(), addresses, security)
+    }
+
+    /// The same with the options of `binder`.
+    pub(crate) fn bind_with(
+        mut binder: Binder,
+        addresses: &str,
+        security: Option<&dyn Security>,
+    ) -> Result<Self, StartError> {
         let mut parsed: Vec<Address<'_>> = address::parse(addresses).collect();
         let is_unspecified = |address: &Address<'_>| {
             address.host.starts_with("0.0.0.0:") || address.host.starts_with("[::]:")
         };
         parsed.sort_by_key(|address| !is_unspecified(address));
-        let mut binder = Binder::default();
         let mut listeners: Vec<PeerPort<tokio::net::TcpListener>> = Vec::new();
         let mut unix_listeners = Vec::new();
         for address in &parsed {

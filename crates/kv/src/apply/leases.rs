@@ -64,6 +64,7 @@ impl StoreState {
             self.write_tombstone(&mut revision, key);
         }
         self.commit(revision);
+        self.operations.add_group(|group| group.deletes += keys.len() as u64);
         keys.len() as u64
     }
 }

@@ -28,6 +28,7 @@ impl StoreState {
         self.check_ignored(put)?;
         let mut revision = self.begin();
         let response = self.run_put(&mut revision, put);
+        self.operations.add_group(|group| group.add_put(put));
         self.commit(revision);
         Ok(response)
     }
@@ -39,6 +40,7 @@ impl StoreState {
     ) -> DeleteRangeResponse {
         let mut revision = self.begin();
         let response = self.run_delete_range(&mut revision, delete);
+        self.operations.add_group(|group| group.add_delete(delete));
         self.commit(revision);
         response
     }
@@ -52,6 +54,7 @@ impl StoreState {
         let mut revision = self.begin();
         let mut space = ResponseSpace::new(RESPONSE_BYTES_MAX);
         let mut response = self.run_txn(&mut revision, txn, &mut path.iter(), &mut space)?;
+        self.operations.add_txn(txn, &response);
         self.commit(revision);
         if space.is_exceeded {
             return Err(ApplyError::ResponseTooLarge);

@@ -44,6 +44,8 @@ pub(crate) struct StoreState {
     pub(crate) live_keys: usize,
     /// The number of records written by this process.
     pub(crate) written: u64,
+    /// The operations that this process has applied.
+    pub(crate) operations: crate::Operations,
     /// The published attributes of the members, by ID.
     pub(crate) members: BTreeMap<u64, MemberAttributes>,
     /// The members that were added as learners.
@@ -92,6 +94,7 @@ impl StoreState {
             compact_revision: -1,
             live_keys: 0,
             written: 0,
+            operations: crate::Operations::default(),
             members: BTreeMap::new(),
             learners: BTreeSet::new(),
             leases: LeaseTable::default(),

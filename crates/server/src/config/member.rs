@@ -108,6 +108,10 @@ pub struct MemberConfig {
     pub(crate) log: LogConfig,
     /// A request that takes longer is logged.
     pub(crate) slow_request: Duration,
+    /// A batch of commands that takes longer is logged and counted.
+    pub(crate) slow_apply: Duration,
+    /// Whether the listeners have the option `SO_REUSEPORT`.
+    pub(crate) reuse_port: bool,
     /// The file to which calls of clients are logged.
     pub access_log: Option<PathBuf>,
     /// Whether to stop when standard input is closed. For members that another process started.
@@ -245,6 +249,8 @@ impl MemberConfig {
             }),
             log: LogConfig::from_given(given)?,
             slow_request: given.get(&options::WARNING_UNARY_REQUEST_DURATION)?,
+            slow_apply: given.get(&options::WARNING_APPLY_DURATION)?,
+            reuse_port: given.get(&options::SOCKET_REUSE_PORT)?,
             access_log: given.get(&options::ACCESS_LOG)?,
             until_stdin_closes: given.get(&options::UNTIL_STDIN_CLOSES)?,
             warnings,

@@ -51,6 +51,8 @@ options! {
         LISTEN_PEER_URLS: Vec<Url> = "listen-peer-urls", default "http://localhost:2380";
         /// additional URLs that serve only health checks and /metrics
         LISTEN_METRICS_URLS: Option<Vec<Endpoint>> = "listen-metrics-urls";
+        /// set SO_REUSEPORT, so that other sockets can be bound to the same ports
+        SOCKET_REUSE_PORT: bool = "socket-reuse-port";
         /// serve the API as JSON under /v3/
         ENABLE_GRPC_GATEWAY: bool = "enable-grpc-gateway", default "true";
         /// web pages that may send requests to this member, such as https://ui.example.com. *: all
@@ -258,6 +260,8 @@ options! {
         /// log requests that take longer, at most one in a second
         WARNING_UNARY_REQUEST_DURATION: ZeroIsDefault<Duration> = "warning-unary-request-duration",
             default "300ms";
+        /// count batches of writes that take longer to apply, and log at most one in a second
+        WARNING_APPLY_DURATION: ZeroIsDefault<Duration> = "warning-apply-duration", default "100ms";
         /// append a JSON object for each call of a client: who made it, its method and key, how
         /// long it took, and the sizes, but no values
         ACCESS_LOG: Option<PathBuf> = "access-log";

@@ -49,7 +49,6 @@ pub(super) const UNSUPPORTED: &[Flag] = &[
     ),
     ignored_switch("initial-election-tick-advance", "advances the ticks of etcd's election timer"),
     ignored("grpc-keepalive-min-time", "limits the pings of clients; all of them are answered"),
-    ignored_switch("socket-reuse-port", "sets SO_REUSEPORT, which is not supported"),
     ignored_switch("socket-reuse-address", "sets SO_REUSEADDR, which is always set"),
     ignored_switch(
         "set-member-localaddr",
@@ -87,7 +86,6 @@ pub(super) const UNSUPPORTED: &[Flag] = &[
     ignored_switch("txn-mode-write-with-shared-buffer", NO_BBOLT),
     ignored_switch("stop-grpc-service-on-defrag", "configures defragmentation, which is not used"),
     ignored("downgrade-check-time", "configures downgrades of etcd"),
-    ignored("warning-apply-duration", "limits the time of an apply, which is not measured"),
 ];
 
 const fn ignored(name: &'static str, why: &'static str) -> Flag {

@@ -4,7 +4,8 @@ use super::page::{JSON, Page};
 use crate::backend::Backend;
 use crate::grpc::Method;
 use crate::service::render_metrics;
-use crate::service::{Call, ETCD_CLUSTER_VERSION, ETCD_VERSION, Services};
+use crate::service::{Call, Services};
+use crate::version::version_page;
 use bytes::Bytes;
 use std::fmt::Write;
 use std::time::Duration;
@@ -38,14 +39,7 @@ pub(super) async fn page<B: Backend>(
         "/health" => health(services, &query).await,
         "/livez" => checks(services, "livez", &LIVE, None, &query).await,
         "/readyz" => checks(services, "readyz", &READY, None, &query).await,
-        "/version" => plain(
-            OK,
-            JSON,
-            format!(
-                "{{\"etcdserver\":\"{ETCD_VERSION}\",\"etcdcluster\":\"{ETCD_CLUSTER_VERSION}\",\
-                 \"storage\":\"{ETCD_CLUSTER_VERSION}\"}}"
-            ),
-        ),
+        "/version" => plain(OK, JSON, version_page()),
         "/metrics" => plain(OK, METRICS, render_metrics(services)),
         path => {
             if let Some(name) = path.strip_prefix("/livez/") {

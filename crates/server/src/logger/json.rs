@@ -6,16 +6,17 @@ use jiff::Timestamp;
 use slog::{Drain, OwnedKVList, b, o, record};
 
 /// How our message begins, and etcd's message for the same event.
-const ETCD_MESSAGES: [(&str, &str); 10] = [
+const ETCD_MESSAGES: [(&str, &str); 11] = [
     ("connected to member ", "peer became active"),
     ("lost the connection to member ", "peer became inactive (message send to peer failed)"),
     ("this member was removed ", "the member has been permanently removed from the cluster"),
-    ("saved a snapshot ", "saved snapshot"),
+    ("saved a snapshot ", "saved snapshot to disk"),
     ("loaded the snapshot ", "restored snapshot"),
     ("sent a snapshot ", "sent database snapshot"),
     ("transferred leadership ", "leadership transfer finished"),
     ("received SIG", "received signal; shutting down"),
     ("slow request: ", "request stats"),
+    ("apply request took too long", "apply request took too long"),
     ("stopped", "closed etcd server"),
 ];
 

@@ -4,9 +4,10 @@ use super::access_log::AccessSender;
 use super::call_counters::CallCounters;
 use super::load::LoadTables;
 use super::slow_requests::SlowRequests;
+use driftless_kv::{Operations, Store, TxnRequest, TxnResponse};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering::Relaxed};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 /// Counters of the RPC layer and the services.
 #[derive(Debug)]
@@ -21,6 +22,10 @@ pub struct Metrics {
     pub(crate) events: AtomicU64,
     /// Renewals by this member as the leader.
     pub(crate) leases_renewed: AtomicU64,
+    /// Reads outside of the log. The store counts the operations that it applies.
+    pub(super) ranges: AtomicU64,
+    pub(super) read_txns: AtomicU64,
+    pub(super) slow_applies: AtomicU64,
     pub(crate) load: LoadTables,
     pub(super) access_log: Option<AccessSender>,
     pub(super) slow_requests: SlowRequests,
@@ -37,6 +42,9 @@ impl Default for Metrics {
             fast_path_connections: AtomicI64::new(0),
             events: AtomicU64::new(0),
             leases_renewed: AtomicU64::new(0),
+            ranges: AtomicU64::new(0),
+            read_txns: AtomicU64::new(0),
+            slow_applies: AtomicU64::new(0),
             load: LoadTables::default(),
             access_log: None,
             slow_requests: SlowRequests::new(Duration::MAX),
@@ -53,6 +61,30 @@ impl Metrics {
     /// Also logs requests that take longer than `threshold`.
     pub(crate) fn warning_after(self, threshold: Duration) -> Self {
         Self { slow_requests: SlowRequests::new(threshold), ..self }
+    }
+
+    /// Counts and logs the batches that `store` applies in more than `threshold`.
+    pub(crate) fn count_slow_applies(self: &Arc<Self>, store: &mut Store, threshold: Duration) {
+        let (metrics, warnings) = (Arc::clone(self), SlowRequests::new(threshold));
+        let start = Instant::now();
+        let clock = move || start.elapsed();
+        store.time_batches(clock, move |took, commands| {
+            if took > threshold {
+                metrics.slow_applies.fetch_add(1, Relaxed);
+                warnings.warn_of_apply(took, commands);
+            }
+        });
+    }
+
+    pub(crate) fn count_range(&self) {
+        self.ranges.fetch_add(1, Relaxed);
+    }
+
+    pub(crate) fn count_read_txn(&self, txn: &TxnRequest, response: &TxnResponse) {
+        let mut operations = Operations::default();
+        operations.add_txn(txn, response);
+        self.ranges.fetch_add(operations.ranges, Relaxed);
+        self.read_txns.fetch_add(operations.txns, Relaxed);
     }
 }
 

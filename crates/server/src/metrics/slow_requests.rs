@@ -1,4 +1,5 @@
-//! Warnings about slow requests (`--warning-unary-request-duration`).
+//! Warnings about slow requests (`--warning-unary-request-duration`) and slow applies
+//! (`--warning-apply-duration`).
 
 use super::client::Client;
 use crate::grpc::Method;
@@ -23,13 +24,7 @@ impl SlowRequests {
 
     #[cold]
     pub(super) fn warn(&self, method: Method, client: &Client, took: Duration, now: Instant) {
-        let mut last = self.last.lock();
-        if last.0.is_some_and(|last| now < last + WARNING_INTERVAL) {
-            last.1 += 1;
-            return;
-        }
-        let (_, omitted) = std::mem::replace(&mut *last, (Some(now), 0));
-        drop(last);
+        let Some(omitted) = self.admit(now) else { return };
         let from = client.address.map_or_else(String::new, |address| format!(" from {address}"));
         log::warn!(
             "slow request: {}/{}{from} took {took:.1?}, more than {:?} ({omitted} others since the \
@@ -38,5 +33,25 @@ impl SlowRequests {
             method.name(),
             self.threshold
         );
+    }
+
+    #[cold]
+    pub(super) fn warn_of_apply(&self, took: Duration, commands: usize) {
+        let Some(omitted) = self.admit(Instant::now()) else { return };
+        log::warn!(
+            "apply request took too long: a batch of size {commands} took {took:.1?}, more than \
+             {:?} ({omitted} others since the last warning)",
+            self.threshold
+        );
+    }
+
+    /// If a warning is allowed now, returns how many were omitted since the last one.
+    fn admit(&self, now: Instant) -> Option<u64> {
+        let mut last = self.last.lock();
+        if last.0.is_some_and(|last| now < last + WARNING_INTERVAL) {
+            last.1 += 1;
+            return None;
+        }
+        Some(std::mem::replace(&mut *last, (Some(now), 0)).1)
     }
 }

@@ -35,7 +35,7 @@ pub(super) fn start_node(
     let readmits = config.readmit_lost_disks;
     builder = builder.hints(move |report, status| operator_hint(readmits, report, status));
     let listen: Vec<String> = config.listen_peer_urls.iter().map(Url::to_string).collect();
-    builder.listen(listen.join(",")).start_on_current()
+    builder.listen(listen.join(",")).reuse_port(config.reuse_port).start_on_current()
 }
 
 /// Converts the options of the server to those of the node.

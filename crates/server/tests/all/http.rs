@@ -177,6 +177,33 @@ async fn the_metrics_of_etcds_dashboard_and_alerts_exist() {
 }
 
 #[tokio::test]
+async fn operations_are_counted_as_in_etcd() {
+    use driftless_server::pb::{PutRequest, RequestOp, TxnRequest, request_op::Request};
+    let server = start().await;
+    let counts = || {
+        ["range", "put", "delete", "txn"].map(|it| server.metric(&format!("etcd_mvcc_{it}_total")))
+    };
+    let txn = |requests: Vec<Request>| TxnRequest {
+        success: requests.into_iter().map(|it| RequestOp { request: Some(it) }).collect(),
+        ..TxnRequest::default()
+    };
+    server.put("a", "1").await;
+    server.kv().range(range_request("a", "")).await.unwrap();
+    server.delete("x", "z").await;
+    assert_eq!(counts()[1..3], ["1", "1"]);
+    let before = counts().map(|count| count.parse::<u64>().unwrap());
+    let read = || Request::RequestRange(range_request("a", ""));
+    server.kv().txn(txn(vec![read(), read()])).await.unwrap();
+    server.kv().txn(txn(vec![read(), Request::RequestPut(put_request("b", "2"))])).await.unwrap();
+    server.kv().range(range_request("a", "z")).await.unwrap();
+    server.grant(7, 600).await;
+    server.kv().put(PutRequest { lease: 7, ..put_request("c", "3") }).await.unwrap();
+    server.revoke(7).await;
+    assert_eq!(counts(), [before[0] + 4, 3, 2, before[3] + 2].map(|count| count.to_string()));
+    assert_eq!(server.metric("etcd_debugging_mvcc_total_put_size_in_bytes"), "6");
+}
+
+#[tokio::test]
 async fn a_missing_quota_is_reported_as_minus_one_as_in_etcd() {
     let limits = Limits { quota_bytes: 0, ..Limits::default() };
     let server = start_with(limits, ConnectionLimits::default()).await;

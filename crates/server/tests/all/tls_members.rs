@@ -174,6 +174,81 @@ async fn self_signed_certificates_are_created_once() {
     }
 }
 
+/// Sends a request to the peer port, and reads until the connection ends.
+async fn ask_peer_port(port: u16, tls: Option<&Tls>, request: &str) -> String {
+    async fn ask(mut stream: impl AsyncRead + AsyncWrite + Unpin, request: &str) -> String {
+        stream.write_all(request.as_bytes()).await.unwrap();
+        stream.flush().await.unwrap();
+        let mut response = String::new();
+        stream.read_to_string(&mut response).await.unwrap();
+        response
+    }
+    let stream = TcpStream::connect(("127.0.0.1", port)).await.unwrap();
+    match tls {
+        Some(tls) => ask(tls.connect(stream, "127.0.0.1:1").await.unwrap(), request).await,
+        None => ask(stream, request).await,
+    }
+}
+
+#[tokio::test]
+async fn the_peer_port_has_the_pages_of_etcd() {
+    let (home, members, plain) = (tempfile::tempdir().unwrap(), free_ports(), reserve_port());
+    let peer = members[0].peer;
+    let listen = format!("--listen-peer-urls=https://127.0.0.1:{peer},http://127.0.0.1:{plain}");
+    let options = ["--auto-tls".to_owned(), "--peer-auto-tls".to_owned(), listen];
+    let (stop, member) = start(0, &members[..1], home.path(), &options);
+    is_healthy(members[0].metrics, None).await;
+    let mut options = TlsOptions::default();
+    options.accept_any_server = true;
+    let tls = Tls::load(options).unwrap();
+    let body = "x".repeat(100_000);
+    let probe = format!("POST /raft/probing HTTP/1.0\r\nContent-Length: 100000\r\n\r\n{body}");
+    let listed = format!(r#","peerURLs":["https://127.0.0.1:{peer}"],"name":"m0""#);
+    for (port, tls) in [(peer, Some(&tls)), (plain, None)] {
+        for (request, status, text) in [
+            ("GET /version HTTP/1.1\r\n\r\n", "200", r#"{"etcdserver":"3."#),
+            ("GET /members HTTP/1.1\r\n\r\n", "200", &listed),
+            ("PUT /members HTTP/1.1\r\n\r\n", "405", "Allow: GET"),
+            (&probe, "404", "not found"),
+        ] {
+            let response = ask_peer_port(port, tls, request).await;
+            assert!(response.starts_with(&format!("HTTP/1.1 {status} ")), "{response}");
+            assert!(response.contains(text), "{response}");
+        }
+    }
+    drop(stop);
+    member.join().unwrap();
+}
+
+#[tokio::test]
+async fn slow_applies_are_counted_and_ports_can_be_shared() {
+    let (home, members) = (tempfile::tempdir().unwrap(), free_ports());
+    let options =
+        ["--auto-tls", "--peer-auto-tls", "--warning-apply-duration=1ns", "--socket-reuse-port"];
+    let (stop, member) = start(0, &members[..1], home.path(), &options.map(str::to_owned));
+    let Member { client, peer, metrics } = members[0];
+    is_healthy(metrics, None).await;
+    // The member publishes its name with a command.
+    let deadline = Instant::now() + Duration::from_secs(60);
+    loop {
+        let stream = TcpStream::connect(("127.0.0.1", metrics)).await.unwrap();
+        let page = get(stream, "/metrics").await.unwrap();
+        let mut counts =
+            page.lines().filter_map(|it| it.strip_prefix("etcd_server_slow_apply_total "));
+        if counts.any(|count| count != "0") {
+            break;
+        }
+        assert!(Instant::now() < deadline, "{page}");
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+    for port in [client, peer] {
+        let mut binder = driftless::Binder::default().reuse_port(true);
+        binder.bind(&format!("127.0.0.1:{port}")).unwrap();
+    }
+    drop(stop);
+    member.join().unwrap();
+}
+
 /// Only `MemberAdd` checks the permission to add a member.
 #[tokio::test]
 async fn a_node_cannot_add_itself_through_the_peer_port() {

@@ -130,6 +130,11 @@ pub(super) fn node(text: &mut Text, backend: &impl Backend, member: &MemberCondi
     );
     space(text, member);
     for (name, help, value) in [
+        (
+            "etcd_server_heartbeat_send_failures_total",
+            "Heartbeats that were late by more than their interval, counted for each follower.",
+            node.missed_heartbeats,
+        ),
         ("driftless_proposals_total", "Writes that clients sent to this member.", node.proposals),
         ("driftless_reads_total", "Linearizable reads of clients of this member.", node.reads),
         (

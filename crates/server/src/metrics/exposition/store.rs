@@ -64,6 +64,7 @@ pub(super) fn store(text: &mut Text, reader: &Reader, metrics: &Metrics, quota: 
         "The number of changes of users and roles.",
         reader.auth().revision(),
     );
+    operations(text, reader, metrics);
     let leases = reader.lease_counts();
     for (name, help, value) in [
         ("etcd_debugging_lease_granted_total", "Granted leases.", leases.granted),
@@ -81,4 +82,34 @@ pub(super) fn store(text: &mut Text, reader: &Reader, metrics: &Metrics, quota: 
     ] {
         text.counter(name, help, value);
     }
+}
+
+fn operations(text: &mut Text, reader: &Reader, metrics: &Metrics) {
+    let applied = reader.operations();
+    text.counter(
+        "etcd_mvcc_range_total",
+        "Reads of the store, including comparisons and reads of previous values.",
+        applied.ranges + metrics.ranges.load(Relaxed),
+    );
+    text.counter("etcd_mvcc_put_total", "Puts that this member has applied.", applied.puts);
+    text.counter(
+        "etcd_mvcc_delete_total",
+        "Deletions of a range, and keys that were deleted with their lease.",
+        applied.deletes,
+    );
+    text.counter(
+        "etcd_mvcc_txn_total",
+        "Groups of more than one read, put or deletion.",
+        applied.txns + metrics.read_txns.load(Relaxed),
+    );
+    text.gauge(
+        "etcd_debugging_mvcc_total_put_size_in_bytes",
+        "Size of the keys and values of all puts, in bytes.",
+        applied.put_bytes,
+    );
+    text.counter(
+        "etcd_server_slow_apply_total",
+        "Batches of writes that exceeded --warning-apply-duration. etcd also counts slow reads.",
+        metrics.slow_applies.load(Relaxed),
+    );
 }

@@ -55,6 +55,7 @@ impl<B: Backend> Kv<B> {
     ) -> Result<Bytes, Status> {
         let range = convert::range(decode(message)?)?;
         self.prepare_read(range.serializable, range.revision, call).await?;
+        self.member.metrics().count_range();
         if range.range_end.is_empty() {
             let encode = |point: PointResponse<'_>| {
                 let header = self.member.header(point.revision);
@@ -154,12 +155,12 @@ impl<B: Backend> Kv<B> {
         let revision = reads(&txn).map(|range| range.revision).max().unwrap_or(0);
         self.prepare_read(is_serializable(&txn), revision, call).await?;
         if let Some(response) = store.txn_if_short(&txn) {
-            return txn_frame(&self.member, response?);
+            return read_txn_frame(&self.member, &txn, response?);
         }
         let is_long = is_long(&txn);
         let (member, store) = (Arc::clone(&self.member), store.clone());
         let read = move || match store.txn(&txn) {
-            Some(response) => txn_frame(&member, response?),
+            Some(response) => read_txn_frame(&member, &txn, response?),
             None => unreachable!("the store answers read-only transactions"),
         };
         if is_long { self.long_reads.run(call, read).await } else { off_thread(read).await? }
@@ -227,6 +228,16 @@ fn txn_frame(member: &LocalMember<impl Backend>, response: TxnResponse) -> Resul
     let response = convert::txn_response(response, header);
     check_response_size(response.encoded_len())?;
     Ok(encode(&response))
+}
+
+/// Also counts the transaction, which the store does only for commands.
+fn read_txn_frame<B: Backend>(
+    member: &LocalMember<B>,
+    txn: &TxnRequest,
+    response: TxnResponse,
+) -> Result<Bytes, Status> {
+    member.metrics().count_read_txn(txn, &response);
+    txn_frame(member, response)
 }
 
 /// A transaction can read a large value any number of times, so a small request may have a response

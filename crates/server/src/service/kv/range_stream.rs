@@ -44,6 +44,7 @@ impl<B: Backend> Kv<B> {
             return Err(FILTERED);
         }
         self.prepare_read(range.serializable, range.revision, call).await?;
+        self.member.metrics().count_range();
         if !RangeParts::supports(&range) {
             // A target without an order means ascending. Sorting needs all keys at once.
             let (member, store) = (Arc::clone(&self.member), store.clone());
