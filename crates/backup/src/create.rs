@@ -3,7 +3,7 @@
 use crate::{Backup, BackupError, auth};
 use driftless::NodeId;
 use driftless::machine::{AppliedPosition, Batch, StateMachine as _};
-use driftless::raft::Membership;
+use driftless::raft::{Index, Membership, Position, Term};
 use driftless_etcd_files::schema::Member;
 use driftless_kv::{Command, MemberAttributes, MemberIntent, Store};
 use driftless_member::data_dir::RestoreTarget;
@@ -125,18 +125,50 @@ impl Backup {
         mut self,
         name: &str,
         cluster: &NewCluster,
-        mut target: RestoreTarget,
+        target: RestoreTarget,
     ) -> Result<(u64, u64), BackupError> {
-        let InitialCluster { members, id: cluster_id } = &cluster.initial;
         let own = cluster.initial.member(name).ok_or_else(|| {
             let (name, members) = (name.to_owned(), cluster.names());
             BackupError::NoMember { name, members }
         })?;
-        self.set_token_key(*cluster_id)?;
         // A member publishes its client URLs when it has started.
+        self.members.clear();
+        self.prepare(cluster)?;
+        let checksum =
+            self.store.reader().hash_all().expect("the latest revision is readable").hash;
+        self.write(own.id, cluster, target, checksum)?;
+        Ok((own.id, checksum))
+    }
+
+    /// Creates the only state of a cluster that continues etcd's: the other members receive it from the
+    /// member `id`. Terms continue after `term`, because clients take a lower one for an outdated member.
+    #[doc(hidden)]
+    pub fn continue_cluster(
+        mut self,
+        id: u64,
+        term: u64,
+        secret: [u8; 32],
+        mut target: RestoreTarget,
+    ) -> Result<(), BackupError> {
+        let cluster = NewCluster::of_backup(&self, None)?;
+        self.token_seed = secret.to_vec().into();
+        self.prepare(&cluster)?;
+        let last = Position { term: Term(term), index: Index(self.last_entry) };
+        target.restoring.continue_after(last);
+        // No other member creates this state, so any number identifies it.
+        let identity = crc32c::crc32c(&secret).into();
+        self.write(id, &cluster, target, identity)
+    }
+
+    /// Adds the key for tokens and the members to the store.
+    fn prepare(&mut self, cluster: &NewCluster) -> Result<(), BackupError> {
+        self.set_token_key(cluster.id())?;
+        let members = &cluster.initial.members;
         let publish = |member: &InitialMember| {
             let (id, name) = (member.id, member.name.clone().into());
-            Command::Publish(MemberAttributes { id, name, client_urls: Vec::new() }).encode()
+            let known = self.members.iter().filter(|known| known.id == id);
+            let client_urls = known.flat_map(|it| it.client_urls.clone()).map(Into::into).collect();
+            Command::Publish(MemberAttributes { id, name, client_urls }).encode()
         };
         let learners = cluster.kinds.iter().filter(|(_, kind)| **kind == MemberKind::Learner);
         let declared = learners
@@ -148,19 +180,27 @@ impl Backup {
             commands: &commands,
             sidecar: &|_| bytes::Bytes::new(),
         });
+        Ok(())
+    }
+
+    fn write(
+        self,
+        id: u64,
+        cluster: &NewCluster,
+        mut target: RestoreTarget,
+        checksum: u64,
+    ) -> Result<(), BackupError> {
+        let InitialCluster { members, id: cluster_id } = &cluster.initial;
         let address = |member: &InitialMember| {
             let urls: Vec<String> = member.peer_urls.iter().map(Url::to_string).collect();
             (NodeId(member.id), urls.join(","))
         };
         let addresses: BTreeMap<_, _> = members.iter().map(address).collect();
-        let checksum =
-            self.store.reader().hash_all().expect("the latest revision is readable").hash;
-        let (id, membership) = (NodeId(own.id), cluster.membership());
+        let (id, membership) = (NodeId(id), cluster.membership());
         let mut store = if membership.is_witness(id) { Store::new() } else { self.store };
         (target.restoring)
             .complete((*cluster_id).into(), id, membership, &addresses, &mut store, checksum)
-            .map_err(BackupError::Create)?;
-        Ok((own.id, checksum))
+            .map_err(BackupError::Create)
     }
 
     /// `None` for a voter with data.

@@ -66,7 +66,7 @@ pub enum BackupError {
     /// The write-ahead log adds a further learner, which etcd may have refused.
     #[error(
         "the write-ahead log adds a further learner, and does not say whether etcd has accepted it: \
-         start etcd on this directory, stop it with SIGTERM, and import again"
+         start etcd on this directory, stop it with SIGTERM, and try again"
     )]
     UndecidedLearner,
     /// Clients must authenticate, but no user has a password. So the members have no common secret

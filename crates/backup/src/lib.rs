@@ -21,6 +21,7 @@ mod daemon;
 mod database;
 mod download;
 mod error;
+mod etcd_member;
 mod follow;
 #[doc(hidden)]
 pub mod hand_back;
@@ -41,6 +42,8 @@ pub use download::{SavedSnapshot, save_snapshot};
 #[doc(hidden)]
 pub use driftless_member::data_dir::RestoreTarget;
 pub use error::BackupError;
+#[doc(hidden)]
+pub use etcd_member::EtcdMember;
 pub use follow::{FollowEvent, FollowWarning, follow};
 pub use load::{Backup, LoadOptions};
 

@@ -1,20 +1,15 @@
 //! Reads a snapshot file, or the data directory of a stopped etcd.
 
-use crate::BackupError;
 use crate::database::DatabaseFile;
 use crate::loader::{Loader, RESIDENT_BYTES_MAX};
-use crate::replay::replay;
-use crate::replay_members::replay_members;
+use crate::{BackupError, EtcdMember};
 use bytes::Bytes;
 use driftless::machine::StateMachine as _;
 use driftless_api as pb;
 use driftless_etcd_files::schema::Member;
-use driftless_etcd_files::wal;
 use driftless_kv::auth::AuthTable;
-use driftless_kv::{Reader, Store, StoreBuilder};
+use driftless_kv::{Reader, Store};
 use driftless_member::value_file;
-use rustix::fs::{FlockOperation, flock};
-use rustix::io::Errno;
 use std::env::temp_dir;
 use std::fs::File;
 use std::io::{self, BufRead as _, BufReader};
@@ -129,34 +124,8 @@ impl Backup {
         values_directory: &Path,
     ) -> Result<Self, BackupError> {
         let member = directory.join("member");
-        let path = member.join("snap").join("db");
-        let failed = |error| BackupError::Io { path: path.clone(), error };
-        let file = File::open(&path).map_err(failed)?;
-        // etcd locks its database. This lock prevents that it starts before the log has been read.
-        match flock(&file, FlockOperation::NonBlockingLockShared) {
-            Ok(()) => {}
-            Err(Errno::WOULDBLOCK) => return Err(BackupError::InUse(path)),
-            Err(error) => return Err(failed(error.into())),
-        }
-        let locked = DatabaseFile::of_file(&path, file)?;
-        let mut backup = Loader::checked(&locked, values_directory)?.finish(0)?;
-        let directory = options.wal_directory.clone().unwrap_or_else(|| member.join("wal"));
-        let log = wal::read(&directory, backup.last_entry)?;
-        replay(&mut backup.store, &log.entries, &backup.alarms)?;
-        replay_members(&mut backup.members, &log.entries)?;
-        // Members with the same log have the same state, however much of it their databases contain.
-        StoreBuilder::normalize(&mut backup.store);
-        backup.cluster_id = Some(log.metadata.cluster_id);
-        if let Some(last) = log.entries.last() {
-            (backup.last_entry, backup.last_term) = (last.index, last.term);
-        }
-        let committed = log.hard_state.commit;
-        backup.uncommitted_entries = match backup.members.len() {
-            // The log of a single member contains only committed entries.
-            1 => 0,
-            _ => log.entries.iter().filter(|entry| entry.index > committed).count() as u64,
-        };
-        Ok(backup)
+        let log = options.wal_directory.clone().unwrap_or_else(|| member.join("wal"));
+        EtcdMember::open(&member.join("snap"), &log)?.load(values_directory, false)
     }
 
     /// Reads the keys.

@@ -2,6 +2,8 @@
 
 use crate::config::{ConfigError, Url};
 use driftless::{LookupError, NodeFailure, OpenError, StartError, StopReason};
+use driftless_backup::BackupError;
+use driftless_etcd_files::wal::WalError;
 use driftless_member::data_dir::DataDirError;
 use std::fmt;
 use std::io;
@@ -94,6 +96,10 @@ impl ServeError {
                 matches!(error, LookupError::NoAddress)
             }
             Self::Origin(OriginError::NotInDns { .. }) => false,
+            Self::Origin(OriginError::Takeover { error, .. }) => !matches!(
+                **error,
+                BackupError::InUse(_) | BackupError::Write { .. } | BackupError::Create(_)
+            ),
             Self::Origin(error) => !matches!(error, OriginError::NotAdded { .. }),
             Self::Start(error) => match error {
                 StartError::NotAMember { .. } => true,
@@ -222,11 +228,26 @@ pub enum OriginError {
         /// The cluster.
         cluster_id: u64,
     },
-    /// The data directory belongs to etcd.
+    /// The data of etcd cannot be taken over.
+    #[error(fmt = takeover_error)]
+    Takeover {
+        /// The data directory.
+        directory: PathBuf,
+        /// The cause.
+        error: Box<BackupError>,
+    },
+    /// The data directory belongs to a new member of etcd that has received nothing.
     #[error(
-        "the data directory {directory} belongs to etcd (there is {directory}/member): choose another \
-         --data-dir. To keep the data, stop etcd and run `driftless import {directory} \
-         --data-dir NEW_DIR`"
+        "{directory} belongs to a member of etcd that does not know its cluster yet: run etcd there \
+         until it has caught up, and exchange it then"
+    )]
+    EtcdNotJoined {
+        /// The data directory.
+        directory: PathBuf,
+    },
+    /// etcd has written to the data directory during the start.
+    #[error(
+        "the data directory {directory} belongs to etcd: stop etcd, and start this member again"
     )]
     EtcdData {
         /// The directory.
@@ -304,6 +325,20 @@ pub enum OriginError {
         /// The cluster that answered.
         expected: u64,
     },
+}
+
+fn takeover_error(
+    directory: &Path,
+    error: &BackupError,
+    f: &mut fmt::Formatter<'_>,
+) -> fmt::Result {
+    write!(f, "cannot take over the data of etcd in {}: {error}", directory.display())?;
+    match error {
+        BackupError::Wal(WalError::NotFound(_) | WalError::Io { .. }) => {
+            f.write_str(". Use the same --data-dir and --wal-dir as etcd")
+        }
+        _ => Ok(()),
+    }
 }
 
 fn no_answer(error: &LookupError, f: &mut fmt::Formatter<'_>) -> fmt::Result {

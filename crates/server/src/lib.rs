@@ -28,6 +28,7 @@ mod serve;
 #[doc(hidden)]
 pub mod service;
 mod status;
+mod takeover;
 mod version;
 mod yielding;
 

@@ -4,6 +4,7 @@
 use crate::config::{Bootstrap, InitialCluster, InitialMember, MemberConfig, Url};
 use crate::error::{OriginError, ServeError};
 use crate::service::{Identity, urls_of};
+use crate::takeover::Joiner;
 use driftless::StartMode;
 use driftless::{
     ClusterId, Found, LookupError, MemberKind, NodeId, Tls, lookup_with_tls, owner_of,
@@ -61,6 +62,12 @@ pub(crate) async fn origin(
         replace_lost_disk: config.replace_lost_disk,
     };
     Ok(if existing { joining(&options).await? } else { bootstrapping(&options).await? })
+}
+
+/// For a member of etcd that receives the state from the member that has taken over the cluster.
+pub(crate) fn taken_over(config: &MemberConfig, joiner: Joiner) -> Origin {
+    let origin = restarted(config, joiner.cluster_id, joiner.node_id);
+    Origin { addresses: joiner.addresses, ..origin }
 }
 
 /// For a member with data. The data directory also contains the addresses of its peers, except

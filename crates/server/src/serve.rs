@@ -4,6 +4,7 @@ mod announce;
 mod auto_compaction;
 mod background;
 mod client_threads;
+mod etcd;
 mod handover;
 mod ignored;
 mod listen;
@@ -17,10 +18,11 @@ mod supervisor;
 mod tls;
 
 use crate::config::MemberConfig;
+use crate::discovery::discover;
 use crate::edge::{ConnectionLimits, HttpAccess, serve_connections_on};
 use crate::error::ServeError;
 use crate::metrics::{AccessLog, Metrics};
-use crate::origin::{Origin, origin};
+use crate::origin::{Origin, origin, taken_over};
 use crate::service::{ETCD_VERSION, Limits, Services};
 use announce::{log_leader_changes, log_peer_addresses};
 use client_threads::ClientThreads;
@@ -28,7 +30,7 @@ use driftless::{
     Binder, Builder, ClusterId, NodeFailure, NodeId, NodeOptions, StopReason, Version,
 };
 use driftless_kv::Store;
-use driftless_member::data_dir::DataDir;
+use driftless_member::data_dir::{DataDir, EtcdDir};
 use driftless_member::value_file::Evictor;
 use handover::hand_over;
 use ignored::ignored_options;
@@ -90,12 +92,44 @@ pub async fn serve(
     let mut terminate = signal(SignalKind::terminate()).map_err(ServeError::System)?;
     let mut interrupt = signal(SignalKind::interrupt()).map_err(ServeError::System)?;
     let unusable = |error| ServeError::of_data_dir(&config.data_dir, error);
-    let data_dir = DataDir::open(&config.data_dir).map_err(unusable)?;
-    let config = crate::discovery::discover(&config, &data_dir).await?;
+    let directory_of_etcd = EtcdDir::find(&config.data_dir).map_err(unusable)?;
+    let config = match directory_of_etcd {
+        Some(_) => config.clone(),
+        None => discover(&config, &DataDir::open(&config.data_dir).map_err(unusable)?).await?,
+    };
     let tls = MemberTls::load(&config)?;
     let auth = config.auth.load().map_err(ServeError::Config)?;
-    let Origin { identity, start_mode, is_witness, addresses, unassigned } =
-        origin(&config, &data_dir, &tls.peers).await?;
+    let mut binder = Binder::default().reuse_port(config.reuse_port);
+    let client_threads = ClientThreads::start(config.client_threads).map_err(ServeError::System)?;
+    let first_runtime = client_threads.first();
+    let (clients, operators) = {
+        let _entered = first_runtime.enter();
+        let clients_tls = tls.clients.as_ref();
+        (
+            listen("listen-client-urls", &config.listen_client_urls, clients_tls, &mut binder)?,
+            listen("listen-metrics-urls", &config.listen_metrics_urls, clients_tls, &mut binder)?,
+        )
+    };
+    let mut stopped = std::pin::pin!(async {
+        tokio::select! {
+            _ = terminate.recv() => log::info!("received SIGTERM: stopping"),
+            _ = interrupt.recv() => log::info!("received SIGINT: stopping"),
+            () = stopped => log::info!("stopping"),
+        }
+    });
+    let mut joiner = None;
+    if let Some(directory) = directory_of_etcd {
+        let ports = (&clients[..], &operators[..]);
+        tokio::select! {
+            taken = etcd::take_over(&config, directory, &tls.peers, ports, &supervisor) => joiner = taken?,
+            () = &mut stopped => return Ok(()),
+        }
+    }
+    let data_dir = DataDir::open(&config.data_dir).map_err(unusable)?;
+    let Origin { identity, start_mode, is_witness, addresses, unassigned } = match joiner {
+        Some(joiner) => taken_over(&config, joiner),
+        None => origin(&config, &data_dir, &tls.peers).await?,
+    };
     // A member with data keeps its name, which `--name` may contradict.
     let name = if start_mode.is_none() { "" } else { &config.name };
     log::info!(
@@ -118,17 +152,6 @@ pub async fn serve(
         AccessLog::open(path).map_err(failed)
     });
     let access_log = access_log.transpose()?;
-    let mut binder = Binder::default().reuse_port(config.reuse_port);
-    let client_threads = ClientThreads::start(config.client_threads).map_err(ServeError::System)?;
-    let first_runtime = client_threads.first();
-    let (clients, operators) = {
-        let _entered = first_runtime.enter();
-        let clients_tls = tls.clients.as_ref();
-        (
-            listen("listen-client-urls", &config.listen_client_urls, clients_tls, &mut binder)?,
-            listen("listen-metrics-urls", &config.listen_metrics_urls, clients_tls, &mut binder)?,
-        )
-    };
     let (cluster_id, node_id) = (ClusterId(identity.cluster_id), NodeId(identity.member_id));
     let options = NodeOptions { witness: is_witness, ..node_options(&config, node_id) };
     data_dir.claim().map_err(unusable)?;
@@ -145,6 +168,7 @@ pub async fn serve(
     let builder = peer_pages.serve_on(builder);
     let builder = builder.unassigned_addresses(unassigned);
     let node = start_node(&config, builder, start_mode, addresses).map_err(ServeError::Start)?;
+    etcd::keep_files(&config, &data_dir)?;
     let runtimes = client_threads.runtimes();
     log_peer_addresses(&node.handle());
     let attributes = attributes(&config, identity.member_id);
@@ -219,18 +243,7 @@ pub async fn serve(
     let background = background::spawn(&services, &config, first_runtime);
 
     let result = tokio::select! {
-        _ = terminate.recv() => {
-            log::info!("received SIGTERM: stopping");
-            Ok(())
-        }
-        _ = interrupt.recv() => {
-            log::info!("received SIGINT: stopping");
-            Ok(())
-        }
-        () = stopped => {
-            log::info!("stopping");
-            Ok(())
-        }
+        () = stopped => Ok(()),
         ended = node.wait() => match ended {
             // As in etcd, removal is not a failure.
             Err(NodeFailure::Stopped(StopReason::Removed)) => {

@@ -18,7 +18,7 @@ use driftless_etcd_files::snapshot::CHECKSUM_BYTES;
 use driftless_etcd_files::wal::writer::{FIRST_FILE, Snapshot, Writer};
 use driftless_etcd_files::wal::{HardState, LogEntry, Metadata};
 use driftless_kv::History;
-use driftless_member::data_dir::{DataDir, DataDirError, HandBack};
+use driftless_member::data_dir::{DataDir, DataDirError, EtcdDir, HandBack};
 use driftless_member::stopped::{StoppedError, StoppedMember};
 use std::fs::File;
 use std::io::{self, BufWriter, Write as _};
@@ -85,6 +85,15 @@ impl From<StoppedError> for HandBackError {
 /// `wal_directory` is etcd's `--wal-dir`.
 pub fn hand_back(root: &Path, wal_directory: Option<&Path>) -> Result<HandedBack, HandBackError> {
     let change = HandBack::new(root, wal_directory)?;
+    if let Ok(Some(directory)) = EtcdDir::find(root)
+        && directory.is_fenced()
+        && !directory.remove_fence()?
+    {
+        return Err(HandBackError::Unsupported(
+            "the other members rely on the vote of this one: complete the takeover, and hand the \
+             member back then (docs/operators/moving.md)",
+        ));
+    }
     let directory = match DataDir::open(root) {
         Ok(directory) => directory,
         Err(DataDirError::HandingBack) => {

@@ -29,6 +29,7 @@ mod replace_etcd;
 mod restarts;
 mod restores;
 mod supervisor;
+mod takeover;
 mod torture;
 mod up;
 mod witness;

@@ -146,12 +146,12 @@ fn a_member_moves_to_another_address_and_whole_clusters_restart() {
 }
 
 #[test]
-fn a_data_directory_of_etcd_is_refused() {
+fn an_incomplete_data_directory_of_etcd_is_refused() {
     let cluster = Cluster::of(1);
     let directory = cluster.data_dir("n1");
     std::fs::create_dir_all(directory.join("member/wal")).unwrap();
     let text = cluster.refused("n1", "new", &cluster.initial_cluster(1));
-    assert!(text.contains("belongs to etcd") && text.contains("--data-dir"), "{text}");
+    assert!(text.contains("cannot take over") && text.contains("snap/db"), "{text}");
     let left: Vec<_> = std::fs::read_dir(&directory).unwrap().collect();
     assert_eq!(left.len(), 1, "the directory was changed: {left:?}");
 }

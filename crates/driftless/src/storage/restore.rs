@@ -4,7 +4,7 @@ use crate::cluster_id::{ClusterId, GROUP};
 use crate::storage::disk::{LOCK, RESTORING, RealDisk, SNAPSHOTS};
 use driftless_node::log::{Disk as _, Identity, Log, OpenError, Opened, Options, SnapshotStore};
 use driftless_node::machine::{Snapshot, StateMachine};
-use driftless_node::raft::{Membership, NodeId};
+use driftless_node::raft::{Membership, NodeId, Position};
 use driftless_node::{RestoredState, SnapshotDone, SnapshotPort, restored_state_of};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -68,6 +68,8 @@ pub struct Restoring {
     /// Whether the directory had the mark before. It then keeps it.
     was_interrupted: bool,
     is_complete: bool,
+    /// The log continues after this position.
+    last: Position,
 }
 
 impl Restoring {
@@ -75,15 +77,31 @@ impl Restoring {
     pub fn begin(directory: &Path) -> Result<Self, RestoreMemberError> {
         let failed = |error| RestoreMemberError::Write { directory: directory.to_owned(), error };
         let existed = directory.try_exists().map_err(failed)?;
-        let is_interrupted = directory.join(RESTORING).exists();
+        let is_interrupted = Self::is_incomplete(directory);
         if existed && !is_interrupted && !files_in(directory).map_err(failed)?.is_empty() {
             return Err(RestoreMemberError::NotEmpty(directory.to_owned()));
         }
         let disk = RealDisk::open_to_restore(directory)
             .map_err(|error| RestoreMemberError::Open { directory: directory.to_owned(), error })?;
-        let restoring = Self { disk, existed, was_interrupted: is_interrupted, is_complete: false };
+        let restoring = Self {
+            disk,
+            existed,
+            was_interrupted: is_interrupted,
+            is_complete: false,
+            last: Position::ZERO,
+        };
         restoring.remove_files().map_err(failed)?;
         Ok(restoring)
+    }
+
+    /// Whether a restore into this directory was begun and not completed.
+    pub fn is_incomplete(directory: &Path) -> bool {
+        directory.join(RESTORING).exists()
+    }
+
+    /// Lets terms and indexes continue after those of another cluster.
+    pub fn continue_after(&mut self, last: Position) {
+        self.last = last;
     }
 
     /// The directory.
@@ -101,7 +119,7 @@ impl Restoring {
         machine: &mut M,
         checksum: u64,
     ) -> Result<(), RestoreMemberError> {
-        let state = restored_state_of(GROUP, membership, members, checksum);
+        let state = restored_state_of(self.last, GROUP, membership, members, checksum);
         self.complete_with(cluster, node_id, state, machine.snapshot().as_mut())
     }
 

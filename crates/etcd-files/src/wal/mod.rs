@@ -172,7 +172,7 @@ pub struct Wal {
 
 /// Reads the log in `directory`. Only the entries after the index `after` are returned.
 pub fn read(directory: &Path, after: u64) -> Result<Wal, WalError> {
-    let files = files(directory)?;
+    let files = files(directory, after)?;
     let mut reading = Reading { after, ..Reading::default() };
     let last = files.len() - 1;
     for (n, file) in files.iter().enumerate() {
@@ -201,27 +201,27 @@ pub fn parse(file: &[u8]) -> Option<Wal> {
 }
 
 /// The files of the log in order. Their names consist of their number and of the index of their first
-/// entry.
-fn files(directory: &Path) -> Result<Vec<PathBuf>, WalError> {
+/// entry. As in etcd, those before the last one that begins at or before `after` are not needed.
+fn files(directory: &Path, after: u64) -> Result<Vec<PathBuf>, WalError> {
     let failed = |error| WalError::Io { path: directory.to_owned(), error };
     let mut files = Vec::new();
     for entry in fs::read_dir(directory).map_err(failed)? {
         let path = entry.map_err(failed)?.path();
         let number = path.file_name().and_then(|name| {
             let (number, index) = name.to_str()?.strip_suffix(".wal")?.split_once('-')?;
-            u64::from_str_radix(index, 16).ok()?;
-            u64::from_str_radix(number, 16).ok()
+            Some((u64::from_str_radix(number, 16).ok()?, u64::from_str_radix(index, 16).ok()?))
         });
-        files.extend(number.map(|number| (number, path)));
+        files.extend(number.map(|(number, index)| (number, path, index)));
     }
     files.sort();
+    files.drain(..files.iter().rposition(|(_, _, index)| *index <= after).unwrap_or(0));
     if let Some(gap) = files.windows(2).find(|pair| pair[0].0.checked_add(1) != Some(pair[1].0)) {
         return Err(WalError::MissingFile { before: gap[1].1.clone() });
     }
     if files.is_empty() {
         return Err(WalError::NotFound(directory.to_owned()));
     }
-    Ok(files.into_iter().map(|(_, path)| path).collect())
+    Ok(files.into_iter().map(|(_, path, _)| path).collect())
 }
 
 /// Offset and description of a damaged record.

@@ -19,11 +19,13 @@ use std::io::{self, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
+mod etcd;
 mod hand_back;
 mod log_dir;
 #[cfg(test)]
 mod tests;
 
+pub use etcd::EtcdDir;
 pub use hand_back::HandBack;
 pub use log_dir::{LogDirError, check_unused};
 

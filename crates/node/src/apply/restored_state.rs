@@ -9,11 +9,8 @@ use crate::apply::sidecar;
 use bytes::Bytes;
 use driftless_codec::{BootstrapId, Entries, Founders, PeerAddress, Versions};
 use driftless_log::{KnownCluster, Record, SnapshotMeta};
-use driftless_raft::{GroupId, HardState, Index, Membership, NodeId, Position, Term};
+use driftless_raft::{GroupId, HardState, Membership, NodeId, Position, Term};
 use std::collections::BTreeMap;
-
-/// The position of the snapshot. Its entry never existed.
-const RESTORED_AT: Position = Position { term: Term(1), index: Index(1) };
 
 /// The state of a member before its first start.
 #[derive(Clone, Debug)]
@@ -37,18 +34,26 @@ pub fn restored_state(
     addresses: &BTreeMap<NodeId, String>,
     checksum: u64,
 ) -> RestoredState {
-    restored_state_of(group, Membership::of(addresses.keys().copied()), addresses, checksum)
+    restored_state_of(
+        Position::ZERO,
+        group,
+        Membership::of(addresses.keys().copied()),
+        addresses,
+        checksum,
+    )
 }
 
-/// The same for a cluster whose members are not all voters with data.
+/// The same for a cluster whose members are not all voters with data, and whose log continues after
+/// `last`.
 #[doc(hidden)]
 pub fn restored_state_of(
+    last: Position,
     group: GroupId,
     membership: Membership,
     addresses: &BTreeMap<NodeId, String>,
     checksum: u64,
 ) -> RestoredState {
-    state_at(RESTORED_AT, Versions::default(), group, membership, addresses, checksum)
+    state_after(last, Versions::default(), group, membership, addresses, checksum)
 }
 
 /// The same for a cluster that continues another one from its snapshot at `last`, in which `agreed`
@@ -63,8 +68,7 @@ pub fn continued_state(
     last: Position,
     agreed: Versions,
 ) -> RestoredState {
-    let at = Position { term: Term(last.term.0 + 1), index: last.index.next() };
-    state_at(at, agreed, group, Membership::of(addresses.keys().copied()), addresses, checksum)
+    state_after(last, agreed, group, Membership::of(addresses.keys().copied()), addresses, checksum)
 }
 
 /// The agreed versions in the sidecar of a snapshot; `None` if it cannot be decoded.
@@ -72,14 +76,16 @@ pub fn versions_in(sidecar: &Bytes) -> Option<Versions> {
     Some(sidecar::decode(sidecar).ok()??.1.agreed())
 }
 
-fn state_at(
-    at: Position,
+fn state_after(
+    last: Position,
     agreed: Versions,
     group: GroupId,
     membership: Membership,
     addresses: &BTreeMap<NodeId, String>,
     checksum: u64,
 ) -> RestoredState {
+    // The position of the snapshot. Its entry never existed.
+    let at = Position { term: Term(last.term.0 + 1), index: last.index.next() };
     let founding = BootstrapId::by(&membership).completed(checksum ^ checksum >> 32);
     let address =
         |(id, address): (&NodeId, &String)| PeerAddress { node_id: *id, address: address.clone() };

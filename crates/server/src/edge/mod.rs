@@ -26,5 +26,6 @@ pub use limits::ConnectionLimits;
 pub use listen::serve_connections;
 pub(crate) use listen::serve_connections_on;
 pub(crate) use runtimes::{FastPath, Runtimes};
+pub(crate) use socket::Socket;
 pub use socket::{ClientPort, Encryption, Listener, UnixSocket};
 pub use wire::Wire;

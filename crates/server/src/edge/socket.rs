@@ -72,7 +72,7 @@ pub struct UnixSocket {
 }
 
 /// The connection of a client.
-pub(super) struct Socket {
+pub(crate) struct Socket {
     transport: Transport,
     /// Counts the input until the connection is exempt.
     account: Option<Arc<Account>>,
@@ -97,7 +97,7 @@ impl From<TcpListener> for Listener {
 
 impl Listener {
     /// Accepts the next connection.
-    pub(super) async fn accept(&self) -> io::Result<Socket> {
+    pub(crate) async fn accept(&self) -> io::Result<Socket> {
         Ok(Socket::new(match self {
             Self::Tcp(listener) => Transport::Tcp(listener.accept().await?.0),
             Self::Unix(socket) => Transport::Unix(socket.listener.accept().await?.0),
@@ -149,7 +149,7 @@ impl Socket {
     }
 
     /// Sets the options of a new connection. Errors are ignored: a closed connection is detected later.
-    pub(super) fn set_up(&self) {
+    pub(crate) fn set_up(&self) {
         if let Transport::Tcp(stream) = &self.transport {
             // Responses must not wait for the acknowledgements of earlier ones.
             let _ = stream.set_nodelay(true);
@@ -169,7 +169,7 @@ impl Socket {
     }
 
     /// The address of the client. A Unix socket has none.
-    pub(super) fn address(&self) -> Option<SocketAddr> {
+    pub(crate) fn address(&self) -> Option<SocketAddr> {
         match &self.transport {
             Transport::Tcp(stream) => stream
                 .peer_addr()
@@ -180,7 +180,7 @@ impl Socket {
     }
 
     /// Waits for input, and copies it without removing it from the socket.
-    pub(super) async fn peek(&self, into: &mut [u8]) -> io::Result<usize> {
+    pub(crate) async fn peek(&self, into: &mut [u8]) -> io::Result<usize> {
         match &self.transport {
             Transport::Tcp(stream) => stream.peek(into).await,
             Transport::Unix(stream) => {

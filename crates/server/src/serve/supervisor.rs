@@ -54,8 +54,14 @@ impl Supervisor {
     /// Notifies the service manager that the member is ready, once `started` completes.
     pub(super) async fn notify_ready(self, started: impl Future<Output = ()>) {
         started.await;
-        drop(self.starting.lock().take());
-        self.notify("READY=1");
+        self.ready();
+    }
+
+    /// Notifies the service manager that the member is ready, unless it knows that.
+    pub(super) fn ready(&self) {
+        if self.starting.lock().take().is_some() {
+            self.notify("READY=1");
+        }
     }
 
     /// Notifies the service manager that the member stops.

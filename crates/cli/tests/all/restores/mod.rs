@@ -15,7 +15,7 @@ use fastrand::Rng;
 use std::ops::Range;
 
 /// Runs a scenario with each seed. The output of a failed test ends with its seed.
-fn for_seeds(default: Range<u64>, scenario: impl Fn(Rng)) {
+pub(crate) fn for_seeds(default: Range<u64>, scenario: impl Fn(Rng)) {
     let seeds = std::env::var("DRIFTLESS_TEST_SEEDS").map_or(default, |text| {
         let (from, until) = text.split_once("..").expect("FROM..UNTIL");
         from.parse().unwrap()..until.parse().unwrap()

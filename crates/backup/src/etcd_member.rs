@@ -1,0 +1,104 @@
+//! [`EtcdMember`]: the database and the write-ahead log of a stopped etcd.
+
+use crate::database::DatabaseFile;
+use crate::loader::Loader;
+use crate::replay::replay;
+use crate::replay_members::replay_members;
+use crate::{Backup, BackupError};
+use driftless_etcd_files::schema::{self, Member, Meta};
+use driftless_etcd_files::wal::{self, Wal, WalError};
+use driftless_kv::StoreBuilder;
+use rustix::fs::{FlockOperation, flock};
+use rustix::io::Errno;
+use std::fs::File;
+use std::path::Path;
+
+/// The files of a stopped etcd. While this exists, etcd cannot start on them.
+#[doc(hidden)]
+pub struct EtcdMember {
+    /// Holds etcd's lock.
+    _locked: File,
+    database: DatabaseFile,
+    /// With the entries that the database does not contain.
+    pub log: Wal,
+    /// The term and the index of the last entry.
+    pub last: (u64, u64),
+    /// The members after the last entry.
+    pub members: Vec<Member>,
+    /// The voters after the last entry that is known to be committed, and after each later change.
+    pub voters: Vec<Vec<u64>>,
+}
+
+impl EtcdMember {
+    /// Reads the log and the members, but not the keys. `snap` is the folder of the database.
+    pub fn open(snap: &Path, log: &Path) -> Result<Self, BackupError> {
+        let path = snap.join("db");
+        let failed = |error| BackupError::Io { path: path.clone(), error };
+        let locked = File::open(&path).map_err(failed)?;
+        match flock(&locked, FlockOperation::NonBlockingLockShared) {
+            Ok(()) => {}
+            Err(Errno::WOULDBLOCK) => return Err(BackupError::InUse(path)),
+            Err(error) => return Err(failed(error.into())),
+        }
+        let read = |path: &Path| {
+            let database = DatabaseFile::unverified(path)?;
+            let meta = database.read(Meta::read)?;
+            Ok((wal::read(log, meta.consistent_index)?, database, meta))
+        };
+        let (mut log, database, meta) = match read(&path) {
+            // etcd has stopped before it replaced its database by a snapshot of the leader.
+            Err(BackupError::Wal(error @ WalError::MissingEntries { .. })) => {
+                let files = snap.read_dir().into_iter().flatten().flatten().map(|it| it.path());
+                let received = files.filter(|path| path.to_string_lossy().ends_with(".snap.db"));
+                read(&received.max().ok_or(error)?)?
+            }
+            other => other?,
+        };
+        // A snapshot of the leader has replaced these entries.
+        if log.entries.first().is_some_and(|entry| entry.term < meta.term) {
+            log.entries.clear();
+        }
+        let voters_of = |members: &[Member]| -> Vec<u64> {
+            members.iter().filter(|member| !member.is_learner).map(|member| member.id).collect()
+        };
+        let mut members = database.read(schema::members)?;
+        let mut voters = vec![voters_of(&members)];
+        for entry in log.entries.iter().filter(|entry| entry.kind != 0) {
+            replay_members(&mut members, std::slice::from_ref(entry))?;
+            if entry.index <= log.hard_state.commit {
+                voters.clear();
+            }
+            voters.push(voters_of(&members));
+        }
+        let last = log.entries.last().map(|entry| (entry.term, entry.index));
+        let last = last.unwrap_or((meta.term, meta.consistent_index));
+        Ok(Self { _locked: locked, database, log, last, members, voters })
+    }
+
+    /// The state after the last entry. Most values go to a temporary file in `values_directory`. With
+    /// `renews_leases`, each lease has its whole TTL, even if etcd has recorded less.
+    pub fn load(
+        &self,
+        values_directory: &Path,
+        renews_leases: bool,
+    ) -> Result<Backup, BackupError> {
+        let mut loader = Loader::checked(&self.database, values_directory)?;
+        if renews_leases {
+            loader.leases.values_mut().for_each(|lease| lease.remaining_ttl = 0);
+        }
+        let mut backup = loader.finish(0)?;
+        let Wal { metadata, hard_state, entries } = &self.log;
+        replay(&mut backup.store, entries, &backup.alarms)?;
+        // Members with the same log have the same state, however much of it their databases contain.
+        StoreBuilder::normalize(&mut backup.store);
+        backup.members.clone_from(&self.members);
+        backup.cluster_id = Some(metadata.cluster_id);
+        (backup.last_term, backup.last_entry) = self.last;
+        backup.uncommitted_entries = match backup.members.len() {
+            // The log of a single member contains only committed entries.
+            1 => 0,
+            _ => entries.iter().filter(|entry| entry.index > hard_state.commit).count() as u64,
+        };
+        Ok(backup)
+    }
+}

@@ -1,0 +1,44 @@
+//! The start in a data directory of etcd.
+
+use super::listen::{connections_possible, listen};
+use super::supervisor::Supervisor;
+use crate::config::{ConfigError, Endpoint, MemberConfig};
+use crate::edge::ClientPort;
+use crate::error::ServeError;
+use crate::takeover::{self, Joiner, Ports};
+use driftless::{Binder, Tls};
+use driftless_member::data_dir::{DataDir, EtcdDir, check_unused};
+
+/// Returns when the cluster is taken over; `None` if the directory has a state of Driftless then.
+pub(super) async fn take_over(
+    config: &MemberConfig,
+    directory: EtcdDir,
+    tls: &Tls,
+    (clients, operators): (&[ClientPort], &[ClientPort]),
+    supervisor: &Supervisor,
+) -> Result<Option<Joiner>, ServeError> {
+    const OPTION: &str = "listen-peer-urls";
+    // This must not fail when etcd cannot start any more.
+    let unused = config.wal_dir.as_deref().map_or(Ok(()), check_unused);
+    unused.map_err(|error| ServeError::Config(ConfigError::Contradiction(error.to_string())))?;
+    let urls = config.listen_peer_urls.iter().map(|url| Endpoint::parse(OPTION, &url.to_string()));
+    let urls: Vec<_> = urls.collect::<Result<_, _>>().map_err(ServeError::Config)?;
+    let peers = listen(OPTION, &urls, Some(tls), &mut Binder::default().reuse_port(config.reuse_port))?;
+    let ports = Ports { peers, clients, operators, connections_max: connections_possible() };
+    takeover::take_over(config, directory, tls, ports, || supervisor.ready()).await
+}
+
+/// To be called when the node has started.
+pub(super) fn keep_files(config: &MemberConfig, data_dir: &DataDir) -> Result<(), ServeError> {
+    if let Some(kept) = data_dir.keep_files_of_etcd().map_err(ServeError::System)? {
+        let log = config.wal_dir.as_ref().filter(|_| !kept.join("wal").exists());
+        let log = log.map(|directory| format!(" and {}/*.wal", directory.display()));
+        log::info!(
+            "the files of etcd are kept in {}{}. They are not needed any more: remove them when you \
+             like",
+            kept.display(),
+            log.unwrap_or_default()
+        );
+    }
+    Ok(())
+}

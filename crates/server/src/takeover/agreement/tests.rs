@@ -1,0 +1,161 @@
+//! The agreement against a model of etcd, with crashes, outdated views, and an operator who changes
+//! members back.
+
+use super::*;
+use fastrand::Rng;
+
+struct Machine {
+    last: (u64, u64),
+    /// What its directory says: `Waiting` without a fence.
+    stored: Stage,
+    has_joined: bool,
+    program: Program,
+}
+
+enum Program {
+    None,
+    Etcd,
+    Driftless(View),
+}
+
+struct World {
+    machines: Vec<Machine>,
+    term: u64,
+    committed: (u64, u64),
+    founder: Option<u64>,
+}
+
+impl World {
+    fn seen(&self, id: u64) -> Seen {
+        let machine = &self.machines[id as usize];
+        match &machine.program {
+            Program::None => Seen::Nothing,
+            Program::Etcd => Seen::Etcd,
+            Program::Driftless(_) if machine.has_joined => Seen::Running,
+            Program::Driftless(view) => view.members[&id].clone(),
+        }
+    }
+
+    fn start_driftless(&mut self, id: u64) {
+        let voters: Vec<u64> = (0..self.machines.len() as u64).collect();
+        let machine = &mut self.machines[id as usize];
+        let mut members: BTreeMap<_, _> = voters.iter().map(|id| (*id, Seen::NotAsked)).collect();
+        let own = Standing { stage: machine.stored, last: machine.last, voters: vec![voters] };
+        members.insert(id, Seen::Exchanged(own));
+        machine.program = Program::Driftless(View { own: id, members });
+    }
+
+    /// A majority of etcd elects a leader, which appends an entry. Some of them store it.
+    fn write(&mut self, random: &mut Rng) {
+        let count = self.machines.len();
+        let is_etcd = |machine: &&mut Machine| matches!(machine.program, Program::Etcd);
+        let mut etcd: Vec<_> = self.machines.iter_mut().filter(is_etcd).collect();
+        if 2 * etcd.len() <= count {
+            return;
+        }
+        assert_eq!(self.founder, None, "two clusters");
+        self.term += 1;
+        let entry = (self.term, etcd.iter().map(|it| it.last).max().unwrap().1 + 1);
+        random.shuffle(&mut etcd);
+        etcd.truncate(random.usize(1..=etcd.len()));
+        if 2 * etcd.len() > count {
+            self.committed = entry;
+        }
+        etcd.into_iter().for_each(|machine| machine.last = entry);
+    }
+
+    fn ask_and_step(&mut self, id: u64, other: u64) {
+        let seen = self.seen(other);
+        let machine = &mut self.machines[id as usize];
+        let Program::Driftless(view) = &mut machine.program else { return };
+        if machine.has_joined {
+            return;
+        }
+        view.members.insert(other, seen);
+        match view.next_step() {
+            Step::Wait => {}
+            Step::Fence => machine.stored = Stage::Fenced,
+            Step::Vote(voted) => {
+                assert_eq!(machine.stored, Stage::Fenced);
+                machine.stored = Stage::Voted(voted);
+                if voted == id {
+                    assert_eq!(self.founder.replace(id), None, "two founders");
+                    assert!(machine.last >= self.committed, "a committed entry is lost");
+                }
+            }
+            Step::Found | Step::Join => {
+                assert!(self.founder.is_some());
+                machine.has_joined = true;
+            }
+        }
+        if let Some(Seen::Exchanged(own)) = view.members.get_mut(&id) {
+            own.stage = machine.stored;
+        }
+    }
+}
+
+#[test]
+fn one_founder_has_all_committed_entries() {
+    for seed in 0..3000 {
+        println!("seed {seed}");
+        let mut random = Rng::with_seed(seed);
+        let count = random.u64(1..=5);
+        let machine = |_| Machine {
+            last: (0, 0),
+            stored: Stage::Waiting,
+            has_joined: false,
+            program: Program::Etcd,
+        };
+        let machines = (0..count).map(machine).collect();
+        let mut world = World { machines, term: 0, committed: (0, 0), founder: None };
+        for _ in 0..random.usize(..300) {
+            let id = random.u64(..count);
+            let machine = &mut world.machines[id as usize];
+            match random.u8(..20) {
+                0 => machine.program = Program::None,
+                1 | 2 => world.start_driftless(id),
+                3 | 4 if machine.stored == Stage::Waiting && !machine.has_joined => {
+                    machine.program = Program::Etcd;
+                }
+                5..10 => world.write(&mut random),
+                _ => world.ask_and_step(id, random.u64(..count)),
+            }
+        }
+        // When all members are exchanged, all of them serve.
+        (0..count).for_each(|id| world.start_driftless(id));
+        for _ in 0..500 {
+            world.ask_and_step(random.u64(..count), random.u64(..count));
+        }
+        assert!(world.machines.iter().all(|machine| machine.has_joined));
+    }
+}
+
+fn view(own: u64, members: &[Seen]) -> View {
+    View { own, members: (1..).zip(members.iter().cloned()).collect() }
+}
+
+fn exchanged(stage: Stage, index: u64, voters: &[&[u64]]) -> Seen {
+    let voters = voters.iter().map(|voters| voters.to_vec()).collect();
+    Seen::Exchanged(Standing { stage, last: (1, index), voters })
+}
+
+#[test]
+fn the_membership_of_the_best_log_counts() {
+    let (old, new): (&[u64], &[u64]) = (&[1, 2, 3], &[1, 2, 3, 4]);
+    let behind = exchanged(Stage::Waiting, 5, &[old]);
+    for voters in [&[new][..], &[old, new]] {
+        let mut members = vec![behind.clone(), exchanged(Stage::Waiting, 9, voters), Seen::Etcd];
+        assert_eq!(view(1, &members).next_step(), Step::Wait);
+        members.push(exchanged(Stage::Waiting, 8, voters));
+        assert_eq!(view(1, &members).next_step(), Step::Fence);
+    }
+}
+
+#[test]
+fn a_member_that_is_left_from_an_earlier_cluster_is_not_joined() {
+    let waiting = exchanged(Stage::Waiting, 5, &[&[1, 2, 3]]);
+    let with = |other: &Seen| view(1, &[waiting.clone(), other.clone(), Seen::Running]).next_step();
+    assert_eq!([with(&Seen::Etcd), with(&Seen::NotAsked)], [Step::Wait; 2]);
+    assert_eq!(with(&waiting), Step::Fence);
+    assert_eq!([with(&Seen::Running), with(&Seen::Nothing)], [Step::Join; 2]);
+}

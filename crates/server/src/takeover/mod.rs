@@ -1,0 +1,398 @@
+//! Takes over the data directory of a member of etcd, before the node starts (docs/operators/moving.md).
+//!
+//! `agreement.rs` decides, `peers.rs` asks the other members, and `sockets.rs` serves clients meanwhile.
+
+mod agreement;
+mod peers;
+mod sockets;
+
+use crate::config::{Endpoint, MemberConfig};
+use crate::edge::{ClientPort, Encryption};
+use crate::error::{OriginError, ServeError};
+use agreement::{Seen, Stage, Standing, Step, View};
+use driftless::{ClusterId, NodeId, Tls};
+use driftless_backup::{Backup, BackupError, EtcdMember};
+use driftless_etcd_files::schema::Member;
+use driftless_member::data_dir::EtcdDir;
+use peers::{News, Report};
+use std::collections::BTreeMap;
+use std::io;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::{mpsc, watch};
+use tokio::task::{JoinHandle, JoinSet, spawn_blocking};
+use tokio::time::{Instant, sleep_until};
+
+/// How long a member listens for a running cluster before it loads a state that it would not need.
+const LOAD_DELAY: Duration = Duration::from_millis(50);
+/// How often a member says what it waits for.
+const REMINDER_INTERVAL: Duration = Duration::from_secs(30);
+/// Further members in the reports of others are ignored.
+const MEMBERS_MAX: usize = 256;
+
+/// A member that starts without a state, and receives that of the founder.
+pub(crate) struct Joiner {
+    pub(crate) cluster_id: ClusterId,
+    pub(crate) node_id: NodeId,
+    pub(crate) addresses: BTreeMap<NodeId, String>,
+}
+
+/// The ports of the member.
+pub(crate) struct Ports<'a> {
+    pub(crate) peers: Vec<ClientPort>,
+    /// The server uses these next, so that no client is refused in between.
+    pub(crate) clients: &'a [ClientPort],
+    pub(crate) operators: &'a [ClientPort],
+    pub(crate) connections_max: usize,
+}
+
+/// Waits until the cluster can be taken over. `None` if this member is the founder: its directory then
+/// has the state. `waits` is called when the member has done all that it can alone.
+pub(crate) async fn take_over(
+    config: &MemberConfig,
+    directory: EtcdDir,
+    tls: &Tls,
+    ports: Ports<'_>,
+    waits: impl Fn(),
+) -> Result<Option<Joiner>, ServeError> {
+    let (sender, news) = mpsc::channel(MEMBERS_MAX);
+    let mut takeover = Takeover::open(config, directory, tls, sender)?;
+    for port in ports.peers {
+        let (own, news) = (takeover.own.subscribe(), takeover.news.clone());
+        takeover.tasks.spawn(peers::answer(port, own, news));
+    }
+    let targets = takeover.targets.subscribe();
+    let (own, connections_max) = (takeover.own.subscribe(), ports.connections_max / 2);
+    let is_ready = {
+        let targets = targets.clone();
+        move || is_ready(&own.borrow(), &targets.borrow())
+    };
+    // Probes with TLS may choose HTTP/2. etcd has the same pages at its client port.
+    let is_plain = |port: &&ClientPort| matches!(port.encryption, Encryption::None);
+    let (probes, encrypted): (Vec<_>, Vec<_>) = ports.operators.iter().partition(is_plain);
+    let mut served: Vec<Pin<Box<dyn Future<Output = ()> + Send + '_>>> = Vec::new();
+    for port in probes {
+        let is_ready = is_ready.clone();
+        served.push(Box::pin(sockets::serve_pages(port, move |path, _| health(path, is_ready()))));
+    }
+    for port in ports.clients.iter().chain(encrypted) {
+        served.push(Box::pin(sockets::forward(port, targets.clone(), connections_max)));
+    }
+    let served = std::future::poll_fn(|context| {
+        served.retain_mut(|port| port.as_mut().poll(context).is_pending());
+        std::task::Poll::Pending
+    });
+    let result = tokio::select! {
+        result = takeover.run(news, waits) => result,
+        never = served => never,
+    };
+    // The node needs the peer ports.
+    takeover.tasks.shutdown().await;
+    result
+}
+
+struct Takeover<'a> {
+    config: &'a MemberConfig,
+    tls: &'a Tls,
+    directory: Arc<EtcdDir>,
+    files: Arc<EtcdMember>,
+    own: watch::Sender<Report>,
+    view: View,
+    /// The members in the own log, and those that only other logs have.
+    members: BTreeMap<u64, Member>,
+    /// Why members do not answer.
+    silent: BTreeMap<u64, String>,
+    /// The highest term of any member.
+    term: u64,
+    /// The client URLs of etcd's members, while they are a majority.
+    targets: watch::Sender<Vec<Endpoint>>,
+    news: mpsc::Sender<News>,
+    tasks: JoinSet<()>,
+}
+
+impl<'a> Takeover<'a> {
+    fn open(
+        config: &'a MemberConfig,
+        directory: EtcdDir,
+        tls: &'a Tls,
+        news: mpsc::Sender<News>,
+    ) -> Result<Self, ServeError> {
+        let log = directory.log(config.wal_dir.as_deref());
+        let files = EtcdMember::open(&directory.database(), &log);
+        let mut files = files.map_err(|error| failed(config, error))?;
+        let (cluster_id, id) = (files.log.metadata.cluster_id, files.log.metadata.node_id);
+        let mut stage = match directory.vote().map_err(|error| cannot_write(config, error))? {
+            Some(member) => Stage::Voted(member),
+            None if directory.is_fenced() => Stage::Fenced,
+            None => Stage::Loading,
+        };
+        if config.force_new_cluster {
+            files.members.retain(|member| member.id == id);
+            files.members.iter_mut().for_each(|member| member.is_learner = false);
+            files.voters = vec![vec![id]];
+            if matches!(stage, Stage::Voted(_)) {
+                stage = Stage::Fenced;
+            }
+        }
+        if files.members.is_empty() {
+            return Err(OriginError::EtcdNotJoined { directory: config.data_dir.clone() }.into());
+        }
+        log::info!(
+            "{} has the data of etcd: member {id:x} of cluster {cluster_id:x}, whose log ends with \
+             entry {} of term {}",
+            config.data_dir.display(),
+            files.last.1,
+            files.last.0
+        );
+        let standing = Standing { stage, last: files.last, voters: files.voters.clone() };
+        let term = files.log.hard_state.term.max(files.last.0);
+        let report = Report { cluster_id, id, term, standing, members: files.members.clone() };
+        let mut this = Self {
+            config,
+            tls,
+            directory: Arc::new(directory),
+            files: Arc::new(files),
+            own: watch::Sender::new(report.clone()),
+            view: View { own: id, members: BTreeMap::new() },
+            members: BTreeMap::new(),
+            silent: BTreeMap::new(),
+            term,
+            targets: watch::Sender::default(),
+            news,
+            tasks: JoinSet::new(),
+        };
+        this.learn_report(report);
+        Ok(this)
+    }
+
+    async fn run(
+        &mut self,
+        mut news: mpsc::Receiver<News>,
+        waits: impl Fn(),
+    ) -> Result<Option<Joiner>, ServeError> {
+        let config = self.config;
+        let (mut loading, mut state) = (None::<JoinHandle<Result<Backup, BackupError>>>, None);
+        let load_at = Instant::now() + LOAD_DELAY;
+        let (mut remind_at, mut was_ready) = (load_at + Duration::from_secs(1), false);
+        loop {
+            let step = self.view.next_step();
+            match step {
+                Step::Fence | Step::Join if !self.directory.is_fenced() => {
+                    self.on_disk(EtcdDir::fence).await?;
+                    log::info!(
+                        "a majority is exchanged: etcd cannot start in this directory any more"
+                    );
+                    self.set_stage(Stage::Fenced);
+                    continue;
+                }
+                Step::Vote(member) => {
+                    self.on_disk(move |directory| directory.set_vote(member)).await?;
+                    log::info!("voted for the log of {}", self.name(member));
+                    self.set_stage(Stage::Voted(member));
+                    continue;
+                }
+                Step::Found if state.is_some() => {
+                    self.targets.send_replace(Vec::new());
+                    let state = state.expect("the condition");
+                    return self.found(state).await.map(|()| None);
+                }
+                Step::Join => return Ok(Some(self.joiner())),
+                Step::Wait | Step::Fence | Step::Found => {}
+            }
+            self.update_targets();
+            if !was_ready && is_ready(&self.own.borrow(), &self.targets.borrow()) {
+                was_ready = true;
+                log::info!("ready to serve client requests: they are forwarded to etcd");
+                waits();
+            }
+            tokio::select! {
+                Some(news) = news.recv() => self.learn(news),
+                () = sleep_until(load_at), if loading.is_none() && state.is_none() => {
+                    let (files, values) = (Arc::clone(&self.files), self.directory.member());
+                    loading = Some(spawn_blocking(move || files.load(&values, true)));
+                }
+                loaded = async { loading.as_mut().expect("the condition").await }, if loading.is_some() => {
+                    let loaded = loaded.expect("loading does not panic");
+                    let loaded = loaded.map_err(|error| failed(config, error))?;
+                    log::info!("read {} keys at revision {}", loaded.key_count(), loaded.revision());
+                    (loading, state) = (None, Some(loaded));
+                    if !self.directory.is_fenced() {
+                        self.set_stage(Stage::Waiting);
+                    }
+                }
+                () = sleep_until(remind_at), if state.is_some() => {
+                    log::info!("{}", self.reason_to_wait());
+                    remind_at = Instant::now() + REMINDER_INTERVAL;
+                    waits();
+                }
+            }
+        }
+    }
+
+    async fn found(&self, state: Backup) -> Result<(), ServeError> {
+        log::info!("this member has the most up-to-date log of a majority, and creates the state");
+        let (directory, id, term) = (Arc::clone(&self.directory), self.view.own, self.term);
+        let mut secret = [0; 32];
+        getrandom::fill(&mut secret).map_err(|error| ServeError::System(error.into()))?;
+        let created = spawn_blocking(move || {
+            state.continue_cluster(
+                id,
+                term,
+                secret,
+                directory.reserve().map_err(BackupError::Create)?,
+            )
+        });
+        created.await.expect("creating does not panic").map_err(|error| failed(self.config, error))
+    }
+
+    fn joiner(&self) -> Joiner {
+        log::info!("the cluster is taken over: this member receives the state from another one");
+        let address = |member: &Member| (NodeId(member.id), member.peer_urls.join(","));
+        Joiner {
+            cluster_id: ClusterId(self.own.borrow().cluster_id),
+            node_id: NodeId(self.view.own),
+            addresses: self.members.values().map(address).collect(),
+        }
+    }
+
+    async fn on_disk(
+        &self,
+        change: impl FnOnce(&EtcdDir) -> io::Result<()> + Send + 'static,
+    ) -> Result<(), ServeError> {
+        let directory = Arc::clone(&self.directory);
+        let changed = spawn_blocking(move || change(&directory)).await.expect("it does not panic");
+        changed.map_err(|error| cannot_write(self.config, error))
+    }
+
+    /// Tells the other members. The stage must be on disk.
+    fn set_stage(&mut self, stage: Stage) {
+        self.own.send_modify(|own| own.standing.stage = stage);
+        let standing = self.own.borrow().standing.clone();
+        self.view.members.insert(self.view.own, Seen::Exchanged(standing));
+    }
+
+    fn learn(&mut self, news: News) {
+        match news {
+            News::Report(report) if report.id == self.view.own => {}
+            News::Report(report) => self.learn_report(report),
+            News::Running(id) => drop(self.view.members.insert(id, Seen::Running)),
+            News::Etcd(id, client_urls) => {
+                self.view.members.insert(id, Seen::Etcd);
+                self.members.entry(id).and_modify(|member| member.client_urls = client_urls);
+            }
+            News::Silent(id, why) => {
+                self.view.members.insert(id, Seen::Nothing);
+                self.silent.insert(id, why);
+            }
+        }
+    }
+
+    fn learn_report(&mut self, report: Report) {
+        let is_alone = self.config.force_new_cluster && report.id != self.view.own;
+        for member in report.members {
+            if is_alone
+                || self.members.len() >= MEMBERS_MAX
+                || self.members.contains_key(&member.id)
+            {
+                continue;
+            }
+            if member.id != self.view.own {
+                self.view.members.insert(member.id, Seen::NotAsked);
+                let (own, news) = (self.own.subscribe(), self.news.clone());
+                self.tasks.spawn(peers::ask(member.clone(), self.tls.clone(), own, news));
+            }
+            self.members.insert(member.id, member);
+        }
+        if report.id == self.view.own || self.members.contains_key(&report.id) {
+            self.term = self.term.max(report.term);
+            self.view.members.insert(report.id, Seen::Exchanged(report.standing));
+        }
+    }
+
+    /// Without a majority, etcd would end the watches of clients. So they wait here instead.
+    fn update_targets(&self) {
+        let serves = self.view.is_majority(|seen| *seen == Seen::Etcd);
+        let is_etcd = |member: &&Member| self.view.members.get(&member.id) == Some(&Seen::Etcd);
+        let etcd = self.members.values().filter(is_etcd).filter(|it| serves && !it.is_learner);
+        let urls = etcd.flat_map(|member| &member.client_urls);
+        let urls = urls.filter_map(|url| Endpoint::parse("advertise-client-urls", url).ok());
+        let targets: Vec<_> = urls.filter(|url| !self.is_own(url)).collect();
+        self.targets.send_if_modified(|known| std::mem::replace(known, targets.clone()) != targets);
+    }
+
+    /// Other members may advertise an address of the machine itself, such as `localhost:2379`.
+    fn is_own(&self, url: &Endpoint) -> bool {
+        let own =
+            || self.config.listen_client_urls.iter().chain(&self.config.advertise_client_urls);
+        let Endpoint::Tcp(tcp) = url else { return own().any(|own| own == url) };
+        let is_local =
+            tcp.is_unspecified() || ["localhost", "127.0.0.1", "[::1]"].contains(&tcp.host_name());
+        let has_port = |own: &Endpoint| matches!(own, Endpoint::Tcp(own) if own.port == tcp.port);
+        own().any(|own| own == url || is_local && has_port(own))
+    }
+
+    fn reason_to_wait(&self) -> String {
+        let others = self.view.members.iter().filter(|(id, _)| **id != self.view.own);
+        let others = others.map(|(id, seen)| {
+            let what = match seen {
+                Seen::Etcd => "runs etcd".to_owned(),
+                Seen::Exchanged(_) => "is exchanged".to_owned(),
+                Seen::Running => "runs Driftless".to_owned(),
+                Seen::NotAsked | Seen::Nothing => {
+                    let why = self.silent.get(id).map(|why| format!(" ({why})"));
+                    format!("does not answer{}", why.unwrap_or_default())
+                }
+            };
+            format!("{} {what}", self.name(*id))
+        });
+        let others = others.collect::<Vec<_>>().join(", ");
+        match self.own.borrow().standing.stage {
+            Stage::Loading | Stage::Waiting => format!(
+                "waiting until a majority of the members is exchanged: {others}. etcd's files are \
+                 unchanged, and this member can be changed back"
+            ),
+            Stage::Fenced => format!(
+                "waiting until a majority of the members is exchanged: {others}. To run etcd here \
+                 again, stop this member and run `driftless hand-back {}`",
+                self.config.data_dir.display()
+            ),
+            Stage::Voted(member) => {
+                format!("waiting for the log of {} to be taken over: {others}", self.name(member))
+            }
+        }
+    }
+
+    fn name(&self, id: u64) -> String {
+        let name = self.members.get(&id).map(|member| &member.name).filter(|name| !name.is_empty());
+        name.map_or_else(|| format!("{id:x}"), |name| name.escape_debug().to_string())
+    }
+}
+
+/// Whether clients are served, and the next member can be exchanged.
+fn is_ready(own: &Report, targets: &[Endpoint]) -> bool {
+    own.standing.stage != Stage::Loading && !targets.is_empty()
+}
+
+/// The pages for probes. A member that waits is alive: a restart would not help.
+fn health(path_and_query: &str, is_ready: bool) -> (u16, String) {
+    let (path, query) = path_and_query.split_once('?').unwrap_or((path_and_query, ""));
+    let is_healthy = is_ready || query.contains("serializable=true");
+    let (status, text) = match path.split('/').nth(1) {
+        Some("livez") => (200, "ok\n"),
+        Some("readyz") if is_ready => (200, "ok\n"),
+        Some("health") if is_healthy => (200, r#"{"health":"true","reason":""}"#),
+        Some("health") => (503, r#"{"health":"false","reason":"RAFT NO LEADER"}"#),
+        _ => (503, "this member waits to take over from etcd\n"),
+    };
+    (status, text.to_owned())
+}
+
+fn failed(config: &MemberConfig, error: BackupError) -> ServeError {
+    OriginError::Takeover { directory: config.data_dir.clone(), error: Box::new(error) }.into()
+}
+
+fn cannot_write(config: &MemberConfig, error: io::Error) -> ServeError {
+    let path = config.data_dir.join("member");
+    failed(config, BackupError::Write { path, error })
+}

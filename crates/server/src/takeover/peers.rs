@@ -1,0 +1,141 @@
+//! What a member finds out at the peer ports of the others, and how it answers at its own.
+//!
+//! The question is etcd's own probe, with a [`Report`] as its body. etcd ignores the body, and an
+//! exchanged member answers with its report.
+
+use super::agreement::Standing;
+use super::sockets::{connect, serve_pages};
+use crate::config::Url;
+use crate::edge::ClientPort;
+use driftless::{Tls, lookup_with_tls};
+use driftless_etcd_files::schema::Member;
+use serde::{Deserialize, Serialize};
+use std::io;
+use std::time::Duration;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::sync::{mpsc, watch};
+use tokio::time::timeout;
+
+const PATH: &str = "/raft/probing";
+const ASK_INTERVAL: Duration = Duration::from_millis(500);
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
+const ANSWER_BYTES_MAX: u64 = 1 << 20;
+
+/// What an exchanged member says about itself.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Report {
+    pub(super) cluster_id: u64,
+    pub(super) id: u64,
+    /// Its current term in etcd.
+    pub(super) term: u64,
+    pub(super) standing: Standing,
+    /// The members at the end of its log.
+    pub(super) members: Vec<Member>,
+}
+
+/// News about another member.
+pub(super) enum News {
+    Report(Report),
+    /// It runs etcd, with these client URLs. The own log may lack them.
+    Etcd(u64, Vec<String>),
+    Running(u64),
+    /// It does not answer, for this reason.
+    Silent(u64, String),
+}
+
+/// Answers the questions of other members.
+pub(super) async fn answer(
+    port: ClientPort,
+    own: watch::Receiver<Report>,
+    news: mpsc::Sender<News>,
+) {
+    serve_pages(&port, move |path, body| {
+        let own = own.borrow();
+        match serde_json::from_slice::<Report>(body) {
+            Ok(other) if path == PATH && other.cluster_id == own.cluster_id => {
+                // If the queue is full, the next question of this member brings the news.
+                let _ = news.try_send(News::Report(other));
+                (200, encode(&own))
+            }
+            _ => (503, "this member waits to take over from etcd\n".to_owned()),
+        }
+    })
+    .await;
+}
+
+/// Asks a member regularly, and whenever the own report changes.
+pub(super) async fn ask(
+    member: Member,
+    tls: Tls,
+    mut own: watch::Receiver<Report>,
+    news: mpsc::Sender<News>,
+) {
+    loop {
+        let report = own.borrow_and_update().clone();
+        let mut found = News::Silent(member.id, "it has no peer URL".to_owned());
+        for url in &member.peer_urls {
+            let asked = timeout(ANSWER_TIMEOUT, ask_once(member.id, url, &tls, &report)).await;
+            match asked.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {
+                Ok(answer) => {
+                    found = answer;
+                    break;
+                }
+                Err(error) => found = News::Silent(member.id, format!("{url}: {error}")),
+            }
+        }
+        if news.send(found).await.is_err() {
+            return;
+        }
+        let _ = timeout(ASK_INTERVAL, own.changed()).await;
+    }
+}
+
+async fn ask_once(id: u64, url: &str, tls: &Tls, own: &Report) -> io::Result<News> {
+    if let Some(body) = request(url, tls, &format!("POST {PATH}"), &encode(own)).await? {
+        return match serde_json::from_str::<Report>(&body) {
+            Ok(report) if (report.cluster_id, report.id) == (own.cluster_id, id) => {
+                Ok(News::Report(report))
+            }
+            Ok(_) => Err(io::Error::other("another member answers there")),
+            Err(_) => {
+                let members = request(url, tls, "GET /members", "").await?.unwrap_or_default();
+                let members: Vec<Member> = serde_json::from_str(&members)?;
+                let member = members.into_iter().find(|member| member.id == id);
+                Ok(News::Etcd(id, member.map(|member| member.client_urls).unwrap_or_default()))
+            }
+        };
+    }
+    match lookup_with_tls(&[url.to_owned()], "", tls).await {
+        Ok(found) if found.cluster_id.0 == own.cluster_id => Ok(News::Running(id)),
+        Ok(_) => Err(io::Error::other("a member of another cluster answers there")),
+        Err(_) => {
+            Err(io::Error::other("it answers neither as etcd nor as a member of this cluster"))
+        }
+    }
+}
+
+/// The body of the response, if its status is 200.
+async fn request(url: &str, tls: &Tls, target: &str, body: &str) -> io::Result<Option<String>> {
+    let parsed = Url::parse("initial-advertise-peer-urls", url).map_err(io::Error::other)?;
+    let (mut connection, authority) = connect(url).await?;
+    if parsed.is_tls() {
+        connection = Box::new(tls.connect(connection, &authority).await?);
+    }
+    // With this version, the response has no chunks, and ends with the connection.
+    let request = format!("{target} HTTP/1.0\r\nContent-Length: {}\r\n\r\n{body}", body.len());
+    connection.write_all(request.as_bytes()).await?;
+    connection.flush().await?;
+    let mut response = Vec::new();
+    // An error at the end is no reason to ignore a response.
+    let _ = connection.take(ANSWER_BYTES_MAX).read_to_end(&mut response).await;
+    let response = String::from_utf8_lossy(&response);
+    let parts = response.split_once("\r\n\r\n");
+    let is_complete = |body: &str| serde_json::from_str::<serde::de::IgnoredAny>(body).is_ok();
+    let parts =
+        parts.filter(|(head, body)| head.split(' ').nth(1) == Some("200") && is_complete(body));
+    Ok(parts.map(|(_, body)| body.to_owned()))
+}
+
+fn encode(report: &Report) -> String {
+    serde_json::to_string(report).expect("a report has only text and numbers")
+}
