@@ -18,7 +18,7 @@ Example:
 pub(crate) struct HandBackArguments {
     /// The data directory of the member, which must not be running
     dir: PathBuf,
-    /// The directory for the write-ahead log; required if etcd is started with --wal-dir
+    /// The directory for the write-ahead log; the default is the member's last --wal-dir
     #[arg(long, value_name = "DIR")]
     wal_dir: Option<PathBuf>,
 }
@@ -41,8 +41,10 @@ pub(crate) fn run(arguments: &HandBackArguments) -> Result<(), Failure> {
             last.index.0 - committed.index.0,
         )
     });
-    let kept = kept.map(|kept| {
-        format!("The files of Driftless are in {}. Delete them once etcd serves.\n", kept.display())
+    let kept: Vec<String> = kept.iter().map(|folder| folder.display().to_string()).collect();
+    let kept = (!kept.is_empty()).then(|| {
+        let folders = kept.join(" and ");
+        format!("The files of Driftless are in {folders}. Delete them once etcd serves.\n")
     });
     print(&format!(
         "{shown} belongs to etcd\n{}{}Next: start etcd with this member's usual options.\n",

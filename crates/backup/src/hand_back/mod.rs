@@ -31,8 +31,8 @@ use std::time::{Duration, Instant};
 pub struct HandedBack {
     /// `None` if an earlier call has written etcd's files.
     pub written: Option<Written>,
-    /// The folder with the files of Driftless.
-    pub kept: Option<PathBuf>,
+    /// The folders with the files of Driftless.
+    pub kept: Vec<PathBuf>,
 }
 
 /// The content of etcd's files.

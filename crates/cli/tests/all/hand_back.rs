@@ -208,14 +208,13 @@ fn uncommitted_entries_have_the_same_effect_in_etcd() {
 fn a_refused_hand_back_changes_nothing_and_an_interrupted_one_is_repeated() {
     let mut cluster = Cluster::of(3);
     let alone = cluster.initial_cluster(1);
-    cluster.start("n1", "new", &alone, &[]);
+    let (member, wal) = (cluster.data_dir("n1").join("member"), cluster.home.path().join("wal"));
+    let option = format!("--wal-dir={}", wal.display());
+    cluster.start("n1", "new", &alone, &[&option]);
     cluster.expect_ready("n1");
     cluster.exec(&["put", "k", "v"]);
     assert!(failed(&hand_back(&cluster, "n1", &[]), 1).contains("was not handed back"));
     cluster.stop("n1");
-    let (member, wal) = (cluster.data_dir("n1").join("member"), cluster.home.path().join("wal"));
-    let option = format!("--wal-dir={}", wal.display());
-    fs::create_dir(&wal).unwrap();
     fs::write(wal.join("other.wal"), "").unwrap();
     let refusal = failed(&hand_back(&cluster, "n1", &[&option]), 1);
     assert!(refusal.contains("contains a write-ahead log"), "{refusal}");
@@ -230,8 +229,9 @@ fn a_refused_hand_back_changes_nothing_and_an_interrupted_one_is_repeated() {
     assert!(!has_etcd || !LoggedProcess::spawn(etcd(&cluster, "n1", &[&option])).ended().success());
     fs::remove_dir(wal.join("hand-back.tmp")).unwrap();
     for _ in 0..2 {
-        assert!(succeeded(&hand_back(&cluster, "n1", &[&option])).contains("driftless.old"));
+        assert!(succeeded(&hand_back(&cluster, "n1", &[])).contains("wal/driftless.old"));
     }
+    assert!(!wal.join("driftless").exists());
     if has_etcd {
         start_etcd(&mut cluster, "n1", &[&option]);
         assert_eq!(read(&cluster, "n1", "get k")["kvs"][0]["mod_revision"], 2);

@@ -5,12 +5,13 @@
 //! | etcd's files are written to `member/hand-back.new` | Driftless |
 //! | that folder is renamed to `member/hand-back` | neither: the remaining steps can be repeated |
 //! | the write-ahead log is copied to its place | neither |
-//! | `member/driftless` is renamed to `member/driftless.old` | neither |
+//! | `member/driftless`, and `driftless` in `--wal-dir`, are renamed to `driftless.old` | neither |
 //! | the file `member/snap` is exchanged with etcd's folder | etcd |
 
 use super::{
     DataDir, ETCD_LOG, FILES, GUARD, GUARD_TEXT, MEMBER, create_directory, file_options, sync,
 };
+use driftless::RealDisk;
 use rustix::fs::{CWD, FlockOperation, RenameFlags, flock, renameat_with};
 use rustix::io::Errno;
 use std::fs::{self, File};
@@ -46,14 +47,20 @@ pub struct HandBack {
 }
 
 impl HandBack {
-    /// Locks the directory. `wal_directory` is etcd's `--wal-dir`.
+    /// Locks the directory. `wal_directory` is etcd's `--wal-dir`; by default, that of Driftless.
     pub fn new(root: &Path, wal_directory: Option<&Path>) -> io::Result<Self> {
         let directory = DataDir { root: root.to_owned(), has_released_layout: false };
         let lock = File::open(root)?;
         flock(&lock, FlockOperation::NonBlockingLockExclusive)
             .map_err(|_| io::Error::other("another process has locked the directory"))?;
-        let wal_directory = wal_directory.map_or_else(|| directory.at(ETCD_LOG), Path::to_owned);
-        Ok(Self { directory, wal_directory, _lock: lock })
+        let mut this = Self { wal_directory: directory.at(ETCD_LOG), directory, _lock: lock };
+        let files = Some(this.directory.at(FILES)).filter(|files| files.exists());
+        let files = files.or_else(|| this.kept().into_iter().next());
+        let segments = files.map(|files| RealDisk::log_folder(&files)).transpose()?.flatten();
+        if let Some(path) = wal_directory.or(segments.as_deref().and_then(Path::parent)) {
+            path.clone_into(&mut this.wal_directory);
+        }
+        Ok(this)
     }
 
     /// Creates the empty folders for etcd's files.
@@ -108,7 +115,13 @@ impl HandBack {
         sync(&self.wal_directory)?;
         if self.directory.at(FILES).exists() {
             let number = self.kept_numbers().max().map_or(0, |last| last + 1);
-            fs::rename(self.directory.at(FILES), self.kept_folder(number))?;
+            let (files, kept) = (self.directory.at(FILES), self.kept_folder(number));
+            // A later takeover refuses a `--wal-dir` that has a log of Driftless.
+            if let Some(segments) = RealDisk::log_folder(&files)?.filter(|it| it.exists()) {
+                fs::rename(&segments, kept_segments(&segments, &kept))?;
+                segments.parent().map_or(Ok(()), sync)?;
+            }
+            fs::rename(files, kept)?;
         }
         sync(&member)?;
         let (snap, guard) = (complete.join(SNAP), self.directory.at(GUARD));
@@ -130,8 +143,12 @@ impl HandBack {
     }
 
     /// Where the last hand-back has put the files of Driftless, if they still exist.
-    pub fn kept(&self) -> Option<PathBuf> {
-        self.kept_numbers().max().map(|number| self.kept_folder(number))
+    pub fn kept(&self) -> Vec<PathBuf> {
+        let Some(number) = self.kept_numbers().max() else { return Vec::new() };
+        let kept = self.kept_folder(number);
+        let segments = RealDisk::log_folder(&kept).ok().flatten();
+        let segments = segments.map(|it| kept_segments(&it, &kept)).filter(|it| it.exists());
+        std::iter::once(kept).chain(segments).collect()
     }
 
     fn kept_folder(&self, number: u64) -> PathBuf {
@@ -189,6 +206,11 @@ impl Drop for HandBack {
     fn drop(&mut self) {
         let _ = remove_folder(&self.directory.at(INCOMPLETE));
     }
+}
+
+/// The folder of the segments gets the same name as that of the other files.
+fn kept_segments(segments: &Path, kept: &Path) -> PathBuf {
+    segments.with_file_name(kept.file_name().expect("the folder has a name"))
 }
 
 fn remove_folder(path: &Path) -> io::Result<()> {
