@@ -6,7 +6,7 @@ use crate::replay::replay;
 use crate::replay_members::replay_members;
 use crate::{Backup, BackupError};
 use driftless_etcd_files::schema::{self, Member, Meta};
-use driftless_etcd_files::wal::{self, Wal, WalError};
+use driftless_etcd_files::wal::{self, Wal};
 use driftless_kv::StoreBuilder;
 use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
@@ -47,10 +47,10 @@ impl EtcdMember {
         };
         let (mut log, database, meta) = match read(&path) {
             // etcd has stopped before it replaced its database by a snapshot of the leader.
-            Err(BackupError::Wal(error @ WalError::MissingEntries { .. })) => {
+            Err(error @ BackupError::Wal(_)) => {
                 let files = snap.read_dir().into_iter().flatten().flatten().map(|it| it.path());
                 let received = files.filter(|path| path.to_string_lossy().ends_with(".snap.db"));
-                read(&received.max().ok_or(error)?)?
+                received.max().and_then(|path| read(&path).ok()).ok_or(error)?
             }
             other => other?,
         };
@@ -62,6 +62,9 @@ impl EtcdMember {
             members.iter().filter(|member| !member.is_learner).map(|member| member.id).collect()
         };
         let mut members = database.read(schema::members)?;
+        // etcd 3.5 before 3.5.20 records the promotion of a learner only in the state of Raft.
+        let promoted = database.read(schema::voters)?;
+        members.iter_mut().for_each(|member| member.is_learner &= !promoted.contains(&member.id));
         let mut voters = vec![voters_of(&members)];
         for entry in log.entries.iter().filter(|entry| entry.kind != 0) {
             replay_members(&mut members, std::slice::from_ref(entry))?;

@@ -388,6 +388,20 @@ pub fn members(database: &Database<impl ReadAt>) -> Result<Vec<Member>, SchemaEr
     entries(database, MEMBERS)?.map(|entry| member(entry?)).collect()
 }
 
+/// The voters in the state of Raft. After `etcdutl snapshot restore`, they are those of the old cluster.
+pub fn voters(database: &Database<impl ReadAt>) -> Result<Vec<u64>, SchemaError> {
+    let state =
+        database.bucket(META)?.map(|bucket| bucket.get(b"confState")).transpose()?.flatten();
+    let state: serde_json::Value = serde_json::from_slice(state.as_deref().unwrap_or(b"{}"))
+        .map_err(|_| SchemaError::Invalid { bucket: META, what: "the list of voters" })?;
+    Ok(state["voters"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter_map(serde_json::Value::as_u64)
+        .collect())
+}
+
 /// The cluster ID, if the snapshot is one of Driftless.
 ///
 /// etcd keeps the entry when it restores the snapshot, although that creates a new cluster. So the entry

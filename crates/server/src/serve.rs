@@ -168,7 +168,6 @@ pub async fn serve(
     let builder = peer_pages.serve_on(builder);
     let builder = builder.unassigned_addresses(unassigned);
     let node = start_node(&config, builder, start_mode, addresses).map_err(ServeError::Start)?;
-    etcd::keep_files(&config, &data_dir)?;
     let runtimes = client_threads.runtimes();
     log_peer_addresses(&node.handle());
     let attributes = attributes(&config, identity.member_id);
@@ -208,11 +207,12 @@ pub async fn serve(
     }
     let (serves, serving) = tokio::sync::oneshot::channel();
     let restored = first_runtime.spawn({
-        let (services, config) = (services.clone(), config.clone());
+        let (services, config, data_dir) = (services.clone(), config.clone(), data_dir.clone());
         async move {
             wait_for_state(services.backend(), config.corruption_check.before_serving).await;
             services.set_has_state(true);
             let _ = serves.send(());
+            etcd::keep_files(&config, &data_dir);
             let options = async {
                 if start_mode.is_none()
                     && !publish_new_address(

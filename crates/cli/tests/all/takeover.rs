@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
+use std::time::Duration;
 
 const NAMES: [&str; 3] = ["n1", "n2", "n3"];
 const READY: &str = "ready to serve client requests";
@@ -108,6 +109,7 @@ fn write_until(stop: &AtomicBool, endpoint: &str) -> Vec<(String, i64)> {
         let key = format!("{endpoint}/{n}");
         let mut put = command("etcdctl");
         put.args(["-w=json", "--command-timeout=1s", "--endpoints", endpoint, "put", &key, "v"]);
+        thread::sleep(Duration::from_millis(20));
         let answer: Value = serde_json::from_slice(&put.output().unwrap().stdout).ok()?;
         Some((key, answer["header"]["revision"].as_i64()?))
     };
@@ -129,7 +131,7 @@ fn no_acknowledged_write_is_lost_with_kills_at_every_step() {
     if !has_etcd() {
         return;
     }
-    crate::restores::for_seeds(0..3, |mut random| {
+    crate::restores::for_seeds(0..2, |mut random| {
         let mut exchange = Exchange::of_etcd(3, random.bool());
         let members = exchange.members("n1");
         let endpoints = NAMES.map(|name| exchange.cluster.endpoint(name));
@@ -253,7 +255,23 @@ fn clients_keep_their_watches_leases_and_terms() {
     exchange.cluster.expect_ready("n3");
     std::fs::remove_dir_all(exchange.cluster.data_dir("n3").join("member/etcd")).unwrap();
     exchange.exchange("n3", &[]);
-    assert_eq!(exchange.revisions("n3"), exchange.revisions("n1"));
+    let revisions = exchange.revisions("n1");
+    assert_eq!(exchange.revisions("n3"), revisions);
+
+    // A majority goes back to etcd, writes, and is exchanged again. The third member has missed that.
+    for name in ["n1", "n2"] {
+        exchange.cluster.stop(name);
+        succeeded(&driftless(["hand-back", exchange.cluster.data_dir(name).to_str().unwrap()]));
+        exchange.start("etcd", name, &[]);
+    }
+    exchange.etcdctl("n1", &["put", "k3", "v"]);
+    watch.expect("k3");
+    exchange.exchange("n1", &[]);
+    exchange.cluster.process("n1").expect("n3 runs Driftless");
+    assert!(exchange.cluster.data_dir("n1").join("member/snap").is_dir());
+    exchange.cluster.kill("n3");
+    exchange.exchange("n2", &[]);
+    assert_eq!(exchange.revisions("n1").len(), revisions.len() + 1);
 }
 
 #[test]

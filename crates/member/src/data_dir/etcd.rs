@@ -16,6 +16,7 @@ use rustix::fs::{CWD, FlockOperation, RenameFlags, flock, renameat_with};
 use rustix::io::Errno;
 use std::fs;
 use std::io::{self, Write as _};
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 const TAKEOVER: &str = "member/takeover";
@@ -67,6 +68,29 @@ impl EtcdDir {
     /// The folder for temporary files.
     pub fn member(&self) -> PathBuf {
         self.0.at(MEMBER)
+    }
+
+    /// Syncs the log, and checks that the fence can move etcd's folders.
+    pub fn prepare(&self, log: &Path) -> io::Result<()> {
+        for folder in [GUARD, ETCD_LOG].map(|name| self.0.at(name)).iter().filter(|it| it.is_dir())
+        {
+            let is_mount_point =
+                folder.symlink_metadata()?.dev() != self.member().metadata()?.dev();
+            if is_mount_point || folder.read_link().is_ok_and(|target| target.is_relative()) {
+                return Err(io::Error::other(format!(
+                    "{} is a mount point or a relative link, and cannot be moved: make it a link to \
+                     an absolute path, or use --wal-dir for the log",
+                    folder.display()
+                )));
+            }
+        }
+        for file in fs::read_dir(log)? {
+            let path = file?.path();
+            if path.extension().is_some_and(|extension| extension == "wal") {
+                sync(&path)?;
+            }
+        }
+        sync(log)
     }
 
     /// Makes sure durably that etcd cannot start here. Every step can be repeated.
@@ -142,7 +166,7 @@ impl EtcdDir {
 }
 
 impl DataDir {
-    /// To be called when the node has started. Ends a takeover, so that the member never returns to
+    /// To be called when the member has the state. Ends a takeover, so that the member never returns to
     /// etcd's files. Returns their folder, if they still exist.
     pub fn keep_files_of_etcd(&self) -> io::Result<Option<PathBuf>> {
         let (takeover, kept) = (self.at(TAKEOVER), self.at(KEPT));
@@ -217,6 +241,16 @@ mod tests {
             assert!(directory.is_fenced());
             assert_whole(&directory);
         }
+    }
+
+    #[test]
+    fn a_log_that_cannot_be_moved_is_refused_before_the_fence() {
+        let home = tempfile::tempdir().unwrap();
+        let directory = etcd(home.path());
+        directory.prepare(&directory.log(None)).unwrap();
+        fs::rename(directory.log(None), home.path().join("log")).unwrap();
+        std::os::unix::fs::symlink("../log", directory.log(None)).unwrap();
+        assert!(directory.prepare(&directory.log(None)).is_err());
     }
 
     #[test]

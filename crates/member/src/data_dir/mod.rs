@@ -61,6 +61,7 @@ pub enum DataDirError {
 }
 
 /// A data directory that contains no data of etcd, and at most one member's data.
+#[derive(Clone)]
 pub struct DataDir {
     root: PathBuf,
     /// Whether the files are where earlier releases have them.

@@ -23,14 +23,17 @@ pub(super) async fn take_over(
     unused.map_err(|error| ServeError::Config(ConfigError::Contradiction(error.to_string())))?;
     let urls = config.listen_peer_urls.iter().map(|url| Endpoint::parse(OPTION, &url.to_string()));
     let urls: Vec<_> = urls.collect::<Result<_, _>>().map_err(ServeError::Config)?;
-    let peers = listen(OPTION, &urls, Some(tls), &mut Binder::default().reuse_port(config.reuse_port))?;
+    let peers =
+        listen(OPTION, &urls, Some(tls), &mut Binder::default().reuse_port(config.reuse_port))?;
     let ports = Ports { peers, clients, operators, connections_max: connections_possible() };
     takeover::take_over(config, directory, tls, ports, || supervisor.ready()).await
 }
 
-/// To be called when the node has started.
-pub(super) fn keep_files(config: &MemberConfig, data_dir: &DataDir) -> Result<(), ServeError> {
-    if let Some(kept) = data_dir.keep_files_of_etcd().map_err(ServeError::System)? {
+/// To be called when the member has the state of its cluster.
+pub(super) fn keep_files(config: &MemberConfig, data_dir: &DataDir) {
+    let kept = data_dir.keep_files_of_etcd();
+    if let Ok(Some(kept)) = kept.inspect_err(|error| log::warn!("cannot end the takeover: {error}"))
+    {
         let log = config.wal_dir.as_ref().filter(|_| !kept.join("wal").exists());
         let log = log.map(|directory| format!(" and {}/*.wal", directory.display()));
         log::info!(
@@ -40,5 +43,4 @@ pub(super) fn keep_files(config: &MemberConfig, data_dir: &DataDir) -> Result<()
             log.unwrap_or_default()
         );
     }
-    Ok(())
 }

@@ -31,7 +31,6 @@ pub(super) enum Stage {
 /// What runs at the peer URL of a member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Seen {
-    NotAsked,
     Nothing,
     Etcd,
     Exchanged(Standing),
@@ -79,11 +78,10 @@ impl View {
         }
     }
 
-    /// Whether these members are a majority, according to the best log that is known.
-    pub(super) fn is_majority(&self, counts: impl Fn(&Seen) -> bool) -> bool {
-        let best = self.members.keys().filter_map(|id| self.standing(*id)).max_by_key(|it| it.last);
-        let counts = |id| counts(self.members.get(&id).unwrap_or(&Seen::NotAsked));
-        best.is_some_and(|best| best.is_majority(counts))
+    /// Whether a majority runs etcd, according to the best log that is known.
+    pub(super) fn etcd_has_majority(&self) -> bool {
+        let is_etcd = |id| self.members.get(&id) == Some(&Seen::Etcd);
+        self.best_log().is_some_and(|log| log.is_majority(is_etcd))
     }
 
     /// Whether the cluster has a founder, whose state this member can receive.
@@ -92,17 +90,14 @@ impl View {
             Some(Seen::Exchanged(standing)) => standing.stage == Stage::Voted(id),
             seen => seen == Some(&Seen::Running),
         };
-        // A founder has the votes of a majority. Without them, a running member is left from an
-        // earlier cluster with the same IDs: before a restore, or before a return to etcd.
-        let lacks_votes = self.is_majority(|seen| match seen {
-            Seen::NotAsked | Seen::Etcd => true,
-            Seen::Exchanged(standing) => !matches!(standing.stage, Stage::Voted(_)),
-            Seen::Nothing | Seen::Running => false,
-        });
+        // A minority that runs may be left from an earlier cluster with the same IDs: from before a
+        // restore, or before a return to etcd.
         has_founder(self.root(self.own))
-            || self.members.keys().any(|id| has_founder(*id))
-                && !lacks_votes
-                && self.is_majority(|seen| matches!(seen, Seen::Exchanged(_) | Seen::Running))
+            || self.best_log().is_some_and(|log| log.is_majority(|id| has_founder(self.root(id))))
+    }
+
+    fn best_log(&self) -> Option<&Standing> {
+        self.members.keys().filter_map(|id| self.standing(*id)).max_by_key(|it| it.last)
     }
 
     /// The voter with the best log among these members, if they are a majority for it.

@@ -121,6 +121,8 @@ impl<'a> Takeover<'a> {
         let log = directory.log(config.wal_dir.as_deref());
         let files = EtcdMember::open(&directory.database(), &log);
         let mut files = files.map_err(|error| failed(config, error))?;
+        // What this member reports must survive a power failure, although etcd may have been killed.
+        directory.prepare(&log).map_err(|error| cannot_write(config, error))?;
         let (cluster_id, id) = (files.log.metadata.cluster_id, files.log.metadata.node_id);
         let mut stage = match directory.vote().map_err(|error| cannot_write(config, error))? {
             Some(member) => Stage::Voted(member),
@@ -298,7 +300,7 @@ impl<'a> Takeover<'a> {
                 continue;
             }
             if member.id != self.view.own {
-                self.view.members.insert(member.id, Seen::NotAsked);
+                self.view.members.insert(member.id, Seen::Nothing);
                 let (own, news) = (self.own.subscribe(), self.news.clone());
                 self.tasks.spawn(peers::ask(member.clone(), self.tls.clone(), own, news));
             }
@@ -312,7 +314,7 @@ impl<'a> Takeover<'a> {
 
     /// Without a majority, etcd would end the watches of clients. So they wait here instead.
     fn update_targets(&self) {
-        let serves = self.view.is_majority(|seen| *seen == Seen::Etcd);
+        let serves = self.view.etcd_has_majority();
         let is_etcd = |member: &&Member| self.view.members.get(&member.id) == Some(&Seen::Etcd);
         let etcd = self.members.values().filter(is_etcd).filter(|it| serves && !it.is_learner);
         let urls = etcd.flat_map(|member| &member.client_urls);
@@ -339,7 +341,7 @@ impl<'a> Takeover<'a> {
                 Seen::Etcd => "runs etcd".to_owned(),
                 Seen::Exchanged(_) => "is exchanged".to_owned(),
                 Seen::Running => "runs Driftless".to_owned(),
-                Seen::NotAsked | Seen::Nothing => {
+                Seen::Nothing => {
                     let why = self.silent.get(id).map(|why| format!(" ({why})"));
                     format!("does not answer{}", why.unwrap_or_default())
                 }
@@ -358,7 +360,11 @@ impl<'a> Takeover<'a> {
                 self.config.data_dir.display()
             ),
             Stage::Voted(member) => {
-                format!("waiting for the log of {} to be taken over: {others}", self.name(member))
+                format!(
+                    "waiting for the log of {} to be taken over: {others}. If that member is lost, \
+                 see \"If the exchange does not end\" in docs/operators/moving.md",
+                    self.name(member)
+                )
             }
         }
     }

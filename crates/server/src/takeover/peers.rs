@@ -114,26 +114,30 @@ async fn ask_once(id: u64, url: &str, tls: &Tls, own: &Report) -> io::Result<New
     }
 }
 
-/// The body of the response, if its status is 200.
+/// The body of the response, if that is JSON with the status 200.
 async fn request(url: &str, tls: &Tls, target: &str, body: &str) -> io::Result<Option<String>> {
     let parsed = Url::parse("initial-advertise-peer-urls", url).map_err(io::Error::other)?;
     let (mut connection, authority) = connect(url).await?;
     if parsed.is_tls() {
         connection = Box::new(tls.connect(connection, &authority).await?);
     }
-    // With this version, the response has no chunks, and ends with the connection.
+    // With this version, the response has no chunks.
     let request = format!("{target} HTTP/1.0\r\nContent-Length: {}\r\n\r\n{body}", body.len());
     connection.write_all(request.as_bytes()).await?;
     connection.flush().await?;
-    let mut response = Vec::new();
-    // An error at the end is no reason to ignore a response.
-    let _ = connection.take(ANSWER_BYTES_MAX).read_to_end(&mut response).await;
-    let response = String::from_utf8_lossy(&response);
-    let parts = response.split_once("\r\n\r\n");
-    let is_complete = |body: &str| serde_json::from_str::<serde::de::IgnoredAny>(body).is_ok();
-    let parts =
-        parts.filter(|(head, body)| head.split(' ').nth(1) == Some("200") && is_complete(body));
-    Ok(parts.map(|(_, body)| body.to_owned()))
+    let (mut connection, mut response) = (connection.take(ANSWER_BYTES_MAX), Vec::new());
+    // etcd may keep the connection open.
+    while connection.read_buf(&mut response).await.is_ok_and(|read| read > 0) {
+        let text = String::from_utf8_lossy(&response);
+        let Some((head, body)) = text.split_once("\r\n\r\n") else { continue };
+        if head.split(' ').nth(1) != Some("200") {
+            break;
+        }
+        if serde_json::from_str::<serde::de::IgnoredAny>(body).is_ok() {
+            return Ok(Some(body.to_owned()));
+        }
+    }
+    Ok(None)
 }
 
 fn encode(report: &Report) -> String {

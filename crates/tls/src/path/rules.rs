@@ -96,7 +96,8 @@ pub(super) fn is_well_formed(certificate: &Certificate<'_>) -> bool {
     };
     let mut seen = HashSet::new();
     certificate.serial_number().first().is_some_and(|sign| *sign < 0x80)
-        && (certificate.is_version_3() || certificate.0.extensions().is_empty())
+        && (certificate.is_version_3()
+            || certificate.0.version().0 < 2 && certificate.0.extensions().is_empty())
         && certificate.hosts().is_some()
         && certificate.0.extensions().iter().all(|it| seen.insert(&it.oid) && is_valid(it))
 }

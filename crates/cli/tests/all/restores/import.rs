@@ -220,15 +220,20 @@ fn write_database(directory: &Path, index: usize, applied: &Applied, lost: i64) 
     let meta =
         Meta { consistent_index: index as u64, term: 2, compact_revision: model.compact_revision };
     // Two digits sort like their numbers.
-    let member =
-        |member: &Member| Entry { key: format!("{:02x}", member.id).into(), ..member.entry() };
+    let member = |member: &Member| {
+        // As in etcd 3.5.19, only the state of Raft shows that a learner was promoted.
+        let stored = Member { is_learner: true, ..member.clone() }.entry();
+        Entry { key: format!("{:02x}", member.id).into(), ..stored }
+    };
+    let voters: Vec<_> = members.iter().filter(|it| !it.is_learner).map(|it| it.id).collect();
+    let voters = entry("confState".into(), format!(r#"{{"voters":{voters:?}}}"#).into());
     let buckets = [
         (schema::AUTH, RawAuth::state_entries(users.is_enabled, users.revision)),
         (schema::AUTH_USERS, users.names.iter().map(user).collect()),
         (schema::KEY, changes.flat_map(|pair| versions(&pair[0], &pair[1])).collect()),
         (schema::LEASE, leases.iter().map(lease).collect()),
         (schema::MEMBERS, members.iter().map(member).collect()),
-        (schema::META, meta.entries()),
+        (schema::META, [vec![voters], meta.entries()].concat()),
     ];
     let mut planner = Planner::default();
     for (name, entries) in &buckets {

@@ -39,7 +39,7 @@ impl World {
     fn start_driftless(&mut self, id: u64) {
         let voters: Vec<u64> = (0..self.machines.len() as u64).collect();
         let machine = &mut self.machines[id as usize];
-        let mut members: BTreeMap<_, _> = voters.iter().map(|id| (*id, Seen::NotAsked)).collect();
+        let mut members: BTreeMap<_, _> = voters.iter().map(|id| (*id, Seen::Nothing)).collect();
         let own = Standing { stage: machine.stored, last: machine.last, voters: vec![voters] };
         members.insert(id, Seen::Exchanged(own));
         machine.program = Program::Driftless(View { own: id, members });
@@ -155,7 +155,10 @@ fn the_membership_of_the_best_log_counts() {
 fn a_member_that_is_left_from_an_earlier_cluster_is_not_joined() {
     let waiting = exchanged(Stage::Waiting, 5, &[&[1, 2, 3]]);
     let with = |other: &Seen| view(1, &[waiting.clone(), other.clone(), Seen::Running]).next_step();
-    assert_eq!([with(&Seen::Etcd), with(&Seen::NotAsked)], [Step::Wait; 2]);
+    assert_eq!([with(&Seen::Etcd), with(&Seen::Nothing)], [Step::Wait; 2]);
     assert_eq!(with(&waiting), Step::Fence);
-    assert_eq!([with(&Seen::Running), with(&Seen::Nothing)], [Step::Join; 2]);
+    assert_eq!(with(&Seen::Running), Step::Join);
+    let at = |stage| exchanged(stage, 5, &[&[1, 2, 3]]);
+    let members = [at(Stage::Voted(2)), at(Stage::Fenced), Seen::Running];
+    assert_eq!([1, 2].map(|own| view(own, &members).next_step()), [Step::Wait, Step::Vote(2)]);
 }
