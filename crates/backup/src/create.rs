@@ -154,7 +154,7 @@ impl Backup {
         self.token_seed = secret.to_vec().into();
         self.prepare(&cluster)?;
         let last = Position { term: Term(term), index: Index(self.last_entry) };
-        target.restoring.continue_after(last);
+        target.restoring.continue_after(last, self.store.newest_version());
         // No other member creates this state, so any number identifies it.
         let identity = crc32c::crc32c(&secret).into();
         self.write(id, &cluster, target, identity)

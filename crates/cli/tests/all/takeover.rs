@@ -249,6 +249,10 @@ fn clients_keep_their_watches_leases_and_terms() {
     assert!(after["header"]["raft_term"].as_u64() > before["header"]["raft_term"].as_u64());
     assert_eq!(after["header"]["member_id"], before["header"]["member_id"]);
     assert_eq!(exchange.etcdctl("n2", &["get", "k0"])["kvs"][0]["lease"], lease);
+    // No call may wait for the third member.
+    let id = format!("{lease:x}");
+    assert_eq!(exchange.etcdctl("n1", &["lease", "timetolive", &id])["granted-ttl"], 600);
+    exchange.etcdctl("n2", &["lease", "keep-alive", "--once", &id]);
     assert_eq!(watch.output.iter().filter(|line| *line == "k0").count(), 1);
 
     exchange.exchange("n3", &[]);

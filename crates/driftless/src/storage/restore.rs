@@ -2,6 +2,7 @@
 
 use crate::cluster_id::{ClusterId, GROUP};
 use crate::storage::disk::{LOCK, RESTORING, RealDisk, SNAPSHOTS};
+use driftless_node::codec::{Version, Versions};
 use driftless_node::log::{Disk as _, Identity, Log, OpenError, Opened, Options, SnapshotStore};
 use driftless_node::machine::{Snapshot, StateMachine};
 use driftless_node::raft::{Membership, NodeId, Position};
@@ -70,6 +71,7 @@ pub struct Restoring {
     is_complete: bool,
     /// The log continues after this position.
     last: Position,
+    agreed: Versions,
 }
 
 impl Restoring {
@@ -89,6 +91,7 @@ impl Restoring {
             was_interrupted: is_interrupted,
             is_complete: false,
             last: Position::ZERO,
+            agreed: Versions::default(),
         };
         restoring.remove_files().map_err(failed)?;
         Ok(restoring)
@@ -99,9 +102,10 @@ impl Restoring {
         directory.join(RESTORING).exists()
     }
 
-    /// Lets terms and indexes continue after those of another cluster.
-    pub fn continue_after(&mut self, last: Position) {
-        self.last = last;
+    /// Lets terms and indexes continue after those of another cluster, whose clients need all features
+    /// at once. So the members need not agree on versions: those with an older program are refused.
+    pub fn continue_after(&mut self, last: Position, machine: u32) {
+        (self.last, self.agreed) = (last, Versions { protocol: Version::NEWEST, machine });
     }
 
     /// The directory.
@@ -119,7 +123,7 @@ impl Restoring {
         machine: &mut M,
         checksum: u64,
     ) -> Result<(), RestoreMemberError> {
-        let state = restored_state_of(self.last, GROUP, membership, members, checksum);
+        let state = restored_state_of(self.last, self.agreed, GROUP, membership, members, checksum);
         self.complete_with(cluster, node_id, state, machine.snapshot().as_mut())
     }
 

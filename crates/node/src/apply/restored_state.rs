@@ -36,24 +36,12 @@ pub fn restored_state(
 ) -> RestoredState {
     restored_state_of(
         Position::ZERO,
+        Versions::default(),
         group,
         Membership::of(addresses.keys().copied()),
         addresses,
         checksum,
     )
-}
-
-/// The same for a cluster whose members are not all voters with data, and whose log continues after
-/// `last`.
-#[doc(hidden)]
-pub fn restored_state_of(
-    last: Position,
-    group: GroupId,
-    membership: Membership,
-    addresses: &BTreeMap<NodeId, String>,
-    checksum: u64,
-) -> RestoredState {
-    state_after(last, Versions::default(), group, membership, addresses, checksum)
 }
 
 /// The same for a cluster that continues another one from its snapshot at `last`, in which `agreed`
@@ -68,7 +56,14 @@ pub fn continued_state(
     last: Position,
     agreed: Versions,
 ) -> RestoredState {
-    state_after(last, agreed, group, Membership::of(addresses.keys().copied()), addresses, checksum)
+    restored_state_of(
+        last,
+        agreed,
+        group,
+        Membership::of(addresses.keys().copied()),
+        addresses,
+        checksum,
+    )
 }
 
 /// The agreed versions in the sidecar of a snapshot; `None` if it cannot be decoded.
@@ -76,7 +71,9 @@ pub fn versions_in(sidecar: &Bytes) -> Option<Versions> {
     Some(sidecar::decode(sidecar).ok()??.1.agreed())
 }
 
-fn state_after(
+/// The same for a cluster whose members are not all voters with data.
+#[doc(hidden)]
+pub fn restored_state_of(
     last: Position,
     agreed: Versions,
     group: GroupId,
