@@ -163,7 +163,7 @@ fn exchange_with_faults(exchange: &mut Exchange, random: &mut Rng) {
     // The others get ahead of it.
     exchange.etcdctl(first, &["put", "forwarded", "v"]);
     if random.bool() {
-        // Alone, a leader appends entries that it cannot commit.
+        // Meanwhile, the second one cannot commit what it appends.
         exchange.cluster.kill(third);
         exchange.start("etcd", third, &[]);
     }
@@ -314,6 +314,9 @@ fn directories_of_etcdutl_start_and_one_member_can_force_a_new_cluster() {
     exchange.cluster.process("n1").expect(READY);
     assert_eq!(exchange.etcdctl("n2", &["put", "next", "v"])["header"]["revision"], 1003);
     assert_eq!(exchange.members("n1").1.len(), 3);
+    // etcd's old log is not in the way of a return.
+    exchange.cluster.stop("n1");
+    succeeded(&driftless(["hand-back", exchange.cluster.data_dir("n1").to_str().unwrap()]));
     exchange.cluster.running.clear();
     exchange.start("driftless", "n3", &["--force-new-cluster"]);
     assert_eq!(exchange.members("n3").1.len(), 1);

@@ -84,12 +84,7 @@ impl EtcdDir {
                 )));
             }
         }
-        for file in fs::read_dir(log)? {
-            let path = file?.path();
-            if path.extension().is_some_and(|extension| extension == "wal") {
-                sync(&path)?;
-            }
-        }
+        log_files(log)?.iter().try_for_each(|file| sync(&log.join(file)))?;
         sync(log)
     }
 
@@ -167,8 +162,8 @@ impl EtcdDir {
 
 impl DataDir {
     /// To be called when the member has the state. Ends a takeover, so that the member never returns to
-    /// etcd's files. Returns their folder, if they still exist.
-    pub fn keep_files_of_etcd(&self) -> io::Result<Option<PathBuf>> {
+    /// etcd's files. Returns the folders in which they still exist.
+    pub fn keep_files_of_etcd(&self, wal_dir: Option<&Path>) -> io::Result<Vec<PathBuf>> {
         let (takeover, kept) = (self.at(TAKEOVER), self.at(KEPT));
         if takeover.exists() {
             if kept.exists() {
@@ -178,8 +173,28 @@ impl DataDir {
             fs::rename(takeover, &kept)?;
             sync(&self.at(MEMBER))?;
         }
-        Ok(kept.exists().then_some(kept))
+        let kept_log = wal_dir.map(|directory| directory.join("etcd"));
+        // A later restore or hand-back must not find the old log in its place.
+        if let (Some(directory), Some(kept_log)) = (wal_dir, &kept_log)
+            && kept.exists()
+            && directory.exists()
+        {
+            for file in log_files(directory)? {
+                create_directory(kept_log)?;
+                fs::rename(directory.join(&file), kept_log.join(&file))?;
+            }
+            sync(directory)?;
+        }
+        Ok([kept].into_iter().chain(kept_log).filter(|folder| folder.exists()).collect())
     }
+}
+
+/// The names of the files of etcd's log.
+fn log_files(directory: &Path) -> io::Result<Vec<PathBuf>> {
+    let names = fs::read_dir(directory)?.map(|file| Ok(PathBuf::from(file?.file_name())));
+    let mut names: Vec<_> = names.collect::<io::Result<_>>()?;
+    names.retain(|name| name.extension().is_some_and(|extension| extension == "wal"));
+    Ok(names)
 }
 
 fn has_owner(files: &Path) -> Result<bool, DataDirError> {

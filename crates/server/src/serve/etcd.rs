@@ -31,16 +31,12 @@ pub(super) async fn take_over(
 
 /// To be called when the member has the state of its cluster.
 pub(super) fn keep_files(config: &MemberConfig, data_dir: &DataDir) {
-    let kept = data_dir.keep_files_of_etcd();
-    if let Ok(Some(kept)) = kept.inspect_err(|error| log::warn!("cannot end the takeover: {error}"))
-    {
-        let log = config.wal_dir.as_ref().filter(|_| !kept.join("wal").exists());
-        let log = log.map(|directory| format!(" and {}/*.wal", directory.display()));
-        log::info!(
-            "the files of etcd are kept in {}{}. They are not needed any more: remove them when you \
-             like",
-            kept.display(),
-            log.unwrap_or_default()
-        );
+    match data_dir.keep_files_of_etcd(config.wal_dir.as_deref()) {
+        Ok(kept) => {
+            for folder in kept.iter().map(|folder| folder.display()) {
+                log::info!("the files of etcd are kept in {folder}: remove it when you like");
+            }
+        }
+        Err(error) => log::warn!("cannot move the files of etcd aside: {error}"),
     }
 }
