@@ -64,7 +64,9 @@ impl EtcdMember {
         let mut members = database.read(schema::members)?;
         // etcd 3.5 before 3.5.20 records the promotion of a learner only in the state of Raft.
         let promoted = database.read(schema::voters)?;
-        members.iter_mut().for_each(|member| member.is_learner &= !promoted.contains(&member.id));
+        for member in &mut members {
+            member.is_learner &= !promoted.contains(&member.id);
+        }
         let mut voters = vec![voters_of(&members)];
         for entry in log.entries.iter().filter(|entry| entry.kind != 0) {
             replay_members(&mut members, std::slice::from_ref(entry))?;

@@ -61,7 +61,9 @@ impl World {
         if 2 * etcd.len() > count {
             self.committed = entry;
         }
-        etcd.into_iter().for_each(|machine| machine.last = entry);
+        for machine in etcd {
+            machine.last = entry;
+        }
     }
 
     fn ask_and_step(&mut self, id: u64, other: u64) {
