@@ -86,7 +86,6 @@ impl From<StoppedError> for HandBackError {
 pub fn hand_back(root: &Path, wal_directory: Option<&Path>) -> Result<HandedBack, HandBackError> {
     let change = HandBack::new(root, wal_directory)?;
     if let Ok(Some(directory)) = EtcdDir::find(root)
-        && directory.is_fenced()
         && !directory.remove_fence()?
     {
         return Err(HandBackError::Unsupported(

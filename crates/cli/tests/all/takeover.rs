@@ -3,7 +3,7 @@
 
 use crate::common::cluster::Cluster;
 use crate::common::{
-    Client, LoggedProcess, command, driftless, eventually, get, has_etcd, succeeded,
+    Client, LoggedProcess, command, driftless, eventually, failed, get, has_etcd, succeeded,
 };
 use crate::ports::reserve_port;
 use fastrand::Rng;
@@ -109,6 +109,7 @@ fn write_until(stop: &AtomicBool, endpoint: &str) -> Vec<(String, i64)> {
         let key = format!("{endpoint}/{n}");
         let mut put = command("etcdctl");
         put.args(["-w=json", "--command-timeout=1s", "--endpoints", endpoint, "put", &key, "v"]);
+        // Limits the load. Nothing depends on this time.
         thread::sleep(Duration::from_millis(20));
         let answer: Value = serde_json::from_slice(&put.output().unwrap().stdout).ok()?;
         Some((key, answer["header"]["revision"].as_i64()?))
@@ -238,6 +239,8 @@ fn clients_keep_their_watches_leases_and_terms() {
     });
     exchange.etcdctl("n1", &["put", "k1", "v"]);
     watch.expect("k1");
+    let early = driftless(["hand-back", exchange.cluster.data_dir("n1").to_str().unwrap()]);
+    assert!(failed(&early, 1).contains("the member is running"));
     assert_eq!(files_in(&exchange.cluster.data_dir("n1")), files);
 
     exchange.exchange("n2", &[]);

@@ -104,6 +104,7 @@ impl EtcdDir {
     }
 
     /// Lets etcd start again. Returns `false` if the member has voted: others may rely on its fence.
+    /// Fails while either program runs here, also without a fence.
     pub fn remove_fence(&self) -> io::Result<bool> {
         let at = |name| self.0.at(name);
         let database = fs::File::open(self.database().join("db"))?;

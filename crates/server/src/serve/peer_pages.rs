@@ -3,8 +3,8 @@
 use crate::version::version_page;
 use driftless::Builder;
 use driftless_api as pb;
+use driftless_etcd_files::schema::Member;
 use driftless_kv::Store;
-use serde::Serialize;
 use std::sync::{Arc, OnceLock};
 
 const TEXT: &str = "Content-Type: text/plain; charset=utf-8\r\n";
@@ -18,20 +18,6 @@ pub(super) struct PeerPages {
     cluster_id: u64,
     /// Set after the start of the node, because the services need the node.
     members: Arc<OnceLock<ListMembers>>,
-}
-
-/// A member in etcd's notation.
-#[derive(Serialize)]
-struct Member {
-    id: u64,
-    #[serde(rename = "peerURLs")]
-    peer_urls: Vec<String>,
-    #[serde(rename = "isLearner", skip_serializing_if = "std::ops::Not::not")]
-    is_learner: bool,
-    #[serde(skip_serializing_if = "String::is_empty")]
-    name: String,
-    #[serde(rename = "clientURLs", skip_serializing_if = "Vec::is_empty")]
-    client_urls: Vec<String>,
 }
 
 impl PeerPages {
