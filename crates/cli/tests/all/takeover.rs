@@ -76,7 +76,9 @@ impl Exchange {
 
     fn etcdctl(&self, name: &str, arguments: &[&str]) -> Value {
         eventually("etcdctl gets an answer", || {
-            let mut etcdctl = command("etcdctl");
+            // Its commands for leases have no timeout.
+            let mut etcdctl = command("timeout");
+            etcdctl.args(["20", "etcdctl"]);
             etcdctl.args(["-w=json", "--endpoints", &self.cluster.endpoint(name)]).args(arguments);
             serde_json::from_slice(&etcdctl.output().unwrap().stdout).ok()
         })
