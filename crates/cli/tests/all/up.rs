@@ -211,6 +211,15 @@ fn expect_recovery(process: &mut LoggedProcess, name: &str) {
     }
 }
 
+/// The process of a member after its last restart.
+fn restarted_pid(process: &LoggedProcess, name: &str) -> i32 {
+    let pid = |line: &String| {
+        let (_, rest) = line.split_once(&format!("{name} (pid "))?;
+        rest.strip_suffix(") was restarted")?.parse().ok()
+    };
+    process.output.iter().rev().find_map(pid).expect("it was restarted")
+}
+
 /// Removes the data directory of a running member, which may create new files meanwhile.
 fn remove(directory: &Path) {
     eventually("the directory is removed", || {
@@ -247,9 +256,21 @@ fn members_recover_from_deleted_directories() {
                 remove(&home.path().join(name));
                 expect_recovery(&mut up.process, name);
             }
-            // All at once: members without a directory keep voting until it is their turn.
+            // All at once: members without a directory keep voting until it is their turn. One that
+            // needs a new file before `up` has given it a placeholder rightly stops, so they pause.
+            let pids = ["n1", "n2", "n3"].map(|name| restarted_pid(&up.process, name));
+            for pid in pids {
+                signal(pid, Signal::STOP);
+            }
             for name in ["n1", "n2", "n3"] {
                 remove(&home.path().join(name));
+            }
+            for name in ["n1", "n2", "n3"] {
+                let last_file = home.path().join(name).join("member/driftless/peers");
+                eventually("it has a placeholder", || last_file.exists().then_some(()));
+            }
+            for pid in pids {
+                signal(pid, Signal::CONT);
             }
             let mut recovered = BTreeSet::new();
             for _ in 0..3 {
