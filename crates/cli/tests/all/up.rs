@@ -4,7 +4,7 @@
 use crate::common::{
     Client, LoggedProcess, Up, driftless, eventually, failed, is_alive, signal, succeeded,
 };
-use rustix::process::Signal;
+use rustix::process::{Pid, Signal, kill_process};
 use std::collections::BTreeSet;
 use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt as _;
@@ -211,6 +211,23 @@ fn expect_recovery(process: &mut LoggedProcess, name: &str) {
     }
 }
 
+/// Suspends a member until it is dropped. A suspended one would outlive a test that fails.
+struct Paused(Pid);
+
+impl Paused {
+    fn new(pid: i32) -> Self {
+        signal(pid, Signal::STOP);
+        Self(Pid::from_raw(pid).expect("nonzero process ID"))
+    }
+}
+
+impl Drop for Paused {
+    fn drop(&mut self) {
+        // `up` may have replaced it meanwhile.
+        let _ = kill_process(self.0, Signal::CONT);
+    }
+}
+
 /// The process of a member after its last restart.
 fn restarted_pid(process: &LoggedProcess, name: &str) -> i32 {
     let pid = |line: &String| {
@@ -258,10 +275,8 @@ fn members_recover_from_deleted_directories() {
             }
             // All at once: members without a directory keep voting until it is their turn. One that
             // needs a new file before `up` has given it a placeholder rightly stops, so they pause.
-            let pids = ["n1", "n2", "n3"].map(|name| restarted_pid(&up.process, name));
-            for pid in pids {
-                signal(pid, Signal::STOP);
-            }
+            let paused =
+                ["n1", "n2", "n3"].map(|name| Paused::new(restarted_pid(&up.process, name)));
             for name in ["n1", "n2", "n3"] {
                 remove(&home.path().join(name));
             }
@@ -269,9 +284,7 @@ fn members_recover_from_deleted_directories() {
                 let last_file = home.path().join(name).join("member/driftless/peers");
                 eventually("it has a placeholder", || last_file.exists().then_some(()));
             }
-            for pid in pids {
-                signal(pid, Signal::CONT);
-            }
+            drop(paused);
             let mut recovered = BTreeSet::new();
             for _ in 0..3 {
                 let begins = up.process.expect("restarting it with an empty directory");
