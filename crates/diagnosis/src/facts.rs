@@ -1,0 +1,191 @@
+//! What a member measures about itself.
+//!
+//! Members of different versions exchange these types as JSON, so fields are only added, and each
+//! has a default. IDs are hexadecimal text, because JavaScript cannot hold 64 bits in a number.
+
+use serde::{Deserialize, Serialize};
+
+/// The number of seconds that rates and durations cover.
+pub const WINDOW_S: usize = 10;
+
+/// The state of a member, and its measurements of the last [`WINDOW_S`] seconds.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Facts {
+    /// The time since the member reported these facts.
+    pub age_ms: u64,
+    /// The time since its start.
+    pub uptime_s: u64,
+    /// The version of its program.
+    pub version: String,
+    /// The newest versions of the protocol and of the store that it supports.
+    pub supports: [u32; 2],
+    /// `follower`, `pre-candidate`, `candidate` or `leader`.
+    pub role: String,
+    /// Its term.
+    pub term: u64,
+    /// The ID of the leader, if it knows one.
+    pub leader: Option<String>,
+    /// Its heartbeat interval.
+    pub heartbeat_ms: u64,
+    /// The end of its log.
+    pub log: Log,
+    /// Its connections to the other members.
+    pub links: Vec<Link>,
+    /// The shortest recent round trip to the leader. `None` on the leader, and without one.
+    pub round_trip_ms: Option<f64>,
+    /// Its disk.
+    pub disk: Disk,
+    /// In how many of the seconds it had to wait long for a core.
+    pub starved_s: u32,
+    /// The requests of its clients.
+    pub requests: Requests,
+    /// Its store.
+    pub store: Store,
+    /// Its certificates.
+    pub certificates: Vec<Certificate>,
+    /// The last changes of leader that it has seen, the oldest first.
+    pub elections: Vec<Election>,
+}
+
+/// The end of a member's log.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Log {
+    /// The index of the last entry.
+    pub last_index: u64,
+    /// The term of the last entry.
+    pub last_term: u64,
+    /// The last entry that is on its disk.
+    pub durable: u64,
+    /// The last entry that it knows to be committed.
+    pub committed: u64,
+    /// The last entry that it has applied.
+    pub applied: u64,
+    /// `committed` at each of the last seconds, the newest first.
+    pub committed_before: Vec<u64>,
+}
+
+/// The connection from one member to another.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Link {
+    /// The ID of the other member.
+    pub to: String,
+    /// The result of connecting to it.
+    pub contact: Contact,
+    /// The time since anything arrived from it. `None` if nothing has.
+    pub heard_ms: Option<u64>,
+}
+
+/// The result of connecting to a member.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Contact {
+    /// It is connected.
+    Connected,
+    /// Nothing listens at its address.
+    Refused,
+    /// Its machine accepts the connection, but its process does not answer.
+    Silent,
+    /// The connection fails in another way.
+    Failed,
+    /// No attempt has ended yet.
+    #[default]
+    #[serde(other)]
+    Unknown,
+}
+
+/// The disk of a member.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Disk {
+    /// The mean duration of a write to the log, with its sync. `None` without writes.
+    pub sync_ms: Option<f64>,
+    /// In how many of the seconds the writes were slow.
+    pub slow_s: u32,
+    /// Whether a write has not returned for a long time.
+    pub is_stalled: bool,
+    /// Whether it is nearly full.
+    pub is_full: bool,
+}
+
+/// The requests of a member's clients, without streams and without calls that wait by design.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Requests {
+    /// Reads per second.
+    pub reads: f64,
+    /// Writes per second.
+    pub writes: f64,
+    /// Their mean duration. `None` without requests.
+    pub mean_ms: Option<f64>,
+    /// In how many of the seconds a large part of them was slow or refused.
+    pub slow_s: u32,
+    /// The heaviest clients of the last minute. Empty for callers who may not see them.
+    pub clients: Vec<Share>,
+    /// The heaviest key prefixes of the last minute. Empty for callers who may not see them.
+    pub prefixes: Vec<Share>,
+}
+
+/// The load of a client or a key prefix.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Share {
+    /// The common name or the address of the client, or the prefix. Users choose this text.
+    pub name: String,
+    /// The number of requests.
+    pub requests: u64,
+    /// Bytes of requests and responses.
+    pub bytes: u64,
+    /// The sum of their durations.
+    pub time_us: u64,
+}
+
+/// The store of a member.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Store {
+    /// Its size, as the quota counts it.
+    pub bytes: u64,
+    /// The quota.
+    pub quota_bytes: u64,
+    /// Whether writes are refused because of the quota.
+    pub is_over_quota: bool,
+    /// The number of keys.
+    pub keys: u64,
+    /// The number of revisions since the last compaction.
+    pub revisions: u64,
+    /// Whether history is being compacted, by the member or by a client.
+    pub is_compacted: bool,
+    /// The members whose states differ from that of the majority.
+    pub differing: Vec<String>,
+    /// Whether the states differ, and no majority agrees.
+    pub is_undecided: bool,
+}
+
+/// A certificate that a member uses.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Certificate {
+    /// The option that names its file, such as `--cert-file`.
+    pub option: String,
+    /// The time from the beginning to the end of its validity.
+    pub lifetime_s: i64,
+    /// The time until it expires; negative if it has.
+    pub left_s: i64,
+}
+
+/// A change of leader.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Election {
+    /// Milliseconds since 1970.
+    pub at_ms: u64,
+    /// The new term.
+    pub term: u64,
+    /// The ID of the new leader.
+    pub leader: String,
+    /// Why there was an election, such as `the connection to n1 was lost`.
+    pub reason: String,
+}

@@ -1,0 +1,81 @@
+//! The verdict, and the causes that it can name.
+
+use serde::{Deserialize, Serialize};
+
+/// The state of a cluster.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Verdict {
+    /// The state in one word.
+    pub state: State,
+    /// How many more voters may fail without stopping the cluster.
+    pub survives: u32,
+    /// The state as a sentence.
+    pub summary: String,
+    /// What is wrong, the most serious first.
+    pub problems: Vec<Problem>,
+}
+
+/// The state of a cluster in one word.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum State {
+    /// There is no problem.
+    Healthy,
+    /// It serves, but there is a problem.
+    #[default]
+    Degraded,
+    /// It accepts no writes.
+    Unavailable,
+}
+
+/// Something that is wrong.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Problem {
+    /// Its kind.
+    pub cause: Cause,
+    /// The name of the member, or its ID if it has none. `None` if it concerns the whole cluster.
+    pub member: Option<String>,
+    /// What is wrong, as a sentence.
+    pub text: String,
+    /// What to do, as a sentence.
+    pub remedy: String,
+    /// The URL of its section in the manual.
+    pub link: String,
+}
+
+/// The kinds of problem, the most serious first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Cause {
+    /// The state of a member differs from that of the others.
+    Differs,
+    /// The process or the machine of a member does not run.
+    Down,
+    /// The process of a member exists, but does not answer.
+    Hung,
+    /// A member runs, but connections to or from it fail.
+    CutOff,
+    /// There is no leader, and no other problem explains it.
+    NoLeader,
+    /// The disk of a member is nearly full.
+    FullDisk,
+    /// The store has reached its quota, or nearly.
+    Quota,
+    /// The disk of a member is slow, or does not respond.
+    SlowDisk,
+    /// A member waits for a core.
+    LittleCpu,
+    /// The round trip to a member is long.
+    SlowNetwork,
+    /// A member lacks entries that were committed seconds ago.
+    Behind,
+    /// Requests are slow because of the load of clients.
+    Overloaded,
+    /// History fills the store, and nobody compacts it.
+    NeverCompacted,
+    /// A certificate expires soon, or has expired.
+    Certificate,
+    /// The members run different versions.
+    MixedVersions,
+}
