@@ -104,7 +104,7 @@ pub use driftless_node::codec::{Version, Versions};
 pub use driftless_node::log::{OpenError, Options as LogOptions};
 pub use driftless_node::raft::{NodeId, Position, Role, Zone};
 pub use driftless_node::{
-    Comparison, FrameFault, FullDisks, LinkId, Member, MemberChange, MemberKind, Members,
+    Comparison, Election, FrameFault, FullDisks, LinkId, Member, MemberChange, MemberKind, Members,
     NoSurvivor, NodeOptions, Recovered, Report, RequestError, SettingError, StartMode, Status,
     StopReason, VersionStatus, machine, raft,
 };

@@ -6,13 +6,13 @@
 use bytes::Bytes;
 use driftless::raft::Term;
 use driftless::{
-    Applied, Comparison, FullDisks, Handle, MemberChange, Members, NodeId, RequestError, Status,
-    VersionStatus,
+    Applied, Comparison, Election, FullDisks, Handle, MemberChange, Members, NodeId, RequestError,
+    Status, VersionStatus,
 };
 use driftless_kv::{Reader, Store};
 use std::cell::RefCell;
 use std::future::Future;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 use tokio::runtime;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
@@ -71,6 +71,11 @@ pub trait Backend: Clone + Send + Sync + 'static {
 
     /// Notifies of changes of role, term or leader.
     fn watch_status(&self) -> watch::Receiver<Status>;
+
+    /// The latest changes of leader, oldest first.
+    fn elections(&self) -> Vec<(SystemTime, Election)> {
+        Vec::new()
+    }
 
     /// The versions that this member supports, and those that all members have agreed on.
     fn versions(&self) -> VersionStatus {
@@ -165,6 +170,10 @@ impl Backend for Handle<Store> {
 
     fn versions(&self) -> VersionStatus {
         Self::versions(self)
+    }
+
+    fn elections(&self) -> Vec<(SystemTime, Election)> {
+        Self::elections(self)
     }
 
     fn members(&self) -> Members {

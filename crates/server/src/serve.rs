@@ -259,12 +259,13 @@ pub async fn serve(
     };
     starting.abort();
     supervisor.notify_stopping();
+    services.member().begin_to_stop();
     hand_over(services.backend()).await;
     restored.abort();
-    leader_log.abort();
     drop(background);
     // End the streams, finish the calls in progress, then stop the node.
     services.stop();
+    let _ = leader_log.await;
     stop.send_replace(true);
     while listeners.join_next().await.is_some() {}
     let agreed = node.handle().versions().agreed;

@@ -14,6 +14,7 @@ mod follow;
 mod full_disk;
 mod hand_back;
 mod in_place_of_etcd;
+mod leader_changes;
 mod lease_expiry;
 mod leases;
 mod locks;

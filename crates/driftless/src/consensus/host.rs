@@ -5,8 +5,8 @@ use crate::operations::leadership::Follower;
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::{Index, Moment, NodeId, Time};
 use driftless_node::{
-    Action, ApplyJob, Comparison, ComparisonDone, ComparisonJob, Event, FullDisks, Members, Node,
-    Status, VersionStatus, apply_detached, try_apply_inline,
+    Action, ApplyJob, Comparison, ComparisonDone, ComparisonJob, Election, Event, FullDisks,
+    Members, Node, Status, VersionStatus, apply_detached, try_apply_inline,
 };
 use std::collections::BTreeMap;
 use std::time::UNIX_EPOCH;
@@ -41,6 +41,10 @@ pub(crate) trait Host: Send + 'static {
     /// The other members, if this one leads.
     fn followers(&self) -> impl Iterator<Item = Follower> {
         std::iter::empty()
+    }
+    /// The latest changes of leader, oldest first.
+    fn elections(&self) -> Vec<Election> {
+        Vec::new()
     }
     /// Takes a snapshot soon. Returns the entry that it covers at least.
     fn demand_snapshot(&mut self, _: &mut Vec<Action>) -> Index {
@@ -124,6 +128,10 @@ impl Host for Node {
             lag: self.raft().last().index.0.saturating_sub(progress.match_index().0),
             is_connected: Node::reached(self).contains_key(&id),
         })
+    }
+
+    fn elections(&self) -> Vec<Election> {
+        Node::elections(self).collect()
     }
 
     fn demand_snapshot(&mut self, actions: &mut Vec<Action>) -> Index {

@@ -463,9 +463,10 @@ impl<H: Host, M: StateMachine> Consensus<H, M> {
         let changed = std::mem::take(&mut self.status_changed);
         self.publishers.set_term(status.term);
         self.publishers.set_leadership(&self.host, &status);
+        let election = if changed { self.publishers.set_elections(&self.host) } else { None };
         self.publishers.status.send_if_modified(|current| {
             if changed {
-                log_leadership(current, &status, &self.counters);
+                log_leadership(current, &status, election, &self.counters);
             }
             *current = status;
             changed

@@ -3,7 +3,7 @@
 use crate::LEADERSHIP_LOG_TARGET;
 use crate::metrics::{Counters, add};
 use driftless_node::raft::Role;
-use driftless_node::{Report, Status};
+use driftless_node::{Election, Report, Status};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
 
@@ -72,13 +72,19 @@ fn level(report: &Report) -> log::Level {
         | Report::SnapshotSaved { .. }
         | Report::SnapshotInstalled { .. }
         | Report::SnapshotSent { .. }
+        | Report::Agreed(_)
         | Report::Members(_) => log::Level::Info,
         _ => log::Level::Warn,
     }
 }
 
-/// Logs and counts a change of role, term or leader.
-pub(crate) fn log_leadership(before: &Status, now: &Status, counters: &Counters) {
+/// Logs and counts a change of role, term or leader. `election` is the one that caused it.
+pub(crate) fn log_leadership(
+    before: &Status,
+    now: &Status,
+    election: Option<Election>,
+    counters: &Counters,
+) {
     if now.role == Role::Leader && (before.role, before.term) != (now.role, now.term) {
         add(&counters.elections_won, 1);
     }
@@ -93,7 +99,11 @@ pub(crate) fn log_leadership(before: &Status, now: &Status, counters: &Counters)
         Some(leader) => format!("follows member {leader}"),
         None => format!("knows no leader and is {}", role(now.role)),
     };
-    log::info!(target: LEADERSHIP_LOG_TARGET, "member {} {what}, in term {}", now.node_id, now.term);
+    let reason = election
+        .filter(|election| election.term == now.term)
+        .map_or_else(String::new, |it| format!(": {}", it.reason(|id| format!("member {id}"))));
+    let (id, term) = (now.node_id, now.term);
+    log::info!(target: LEADERSHIP_LOG_TARGET, "member {id} {what}, in term {term}{reason}");
 }
 
 fn role(role: Role) -> &'static str {

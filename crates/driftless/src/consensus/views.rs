@@ -3,10 +3,11 @@
 use crate::consensus::host::Host;
 use crate::operations::leadership::Leadership;
 use driftless_node::raft::{NodeId, Role, Term, Time};
-use driftless_node::{Comparison, FullDisks, Members, Status, VersionStatus};
+use driftless_node::{Comparison, Election, FullDisks, Members, Status, VersionStatus};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::time::SystemTime;
 use tokio::sync::watch;
 
 /// The consensus thread's side.
@@ -19,6 +20,7 @@ pub(crate) struct StatusPublishers {
     pub(crate) comparison: watch::Sender<Comparison>,
     /// Notifies when a leadership of this member begins or ends.
     pub(crate) leadership: watch::Sender<Option<Leadership>>,
+    elections: watch::Sender<Vec<(SystemTime, Election)>>,
     term: Arc<AtomicU64>,
 }
 
@@ -31,6 +33,7 @@ pub(crate) struct StatusReceivers {
     pub(crate) full_disks: watch::Receiver<FullDisks>,
     pub(crate) comparison: watch::Receiver<Comparison>,
     pub(crate) leadership: watch::Receiver<Option<Leadership>>,
+    pub(crate) elections: watch::Receiver<Vec<(SystemTime, Election)>>,
     term: Arc<AtomicU64>,
 }
 
@@ -53,6 +56,21 @@ impl StatusPublishers {
             }
             changed
         });
+    }
+
+    /// Publishes the node's elections, the new ones with the current time. Returns the last if it is
+    /// new.
+    pub(crate) fn set_elections(&self, node: &impl Host) -> Option<Election> {
+        let mut newest = None;
+        self.elections.send_modify(|published| {
+            let with_time = |election| {
+                let known = published.iter().find(|(_, known)| *known == election);
+                newest = known.is_none().then_some(election);
+                known.copied().unwrap_or_else(|| (SystemTime::now(), election))
+            };
+            *published = node.elections().into_iter().map(with_time).collect();
+        });
+        newest
     }
 
     pub(crate) fn set_term(&self, term: Term) {
@@ -78,6 +96,7 @@ pub(crate) fn views(node: &impl Host) -> (StatusPublishers, StatusReceivers) {
     let (full_disks, full_disks_view) = watch::channel(FullDisks::default());
     let (comparison, comparison_view) = watch::channel(Comparison::default());
     let (leadership, leadership_view) = watch::channel(None);
+    let (elections, elections_view) = watch::channel(Vec::new());
     let term = Arc::new(AtomicU64::new(node.status().term.0));
     let views = StatusReceivers {
         status: status_view,
@@ -87,6 +106,7 @@ pub(crate) fn views(node: &impl Host) -> (StatusPublishers, StatusReceivers) {
         full_disks: full_disks_view,
         comparison: comparison_view,
         leadership: leadership_view,
+        elections: elections_view,
         term: Arc::clone(&term),
     };
     (
@@ -98,6 +118,7 @@ pub(crate) fn views(node: &impl Host) -> (StatusPublishers, StatusReceivers) {
             full_disks,
             comparison,
             leadership,
+            elections,
             term,
         },
         views,

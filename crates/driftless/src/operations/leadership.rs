@@ -1,10 +1,10 @@
 //! What only a leader has: followers, and the application's tasks for the time of its leadership.
 
 use crate::handle::Handle;
-use driftless_node::RequestError;
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::{Index, NodeId, Term};
-use std::time::Duration;
+use driftless_node::{Election, RequestError};
+use std::time::{Duration, SystemTime};
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
@@ -39,6 +39,12 @@ impl<M: StateMachine> Handle<M> {
         // After a panic, the last value remains.
         leadership.has_changed().ok()?;
         leadership.borrow().as_ref().map(|leadership| leadership.followers.clone())
+    }
+
+    /// The last 16 changes of leader that this member has seen since its start, oldest first, and
+    /// when it learnt of each. [`watch_status`](Self::watch_status) notifies of new ones.
+    pub fn elections(&self) -> Vec<(SystemTime, Election)> {
+        self.shared.views.elections.borrow().clone()
     }
 
     /// Calls `task` whenever this member becomes the leader, and drops its future when that

@@ -1,6 +1,7 @@
 //! Carries out the effects of the Raft algorithm.
 
 use crate::node::Node;
+use crate::node::elections::Stimulus;
 use crate::port::{Action, StopReason};
 use crate::replication::Permission;
 use crate::retry::HOUSEKEEPING_US;
@@ -19,7 +20,9 @@ impl Node {
         let mut input = self.steps.begin(input);
         loop {
             let mut effects = self.steps.take_effects();
+            let stimulus = Stimulus::of(&input);
             self.raft.step(moment, input, &mut effects);
+            self.observe_leader(moment.now, stimulus, effects.notes.as_deref().unwrap_or_default());
             for effect in effects.list.drain(..) {
                 self.carry_out(moment, effect, actions);
             }

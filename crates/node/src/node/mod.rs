@@ -5,6 +5,7 @@ mod bootstrap;
 mod clients;
 mod comparison;
 mod effects;
+mod elections;
 mod eligibility;
 mod frames;
 mod full_disks;
@@ -23,6 +24,7 @@ use crate::apply::sessions::Sessions;
 use crate::apply::{Applier, sidecar};
 use crate::comparison::Comparer;
 use crate::membership::Changes;
+use crate::node::elections::Elections;
 use crate::node::eligibility::WhileCorrupt;
 use crate::node::lifecycle::Lifecycle;
 use crate::node::steps::Steps;
@@ -67,6 +69,7 @@ pub struct Node {
     snapshots: Snapshots,
     comparer: Comparer,
     timekeeper: Timekeeper,
+    elections: Elections,
     while_corrupt: Option<WhileCorrupt>,
     /// Whether this member does not lead, because its state machine is loading a snapshot.
     yields_while_loading: bool,
@@ -163,6 +166,7 @@ impl Node {
             snapshots,
             comparer: Comparer::default(),
             timekeeper: Timekeeper::default(),
+            elections: Elections::default(),
             while_corrupt: None,
             yields_while_loading: false,
             options,

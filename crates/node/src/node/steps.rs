@@ -9,12 +9,15 @@ pub(super) struct Steps {
     due: VecDeque<Input>,
     /// Reused for its allocated memory.
     effects: Effects,
+    /// The notes of earlier steps, if they are recorded.
+    recorded: Option<Vec<Note>>,
     is_proposal_refused: bool,
 }
 
 impl Steps {
     pub(super) fn new() -> Self {
-        Self { due: VecDeque::new(), effects: Effects::new(), is_proposal_refused: false }
+        let effects = Effects::with_notes();
+        Self { due: VecDeque::new(), effects, recorded: None, is_proposal_refused: false }
     }
 
     /// Adds `input` after all waiting ones.
@@ -44,22 +47,28 @@ impl Steps {
 
     /// Returns an empty list for the effects of the next step.
     pub(super) fn take_effects(&mut self) -> Effects {
-        std::mem::take(&mut self.effects)
+        // A step may begin while the effects of another one are carried out.
+        std::mem::replace(&mut self.effects, Effects::with_notes())
     }
 
-    /// Takes the list back for reuse. It must be empty, but its notes are kept.
-    pub(super) fn put_back(&mut self, effects: Effects) {
+    /// Takes the list back for reuse. It must be empty, except for its notes.
+    pub(super) fn put_back(&mut self, mut effects: Effects) {
+        match (&mut self.recorded, &mut effects.notes) {
+            (Some(recorded), Some(notes)) => recorded.append(notes),
+            (None, Some(notes)) => notes.clear(),
+            (_, None) => {}
+        }
         self.effects = effects;
     }
 
     /// Records the reasons for the algorithm's decisions from now on.
     pub(super) fn record_notes(&mut self) {
-        self.effects.notes.get_or_insert_default();
+        self.recorded.get_or_insert_default();
     }
 
     /// Takes the recorded reasons.
     pub(super) fn take_notes(&mut self) -> Vec<Note> {
-        self.effects.notes.as_mut().map(std::mem::take).unwrap_or_default()
+        self.recorded.as_mut().map(std::mem::take).unwrap_or_default()
     }
 
     /// The algorithm refuses the proposal.

@@ -5,6 +5,7 @@
 //! result of each job as an event.
 
 mod client;
+mod election;
 mod jobs;
 mod leader_request;
 mod members;
@@ -13,6 +14,8 @@ mod settings;
 mod stop_reason;
 
 pub use client::{Answer, ClientRequest, RequestError, RequestToken};
+pub use election::Election;
+pub(crate) use election::{ElectionReason, HandOver};
 pub use jobs::{ApplyJob, LogDone, LogJob, ReadFailure, SnapshotChunk, SnapshotDone, SnapshotJob};
 pub use leader_request::{LeaderReply, LeaderRequestRefusal, ReplyTo};
 pub use members::{Member, MemberChange, MemberKind, Members, StartMode};

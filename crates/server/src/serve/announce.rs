@@ -2,7 +2,8 @@
 
 use crate::backend::Backend;
 use crate::service::Services;
-use driftless::{NodeId, Role};
+use driftless::raft::Term;
+use driftless::{NodeId, Role, Status};
 
 /// Logs the peers' addresses that are known from the data directory. Those in the options are
 /// logged elsewhere.
@@ -15,38 +16,46 @@ pub(super) fn log_peer_addresses<B: Backend>(backend: &B) {
     }
 }
 
-/// Logs changes of the leader, by name.
+/// Logs changes of the leader, by name and with their reasons, until the member stops.
 pub(super) async fn log_leader_changes<B: Backend>(services: Services<B>) {
-    let name = |id: NodeId| {
-        let members = services.member().members();
-        let member =
-            members.into_iter().find(|member| member.id == id.0 && !member.name.is_empty());
-        member.map_or_else(|| format!("member {id}"), |member| member.name)
-    };
-    let mut status = services.backend().watch_status();
-    let mut last = status.borrow_and_update().clone();
+    let (mut status, mut stopping) =
+        (services.backend().watch_status(), services.member().stopping());
+    let mut last = Status { leader: None, ..status.borrow().clone() };
+    let mut logged = Term(0);
     loop {
-        if status.changed().await.is_err() {
-            return;
-        }
         let now = status.borrow_and_update().clone();
-        let term = now.term;
-        match now.leader {
-            leader if (leader, term) == (last.leader, last.term) => {}
-            Some(leader) if leader == now.node_id => {
-                log::info!("this member is the leader in term {term}");
-            }
-            Some(leader) => log::info!("{} is the leader in term {term}", name(leader)),
-            None => {}
-        }
-        if now.leader.is_none() {
-            if let Some(lost) = last.leader {
-                log::warn!("lost the leader {} of term {}", name(lost), last.term);
-            }
-            if now.role == Role::Candidate && (last.role, last.term) != (now.role, term) {
-                log::info!("this member starts an election in term {term}");
-            }
-        }
+        log_change(&services, &last, &now, &mut logged);
         last = now;
+        tokio::select! {
+            biased;
+            changed = status.changed() => if changed.is_err() { return },
+            _ = stopping.wait_for(|stops| *stops) => return,
+        }
+    }
+}
+
+/// `logged` is the term of the last election in the log.
+fn log_change<B: Backend>(services: &Services<B>, last: &Status, now: &Status, logged: &mut Term) {
+    let (member, term) = (services.member(), now.term);
+    let name = member.names();
+    let subject = |id: NodeId| if id == now.node_id { "this member".to_owned() } else { name(id) };
+    if let (None, Some(lost)) = (now.leader, last.leader) {
+        log::warn!("lost the leader {} of term {}", name(lost), last.term);
+    }
+    if now.role == Role::Candidate && (last.role, last.term) != (now.role, term) {
+        log::info!("this member starts an election in term {term}");
+    }
+    if let (None, Some(leader)) = (last.leader, now.leader)
+        && (last.term, *logged) == (term, term)
+    {
+        log::info!("{} is the leader in term {term}: it was heard from again", subject(leader));
+    }
+    for (_, election) in services.backend().elections() {
+        // An election is published before the status of its term.
+        if *logged < election.term && (election.term, true) <= (term, now.leader.is_some()) {
+            *logged = election.term;
+            let (leader, reason) = (subject(election.leader), member.reason_of(&election, &name));
+            log::info!("{leader} is the leader in term {}: {reason}", election.term);
+        }
     }
 }

@@ -52,7 +52,7 @@ fn a_full_disk_refuses_writes_serves_reads_and_recovers() {
 
 const FULL: Room = Room { claimed_bytes: 0, low_space: true };
 
-fn set_room(cluster: &mut Cluster, ids: impl IntoIterator<Item = u64>, room: Room) {
+pub(super) fn set_room(cluster: &mut Cluster, ids: impl IntoIterator<Item = u64>, room: Room) {
     for id in ids {
         cluster.members.get_mut(&id).expect("a member").room = room;
         cluster.queue.push_back((id, Event::Log(LogDone::Room(room))));

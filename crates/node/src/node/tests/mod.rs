@@ -7,6 +7,7 @@ mod commands;
 mod commit_notices;
 mod delegated;
 mod disk;
+mod elections;
 mod leader_requests;
 mod log_repair;
 mod member;

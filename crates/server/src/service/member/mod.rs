@@ -2,6 +2,7 @@
 //! answer calls.
 
 mod agreement;
+mod elections;
 mod leader;
 mod members;
 mod readiness;
@@ -18,7 +19,7 @@ use crate::metrics::Metrics;
 use driftless_api as pb;
 use readiness::Readiness;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -46,6 +47,8 @@ pub(crate) struct LocalMember<B> {
     is_learner: AtomicBool,
     /// Whether this member is a witness. It supports even fewer calls.
     is_witness: AtomicBool,
+    /// The term in which this member began to stop; the maximum before that.
+    last_term: AtomicU64,
 }
 
 impl<B> LocalMember<B> {
@@ -64,6 +67,7 @@ impl<B: Backend> LocalMember<B> {
         Self {
             is_witness: AtomicBool::new(backend.status().is_witness),
             is_learner: AtomicBool::new(false),
+            last_term: AtomicU64::new(u64::MAX),
             stopping: watch::Sender::new(false),
             readiness: Readiness::default(),
             backend,

@@ -1,0 +1,151 @@
+//! Finds the reason for each change of leader, in the notes of the step in which this member lost the
+//! previous one. The peer protocol carries no reasons, so each member reports what it has seen itself.
+
+use crate::node::Node;
+use crate::port::{Election, ElectionReason, HandOver};
+use driftless_raft::{Input, Message, NodeId, Note, Term, Time};
+use std::collections::VecDeque;
+
+/// How many elections are kept.
+const RECENT_MAX: usize = 16;
+
+/// What this member knows about its leaders.
+#[derive(Debug, Default)]
+pub(super) struct Elections {
+    /// Oldest first.
+    recent: VecDeque<Election>,
+    /// Why the last of these leaders was lost. Before the first, whether an election was seen.
+    reason: Option<ElectionReason>,
+    /// When the last message of the leader arrived.
+    heard_at: Time,
+    stepped_at: Time,
+    /// When this process continued after a long pause, and its length in microseconds.
+    pause: Option<(Time, u64)>,
+}
+
+/// What the notes of a step do not say about its input.
+#[derive(Clone, Copy)]
+pub(super) enum Stimulus {
+    Message { from: NodeId },
+    VoteRequest { from: NodeId, transfer: bool },
+    Paused,
+    Other,
+}
+
+impl Stimulus {
+    pub(super) fn of(input: &Input) -> Self {
+        match *input {
+            Input::Receive { from, message: Message::RequestVote { transfer, .. } } => {
+                Self::VoteRequest { from, transfer }
+            }
+            Input::Receive { from, .. } => Self::Message { from },
+            Input::Paused => Self::Paused,
+            _ => Self::Other,
+        }
+    }
+}
+
+impl Node {
+    /// The latest changes of leader that this member has seen, oldest first.
+    pub fn elections(&self) -> impl DoubleEndedIterator<Item = Election> {
+        self.elections.recent.iter().copied()
+    }
+
+    /// To be called after each step of the algorithm.
+    pub(super) fn observe_leader(&mut self, now: Time, stimulus: Stimulus, notes: &[Note]) {
+        let since_step = now.since(std::mem::replace(&mut self.elections.stepped_at, now));
+        if matches!(stimulus, Stimulus::Paused)
+            && since_step >= self.options.raft.election_timeout_us / 2
+        {
+            self.elections.pause = Some((now, since_step));
+        }
+        let current = self.raft.leader().map(|leader| (leader, self.raft.term()));
+        let last = self.elections.recent.back().map(|last| (last.leader, last.term));
+        if current.is_none() || current != last {
+            self.leader_is_lost(now, last, stimulus, notes);
+        }
+        let Some((leader, term)) = current else { return };
+        // The same leader may have been found again, in the same term.
+        let reason = self.elections.reason.take();
+        if matches!(stimulus, Stimulus::Message { from } if from == leader) || current != last {
+            self.elections.heard_at = now;
+        }
+        if current != last {
+            let reason = reason.unwrap_or(ElectionReason::Earlier(self.raft.id()));
+            if self.elections.recent.len() == RECENT_MAX {
+                self.elections.recent.pop_front();
+            }
+            self.elections.recent.push_back(Election { term, leader, reason });
+        }
+    }
+
+    /// After this step, the `last` leader is not the current one. The first reason is kept.
+    #[cold]
+    fn leader_is_lost(
+        &mut self,
+        now: Time,
+        last: Option<(NodeId, Term)>,
+        stimulus: Stimulus,
+        notes: &[Note],
+    ) {
+        if self.elections.reason.is_some() {
+            return;
+        }
+        self.elections.reason = if let Some((old, _)) = last {
+            Some(self.why_lost(now, old, stimulus, notes))
+        } else {
+            let takes_part = matches!(stimulus, Stimulus::VoteRequest { .. })
+                || notes.iter().any(|note| matches!(note, Note::ElectionStarted { .. }));
+            takes_part.then_some(ElectionReason::Start(self.raft.id()))
+        };
+    }
+
+    fn why_lost(
+        &self,
+        now: Time,
+        old: NodeId,
+        stimulus: Stimulus,
+        notes: &[Note],
+    ) -> ElectionReason {
+        let (me, timeout_us) = (self.raft.id(), self.options.raft.election_timeout_us);
+        // After a pause, the timers of this member say nothing about the others or about its disk.
+        if let Some((_, us)) = self.elections.pause.filter(|(at, _)| now.since(*at) < timeout_us) {
+            return ElectionReason::Paused(me, us);
+        }
+        let noted = |is_it: fn(&Note) -> bool| notes.iter().any(is_it);
+        let is_transfer = matches!(stimulus, Stimulus::VoteRequest { transfer: true, .. })
+            || noted(|note| matches!(note, Note::TransferTaken { .. } | Note::Resigned { .. }));
+        let silent_us = now.since(self.elections.heard_at);
+        if noted(|note| matches!(note, Note::QuorumLost { .. })) {
+            ElectionReason::QuorumLost(old)
+        } else if noted(|note| matches!(note, Note::LeaderRemoved { .. }))
+            || is_transfer && !self.raft.membership().voters.contains(&old)
+        {
+            ElectionReason::Removed(old)
+        } else if is_transfer {
+            ElectionReason::HandedOver(old, if old == me { self.why_hand_over() } else { None })
+        } else if noted(|note| matches!(note, Note::LeaderLost { .. })) {
+            ElectionReason::ConnectionLost(old)
+        } else if matches!(stimulus, Stimulus::VoteRequest { from, .. } if from == old) {
+            ElectionReason::SteppedDown(old)
+        } else if old != me && silent_us >= timeout_us / 2 {
+            ElectionReason::Silent(old, silent_us)
+        } else {
+            ElectionReason::Missed(me)
+        }
+    }
+
+    /// To the algorithm, most of these are a stalled disk (`eligibility.rs`).
+    fn why_hand_over(&self) -> Option<HandOver> {
+        let (space, repair) = (&self.storage.space, &self.storage.repair);
+        let causes = [
+            (self.storage.stalls.is_stalled(), HandOver::DiskStalled),
+            (self.while_corrupt.is_some(), HandOver::StateDiffers),
+            (repair.is_repairing() || repair.lacks_snapshot(), HandOver::DiskDamaged),
+            (self.yields_while_loading, HandOver::LoadingSnapshot),
+            (!self.changes.transfers.is_empty(), HandOver::Requested),
+            (space.is_low() || space.is_yielding(), HandOver::DiskFull),
+        ];
+        causes.into_iter().find_map(|(applies, cause)| applies.then_some(cause))
+    }
+}

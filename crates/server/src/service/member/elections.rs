@@ -1,0 +1,56 @@
+//! The recent changes of leader, with the names of the members.
+
+use super::LocalMember;
+use crate::backend::Backend;
+use driftless::NodeId;
+use driftless_api::escape::escape_controls;
+use driftless_diagnosis::Election;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::UNIX_EPOCH;
+
+impl<B: Backend> LocalMember<B> {
+    /// The latest changes of leader that this member has seen, oldest first.
+    #[allow(dead_code, reason = "for the diagnosis")]
+    pub(crate) fn elections(&self) -> Vec<Election> {
+        let (elections, name) = (self.backend().elections(), self.names());
+        let elections = elections.into_iter().map(|(at, election)| Election {
+            at_ms: at.duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64,
+            term: election.term.0,
+            leader: NodeId::to_string(&election.leader),
+            reason: self.reason_of(&election, &name),
+        });
+        elections.collect()
+    }
+
+    /// Why there was an election.
+    pub(crate) fn reason_of(
+        &self,
+        election: &driftless::Election,
+        name: &impl Fn(NodeId) -> String,
+    ) -> String {
+        if election.was_requested() && election.term.0 > self.last_term.load(Relaxed) {
+            return format!(
+                "{} handed over because it stops",
+                name(NodeId(self.identity.member_id))
+            );
+        }
+        election.reason(name)
+    }
+
+    /// This member is about to stop. That is the reason for a transfer from now on.
+    pub(crate) fn begin_to_stop(&self) {
+        self.last_term.store(self.backend().term().0, Relaxed);
+    }
+
+    /// What the members are called. A removed one keeps its name if it was known at the start.
+    pub(crate) fn names(&self) -> impl Fn(NodeId) -> String {
+        let members = self.members();
+        move |id| {
+            let mut known = members.iter().chain(&self.identity.members);
+            match known.find(|member| member.id == id.0 && !member.name.is_empty()) {
+                Some(member) => escape_controls(&member.name).into_owned(),
+                None => format!("member {id}"),
+            }
+        }
+    }
+}
