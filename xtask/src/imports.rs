@@ -104,6 +104,12 @@ const PACKAGES: &[PackageRule] = &[
         imports: &[],
     },
     PackageRule {
+        name: "driftless-diagnosis",
+        folder: "crates/diagnosis",
+        what: "the facts that members report, and the verdict that follows: no I/O, no clock",
+        imports: &[],
+    },
+    PackageRule {
         name: "driftless-etcd-files",
         folder: "crates/etcd-files",
         what: "reads and writes etcd's databases, snapshots and write-ahead logs: nothing of Driftless",
@@ -145,6 +151,7 @@ const PACKAGES: &[PackageRule] = &[
         folder: "crates/server",
         what: "the etcd v3 API over `kv` on `driftless`",
         imports: &[
+            "driftless-diagnosis",
             "driftless-backup",
             "driftless",
             "driftless-api",
@@ -178,6 +185,7 @@ const PACKAGES: &[PackageRule] = &[
         folder: "crates/cli",
         what: "the `driftless` binary: arguments and output",
         imports: &[
+            "driftless-diagnosis",
             "driftless-api",
             "driftless-backup",
             "driftless-client",

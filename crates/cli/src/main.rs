@@ -44,7 +44,7 @@ Examples:
   driftless put greeting hello          store a value ...
   driftless get greeting                ... and read it
   driftless watch --prefix app/         show changes under app/
-  driftless status                      the leader, and the state of each member
+  driftless status                      whether the cluster is healthy, and what is wrong
   driftless member --help               add, remove or replace members
   driftless snapshot save backup.db     back up the cluster, in etcd's format
   driftless backup run ./backup         record all changes, to restore any moment
@@ -60,7 +60,9 @@ Exit codes:
   2  invalid command line; `serve`: invalid options or data directory
   3  no member could be reached, or none answered in time
   4  the key or the lease does not exist
-  5  `serve`: the log is damaged, and the other members cannot repair it";
+  5  `serve`: the log is damaged, and the other members cannot repair it
+  6  `status --check`: the cluster serves, but has a problem
+  7  `status --check`: the cluster accepts no writes";
 
 #[derive(Subcommand)]
 enum Command {

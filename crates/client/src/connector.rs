@@ -83,7 +83,15 @@ impl Connector {
     /// Connects to a member.
     #[doc(hidden)]
     pub async fn open(&self, endpoint: &Endpoint) -> io::Result<Stream<TcpStream>> {
-        let stream = TcpStream::connect(endpoint.as_str()).await?;
+        self.secure(TcpStream::connect(endpoint.as_str()).await?, endpoint).await
+    }
+
+    /// Begins TLS on a new connection, if the endpoint needs it.
+    pub(crate) async fn secure(
+        &self,
+        stream: TcpStream,
+        endpoint: &Endpoint,
+    ) -> io::Result<Stream<TcpStream>> {
         stream.set_nodelay(true)?;
         if !self.uses_tls(endpoint) {
             return Ok(Stream::Plain(stream));

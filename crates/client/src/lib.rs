@@ -35,6 +35,7 @@ mod error;
 mod lease;
 mod login;
 mod member_sessions;
+mod page;
 mod revisions;
 #[doc(hidden)]
 pub mod scrape;

@@ -16,10 +16,14 @@ pub struct Facts {
     pub age_ms: u64,
     /// The time since its start.
     pub uptime_s: u64,
-    /// The version of its program.
+    /// Whether it refuses calls, because its store may be older than before its start.
+    pub is_starting: bool,
+    /// The version of its program. Empty for a program that reports no facts, of which a client knows a few.
     pub version: String,
     /// The newest versions of the protocol and of the store that it supports.
     pub supports: [u32; 2],
+    /// Whether it refuses writes because of full disks.
+    pub refuses_writes: bool,
     /// `follower`, `pre-candidate`, `candidate` or `leader`.
     pub role: String,
     /// Its term.
@@ -76,6 +80,10 @@ pub struct Link {
     pub contact: Contact,
     /// The time since anything arrived from it. `None` if nothing has.
     pub heard_ms: Option<u64>,
+    /// The time since it answered a probe, which has a connection of its own.
+    pub probed_ms: Option<u64>,
+    /// How long connecting has been failing.
+    pub failing_ms: u64,
 }
 
 /// The result of connecting to a member.

@@ -32,6 +32,8 @@ pub struct Member {
     pub id: String,
     /// Its name; empty before its first start. Users choose this text.
     pub name: String,
+    /// Its URLs for the other members.
+    pub peer_urls: Vec<String>,
     /// Its URLs for clients.
     pub client_urls: Vec<String>,
     /// Whether its vote counts.

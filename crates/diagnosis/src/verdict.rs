@@ -79,3 +79,40 @@ pub enum Cause {
     /// The members run different versions.
     MixedVersions,
 }
+
+/// The page of the manual that has a section for each cause.
+pub const MANUAL: &str = "docs/operators/troubleshooting.md";
+
+impl State {
+    /// Its name in JSON and in metrics.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Healthy => "healthy",
+            Self::Degraded => "degraded",
+            Self::Unavailable => "unavailable",
+        }
+    }
+}
+
+impl Cause {
+    /// Its name in JSON and in metrics, and the anchor of its section in the [`MANUAL`].
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Differs => "differs",
+            Self::Down => "down",
+            Self::Hung => "hung",
+            Self::CutOff => "cut-off",
+            Self::NoLeader => "no-leader",
+            Self::FullDisk => "full-disk",
+            Self::Quota => "quota",
+            Self::SlowDisk => "slow-disk",
+            Self::LittleCpu => "little-cpu",
+            Self::SlowNetwork => "slow-network",
+            Self::Behind => "behind",
+            Self::Overloaded => "overloaded",
+            Self::NeverCompacted => "never-compacted",
+            Self::Certificate => "certificate",
+            Self::MixedVersions => "mixed-versions",
+        }
+    }
+}

@@ -116,6 +116,8 @@ pub use error::{NodeFailure, StartError};
 pub use former_names::*;
 pub use handle::{Applied, Handle};
 pub use inbox::RequestHandler;
+#[doc(hidden)]
+pub use links::contact::{DialFailure, PeerContact};
 pub use local::LocalCluster;
 pub use metrics::{Histogram, Metrics, PeerMetrics};
 #[doc(hidden)]

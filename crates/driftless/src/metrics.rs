@@ -1,10 +1,12 @@
 //! Metrics: updated by the node's threads with relaxed atomics, and read as plain data.
 
+use crate::links::contact::{ContactMeter, PeerContact};
 use driftless_node::raft::NodeId;
 use driftless_node::{Report, SnapshotDone};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 /// The metrics of a node since its start.
@@ -81,6 +83,8 @@ pub struct Metrics {
     pub proposals_pending: u64,
     /// Commands of clients of this node that failed.
     pub proposals_failed: u64,
+    /// Whether the disk has stopped responding.
+    pub is_disk_stalled: bool,
     /// The metrics of each peer.
     pub peers: BTreeMap<NodeId, PeerMetrics>,
 }
@@ -93,6 +97,9 @@ pub struct PeerMetrics {
     pub failures: u64,
     /// Round-trip times of a small request, in microseconds.
     pub round_trip_us: Histogram,
+    /// When it was last heard from, and why it cannot be reached.
+    #[doc(hidden)]
+    pub contact: PeerContact,
 }
 
 /// A histogram with powers of two as bounds.
@@ -179,6 +186,7 @@ pub(crate) struct Counters {
     pub(crate) long_batches: AtomicU64,
     pub(crate) proposals_pending: AtomicU64,
     pub(crate) proposals_failed: AtomicU64,
+    is_disk_stalled: AtomicBool,
     peers: Mutex<BTreeMap<NodeId, PeerCounters>>,
 }
 
@@ -186,6 +194,7 @@ pub(crate) struct Counters {
 struct PeerCounters {
     failures: u64,
     round_trip_us: AtomicHistogram,
+    contact: Arc<ContactMeter>,
 }
 
 /// Counts a command as pending while it exists, and then as failed unless `is_done` is set.
@@ -235,7 +244,20 @@ impl Counters {
 
     /// Adds a round trip to a peer.
     pub(crate) fn round_trip(&self, peer: NodeId, took: Duration) {
-        self.peers.lock().entry(peer).or_default().round_trip_us.add(micros(took));
+        let mut peers = self.peers.lock();
+        let counters = peers.entry(peer).or_default();
+        counters.round_trip_us.add(micros(took));
+        counters.contact.probed();
+    }
+
+    /// The contact with a peer that this member dials.
+    pub(crate) fn contact(&self, peer: NodeId) -> Arc<ContactMeter> {
+        Arc::clone(&self.peers.lock().entry(peer).or_default().contact)
+    }
+
+    /// The same for a caller, which need not be a member.
+    pub(crate) fn known_contact(&self, peer: NodeId) -> Option<Arc<ContactMeter>> {
+        self.peers.lock().get(&peer).map(|counters| Arc::clone(&counters.contact))
     }
 
     /// Counts a failure to reach a peer, or a broken link.
@@ -265,6 +287,14 @@ impl Counters {
 
     /// Counts a report of the node.
     pub(crate) fn reported(&self, report: &Report) {
+        if let Report::PeerLost { peer } = report
+            && let Some(contact) = self.known_contact(*peer)
+        {
+            contact.lost();
+        }
+        if let Report::Disk { is_stalled } = report {
+            self.is_disk_stalled.store(*is_stalled, Relaxed);
+        }
         if let Report::SnapshotSent { for_leader, .. } = report {
             add(&self.snapshots_sent, 1);
             add(&self.snapshots_sent_for_leader, u64::from(for_leader.is_some()));
@@ -310,6 +340,7 @@ impl Counters {
             long_batches: self.long_batches.load(Relaxed),
             proposals_pending: self.proposals_pending.load(Relaxed),
             proposals_failed: self.proposals_failed.load(Relaxed),
+            is_disk_stalled: self.is_disk_stalled.load(Relaxed),
             peers: self.peers.lock().iter().map(|(id, peer)| (*id, peer.read())).collect(),
         }
     }
@@ -317,7 +348,8 @@ impl Counters {
 
 impl PeerCounters {
     fn read(&self) -> PeerMetrics {
-        PeerMetrics { failures: self.failures, round_trip_us: self.round_trip_us.read() }
+        let (round_trip_us, contact) = (self.round_trip_us.read(), self.contact.read());
+        PeerMetrics { failures: self.failures, round_trip_us, contact }
     }
 }
 

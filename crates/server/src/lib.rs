@@ -13,6 +13,7 @@ mod command;
 pub mod config;
 #[doc(hidden)]
 pub mod convert;
+mod diagnosis;
 mod discovery;
 mod edge;
 mod error;

@@ -208,6 +208,7 @@ pub async fn serve(
     let (serves, serving) = tokio::sync::oneshot::channel();
     let restored = first_runtime.spawn({
         let (services, config, data_dir) = (services.clone(), config.clone(), data_dir.clone());
+        let peer_tls = tls.peers.clone();
         async move {
             wait_for_state(services.backend(), config.corruption_check.before_serving).await;
             services.set_has_state(true);
@@ -220,7 +221,7 @@ pub async fn serve(
                         &config,
                         cluster_id,
                         node_id,
-                        &tls.peers,
+                        &peer_tls,
                     )
                     .await
                     && let Some(ignored) =
@@ -240,7 +241,7 @@ pub async fn serve(
         }
     }));
     let leader_log = first_runtime.spawn(log_leader_changes(services.clone()));
-    let background = background::spawn(&services, &config, first_runtime);
+    let background = background::spawn(&services, &config, &tls, first_runtime);
 
     let result = tokio::select! {
         () = stopped => Ok(()),

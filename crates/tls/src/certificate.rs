@@ -83,6 +83,11 @@ impl<'a> Certificate<'a> {
         self.0.validity().not_after.timestamp()
     }
 
+    /// The first second in which it is valid, since 1970.
+    pub(crate) fn start(&self) -> i64 {
+        self.0.validity().not_before.timestamp()
+    }
+
     /// `None` if they are invalid.
     pub(crate) fn hosts(&self) -> Option<Hosts> {
         let mut hosts = Hosts::default();

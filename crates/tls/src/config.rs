@@ -27,11 +27,24 @@ pub(crate) struct Config {
     pub(crate) server: Option<Arc<ServerConfig>>,
     /// The last second in which that certificate is valid, since 1970.
     end: Option<i64>,
+    /// When the certificates in the files are valid.
+    pub(crate) validities: Vec<Validity>,
     pub(crate) verified_addresses: VerifiedAddresses,
     /// For opening connections. It is created when it is needed, because a server may need none, and
     /// the certificates of the operating system are many.
     client: OnceLock<Arc<ClientConfig>>,
     material: Material,
+}
+
+/// When the certificates of a file are valid, in seconds since 1970.
+#[derive(Clone, Copy, Debug)]
+pub struct Validity {
+    /// The file.
+    pub role: FileRole,
+    /// The first second.
+    pub start: i64,
+    /// The last second.
+    pub end: i64,
 }
 
 /// The content of the files.
@@ -67,6 +80,20 @@ impl Config {
             Some(path) => revoked(path).map_err(in_file(FileRole::Revocations, path))?,
             None => BTreeSet::new(),
         };
+        let chain = |role, identity: Option<&Arc<CertifiedKey>>| {
+            validities(role, &identity?.cert).min_by_key(|it| it.end)
+        };
+        let own_client = client_identity.as_ref().filter(|_| options.client_identity.is_some());
+        // While an authority is being replaced, the file has the old one and the new one.
+        let trusted = authorities.get().and_then(|it: &Arc<Authorities>| {
+            validities(FileRole::TrustedCa, it.certificates()).max_by_key(|it| it.end)
+        });
+        let validities = [
+            chain(FileRole::Certificate, identity.as_ref()),
+            chain(FileRole::ClientCertificate, own_client),
+            trusted,
+        ];
+        let validities = validities.into_iter().flatten().collect();
         let allowed_names = options.allowed_names.clone();
         let material = Material {
             provider,
@@ -80,7 +107,7 @@ impl Config {
             None => None,
         };
         let verified_addresses = VerifiedAddresses::default();
-        Ok(Self { server, end, verified_addresses, client: OnceLock::new(), material })
+        Ok(Self { server, end, validities, verified_addresses, client: OnceLock::new(), material })
     }
 
     /// Whether the certificate for accepting connections has expired.
@@ -172,6 +199,11 @@ impl Material {
         }
         Ok(self.authorities.get_or_init(|| Arc::new(authorities)).clone())
     }
+}
+
+fn validities(role: FileRole, all: &[CertificateDer<'_>]) -> impl Iterator<Item = Validity> {
+    let validity = move |it: Certificate<'_>| Validity { role, start: it.start(), end: it.end() };
+    all.iter().filter_map(|der| Certificate::parse(der)).map(validity)
 }
 
 fn protocols(options: &TlsOptions) -> Vec<Vec<u8>> {

@@ -39,6 +39,8 @@ mod verify;
 #[doc(hidden)]
 pub use certificate::public_key;
 pub use cipher::{CipherSuite, Versions};
+#[doc(hidden)]
+pub use config::Validity;
 pub use error::{FileProblem, FileRole, LoadError};
 pub use failure::TlsFailure;
 pub use options::{AllowedNames, IdentityFiles, TlsOptions};

@@ -92,6 +92,15 @@ impl Tls {
         self.shared.options.identity.is_some()
     }
 
+    /// When the certificates in use are valid. A certificate that is renewed automatically is left out.
+    #[doc(hidden)]
+    pub fn validities(&self) -> Vec<crate::Validity> {
+        let mut validities = self.shared.config.read().validities.clone();
+        validities
+            .retain(|it| self.shared.renew.is_none() || it.role != crate::FileRole::Certificate);
+        validities
+    }
+
     pub(crate) fn options(&self) -> &TlsOptions {
         &self.shared.options
     }

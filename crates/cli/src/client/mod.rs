@@ -7,10 +7,10 @@ mod inspect;
 mod job;
 mod keys;
 mod leases;
-mod load;
 mod locks;
 mod login;
 mod members;
+mod status;
 mod tls;
 mod users;
 mod watch;
@@ -36,7 +36,7 @@ pub(crate) enum ClientCommand {
     Lease(leases::LeaseCommand),
     Lock(locks::LockArguments),
     Elect(locks::ElectArguments),
-    Status(inspect::StatusArguments),
+    Status(status::StatusArguments),
     Members(inspect::MembersArguments),
     #[command(subcommand)]
     Member(members::MemberCommand),
@@ -112,7 +112,7 @@ pub(crate) fn run(command: ClientCommand) -> Result<(), Failure> {
             ClientCommand::Lease(command) => leases::run(command).await,
             ClientCommand::Lock(arguments) => Box::pin(locks::lock(&arguments)).await,
             ClientCommand::Elect(arguments) => Box::pin(locks::elect(&arguments)).await,
-            ClientCommand::Status(arguments) => inspect::status(&arguments).await,
+            ClientCommand::Status(arguments) => status::run(&arguments).await,
             ClientCommand::Members(arguments) => inspect::members(&arguments).await,
             ClientCommand::Member(command) => members::run(command).await,
             ClientCommand::MoveLeader(arguments) => members::move_leader(&arguments).await,

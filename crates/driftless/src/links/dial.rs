@@ -1,5 +1,6 @@
 //! The dialling side of peer links.
 
+use super::contact::DialFailure;
 use super::local::LocalDialler;
 use super::probe::probe;
 use super::{Direction, LinkContext, LinkEnd, configure_socket, run_link};
@@ -82,6 +83,7 @@ pub(super) async fn dial(context: Arc<LinkContext>, peer: NodeId, address: Strin
     // The index of the address to try first. After a short link, it is the next one, because
     // another member may answer at this address.
     let mut first = 0;
+    let contact = context.counters.contact(peer);
     loop {
         // Created before the attempt, to notice a peer that connects during it.
         let peer_connected = context.accepted.notified();
@@ -100,6 +102,10 @@ pub(super) async fn dial(context: Arc<LinkContext>, peer: NodeId, address: Strin
                     report = run_link(&context, connection, Direction::Dialled(peer)) => report,
                     never = probing => match never {},
                 };
+                contact.failed(match report.end {
+                    LinkEnd::HandshakeTimeout | LinkEnd::Stalled => DialFailure::Silent,
+                    _ => DialFailure::Other,
+                });
                 if !matches!(report.end, LinkEnd::ByNode) {
                     context.counters.peer_failed(peer);
                 }
@@ -120,6 +126,7 @@ pub(super) async fn dial(context: Arc<LinkContext>, peer: NodeId, address: Strin
             }
             Err(error) => {
                 context.counters.peer_failed(peer);
+                contact.failed(DialFailure::of(&error));
                 let level = match error.kind() {
                     _ if logged_unreachable => log::Level::Debug,
                     // One of the certificates is refused.
@@ -164,7 +171,8 @@ async fn open(context: &LinkContext, address: &Address<'_>) -> io::Result<Connec
     let stream = connect_to(context, address.host).await?;
     configure_socket(&stream)?;
     let opening = Connection::open(stream, address, context.security.as_deref());
-    match timeout(context.limits.handshake_max, opening).await? {
+    let silent = |_| io::Error::new(io::ErrorKind::TimedOut, super::contact::NoHandshake);
+    match timeout(context.limits.handshake_max, opening).await.map_err(silent)? {
         // A member without TLS closes the connection when it receives the first message.
         Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Err(io::Error::other(
             "it closed the connection during the TLS handshake. If its peer port is not encrypted, \

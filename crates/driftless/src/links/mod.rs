@@ -9,6 +9,7 @@
 //! also has a task, which reads, and which writes while the send buffer of the socket is full.
 
 mod accept;
+pub(crate) mod contact;
 mod dial;
 mod frame_decoder;
 mod halves;
@@ -337,9 +338,10 @@ async fn run_link(
     let closing = Closing { context, link: link.clone() };
     context.inbox.push(Message::opened(link.clone(), event));
     let mut hello_received = false;
+    let sender = contact::Sender::of(direction);
     let end = tokio::select! {
         biased;
-        end = read_frames(context, first, &mut read, id, &mut hello_received, opened) => end,
+        end = read_frames(context, first, &mut read, id, &mut hello_received, opened, sender) => end,
         end = link.write_when_full(context.limits.stall_max) => end,
     };
     // Report the first cause, because ending a link also ends its reader.
@@ -371,6 +373,7 @@ async fn read_frames(
     link: LinkId,
     hello_received: &mut bool,
     opened: Instant,
+    mut sender: contact::Sender,
 ) -> LinkEnd {
     let mut decoder = FrameDecoder::default();
     decoder.free_space().extend_from_slice(first);
@@ -408,6 +411,7 @@ async fn read_frames(
                 add(&context.counters.links_opened, 1);
             }
             add(&context.counters.frames_in, frames.len() as u64);
+            sender.received(&frames[0], &context.counters);
         }
         add(&context.counters.bytes_in, bytes as u64);
         // The frames before the invalid one are still valid.

@@ -65,20 +65,25 @@ pub(crate) const PEER_OPTIONS: TlsOptionNames = TlsOptionNames {
 };
 
 impl TlsOptionNames {
+    /// The name of the option for a file.
+    pub(crate) fn of_file(&self, role: FileRole) -> &'static str {
+        let option = match role {
+            FileRole::Key => self.key,
+            FileRole::ClientCertificate => self.client_certificate,
+            FileRole::ClientKey => self.client_key,
+            FileRole::TrustedCa => self.trusted_ca,
+            FileRole::Revocations => self.revocations,
+            _ => self.certificate,
+        };
+        option.name
+    }
+
     /// The error for a file that cannot be used.
     pub(crate) fn error(&self, error: LoadError) -> ConfigError {
         match error {
             LoadError::File { role, path, problem } => {
-                let option = match role {
-                    FileRole::Key => self.key,
-                    FileRole::ClientCertificate => self.client_certificate,
-                    FileRole::ClientKey => self.client_key,
-                    FileRole::TrustedCa => self.trusted_ca,
-                    FileRole::Revocations => self.revocations,
-                    _ => self.certificate,
-                };
                 let path = path.display().to_string();
-                ConfigError::BadTlsFile { name: option.name, path, why: problem.to_string() }
+                ConfigError::BadTlsFile { name: self.of_file(role), path, why: problem.to_string() }
             }
             LoadError::NoTrustedCa => ConfigError::Contradiction(format!(
                 "--{} requires --{}, because this machine has no trusted CA certificates",

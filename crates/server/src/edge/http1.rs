@@ -54,17 +54,18 @@ pub(super) async fn respond<B: Backend>(
         let origin = limits.http.allowed_origin(text(header::ORIGIN));
         (limits.http.target(method, path), origin)
     };
+    let mut metadata = CallMetadata::default();
+    for (name, value) in &head.headers {
+        metadata.heed(name.as_str().as_bytes(), value.as_bytes());
+    }
     let page = match target {
         Target::Operator => {
             let is_read = matches!(method, HttpMethod::Get | HttpMethod::Head);
-            operator::page(&services, is_read, path).await
+            let sees_load = !limits.operator_only && services.may_see_load(metadata.token.as_ref());
+            operator::page(&services, is_read, path, sees_load).await
         }
         Target::Known(page) => page,
         Target::Gateway(route) => {
-            let mut metadata = CallMetadata::default();
-            for (name, value) in &head.headers {
-                metadata.heed(name.as_str().as_bytes(), value.as_bytes());
-            }
             services.exempt_user(account, metadata.token.as_ref());
             let content_length = body.size_hint().exact();
             let request = GatewayRequest { route, metadata, content_length };

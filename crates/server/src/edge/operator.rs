@@ -1,4 +1,4 @@
-//! Pages for operators and their tools: health, version and metrics.
+//! Pages for operators and their tools: health, version, metrics and the verdict.
 
 use super::page::{JSON, Page};
 use crate::backend::Backend;
@@ -23,11 +23,13 @@ const METRICS: &str = "text/plain; version=0.0.4; charset=utf-8";
 /// How long a health check may take.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Responds to a request that is not gRPC; `is_read` for GET and HEAD.
+/// Responds to a request that is not gRPC; `is_read` for GET and HEAD. `sees_load`: the caller may see
+/// clients and key prefixes.
 pub(super) async fn page<B: Backend>(
     services: &Services<B>,
     is_read: bool,
     path_and_query: &str,
+    sees_load: bool,
 ) -> Page {
     if !is_read {
         let page = plain(METHOD_NOT_ALLOWED, TEXT, "Method Not Allowed\n");
@@ -41,6 +43,12 @@ pub(super) async fn page<B: Backend>(
         "/readyz" => checks(services, "readyz", &READY, None, &query).await,
         "/version" => plain(OK, JSON, version_page()),
         "/metrics" => plain(OK, METRICS, render_metrics(services)),
+        "/status" => {
+            let since = query.pairs().find(|(key, _)| *key == "since");
+            let since = since.map(|(_, ms)| ms.parse().unwrap_or(0));
+            let report = services.diagnosis().report(sees_load, since);
+            plain(OK, JSON, serde_json::to_vec(&report).unwrap_or_default())
+        }
         path => {
             if let Some(name) = path.strip_prefix("/livez/") {
                 checks(services, "livez", &LIVE, Some(name), &query).await

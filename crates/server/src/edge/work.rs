@@ -15,7 +15,7 @@ pub(super) enum Work {
     /// A unary call and its message.
     Unary(Box<UnaryCall>, Bytes),
     /// A request for a page for operators; `is_read` for GET and HEAD.
-    Page { is_read: bool, path: Box<str>, origin: AllowedOrigin },
+    Page { is_read: bool, path: Box<str>, origin: AllowedOrigin, sees_load: bool },
     /// A request whose response is known.
     Known(Page),
 }
@@ -58,8 +58,8 @@ pub(super) async fn answer<B: Backend>(services: Services<B>, work: Work) -> Ans
             }
         }
         // Boxed, because the future of every call would otherwise be as large as this one.
-        Work::Page { is_read, path, origin } => {
-            let page = Box::pin(operator::page(&services, is_read, &path)).await;
+        Work::Page { is_read, path, origin, sees_load } => {
+            let page = Box::pin(operator::page(&services, is_read, &path, sees_load)).await;
             Answer::Page(Page { origin, ..page })
         }
         Work::Known(page) => Answer::Page(page),

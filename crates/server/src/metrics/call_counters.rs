@@ -45,7 +45,31 @@ impl Counter {
     }
 }
 
+/// The calls for keys and leases that have ended since the start.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct CallTotals {
+    pub(crate) count: u64,
+    pub(crate) time_us: u64,
+    pub(crate) slow: u64,
+}
+
 impl CallCounters {
+    /// A call is slow if its whole bucket is above `threshold_us`.
+    pub(super) fn totals(&self, threshold_us: u64) -> CallTotals {
+        use Method::{DeleteRange, LeaseGrant, LeaseRevoke, Put, Range, Txn};
+        let last_fast = LATENCY_BOUNDS_US.partition_point(|bound| *bound < threshold_us);
+        let mut totals = CallTotals::default();
+        for method in [Range, Put, DeleteRange, Txn, LeaseGrant, LeaseRevoke] {
+            totals.time_us += self.sum_of(method, |it| &it.latency_sum_us);
+            for bucket in 0..=LATENCY_BOUNDS_US.len() {
+                let count = self.sum_of(method, |it| &it.latency[bucket]);
+                totals.count += count;
+                totals.slow += if bucket > last_fast { count } else { 0 };
+            }
+        }
+        totals
+    }
+
     pub(super) fn started(&self, method: Method) {
         self.of_thread().methods[method as usize].started.add(1);
     }

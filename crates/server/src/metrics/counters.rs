@@ -76,6 +76,11 @@ impl Metrics {
         });
     }
 
+    /// Calls count as slow above about `threshold`.
+    pub(crate) fn call_totals(&self, threshold: Duration) -> super::CallTotals {
+        self.calls.totals(u64::try_from(threshold.as_micros()).unwrap_or(u64::MAX))
+    }
+
     pub(crate) fn count_range(&self) {
         self.ranges.fetch_add(1, Relaxed);
     }

@@ -11,6 +11,7 @@ mod slow_requests;
 mod text;
 
 pub(crate) use access_log::AccessLog;
+pub(crate) use call_counters::CallTotals;
 pub(crate) use call_timer::{CallTimer, ClientMeter, StreamMeter};
 pub(crate) use client::Client;
 pub(crate) use counters::Count;

@@ -1,8 +1,10 @@
 //! Background tasks of a running member.
 
 use super::auto_compaction::compact_automatically;
+use super::tls::MemberTls;
 use crate::backend::Backend;
-use crate::config::MemberConfig;
+use crate::config::{AutoCompaction, CLIENT_OPTIONS, MemberConfig, PEER_OPTIONS};
+use crate::diagnosis::Setup;
 use crate::service::Services;
 use tokio::runtime::Handle;
 use tokio::task::JoinSet;
@@ -11,6 +13,7 @@ use tokio::task::JoinSet;
 pub(super) fn spawn<B: Backend>(
     services: &Services<B>,
     config: &MemberConfig,
+    tls: &MemberTls,
     runtime: &Handle,
 ) -> JoinSet<()> {
     let mut tasks = JoinSet::new();
@@ -20,6 +23,15 @@ pub(super) fn spawn<B: Backend>(
     tasks.spawn_on(async move { comparisons.member().follow_comparisons().await }, runtime);
     let leases = services.clone();
     tasks.spawn_on(async move { leases.manage_leases().await }, runtime);
+    let clients = tls.clients.clone().map(|tls| (&CLIENT_OPTIONS, tls));
+    services.diagnosis().set_up(Setup {
+        heartbeat: config.heartbeat_interval,
+        slow_request: config.slow_request,
+        compacts: config.auto_compaction != AutoCompaction::Off,
+        tls: clients.into_iter().chain([(&PEER_OPTIONS, tls.peers.clone())]).collect(),
+    });
+    let observed = services.clone();
+    tasks.spawn_on(async move { observed.diagnosis().observe().await }, runtime);
     let compaction = compact_automatically(services.backend().clone(), config.auto_compaction);
     tasks.spawn_on(compaction, runtime);
     tasks

@@ -1,6 +1,6 @@
 //! [`Services`]: the services of a member, as one connection uses them.
 
-use super::auth::{Account, Auth, Credentials};
+use super::auth::{Account, Auth, Credentials, Requirement};
 use super::cluster::Cluster;
 use super::health::Health;
 use super::kv::Kv;
@@ -10,6 +10,7 @@ use super::maintenance::Maintenance;
 use super::member::{Identity, LocalMember};
 use super::watch::{Watches, start_hub};
 use crate::backend::{Backend, LeaderRequestHandler};
+use crate::diagnosis::Diagnosis;
 use crate::grpc::{AuthToken, Method};
 use crate::metrics::{CallTimer, Client, ClientMeter, Metrics};
 use crate::status::Code;
@@ -40,6 +41,7 @@ pub(super) struct MemberServices<B> {
     pub(super) cluster: Cluster<B>,
     pub(super) maintenance: Maintenance<B>,
     pub(super) health: Health<B>,
+    diagnosis: Diagnosis<B>,
 }
 
 impl<B> Clone for Services<B> {
@@ -63,6 +65,10 @@ impl<B> Services<B> {
         &self.shared().auth
     }
 
+    pub(crate) fn diagnosis(&self) -> &Diagnosis<B> {
+        &self.shared().diagnosis
+    }
+
     pub(super) fn shared(&self) -> &MemberServices<B> {
         &self.connection.shared
     }
@@ -81,6 +87,7 @@ impl<B: Backend> Services<B> {
             cluster: Cluster::new(Arc::clone(&member)),
             maintenance: Maintenance::new(Arc::clone(&member), hub),
             health: Health::new(Arc::clone(&member)),
+            diagnosis: Diagnosis::new(Arc::clone(&member)),
             auth,
             member,
         };
@@ -135,7 +142,12 @@ impl<B: Backend> Services<B> {
         let shared = Arc::clone(&self.connection.shared);
         Arc::new(move |request| {
             let shared = Arc::clone(&shared);
-            Box::pin(async move { shared.leases.answer_member(request).await })
+            Box::pin(async move {
+                match shared.diagnosis.answer_member(&request) {
+                    Some(reply) => reply,
+                    None => shared.leases.answer_member(request).await,
+                }
+            })
         })
     }
 
@@ -161,6 +173,15 @@ impl<B: Backend> Services<B> {
     /// The credentials of a call on this connection.
     pub(super) fn credentials<'a>(&'a self, token: Option<&'a AuthToken>) -> Credentials<'a> {
         Credentials { token, certificate_user: self.certificate_user.as_deref() }
+    }
+
+    /// Whether the user of `token` may see clients and key prefixes, as with the call `Load`. As in the
+    /// gateway, a certificate names no user. A member that is not ready may lack its permissions.
+    pub(crate) fn may_see_load(&self, token: Option<&AuthToken>) -> bool {
+        let credentials = Credentials { token, certificate_user: None };
+        self.member().is_ready()
+            && !self.member().is_witness()
+            && self.auth().try_authorize(Requirement::Root, credentials).is_ok()
     }
 
     /// See [`Auth::exempt_user`].
@@ -190,5 +211,6 @@ impl<B: Backend> Services<B> {
 /// The text of `/metrics`.
 pub fn render_metrics<B: Backend>(services: &Services<B>) -> String {
     let member = services.member();
-    crate::metrics::render(member.backend(), member.metrics(), &member.condition())
+    let report = services.diagnosis().report(false, None);
+    crate::metrics::render(member.backend(), member.metrics(), &member.condition(), &report)
 }

@@ -27,5 +27,5 @@ pub use connection::Services;
 pub use connection::render_metrics;
 pub use limits::{AuthOptions, Limits, REQUEST_BYTES_MAX};
 pub use member::Identity;
-pub(crate) use member::urls_of;
+pub(crate) use member::{LocalMember, urls_of};
 pub use tokens::{JwtKeys, ParentToken, TokenType};

@@ -40,6 +40,10 @@ impl Authorities {
         Some(())
     }
 
+    pub(crate) fn certificates(&self) -> &[CertificateDer<'static>] {
+        &self.certificates
+    }
+
     /// The names by which a client chooses its certificate.
     pub(crate) fn subjects(&self) -> &[DistinguishedName] {
         &self.subjects

@@ -3,6 +3,7 @@
 //! Metrics with the same meaning as in etcd have etcd's names, so that dashboards and alerts
 //! for etcd work.
 
+mod cluster;
 mod node;
 mod process;
 mod store;
@@ -49,9 +50,11 @@ pub(crate) fn render(
     backend: &impl Backend,
     metrics: &Metrics,
     member: &MemberCondition,
+    report: &driftless_diagnosis::Report,
 ) -> String {
     let mut text = Text(String::with_capacity(16 << 10));
     node::node(&mut text, backend, member);
+    cluster::cluster(&mut text, report);
     // A witness has no store. Metrics of an empty one would be misleading.
     if !member.is_witness {
         store::store(&mut text, backend.reader(), metrics, member.quota);

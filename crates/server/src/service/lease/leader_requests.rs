@@ -17,6 +17,7 @@ use tokio::time::{Instant, sleep};
 /// The pause before a request is repeated.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
+/// Field 2 of requests and replies belongs to `diagnosis/exchange.rs`.
 #[derive(Clone, PartialEq, Message)]
 struct LeaderRequest {
     #[prost(message, optional, tag = "1")]

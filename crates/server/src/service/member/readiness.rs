@@ -64,6 +64,10 @@ impl<B: Backend> LocalMember<B> {
         !self.readiness.has_reason.load(Ordering::Acquire)
     }
 
+    pub(crate) fn is_starting(&self) -> bool {
+        self.readiness.reasons.borrow().is_starting
+    }
+
     /// Waits until this member may answer a call of `method`.
     pub(crate) async fn wait_until_ready(&self, method: Method, call: Call) -> Result<(), Status> {
         if matches!(method, Method::HealthCheck | Method::HealthWatch) {

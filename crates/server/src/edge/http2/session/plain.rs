@@ -57,7 +57,10 @@ where
                 return self.poll_call(key);
             }
             Target::Operator => {
-                Work::Page { is_read: is_head || head.method == HttpMethod::Get, path, origin }
+                let is_read = is_head || head.method == HttpMethod::Get;
+                let sees_load = !self.limits.operator_only
+                    && self.services.may_see_load(metadata.token.as_ref());
+                Work::Page { is_read, path, origin, sees_load }
             }
             Target::Known(page) => Work::Known(Page { origin, ..page }),
         };

@@ -1,0 +1,123 @@
+//! `status`: the verdict, and the state of each member.
+
+mod load;
+mod survey;
+mod text;
+
+use super::Connection;
+use super::inspect::member_json;
+use crate::failure::Failure;
+use crate::output::{join_lines, print_json};
+use clap::Args;
+use driftless_api as pb;
+use driftless_diagnosis::{Member, State, judge};
+use load::Load;
+use serde_json::{Value, json};
+use survey::{Answer, Reported, survey};
+
+/// Say whether the cluster is healthy, what is wrong, and what to do
+#[derive(Args)]
+#[command(after_help = "\
+Asks all members. The exit code is 1 if a member does not answer, knows no leader or has an alarm.
+
+LAG counts the committed entries that a member has not applied. CONTACT is the time since the
+leader heard from it. SYNC is the mean time of its writes to the log in the last 10 s, and
+ROUND TRIP that to the leader.
+
+The versions of the protocol and the store are those that all members use. If a member supports a
+newer one, it is shown too. It is used as soon as all members support it.
+
+CLIENT and KEYS show the load of the last minute: the heaviest clients, by the common name in their
+certificate or their address, and the prefixes of their keys. TIME is the sum of the durations of their
+requests.
+
+Examples:
+  driftless status
+  driftless status --check || echo \"see docs/operators/troubleshooting.md\"
+  driftless status --endpoints 10.0.0.1:2379 --json")]
+pub(crate) struct StatusArguments {
+    /// Exit with the verdict: 0 healthy, 6 degraded, 7 unavailable
+    #[arg(long)]
+    check: bool,
+    #[command(flatten)]
+    connection: Connection,
+}
+
+pub(super) async fn run(arguments: &StatusArguments) -> Result<(), Failure> {
+    let (answers, mut members) = survey(&arguments.connection.cluster()?).await?;
+    let verdict = judge(&mut members);
+    let load = Load::of(answers.iter().map(|answer| &answer.load));
+    if arguments.connection.json {
+        let members: Vec<Value> = answers.iter().zip(&members).map(answer_json).collect();
+        let (clients, prefixes) = (load.clients_json(), load.prefixes_json());
+        print_json(&json!({
+            "verdict": verdict, "members": members, "clients": clients, "prefixes": prefixes,
+        }))?;
+    } else {
+        text::print_status(&verdict, &answers, &members, &load)?;
+    }
+    match verdict.state {
+        _ if !arguments.check => {
+            errors(&answers).map_or(Ok(()), |errors| Err(Failure::new(errors)))
+        }
+        State::Healthy => Ok(()),
+        State::Degraded => Err(Failure::Command(6)),
+        State::Unavailable => Err(Failure::Command(7)),
+    }
+}
+
+fn role(member_id: u64, status: &pb::StatusResponse) -> &'static str {
+    match status.leader {
+        0 => "no leader",
+        leader if leader == member_id => "leader",
+        _ if status.is_learner => "learner",
+        _ if status.role() == pb::MemberRole::Witness => "witness",
+        _ => "follower",
+    }
+}
+
+fn errors(answers: &[Answer]) -> Option<String> {
+    let mut errors = Vec::new();
+    for Answer { member, endpoint, status, .. } in answers {
+        let name = if member.name.is_empty() { endpoint } else { &member.name };
+        match status {
+            Ok(Reported::Witness(_)) => {}
+            Err(reason) => errors.push(format!("{name} does not answer: {reason}")),
+            Ok(Reported::Status(status)) if status.leader == 0 => {
+                errors.push(format!("{name} knows no leader. Is a majority of the members up?"));
+            }
+            Ok(Reported::Status(status)) => {
+                errors.extend(status.errors.iter().map(|error| format!("{name}: {error}")));
+            }
+        }
+    }
+    (!errors.is_empty()).then(|| join_lines(errors))
+}
+
+fn answer_json((answer, judged): (&Answer, &Member)) -> Value {
+    let mut object = member_json(&answer.member);
+    object["endpoint"] = answer.endpoint.clone().into();
+    match &answer.status {
+        Ok(Reported::Status(status)) => {
+            object["role"] = role(answer.member.id, status).into();
+            object["leader"] = format!("{:x}", status.leader).into();
+            object["term"] = status.raft_term.into();
+            object["committed"] = status.raft_index.into();
+            object["applied"] = status.raft_applied_index.into();
+            object["size_bytes"] = status.db_size.into();
+            object["version"] = status.version.clone().into();
+            object["errors"] = status.errors.clone().into();
+            if let Some(versions) = &status.versions {
+                let pair = |agreed, supported| json!({ "agreed": agreed, "supported": supported });
+                object["protocol"] = pair(versions.protocol_agreed, versions.protocol_supported);
+                object["store"] = pair(versions.store_agreed, versions.store_supported);
+            }
+        }
+        Ok(Reported::Witness(role)) => object["role"] = (*role).into(),
+        Err(reason) => object["silent"] = reason.clone().into(),
+    }
+    object["lag"] = judged.lag.into();
+    object["last_contact_ms"] = judged.last_contact_ms.into();
+    object["facts"] = json!(judged.facts);
+    object
+}

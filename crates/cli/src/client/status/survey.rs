@@ -1,0 +1,299 @@
+//! Asks all members at the same time, without waiting long for one that hangs.
+//!
+//! Each member is asked for its page `/status` first. That needs no login and no leader, so a member
+//! that does not answer it at once is in trouble.
+
+use crate::client::inspect::{is_witness, member_list};
+use crate::failure::Failure;
+use crate::output::readable;
+use driftless_api as pb;
+use driftless_api::client::{LoadClient, MaintenanceClient};
+use driftless_client::{Cluster, Connector, Endpoint, accepts_connections, describe};
+use driftless_diagnosis::{Contact, Facts, Log, Member, Report, Share};
+use std::io::ErrorKind;
+use std::time::Duration;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep, timeout};
+
+/// How long a member may take, unless the others say that it runs.
+const PATIENCE: Duration = Duration::from_millis(750);
+
+const NO_ADDRESS: &str = "it has not published a client URL";
+
+/// What one member has answered.
+pub(super) struct Answer {
+    pub(super) member: pb::Member,
+    pub(super) endpoint: String,
+    /// Its state, or why it is unknown.
+    pub(super) status: Result<Reported, String>,
+    pub(super) load: pb::LoadResponse,
+    contact: Contact,
+    report: Option<Report>,
+}
+
+pub(super) enum Reported {
+    Status(Box<pb::StatusResponse>),
+    /// A witness, which has no address for clients. The text describes what is known.
+    Witness(&'static str),
+}
+
+/// How members are called.
+#[derive(Clone)]
+struct Caller {
+    connector: Connector,
+    timeout: Duration,
+}
+
+/// The answer of each member, and what is known of it from all answers.
+pub(super) async fn survey(cluster: &Cluster) -> Result<(Vec<Answer>, Vec<Member>), Failure> {
+    let caller = Caller { connector: cluster.connector().clone(), timeout: cluster.timeout() };
+    let began = Instant::now();
+    let first = first_report(&caller, cluster.endpoints(), PATIENCE).await;
+    // Far from the cluster, everything takes longer.
+    let patience = match first {
+        Some(_) => PATIENCE.max(began.elapsed() * 4).min(cluster.timeout()),
+        None => cluster.timeout(),
+    };
+    let members = match &first {
+        Some((endpoint, report)) if serves(report) => {
+            member_list(&cluster.only(endpoint), "status").await?
+        }
+        Some((_, report)) => report.members.iter().map(listed).collect(),
+        None => member_list(cluster, "status").await?,
+    };
+    let urls = members.iter().flat_map(|member| &member.client_urls);
+    let everyone: Vec<Endpoint> = urls.filter_map(|url| url.parse().ok()).collect();
+    let ask = |member| tokio::spawn(ask(caller.clone(), member, everyone.clone(), patience));
+    let mut answers = Vec::new();
+    for asking in members.into_iter().map(ask).collect::<Vec<_>>() {
+        answers.push(asking.await.map_err(|error| Failure::new(error.to_string()))?);
+    }
+    let reports =
+        || answers.iter().filter_map(|it| it.report.as_ref()).chain(first.iter().map(|it| &it.1));
+    let members = answers.iter().map(|answer| known(answer, reports())).collect();
+    Ok((answers, members))
+}
+
+/// The first report that arrives from a voter with data. Others do not list the members.
+async fn first_report(
+    caller: &Caller,
+    endpoints: &[Endpoint],
+    within: Duration,
+) -> Option<(Endpoint, Report)> {
+    let mut asking = reports(caller, endpoints);
+    let first = async {
+        while let Some(answer) = asking.join_next().await {
+            if let Ok(Some((endpoint, report))) = answer
+                && observer(&report).is_some_and(|it| it.votes && !it.is_witness)
+            {
+                return Some((endpoint, report));
+            }
+        }
+        None
+    };
+    timeout(within, first).await.ok()?
+}
+
+fn reports(caller: &Caller, endpoints: &[Endpoint]) -> JoinSet<Option<(Endpoint, Report)>> {
+    let report = |endpoint: &Endpoint| {
+        let (connector, endpoint) = (caller.connector.clone(), endpoint.clone());
+        async move {
+            let page = connector.page(&endpoint, "/status", || ()).await.ok()??;
+            Some((endpoint, serde_json::from_slice(&page).ok()?))
+        }
+    };
+    endpoints.iter().map(report).collect()
+}
+
+fn observer(report: &Report) -> Option<&Member> {
+    report.members.iter().find(|member| member.id == report.observer)
+}
+
+/// Whether the member that reports answers calls.
+fn serves(report: &Report) -> bool {
+    observer(report).and_then(|it| it.facts.as_ref()).is_some_and(|facts| !facts.is_starting)
+}
+
+fn listed(member: &Member) -> pb::Member {
+    let role = match member {
+        Member { is_witness: true, .. } => pb::MemberRole::Witness,
+        Member { votes: true, .. } => pb::MemberRole::Voter,
+        _ => pb::MemberRole::Learner,
+    };
+    pb::Member {
+        id: u64::from_str_radix(&member.id, 16).unwrap_or(0),
+        name: member.name.clone(),
+        peer_urls: member.peer_urls.clone(),
+        client_urls: member.client_urls.clone(),
+        is_learner: !member.votes,
+        role: role as i32,
+    }
+}
+
+async fn ask(
+    caller: Caller,
+    member: pb::Member,
+    everyone: Vec<Endpoint>,
+    patience: Duration,
+) -> Answer {
+    let mut answer = Answer {
+        member,
+        endpoint: String::new(),
+        status: Err(NO_ADDRESS.to_owned()),
+        load: pb::LoadResponse::default(),
+        contact: Contact::Unknown,
+        report: None,
+    };
+    if is_witness(&answer.member) {
+        answer.status = probe_witness(&answer.member, patience).await.map(Reported::Witness);
+        return answer;
+    }
+    let id = format!("{:x}", answer.member.id);
+    // A member that is only slow is waited for.
+    let give_up = async {
+        sleep(patience).await;
+        if is_heard(&caller, &everyone, &id, patience / 5).await {
+            sleep(caller.timeout.saturating_sub(patience)).await;
+        }
+    };
+    let began = Instant::now();
+    let found = tokio::select! {
+        biased;
+        found = read_page(&caller, &mut answer) => found,
+        () = give_up => {
+            answer.status = Err(format!("no answer within {:.1} s", began.elapsed().as_secs_f64()));
+            None
+        }
+    };
+    if let Some(endpoint) = found {
+        if answer.report.as_ref().is_none_or(serves) {
+            answer.status = call(&caller, &endpoint, &mut answer.load).await;
+        } else {
+            answer.status = Err("it has started, but does not serve yet".to_owned());
+        }
+    }
+    answer
+}
+
+/// Tries the URLs of a member, and returns the one that answers.
+async fn read_page(caller: &Caller, answer: &mut Answer) -> Option<Endpoint> {
+    for url in answer.member.client_urls.clone() {
+        let endpoint = match url.parse::<Endpoint>() {
+            Ok(endpoint) => endpoint,
+            Err(error) => {
+                (answer.endpoint, answer.status) = (url, Err(error.to_string()));
+                continue;
+            }
+        };
+        (answer.endpoint, answer.contact) = (endpoint.to_string(), Contact::Failed);
+        let connected = || answer.contact = Contact::Silent;
+        match caller.connector.page(&endpoint, "/status", connected).await {
+            Ok(page) => {
+                answer.contact = Contact::Connected;
+                answer.report = page.and_then(|page| serde_json::from_slice(&page).ok());
+                return Some(endpoint);
+            }
+            Err(error) => {
+                let is_refused = error.kind() == ErrorKind::ConnectionRefused;
+                answer.contact = if is_refused { Contact::Refused } else { Contact::Failed };
+                answer.status = Err(driftless_client::root_cause(&error));
+            }
+        }
+    }
+    None
+}
+
+/// Whether another member has just heard from this one.
+async fn is_heard(caller: &Caller, everyone: &[Endpoint], id: &str, within: Duration) -> bool {
+    let mut asking = reports(caller, everyone);
+    let heard = async {
+        while let Some(answer) = asking.join_next().await {
+            let Ok(Some((_, report))) = answer else { continue };
+            let facts = observer(&report).and_then(|it| it.facts.as_ref());
+            let link = facts.and_then(|facts| facts.links.iter().find(|link| link.to == id));
+            let heard = link.and_then(|link| link.heard_ms).map(Duration::from_millis);
+            if report.observer == id || heard.is_some_and(|heard| heard < PATIENCE * 2 / 3) {
+                return true;
+            }
+        }
+        false
+    };
+    timeout(within, heard).await.unwrap_or(false)
+}
+
+/// The state of a witness as far as it can be determined from here. Its peers may have a
+/// separate network, but if the connection is refused, it is not running.
+async fn probe_witness(member: &pb::Member, within: Duration) -> Result<&'static str, String> {
+    match accepts_connections(member, within).await {
+        Ok(()) => Ok("witness"),
+        Err(error) if error.kind() == ErrorKind::ConnectionRefused => {
+            Err(format!("nothing listens on {}", member.peer_urls.join(",")))
+        }
+        Err(_) => Ok("witness, not reachable from here"),
+    }
+}
+
+/// The state of a member, and its load. Only some users may see the load.
+async fn call(
+    caller: &Caller,
+    endpoint: &Endpoint,
+    load: &mut pb::LoadResponse,
+) -> Result<Reported, String> {
+    let max_wait = caller.timeout;
+    let channel = caller.connector.connect(endpoint, max_wait).await?;
+    let mut client = MaintenanceClient::new(channel.clone());
+    let status = match timeout(max_wait, client.status(pb::StatusRequest {})).await {
+        Ok(status) => status.map_err(|status| describe(&status))?.into_inner(),
+        Err(_) => return Err(format!("no answer within {} s", max_wait.as_secs_f64())),
+    };
+    if let Ok(Ok(answer)) =
+        timeout(max_wait, LoadClient::new(channel).load(pb::LoadRequest {})).await
+    {
+        *load = answer.into_inner();
+    }
+    Ok(Reported::Status(Box::new(status)))
+}
+
+/// A member with the newest facts that any report has of it.
+fn known<'a>(answer: &Answer, reports: impl Iterator<Item = &'a Report>) -> Member {
+    let (member, id) = (&answer.member, format!("{:x}", answer.member.id));
+    let all = reports.flat_map(|report| &report.members).filter(|it| it.id == id);
+    let mut facts =
+        all.filter_map(|it| it.facts.as_ref()).min_by_key(|facts| facts.age_ms).cloned();
+    if let (None, Ok(Reported::Status(status))) = (&answer.report, &answer.status) {
+        facts = Some(facts_of_earlier_release(member.id, status));
+    }
+    if let Some(facts) = &mut facts {
+        let share = |row: &pb::LoadRow| {
+            let pb::LoadRow { requests, bytes, time_us, .. } = *row;
+            Share { name: readable(&row.name), requests, bytes, time_us }
+        };
+        facts.requests.clients = answer.load.clients.iter().map(share).collect();
+        facts.requests.prefixes = answer.load.prefixes.iter().map(share).collect();
+    }
+    Member {
+        id,
+        name: member.name.clone(),
+        client_urls: member.client_urls.clone(),
+        votes: !member.is_learner && member.role() != pb::MemberRole::Learner,
+        is_witness: is_witness(member),
+        contact: answer.contact,
+        facts,
+        ..Member::default()
+    }
+}
+
+fn facts_of_earlier_release(id: u64, status: &pb::StatusResponse) -> Facts {
+    Facts {
+        uptime_s: u32::MAX.into(),
+        role: if status.leader == id { "leader" } else { "follower" }.to_owned(),
+        term: status.raft_term,
+        leader: (status.leader != 0).then(|| format!("{:x}", status.leader)),
+        log: Log {
+            committed: status.raft_index,
+            applied: status.raft_applied_index,
+            ..Log::default()
+        },
+        ..Facts::default()
+    }
+}

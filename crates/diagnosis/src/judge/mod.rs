@@ -1,0 +1,212 @@
+//! Derives the verdict from the facts.
+//!
+//! One fault has many symptoms: a slow disk makes its member lag, and requests slow. So the rules are
+//! tried in the order of `Cause`, and a symptom is reported only if nothing before explains it.
+
+mod presence;
+mod resources;
+#[cfg(test)]
+mod tests;
+mod upkeep;
+
+use crate::{Cause, Facts, Link, MANUAL, Member, Problem, State, Verdict};
+
+/// Facts are exchanged each second, and pass through the leader. Older ones are not used.
+const FRESH_MS: u64 = 3_500;
+
+/// The verdict for these members. Also sets their `lag` and `last_contact_ms`.
+pub fn judge(members: &mut [Member]) -> Verdict {
+    let mut case = Case { members, findings: Vec::new() };
+    case.differing();
+    case.absent();
+    case.cut_off();
+    let has_leader = case.leader_known();
+    case.disks();
+    case.store();
+    case.cores();
+    case.network();
+    case.behind();
+    case.overload();
+    case.certificates();
+    case.versions();
+    let verdict = case.verdict(has_leader);
+    let distances: Vec<_> = case.members.iter().map(|member| case.distance(member)).collect();
+    for (member, (lag, last_contact_ms)) in members.iter_mut().zip(distances) {
+        (member.lag, member.last_contact_ms) = (lag, last_contact_ms);
+    }
+    verdict
+}
+
+/// The members, and what was found so far.
+struct Case<'a> {
+    members: &'a [Member],
+    findings: Vec<Finding<'a>>,
+}
+
+struct Finding<'a> {
+    cause: Cause,
+    member: Option<&'a Member>,
+    text: String,
+    remedy: String,
+}
+
+impl Member {
+    /// Its name, or its ID if it has none.
+    fn label(&self) -> &str {
+        if self.name.is_empty() { &self.id } else { &self.name }
+    }
+
+    /// Its facts, unless they are old.
+    pub fn fresh(&self) -> Option<&Facts> {
+        self.facts.as_ref().filter(|facts| facts.age_ms <= FRESH_MS)
+    }
+}
+
+impl<'a> Case<'a> {
+    fn add(&mut self, cause: Cause, member: Option<&'a Member>, text: String, remedy: &str) {
+        self.findings.push(Finding { cause, member, text, remedy: remedy.to_owned() });
+    }
+
+    /// Whether one of these causes was found for the member.
+    fn has(&self, member: &Member, causes: &[Cause]) -> bool {
+        let is_its = |it: &&Finding<'_>| it.member.is_some_and(|found| found.id == member.id);
+        self.findings.iter().filter(is_its).any(|it| causes.contains(&it.cause))
+    }
+
+    fn runs(&self, member: &Member) -> bool {
+        !self.has(member, &[Cause::Down, Cause::Hung])
+    }
+
+    /// The members that run and have reported recently.
+    fn reporting(&self) -> Vec<(&'a Member, &'a Facts)> {
+        let running = self.members.iter().filter(|member| self.runs(member));
+        running.filter_map(|member| Some((member, member.fresh()?))).collect()
+    }
+
+    /// The member that says that it leads, in the latest term that any member knows.
+    fn leader(&self) -> Option<(&'a Member, &'a Facts)> {
+        let leaders = self.reporting().into_iter().filter(|(_, facts)| facts.role == "leader");
+        leaders.max_by_key(|(_, facts)| facts.term)
+    }
+
+    /// Whether a member that runs is taken for the leader. It may report no facts.
+    fn leader_known(&self) -> bool {
+        let leads = |id: &String| self.members.iter().any(|it| it.id == *id && self.runs(it));
+        self.reporting().iter().any(|(_, facts)| facts.leader.as_ref().is_some_and(leads))
+    }
+
+    /// What the other members that have reported recently say about a member.
+    fn links_to(&self, to: &Member) -> Vec<(&'a Member, &'a Facts, &'a Link)> {
+        let link = |(from, facts): (&'a Member, &'a Facts)| {
+            Some((from, facts, facts.links.iter().find(|link| link.to == to.id)?))
+        };
+        self.reporting().into_iter().filter_map(link).collect()
+    }
+
+    /// The lag of a member, and the time since the last contact with it.
+    fn distance(&self, member: &Member) -> (Option<u64>, Option<u64>) {
+        let leader = self.leader();
+        let leads = leader.is_some_and(|(leader, _)| leader.id == member.id);
+        let links = self.links_to(member).into_iter();
+        let heard = links
+            .filter(|(from, ..)| leader.is_none_or(|(leader, _)| leader.id == from.id))
+            .filter_map(|(.., link)| link.heard_ms);
+        let lag = member.facts.as_ref().and_then(|facts| {
+            let (_, of_leader) = leader?;
+            // Entries that were committed after its report are no lag, unless it has stopped reporting.
+            let is_older = self.runs(member) && facts.age_ms > of_leader.age_ms + 100;
+            let committed = match member.fresh() {
+                Some(_) if is_older => committed_before(of_leader, facts.age_ms - of_leader.age_ms)
+                    .unwrap_or(0)
+                    .max(facts.log.committed),
+                _ => of_leader.log.committed,
+            };
+            Some(committed.saturating_sub(facts.log.applied))
+        });
+        (lag.filter(|_| !member.is_witness), heard.min().filter(|_| !leads))
+    }
+
+    fn verdict(&mut self, has_leader: bool) -> Verdict {
+        let voters = || self.members.iter().filter(|member| member.votes);
+        let (total, running) = (voters().count(), voters().filter(|it| self.runs(it)).count());
+        let majority = total / 2 + 1;
+        let is_stalled = |member: &Member| member.fresh().is_some_and(|it| it.disk.is_stalled);
+        let failed = [Cause::Down, Cause::Hung, Cause::CutOff, Cause::Differs, Cause::FullDisk];
+        let working = voters().filter(|it| !self.has(it, &failed) && !is_stalled(it)).count();
+        let survives = working.saturating_sub(majority) as u32;
+        let can_write = voters().filter(|it| self.runs(it) && !is_stalled(it)).count();
+        let is_full =
+            |(_, facts): (&Member, &Facts)| facts.refuses_writes || facts.store.is_over_quota;
+        let outage = if running < majority {
+            Some(format!("Only {running} of {total} voters answer, and {majority} are needed."))
+        } else if !has_leader {
+            Some("No member leads.".to_owned())
+        } else if can_write < majority {
+            Some("No majority can write to its disks.".to_owned())
+        } else {
+            self.leader()
+                .is_some_and(is_full)
+                .then(|| "Writes are refused for lack of space.".into())
+        };
+        if !has_leader
+            && working >= majority
+            && !self.findings.iter().any(|it| it.cause <= Cause::CutOff)
+        {
+            let text = "The members run, but have elected no leader.".to_owned();
+            let remedy = "An election takes a few seconds. If this lasts, read the members' logs.";
+            self.add(Cause::NoLeader, None, text, remedy);
+        }
+        let state = match outage {
+            Some(_) => State::Unavailable,
+            None if self.findings.is_empty() => State::Healthy,
+            None => State::Degraded,
+        };
+        let more = if working < total { " more" } else { "" };
+        let summary = outage.unwrap_or_else(|| match survives {
+            0 => format!("The cluster serves, but survives no{more} failures of voters."),
+            1 => format!("The cluster survives the failure of 1{more} voter."),
+            n => format!("The cluster survives the failure of {n}{more} voters."),
+        });
+        self.findings.sort_by_key(|finding| finding.cause);
+        let problem = |finding: &Finding<'_>| Problem {
+            cause: finding.cause,
+            member: finding.member.map(|member| member.label().to_owned()),
+            text: finding.text.clone(),
+            remedy: finding.remedy.clone(),
+            link: format!(
+                "{}/blob/main/{MANUAL}#{}",
+                env!("CARGO_PKG_REPOSITORY"),
+                finding.cause.name()
+            ),
+        };
+        Verdict { state, survives, summary, problems: self.findings.iter().map(problem).collect() }
+    }
+}
+
+/// What a member had committed at least `ms` before its report. `None` if it did not run then.
+fn committed_before(facts: &Facts, ms: u64) -> Option<u64> {
+    facts.log.committed_before.get(usize::try_from(ms.div_ceil(1000)).ok()?).copied()
+}
+
+/// A duration with its unit, and with two or three digits.
+pub fn duration(ms: f64) -> String {
+    let seconds = ms / 1e3;
+    match ms {
+        ..10.0 => format!("{ms:.1} ms"),
+        ..1e3 => format!("{ms:.0} ms"),
+        ..1e4 => format!("{seconds:.1} s"),
+        ..120e3 => format!("{seconds:.0} s"),
+        ..7200e3 => format!("{:.0} min", seconds / 60.0),
+        ..172_800e3 => format!("{:.0} h", seconds / 3600.0),
+        _ => format!("{:.0} days", seconds / 86_400.0),
+    }
+}
+
+/// `a`, `a and b`, or `a, b and c`.
+fn list<'a>(items: impl IntoIterator<Item = &'a str>) -> String {
+    let items: Vec<&str> = items.into_iter().collect();
+    match items.split_last() {
+        Some((last, rest @ [_, ..])) => format!("{} and {last}", rest.join(", ")),
+        _ => items.concat(),
+    }
+}

@@ -1,0 +1,184 @@
+//! Members that are down, hung or cut off.
+
+use super::{Case, FRESH_MS, duration, list};
+use crate::{Cause, Contact, Facts, Link, Member};
+
+/// Connections fail for a moment whenever a member starts.
+const SETTLED_MS: u64 = 1_500;
+
+/// Probes are sent every 5 s.
+const PROBED_MS: u64 = 7_000;
+
+fn fails(contact: Contact) -> bool {
+    matches!(contact, Contact::Refused | Contact::Silent | Contact::Failed)
+}
+
+/// For how long a member has heard nothing from `to`, although it should: leaders and candidates expect
+/// replies, and followers expect heartbeats. Followers do not talk to each other.
+fn silence(facts: &Facts, link: &Link) -> Option<u64> {
+    let expects = facts.role != "follower" || facts.leader.as_ref() == Some(&link.to);
+    let silent_ms = link.heard_ms.unwrap_or(facts.uptime_s * 1000);
+    // A candidate asks again only after an election timeout.
+    let patience = if facts.leader.is_some() { 15 } else { 40 } * facts.heartbeat_ms.max(100);
+    (expects && silent_ms > patience).then_some(silent_ms)
+}
+
+impl<'a> Case<'a> {
+    pub(super) fn absent(&mut self) {
+        // The facts of a member that has just stopped say nothing about the others. So those come
+        // first of which the observer has direct evidence.
+        let (direct, others): (Vec<_>, Vec<_>) =
+            self.members.iter().partition(|it| fails(it.contact));
+        for member in direct.into_iter().chain(others) {
+            let name = member.label();
+            let last_sign = self.last_sign(member);
+            let since = last_sign.filter(|ms| *ms >= SETTLED_MS).map_or_else(String::new, |ms| {
+                format!(" It was last heard from {} ago.", duration(ms as f64))
+            });
+            match self.absence(member) {
+                None => {}
+                Some(Contact::Silent) => self.add(
+                    Cause::Hung,
+                    Some(member),
+                    format!("{name} is hung: it accepts connections, but does not answer.{since}"),
+                    "Check whether its process is suspended or its machine swaps, or restart it.",
+                ),
+                Some(_) if member.client_urls.is_empty() && !member.is_witness && last_sign.is_none() => self.add(
+                    Cause::Down,
+                    Some(member),
+                    format!("{name} is down: it was added, but has not started."),
+                    "Start it, or remove it with `driftless member remove`.",
+                ),
+                Some(Contact::Refused) => self.add(
+                    Cause::Down,
+                    Some(member),
+                    format!("{name} is down: nothing listens at its address.{since}"),
+                    "Read the end of its log, and start it again. If it is lost for good, replace it.",
+                ),
+                Some(_) => self.add(
+                    Cause::Down,
+                    Some(member),
+                    format!("{name} is down or out of reach: connections to it fail.{since}"),
+                    "Check its machine, its process and the network. If it is lost for good, replace it.",
+                ),
+            }
+        }
+    }
+
+    /// The time since the last sign that a member runs.
+    fn last_sign(&self, member: &Member) -> Option<u64> {
+        let links = self.links_to(member).into_iter();
+        let heard =
+            links.filter_map(|(_, facts, link)| Some(link.heard_ms?.saturating_add(facts.age_ms)));
+        heard.chain(member.facts.as_ref().map(|facts| facts.age_ms)).min()
+    }
+
+    /// How a member fails to answer; `None` if it runs.
+    fn absence(&self, member: &Member) -> Option<Contact> {
+        let is_observer = member.facts.as_ref().is_some_and(|facts| facts.age_ms == 0);
+        if member.contact == Contact::Silent {
+            return Some(Contact::Silent);
+        }
+        if member.contact == Contact::Connected || is_observer {
+            return None;
+        }
+        let (links, last_sign) = (self.links_to(member), self.last_sign(member));
+        let failing = links.iter().filter(|(.., link)| fails(link.contact));
+        if let Some((_, facts, link)) = failing.min_by_key(|(_, facts, _)| facts.age_ms) {
+            // It is cut off if it has shown a sign of life since the connections began to fail.
+            let failing_ms = link.failing_ms.saturating_add(facts.age_ms);
+            let runs = last_sign.is_some_and(|ms| ms <= FRESH_MS && ms + 200 < failing_ms)
+                || links.iter().any(|(_, other, link)| {
+                    link.contact == Contact::Connected
+                        && other.age_ms + 200 < failing_ms
+                        && link.probed_ms.is_some_and(|ms| {
+                            ms <= PROBED_MS && ms + other.age_ms + 200 < failing_ms
+                        })
+                });
+            let contact = if fails(member.contact) { member.contact } else { link.contact };
+            return (!runs).then_some(contact);
+        }
+        if links.is_empty() {
+            return fails(member.contact).then_some(member.contact);
+        }
+        let is_hung = links.iter().any(|(_, facts, link)| {
+            silence(facts, link).is_some_and(|silent_ms| {
+                !answers_probes(link, silent_ms)
+                    && last_sign.is_none_or(|ms| ms + 1000 > silent_ms || ms > FRESH_MS)
+            })
+        });
+        is_hung.then_some(Contact::Silent)
+    }
+
+    pub(super) fn cut_off(&mut self) {
+        let mut cuts = self.cuts();
+        let leader = self.leader().map(|(leader, _)| &leader.id);
+        // The member at the end of the most cuts explains them. Of two, it is the one that does not lead.
+        while let Some(member) =
+            (self.members.iter().filter(|_| !cuts.is_empty())).max_by_key(|it| {
+                let inbound = cuts.iter().filter(|(_, to)| to.id == it.id).count();
+                let outbound = cuts.iter().filter(|(from, _)| from.id == it.id).count();
+                (inbound + outbound, Some(&it.id) != leader, inbound)
+            })
+        {
+            let callers = cuts.iter().filter(|(_, to)| to.id == member.id);
+            let callers = list(callers.map(|(from, _)| from.label()));
+            let called = cuts.iter().filter(|(from, _)| from.id == member.id);
+            let called = list(called.map(|(_, to)| to.label()));
+            let name = member.label();
+            let text = match (callers.is_empty(), called.is_empty()) {
+                (false, true) => {
+                    format!("{name} is cut off in one direction: {callers} cannot reach it.")
+                }
+                (true, false) => {
+                    format!("{name} is cut off in one direction: it cannot reach {called}.")
+                }
+                _ => format!(
+                    "{name} is cut off: it cannot reach {called}, and {callers} cannot reach it."
+                ),
+            };
+            let remedy = "Check the firewall, the peer URLs and the peer certificates. The members' \
+                          logs name the error.";
+            self.add(Cause::CutOff, Some(member), text, remedy);
+            cuts.retain(|(from, to)| from.id != member.id && to.id != member.id);
+        }
+        for member in self.members {
+            if fails(member.contact)
+                && !self.has(member, &[Cause::Down, Cause::Hung, Cause::CutOff])
+            {
+                let text = format!("{} runs, but cannot be reached from here.", member.label());
+                let remedy = "Check its --advertise-client-urls, and the firewall and the certificate \
+                              of that port.";
+                self.add(Cause::CutOff, Some(member), text, remedy);
+            }
+        }
+    }
+
+    /// The pairs of running members of which the first cannot send to the second.
+    fn cuts(&self) -> Vec<(&'a Member, &'a Member)> {
+        let mut cuts = Vec::new();
+        for to in self.members.iter().filter(|member| self.runs(member)) {
+            let has_settled = to
+                .fresh()
+                .is_none_or(|it| it.version.is_empty() || it.uptime_s * 1000 >= SETTLED_MS);
+            for (from, facts, link) in self.links_to(to).into_iter().filter(|_| has_settled) {
+                // Older facts may be from before a restart, or before the repair.
+                let is_current =
+                    to.fresh().is_none_or(|it| it.uptime_s * 1000 > facts.age_ms + SETTLED_MS);
+                if fails(link.contact) && link.failing_ms >= SETTLED_MS && is_current {
+                    cuts.push((from, to));
+                } else if to.fresh().is_none()
+                    && silence(facts, link).is_some_and(|ms| answers_probes(link, ms))
+                {
+                    cuts.push((to, from));
+                }
+            }
+        }
+        cuts
+    }
+}
+
+/// Whether a member has answered a probe since it fell silent on its own connection.
+fn answers_probes(link: &Link, silent_ms: u64) -> bool {
+    link.probed_ms.is_some_and(|ms| ms <= PROBED_MS && ms + 1000 < silent_ms)
+}

@@ -1,0 +1,149 @@
+//! What makes a cluster slow: disks, cores, the network, and load.
+
+use super::{Case, committed_before, duration};
+use crate::{Cause, Facts, Member, Share, WINDOW_S};
+
+/// A measurement is a problem if it is bad in this many of the last seconds. One pause is none.
+const SECONDS_MIN: u32 = 4;
+
+/// A member is behind if it has not applied what was committed this long ago.
+const BEHIND_MS: u64 = 3_000;
+
+impl<'a> Case<'a> {
+    pub(super) fn disks(&mut self) {
+        for (member, facts) in self.reporting() {
+            let (name, disk) = (member.label(), &facts.disk);
+            // A thread that waits for a core measures long syncs too.
+            let is_slow = disk.slow_s >= SECONDS_MIN && facts.starved_s < SECONDS_MIN;
+            if disk.is_full {
+                let remedy = "Free space on that disk, enlarge it, or delete keys and compact.";
+                self.add(
+                    Cause::FullDisk,
+                    Some(member),
+                    format!("The disk of {name} is nearly full."),
+                    remedy,
+                );
+            } else if disk.is_stalled {
+                let remedy = "Check the disk and the log of the kernel. If it has failed, replace the member.";
+                self.add(
+                    Cause::SlowDisk,
+                    Some(member),
+                    format!("The disk of {name} does not respond."),
+                    remedy,
+                );
+            } else if let Some(ms) = disk.sync_ms.filter(|_| is_slow) {
+                let text = format!(
+                    "The disk of {name} is slow: a write with its sync takes {}.",
+                    duration(ms)
+                );
+                let remedy =
+                    "Stop other programs that use that disk, or move the data to a faster one.";
+                self.add(Cause::SlowDisk, Some(member), text, remedy);
+            }
+        }
+    }
+
+    pub(super) fn cores(&mut self) {
+        for (member, facts) in self.reporting() {
+            if facts.starved_s >= SECONDS_MIN {
+                let text = format!(
+                    "{} has too little CPU: it waited long for a core in {} of the last {WINDOW_S} seconds.",
+                    member.label(),
+                    facts.starved_s
+                );
+                let remedy = "Raise its CPU limit, or move other programs off its machine.";
+                self.add(Cause::LittleCpu, Some(member), text, remedy);
+            }
+        }
+    }
+
+    pub(super) fn network(&mut self) {
+        let leader = self.leader().map(|(leader, _)| leader);
+        if leader.is_some_and(|leader| self.has(leader, &[Cause::LittleCpu])) {
+            return;
+        }
+        let measured = |(member, facts): (&'a Member, &Facts)| {
+            // The first round trips of a member include its start.
+            let ms = facts.round_trip_ms.filter(|_| facts.uptime_s >= SECONDS_MIN.into())?;
+            Some((member, ms, ms > facts.heartbeat_ms as f64 / 2.0))
+        };
+        let mut trips: Vec<_> = self.reporting().into_iter().filter_map(measured).collect();
+        trips.retain(|(member, ..)| !self.has(member, &[Cause::LittleCpu, Cause::CutOff]));
+        let remedy = "Check the network. If the distance is intended, raise --heartbeat-interval to \
+                      twice the round trip, and --election-timeout with it.";
+        if let Some(leader) = leader.filter(|_| trips.len() > 1 && trips.iter().all(|trip| trip.2))
+        {
+            let nearest = duration(trips.iter().map(|trip| trip.1).fold(f64::MAX, f64::min));
+            let name = leader.label();
+            let text =
+                format!("The network of {name} is slow: its shortest round trip takes {nearest}.");
+            return self.add(Cause::SlowNetwork, Some(leader), text, remedy);
+        }
+        for (member, ms, _) in trips.into_iter().filter(|trip| trip.2) {
+            let (name, took) = (member.label(), duration(ms));
+            let text = format!("The network of {name} is slow: a round trip takes {took}.");
+            self.add(Cause::SlowNetwork, Some(member), text, remedy);
+        }
+    }
+
+    pub(super) fn behind(&mut self) {
+        use Cause::{CutOff, Differs, FullDisk, LittleCpu, SlowDisk, SlowNetwork};
+        let Some((_, of_leader)) = self.leader() else { return };
+        for member in self.members.iter().filter(|member| !member.is_witness) {
+            let explained = [CutOff, Differs, FullDisk, LittleCpu, SlowDisk, SlowNetwork];
+            let Some(facts) =
+                member.fresh().filter(|_| self.runs(member) && !self.has(member, &explained))
+            else {
+                continue;
+            };
+            let ago_ms = (BEHIND_MS + facts.age_ms).saturating_sub(of_leader.age_ms);
+            if committed_before(of_leader, ago_ms).is_some_and(|index| facts.log.applied < index) {
+                let lag = of_leader.log.committed.saturating_sub(facts.log.applied);
+                let entries = if lag == 1 { "entry" } else { "entries" };
+                let text = format!("{} is {lag} {entries} behind.", member.label());
+                let remedy = "Wait if it has just started. If the lag grows, check the bandwidth of its \
+                              network, or reduce the load.";
+                self.add(Cause::Behind, Some(member), text, remedy);
+            }
+        }
+    }
+
+    pub(super) fn overload(&mut self) {
+        let is_explained = self.leader().is_none()
+            || self
+                .findings
+                .iter()
+                .any(|it| (Cause::FullDisk..=Cause::SlowNetwork).contains(&it.cause));
+        for (member, facts) in self.reporting().into_iter().filter(|_| !is_explained) {
+            let requests = &facts.requests;
+            if requests.slow_s < SECONDS_MIN
+                || self.has(member, &[Cause::CutOff, Cause::Behind, Cause::Differs])
+            {
+                continue;
+            }
+            let mut text = format!(
+                "{} is overloaded: its requests take {} on average.",
+                member.label(),
+                duration(requests.mean_ms.unwrap_or_default())
+            );
+            if let Some((client, percent)) = dominant(&requests.clients) {
+                text = format!("{text} The client {client} causes {percent}% of its load.");
+            }
+            if let Some((prefix, _)) = dominant(&requests.prefixes) {
+                text = format!("{text} Most is for the keys {prefix}.");
+            }
+            let remedy =
+                "Limit the heaviest client, let it read in pages, or give the members more cores.";
+            self.add(Cause::Overloaded, Some(member), text, remedy);
+        }
+    }
+}
+
+/// The one that has more than half of the load, and its percentage. Durations do not count, because
+/// they also grow for those who only wait. A request counts like a KiB.
+fn dominant(shares: &[Share]) -> Option<(&str, u64)> {
+    let weight = |share: &Share| share.requests.saturating_add(share.bytes >> 10) as f64;
+    let total: f64 = shares.iter().map(weight).sum();
+    let heaviest = shares.iter().find(|share| weight(share) > total / 2.0)?;
+    Some((&heaviest.name, (100.0 * weight(heaviest) / total) as u64))
+}

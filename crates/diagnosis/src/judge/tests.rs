@@ -1,0 +1,174 @@
+//! Each fault is named once, with its member, and not by its symptoms.
+
+use crate::*;
+
+/// Three healthy members as the leader, `n1`, sees them.
+fn healthy() -> Vec<Member> {
+    let member = |id: &str| {
+        let leads = id == "n1";
+        let link = |to: &str| Link {
+            to: to.into(),
+            contact: Contact::Connected,
+            heard_ms: Some(if leads || to == "n1" { 50 } else { 60_000 }),
+            probed_ms: Some(4_000),
+            failing_ms: 0,
+        };
+        let facts = Facts {
+            age_ms: if leads { 0 } else { 600 },
+            uptime_s: 100,
+            version: "0.2.0".into(),
+            role: if leads { "leader" } else { "follower" }.into(),
+            leader: Some("n1".into()),
+            heartbeat_ms: 100,
+            log: Log {
+                committed: 900,
+                applied: 900,
+                committed_before: vec![900; 11],
+                ..Log::default()
+            },
+            links: ["n1", "n2", "n3"].into_iter().filter(|to| *to != id).map(link).collect(),
+            round_trip_ms: (!leads).then_some(0.3),
+            ..Facts::default()
+        };
+        let (client_urls, facts) = (vec![format!("http://{id}")], Some(facts));
+        Member {
+            id: id.into(),
+            name: id.into(),
+            votes: true,
+            client_urls,
+            facts,
+            ..Member::default()
+        }
+    };
+    ["n1", "n2", "n3"].map(member).into()
+}
+
+fn facts(members: &mut [Member], number: usize) -> &mut Facts {
+    members[number - 1].facts.as_mut().unwrap()
+}
+
+fn link(members: &mut [Member], from: usize, to: usize) -> &mut Link {
+    facts(members, from).links.iter_mut().find(|link| link.to == format!("n{to}")).unwrap()
+}
+
+fn fail(members: &mut [Member], from: usize, to: usize, failing_ms: u64) {
+    let link = link(members, from, to);
+    (link.contact, link.failing_ms) = (Contact::Refused, failing_ms);
+}
+
+/// The state, the failures that are survived, and the problems.
+fn verdict(change: impl FnOnce(&mut [Member])) -> String {
+    let mut members = healthy();
+    change(&mut members);
+    let Verdict { state, survives, problems, .. } = judge(&mut members);
+    let problem =
+        |it: &Problem| format!(" {}:{}", it.cause.name(), it.member.as_deref().unwrap_or(""));
+    format!("{} {survives}{}", state.name(), problems.iter().map(problem).collect::<String>())
+}
+
+#[test]
+fn followers_that_do_not_talk_to_each_other_are_healthy() {
+    assert_eq!(verdict(|_| ()), "healthy 1");
+}
+
+#[test]
+fn a_killed_member_is_down_while_older_facts_still_show_it() {
+    assert_eq!(verdict(|all| fail(all, 1, 3, 40)), "degraded 0 down:n3");
+    let both = |all: &mut [Member]| (2..=3).for_each(|to| fail(all, 1, to, 40));
+    assert_eq!(verdict(both), "unavailable 0 down:n2 down:n3");
+}
+
+#[test]
+fn a_silent_member_is_hung_unless_it_answers_probes() {
+    let silent = |probed_ms| {
+        verdict(|all| {
+            facts(all, 3).age_ms = 6_000;
+            let link = link(all, 1, 3);
+            (link.heard_ms, link.probed_ms) = (Some(5_500), Some(probed_ms));
+        })
+    };
+    assert_eq!(silent(6_000), "degraded 0 hung:n3");
+    assert_eq!(silent(1_000), "degraded 0 cut-off:n3");
+    assert_eq!(verdict(|all| all[1].contact = Contact::Silent), "degraded 0 hung:n2");
+}
+
+#[test]
+fn a_cut_is_blamed_on_the_member_that_all_failures_share() {
+    let inbound = |all: &mut [Member]| (1..=2).for_each(|from| fail(all, from, 3, 9_000));
+    assert_eq!(verdict(inbound), "degraded 0 cut-off:n3");
+    let outbound = |all: &mut [Member]| (1..=2).for_each(|to| fail(all, 3, to, 9_000));
+    assert_eq!(verdict(outbound), "degraded 0 cut-off:n3");
+    assert_eq!(verdict(|all| fail(all, 2, 1, 9_000)), "degraded 0 cut-off:n2");
+}
+
+#[test]
+fn lag_and_slow_requests_are_reported_only_without_another_cause() {
+    let symptoms = |all: &mut [Member]| {
+        facts(all, 2).log.applied = 100;
+        facts(all, 1).requests.slow_s = 9;
+    };
+    assert_eq!(verdict(symptoms), "degraded 1 behind:n2 overloaded:n1");
+    let with = |cause: fn(&mut Facts)| {
+        verdict(|all| {
+            symptoms(all);
+            cause(facts(all, 2));
+        })
+    };
+    assert_eq!(
+        with(|it| (it.disk.slow_s, it.disk.sync_ms) = (8, Some(90.0))),
+        "degraded 1 slow-disk:n2"
+    );
+    assert_eq!(with(|it| it.round_trip_ms = Some(80.0)), "degraded 1 slow-network:n2");
+    let starved =
+        |it: &mut Facts| (it.starved_s, it.disk.slow_s, it.round_trip_ms) = (8, 8, Some(80.0));
+    assert_eq!(with(starved), "degraded 1 little-cpu:n2");
+}
+
+#[test]
+fn the_network_of_the_leader_is_slow_if_all_round_trips_are() {
+    let all_slow =
+        |all: &mut [Member]| (2..=3).for_each(|n| facts(all, n).round_trip_ms = Some(80.0));
+    assert_eq!(verdict(all_slow), "degraded 1 slow-network:n1");
+}
+
+#[test]
+fn a_full_store_is_blamed_on_history_if_nobody_compacts() {
+    let full = |is_compacted| {
+        verdict(|all| {
+            let (bytes, quota_bytes, is_over_quota) = (1_000, 1_000, true);
+            facts(all, 1).store = Store {
+                bytes,
+                quota_bytes,
+                is_over_quota,
+                keys: 5,
+                revisions: 900,
+                is_compacted,
+                ..Store::default()
+            };
+        })
+    };
+    assert_eq!(full(false), "unavailable 1 never-compacted:");
+    assert_eq!(full(true), "unavailable 1 quota:");
+}
+
+#[test]
+fn certificates_of_a_day_are_not_always_about_to_expire() {
+    let hours = |lifetime: i64, left: i64| {
+        let certificate =
+            Certificate { option: String::new(), lifetime_s: lifetime * 3600, left_s: left * 3600 };
+        verdict(|all| facts(all, 2).certificates.push(certificate))
+    };
+    assert_eq!(hours(24, 9), "healthy 1");
+    assert_eq!(hours(24, 2), "degraded 1 certificate:n2");
+    assert_eq!(hours(365 * 24, 40 * 24), "healthy 1");
+    assert_eq!(hours(365 * 24, 20 * 24), "degraded 1 certificate:n2");
+}
+
+#[test]
+fn the_older_version_is_named() {
+    assert_eq!(
+        verdict(|all| facts(all, 2).version = "0.10.0".into()),
+        "degraded 1 mixed-versions:n1 mixed-versions:n3"
+    );
+    assert_eq!(verdict(|all| all[2].facts = None), "degraded 1 mixed-versions:n3");
+}

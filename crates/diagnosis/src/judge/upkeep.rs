@@ -1,0 +1,124 @@
+//! What needs an operator even if the cluster is fast: the store, certificates and versions.
+
+use super::{Case, duration, list};
+use crate::{Cause, Certificate, Contact, Facts, Member};
+use std::collections::BTreeMap;
+
+/// Without a quota, history is measured against etcd's default.
+const USUAL_QUOTA: u64 = 2 << 30;
+
+/// A certificate expires soon if less than this is left, and less than a fifth of its lifetime. Tools
+/// that renew certificates do so before.
+const EXPIRY_S: i64 = 30 * 86_400;
+
+impl Case<'_> {
+    pub(super) fn differing(&mut self) {
+        let reporting = self.reporting();
+        for member in self.members {
+            if reporting.iter().any(|(_, facts)| facts.store.differing.contains(&member.id)) {
+                let text =
+                    format!("The data of {} differs from that of the majority.", member.label());
+                let remedy =
+                    "It recovers from the others by itself. Check its memory and its disk.";
+                self.add(Cause::Differs, Some(member), text, remedy);
+            }
+        }
+        if reporting.iter().any(|(_, facts)| facts.store.is_undecided) {
+            let text = "The data of the members differs, and no majority agrees.".to_owned();
+            let remedy = "Save a snapshot of each member, and decide which one is right.";
+            self.add(Cause::Differs, None, text, remedy);
+        }
+    }
+
+    pub(super) fn store(&mut self) {
+        let Some((_, facts)) = self.leader() else { return };
+        let store = &facts.store;
+        let quota = if store.quota_bytes == 0 { USUAL_QUOTA } else { store.quota_bytes };
+        let mut size = format!("{:.1} MiB", store.bytes as f64 / f64::from(1 << 20));
+        if store.quota_bytes > 0 {
+            size =
+                format!("{size}, {:.0}% of its quota", 100.0 * store.bytes as f64 / quota as f64);
+        }
+        if !store.is_compacted && store.bytes >= quota / 2 && store.revisions / 2 > store.keys {
+            let (revisions, keys) = (store.revisions, store.keys);
+            let text = format!(
+                "History is never compacted: {revisions} revisions of {keys} keys take {size}."
+            );
+            let remedy = "Run `driftless compact`, and set --auto-compaction-retention=1h.";
+            self.add(Cause::NeverCompacted, None, text, remedy);
+        } else if store.is_over_quota || store.quota_bytes > 0 && store.bytes >= quota / 10 * 9 {
+            let remedy = "Delete keys and compact, or raise --quota-backend-bytes.";
+            self.add(Cause::Quota, None, format!("The store has {size}."), remedy);
+        }
+    }
+
+    pub(super) fn certificates(&mut self) {
+        let is_due = |it: &&Certificate| it.left_s < EXPIRY_S.min(it.lifetime_s / 5);
+        for (member, facts) in self.reporting() {
+            let due = || facts.certificates.iter().filter(is_due);
+            let Some(left_s) = due().map(|it| it.left_s).min() else { continue };
+            let time = duration(left_s.unsigned_abs() as f64 * 1e3);
+            let when = if left_s < 0 {
+                format!("expired {time} ago")
+            } else {
+                format!("expires in {time}")
+            };
+            let text = format!("A certificate of {} {when}.", member.label());
+            let options = list(due().map(|it| it.option.as_str()));
+            let remedy =
+                format!("Renew the file of {options}. The member loads it without a restart.");
+            self.add(Cause::Certificate, Some(member), text, &remedy);
+        }
+    }
+
+    pub(super) fn versions(&mut self) {
+        let mut groups: BTreeMap<_, Vec<&Member>> = BTreeMap::new();
+        for member in self.members.iter().filter(|member| self.runs(member)) {
+            match member.fresh() {
+                Some(facts) => groups.entry(Version::of(facts)).or_default().push(member),
+                None if self.reports_nothing(member) => {
+                    groups.entry(Version::default()).or_default().push(member)
+                }
+                None => {}
+            }
+        }
+        let Some((newest, _)) = groups.pop_last() else { return };
+        for (version, members) in groups {
+            for member in members {
+                let version =
+                    if version.text.is_empty() { "an earlier release" } else { version.text };
+                let text =
+                    format!("{} runs {version}, but others run {}.", member.label(), newest.text);
+                let remedy = "Finish the upgrade, one member after the other.";
+                self.add(Cause::MixedVersions, Some(member), text, remedy);
+            }
+        }
+    }
+
+    /// Whether a member has long been talking to another without ever sending facts.
+    fn reports_nothing(&self, member: &Member) -> bool {
+        member.facts.is_none()
+            && !self.has(member, &[Cause::CutOff])
+            && self.links_to(member).iter().any(|(_, facts, link)| {
+                link.contact == Contact::Connected
+                    && (facts.role == "leader" || facts.leader.as_ref() == Some(&member.id))
+                    && link.heard_ms.is_some_and(|ms| ms < 1000)
+                    && link.probed_ms.is_some()
+            })
+    }
+}
+
+/// The version of a program, ordered by age.
+#[derive(Default, PartialEq, Eq, PartialOrd, Ord)]
+struct Version<'a> {
+    numbers: Vec<u64>,
+    supports: [u32; 2],
+    text: &'a str,
+}
+
+impl<'a> Version<'a> {
+    fn of(facts: &'a Facts) -> Self {
+        let numbers = facts.version.split(['.', '-']).map_while(|part| part.parse().ok()).collect();
+        Self { numbers, supports: facts.supports, text: &facts.version }
+    }
+}

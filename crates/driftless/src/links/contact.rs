@@ -1,0 +1,121 @@
+//! Measures the contact with each peer for operators: when it was last heard from, and why it cannot be
+//! reached. No decision depends on it.
+
+use super::Direction;
+use crate::metrics::Counters;
+use driftless_node::Event;
+use driftless_node::codec::PeerFrame;
+use driftless_node::raft::NodeId;
+use parking_lot::Mutex;
+use std::io;
+use std::sync::Arc;
+use std::time::Instant;
+
+/// The contact with a peer.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct PeerContact {
+    /// When it last sent something, other than in a handshake.
+    pub heard_at: Option<Instant>,
+    /// When it last answered a probe.
+    pub probed_at: Option<Instant>,
+    /// How the last link or attempt to connect ended.
+    pub failure: Option<DialFailure>,
+    /// When this member last stopped reaching it, or first failed to.
+    pub lost_at: Option<Instant>,
+}
+
+/// Why a peer cannot be reached.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DialFailure {
+    /// Nothing listens at its address.
+    Refused,
+    /// Its machine accepts the connection, but its process does not answer or read.
+    Silent,
+    /// Anything else.
+    Other,
+}
+
+/// The error of a TLS handshake that has timed out.
+#[derive(Debug, thiserror::Error)]
+#[error("it does not answer the TLS handshake")]
+pub(super) struct NoHandshake;
+
+impl DialFailure {
+    pub(super) fn of(error: &io::Error) -> Self {
+        if error.kind() == io::ErrorKind::ConnectionRefused {
+            Self::Refused
+        } else if error
+            .get_ref()
+            .is_some_and(<dyn std::error::Error + Send + Sync>::is::<NoHandshake>)
+        {
+            Self::Silent
+        } else {
+            Self::Other
+        }
+    }
+}
+
+/// A [`PeerContact`] that is being updated.
+#[derive(Debug, Default)]
+pub(crate) struct ContactMeter(Mutex<PeerContact>);
+
+impl ContactMeter {
+    pub(super) fn failed(&self, failure: DialFailure) {
+        let mut contact = self.0.lock();
+        contact.failure = Some(failure);
+        contact.lost_at.get_or_insert_with(Instant::now);
+    }
+
+    pub(crate) fn lost(&self) {
+        self.0.lock().lost_at = Some(Instant::now());
+    }
+
+    pub(crate) fn probed(&self) {
+        self.0.lock().probed_at = Some(Instant::now());
+    }
+
+    pub(crate) fn read(&self) -> PeerContact {
+        *self.0.lock()
+    }
+}
+
+/// Who sends on a link. Members send only on the links that they have opened.
+pub(super) enum Sender {
+    /// The first frame will say.
+    Unknown,
+    /// The caller, which this member may not dial yet.
+    Named(NodeId),
+    Peer(Arc<ContactMeter>),
+    Nobody,
+}
+
+impl Sender {
+    pub(super) fn of(direction: Direction<'_>) -> Self {
+        match direction {
+            Direction::Accepted(_) => Self::Unknown,
+            Direction::Dialled(_) => Self::Nobody,
+        }
+    }
+
+    /// Notes the arrival of frames, of which `first` is the first. The hello does not count, because the
+    /// node may refuse it.
+    pub(super) fn received(&mut self, first: &Event, counters: &Counters) {
+        match (&*self, first) {
+            (Self::Unknown, Event::Frame { frame, .. }) => {
+                *self = match PeerFrame::decode(frame) {
+                    Ok((_, PeerFrame::Hello(hello))) => Self::Named(hello.node_id),
+                    _ => Self::Nobody,
+                };
+                return;
+            }
+            (Self::Named(peer), _) => {
+                *self = counters.known_contact(*peer).map_or(Self::Named(*peer), Self::Peer);
+            }
+            _ => {}
+        }
+        if let Self::Peer(contact) = self {
+            contact.0.lock().heard_at = Some(Instant::now());
+        }
+    }
+}

@@ -1,0 +1,152 @@
+//! Collects the facts of this member from its node, its store and its counters.
+
+use super::window::Sample;
+use super::{Diagnosis, Setup, millis, now_ms};
+use crate::backend::Backend;
+use crate::metrics::{Label, Load, OutOfSpace};
+use driftless::{DialFailure, NodeId, PeerContact, Role};
+use driftless_api::escape::readable;
+use driftless_diagnosis::{Certificate, Contact, Disk, Facts, Link, Log, Requests, Share, Store};
+use std::time::{Duration, Instant};
+
+/// The number of clients, and of prefixes, in the facts.
+const SHARES: usize = 5;
+
+impl<B: Backend> Diagnosis<B> {
+    pub(super) fn sample(&self, core_wait: Duration) -> Sample {
+        let (backend, threshold) = (self.member.backend(), self.setup.get());
+        let threshold = threshold.map_or(Duration::MAX, |setup| setup.slow_request);
+        let node = backend.metrics();
+        Sample {
+            at: Instant::now(),
+            calls: self.member.metrics().call_totals(threshold),
+            proposals: node.proposals,
+            log_writes: node.commit_us.count(),
+            log_write_us: node.commit_us.sum,
+            committed: backend.status().commit_index.0,
+            compact_revision: backend.reader().compact_revision(),
+            core_wait,
+        }
+    }
+
+    pub(super) fn own_facts(&self) -> Facts {
+        let none = Setup::default();
+        let setup = self.setup.get().unwrap_or(&none);
+        let backend = self.member.backend();
+        let (status, node) = (backend.status(), backend.metrics());
+        let supported = backend.versions().supported;
+        let heaviest = self.member.metrics().load.heaviest(SHARES);
+        let (store, round_trip) = (self.store(), self.others.lock().round_trip(status.leader));
+        let links = node.peers.iter().map(|(id, peer)| self.link(*id, peer.contact)).collect();
+        let window = self.window.lock();
+        Facts {
+            age_ms: 0,
+            uptime_s: window.began.elapsed().as_secs(),
+            is_starting: self.member.is_starting(),
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            supports: [supported.protocol.0.into(), supported.machine],
+            refuses_writes: backend.full_disks().refuses_writes,
+            role: role(status.role).to_owned(),
+            term: status.term.0,
+            leader: status.leader.map(hex),
+            heartbeat_ms: millis(setup.heartbeat),
+            log: Log {
+                last_index: status.last.index.0,
+                last_term: status.last.term.0,
+                durable: status.durable_index.0,
+                committed: status.commit_index.0,
+                applied: status.applied_index.0,
+                committed_before: window.committed_before(),
+            },
+            links,
+            round_trip_ms: round_trip.map(|time| time.as_micros() as f64 / 1e3),
+            disk: Disk {
+                is_stalled: node.is_disk_stalled,
+                is_full: status.low_space,
+                ..window.disk()
+            },
+            starved_s: window.starved_s(),
+            requests: Requests {
+                clients: shares(&heaviest.clients),
+                prefixes: shares(&heaviest.prefixes),
+                ..window.requests()
+            },
+            store: Store { is_compacted: setup.compacts || window.is_compacted(), ..store },
+            certificates: certificates(setup),
+            elections: Vec::new(),
+        }
+    }
+
+    fn link(&self, to: NodeId, contact: PeerContact) -> Link {
+        let is_reached = self.member.backend().reached_for(to).is_some();
+        let since = |at: Option<Instant>| at.map(|at| millis(at.elapsed()));
+        Link {
+            to: hex(to),
+            contact: match contact.failure {
+                _ if is_reached => Contact::Connected,
+                Some(DialFailure::Refused) => Contact::Refused,
+                Some(DialFailure::Silent) => Contact::Silent,
+                Some(DialFailure::Other) => Contact::Failed,
+                None => Contact::Unknown,
+            },
+            heard_ms: since(contact.heard_at),
+            probed_ms: since(contact.probed_at),
+            failing_ms: since(contact.lost_at).filter(|_| !is_reached).unwrap_or(0),
+        }
+    }
+
+    fn store(&self) -> Store {
+        // A witness has no store, and misses the results of comparisons that snapshots cover.
+        if self.member.is_witness() {
+            return Store::default();
+        }
+        let reader = self.member.backend().reader();
+        let comparison = self.member.backend().watch_comparison().borrow().clone();
+        Store {
+            bytes: reader.size().in_use_bytes,
+            quota_bytes: self.member.limits().quota_bytes,
+            is_over_quota: self.member.refuses_writes() == Some(OutOfSpace::Quota),
+            keys: reader.key_count() as u64,
+            revisions: (reader.revision() - reader.compact_revision().max(0)).max(0) as u64,
+            is_compacted: false,
+            differing: comparison.differing.into_iter().map(hex).collect(),
+            is_undecided: comparison.is_undecided,
+        }
+    }
+}
+
+fn hex(id: NodeId) -> String {
+    format!("{:x}", id.0)
+}
+
+fn role(role: Role) -> &'static str {
+    match role {
+        Role::Follower => "follower",
+        Role::PreCandidate => "pre-candidate",
+        Role::Candidate => "candidate",
+        Role::Leader => "leader",
+    }
+}
+
+fn shares(loads: &[(Label, Load)]) -> Vec<Share> {
+    let share = |(label, Load { requests, bytes, time_us }): &(Label, Load)| Share {
+        name: readable(label.as_bytes()),
+        requests: *requests,
+        bytes: *bytes,
+        time_us: *time_us,
+    };
+    loads.iter().map(share).collect()
+}
+
+fn certificates(setup: &Setup) -> Vec<Certificate> {
+    let now = (now_ms() / 1000) as i64;
+    let mut certificates = Vec::new();
+    for (names, tls) in &setup.tls {
+        certificates.extend(tls.validities().into_iter().map(|validity| Certificate {
+            option: format!("--{}", names.of_file(validity.role)),
+            lifetime_s: validity.end - validity.start,
+            left_s: validity.end - now,
+        }));
+    }
+    certificates
+}

@@ -1,0 +1,143 @@
+//! What this member knows about the state of its cluster, for `/status`, `/metrics` and the page.
+//!
+//! Each second it measures itself (`window.rs`), sends its facts to the leader, and gets those of all
+//! others in the reply (`exchange.rs`). That needs no connection beyond the links of consensus, and a
+//! report never waits for another member. The verdict is derived only when somebody asks.
+
+mod exchange;
+mod facts;
+mod history;
+mod window;
+
+use crate::backend::Backend;
+use crate::config::TlsOptionNames;
+use crate::service::LocalMember;
+use driftless_api as pb;
+use driftless_diagnosis::{Election, Facts, Member, Report, WINDOW_S, judge};
+use driftless_tls::Tls;
+use exchange::Others;
+use history::History;
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use tokio::time::{MissedTickBehavior, interval};
+use window::{CoreWait, Window};
+
+const SECOND: Duration = Duration::from_secs(1);
+
+/// The number of changes of leader in a report.
+const ELECTIONS_MAX: usize = 16;
+
+/// The options that facts depend on.
+#[derive(Default)]
+pub(crate) struct Setup {
+    pub(crate) heartbeat: Duration,
+    pub(crate) slow_request: Duration,
+    /// Whether this member compacts automatically.
+    pub(crate) compacts: bool,
+    pub(crate) tls: Vec<(&'static TlsOptionNames, Tls)>,
+}
+
+/// The measurements of this member, and the last facts of the others.
+pub(crate) struct Diagnosis<B> {
+    member: Arc<LocalMember<B>>,
+    setup: OnceLock<Setup>,
+    window: Mutex<Window>,
+    others: Mutex<Others>,
+    history: Mutex<History>,
+}
+
+impl<B: Backend> Diagnosis<B> {
+    pub(crate) fn new(member: Arc<LocalMember<B>>) -> Self {
+        let (others, history) = Default::default();
+        Self { member, setup: OnceLock::new(), window: Mutex::new(Window::new()), others, history }
+    }
+
+    pub(crate) fn set_up(&self, setup: Setup) {
+        self.setup.get_or_init(|| setup);
+    }
+
+    /// Background work: measures this member, and exchanges facts with the leader.
+    pub(crate) async fn observe(&self) {
+        tokio::join!(self.measure(), self.exchange());
+    }
+
+    async fn measure(&self) {
+        let core_wait = CoreWait::start();
+        let mut seconds = interval(SECOND);
+        seconds.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        for second in 0_usize.. {
+            seconds.tick().await;
+            let sample = self.sample(core_wait.take());
+            self.window.lock().add(sample);
+            if second > 0 && second % WINDOW_S == 0 {
+                let all = self.all_facts();
+                self.history.lock().add(now_ms(), all.values());
+            }
+        }
+    }
+
+    /// The facts of all members that have reported, by ID.
+    fn all_facts(&self) -> BTreeMap<u64, Facts> {
+        let mut all = self.others.lock().facts();
+        all.insert(self.member.identity().member_id, self.own_facts());
+        all
+    }
+
+    /// `since`: also the history after that time.
+    pub(crate) fn report(&self, sees_load: bool, since: Option<u64>) -> Report {
+        let mut all = self.all_facts();
+        let member = |listed: pb::Member| {
+            let mut facts = all.remove(&listed.id);
+            if let Some(facts) = facts.as_mut().filter(|_| !sees_load) {
+                facts.requests.clients.clear();
+                facts.requests.prefixes.clear();
+            }
+            Member {
+                id: format!("{:x}", listed.id),
+                votes: !listed.is_learner && listed.role() != pb::MemberRole::Learner,
+                is_witness: listed.role() == pb::MemberRole::Witness,
+                name: listed.name,
+                peer_urls: listed.peer_urls,
+                client_urls: listed.client_urls,
+                facts,
+                ..Member::default()
+            }
+        };
+        let mut members: Vec<Member> = self.member.members().into_iter().map(member).collect();
+        members.sort_by(|a, b| (&a.name, &a.id).cmp(&(&b.name, &b.id)));
+        Report {
+            observer: format!("{:x}", self.member.identity().member_id),
+            now_ms: now_ms(),
+            verdict: judge(&mut members),
+            elections: elections(&members),
+            members,
+            is_redacted: !sees_load,
+            history: since.map(|since| self.history.lock().after(since)).unwrap_or_default(),
+        }
+    }
+}
+
+/// One election for each term. The winner knows the reason best.
+fn elections(members: &[Member]) -> Vec<Election> {
+    let mut by_term = BTreeMap::new();
+    for member in members {
+        for election in member.facts.iter().flat_map(|facts| &facts.elections) {
+            let known = by_term.entry(election.term).or_insert(election);
+            if election.leader == member.id {
+                *known = election;
+            }
+        }
+    }
+    let older = by_term.len().saturating_sub(ELECTIONS_MAX);
+    by_term.into_values().skip(older).cloned().collect()
+}
+
+fn now_ms() -> u64 {
+    millis(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default())
+}
+
+fn millis(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
+}

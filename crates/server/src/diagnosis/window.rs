@@ -1,0 +1,145 @@
+//! The last seconds of a member: rates and durations, from the differences between samples of its counters.
+
+use super::SECOND;
+use crate::metrics::CallTotals;
+use driftless_diagnosis::{Disk, Requests, WINDOW_S};
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::time::{Duration, Instant};
+
+/// Writes to the log are slow in a second if their mean is longer.
+const SLOW_WRITE_US: u64 = 50_000;
+
+/// A member is starved in a second if one of its threads wakes this late.
+const LONG_CORE_WAIT: Duration = Duration::from_millis(50);
+
+/// Requests are slow in a second if at least one in this many is.
+const SLOW_ONE_IN: u64 = 10;
+
+/// The counters of a member at one moment.
+#[derive(Clone, Copy)]
+pub(super) struct Sample {
+    pub(super) at: Instant,
+    pub(super) calls: CallTotals,
+    pub(super) proposals: u64,
+    pub(super) log_writes: u64,
+    pub(super) log_write_us: u64,
+    pub(super) committed: u64,
+    pub(super) compact_revision: i64,
+    /// The longest wait for a core since the previous sample.
+    pub(super) core_wait: Duration,
+}
+
+pub(super) struct Window {
+    pub(super) began: Instant,
+    /// The oldest first.
+    samples: VecDeque<Sample>,
+    compacted_at: Option<Instant>,
+}
+
+impl Window {
+    pub(super) fn new() -> Self {
+        Self { began: Instant::now(), samples: VecDeque::new(), compacted_at: None }
+    }
+
+    pub(super) fn add(&mut self, sample: Sample) {
+        if sample.compact_revision > self.samples.back().map_or(0, |last| last.compact_revision) {
+            self.compacted_at = Some(sample.at);
+        }
+        if self.samples.len() > WINDOW_S {
+            self.samples.pop_front();
+        }
+        self.samples.push_back(sample);
+    }
+
+    /// Whether there was a compaction in the last hour. One before the start counts as at the start.
+    pub(super) fn is_compacted(&self) -> bool {
+        self.compacted_at.is_some_and(|at| at.elapsed() < 3600 * SECOND)
+    }
+
+    pub(super) fn committed_before(&self) -> Vec<u64> {
+        self.samples.iter().rev().map(|sample| sample.committed).collect()
+    }
+
+    pub(super) fn starved_s(&self) -> u32 {
+        self.seconds(|_, after| after.core_wait >= LONG_CORE_WAIT)
+    }
+
+    pub(super) fn disk(&self) -> Disk {
+        let writes = |before: &Sample, after: &Sample| {
+            (after.log_writes - before.log_writes, after.log_write_us - before.log_write_us)
+        };
+        // A write of several seconds ends in one of them, but counts for each.
+        let slow = self.pairs().map(|(before, after)| match writes(before, after) {
+            (count @ 1.., us) if us / count > SLOW_WRITE_US => (us / 1_000_000).max(1) as u32,
+            _ => 0,
+        });
+        let sync_ms = self.ends().map(|(first, last)| writes(first, last)).and_then(mean_ms);
+        Disk { sync_ms, slow_s: slow.sum(), ..Disk::default() }
+    }
+
+    pub(super) fn requests(&self) -> Requests {
+        let Some((first, last)) = self.ends() else { return Requests::default() };
+        let seconds = (last.at - first.at).max(SECOND).as_secs_f64();
+        let (calls, writes) =
+            (last.calls.count - first.calls.count, last.proposals - first.proposals);
+        Requests {
+            reads: calls.saturating_sub(writes) as f64 / seconds,
+            writes: writes as f64 / seconds,
+            mean_ms: mean_ms((calls, last.calls.time_us - first.calls.time_us)),
+            slow_s: self.seconds(|before, after| {
+                let slow = after.calls.slow - before.calls.slow;
+                slow > 0 && slow * SLOW_ONE_IN >= after.calls.count - before.calls.count
+            }),
+            ..Requests::default()
+        }
+    }
+
+    fn ends(&self) -> Option<(&Sample, &Sample)> {
+        self.samples.front().zip(self.samples.back())
+    }
+
+    fn pairs(&self) -> impl Iterator<Item = (&Sample, &Sample)> {
+        self.samples.iter().zip(self.samples.iter().skip(1))
+    }
+
+    /// In how many of the seconds a condition held.
+    fn seconds(&self, condition: impl Fn(&Sample, &Sample) -> bool) -> u32 {
+        self.pairs().filter(|(before, after)| condition(before, after)).count() as u32
+    }
+}
+
+fn mean_ms((count, sum_us): (u64, u64)) -> Option<f64> {
+    sum_us.checked_div(count).map(|us| us as f64 / 1e3)
+}
+
+/// Measures how long the process waits for a core, by how late a thread wakes that does nothing else.
+/// This also notices the limits of containers, and a virtual machine that does not run.
+pub(super) struct CoreWait(Arc<AtomicU64>);
+
+impl CoreWait {
+    /// The thread ends when the result is dropped.
+    pub(super) fn start() -> Self {
+        // Not a multiple of the 100 ms in which containers are throttled.
+        const PAUSE: Duration = Duration::from_millis(130);
+        let longest_us = Arc::new(AtomicU64::new(0));
+        let shared = Arc::downgrade(&longest_us);
+        let run = move || loop {
+            let began = Instant::now();
+            std::thread::sleep(PAUSE);
+            let late = began.elapsed().saturating_sub(PAUSE);
+            let Some(longest_us) = shared.upgrade() else { return };
+            longest_us.fetch_max(late.as_micros() as u64, Relaxed);
+        };
+        if let Err(error) = std::thread::Builder::new().name("core-wait".to_owned()).spawn(run) {
+            log::warn!("cannot start the thread that notices a lack of CPU: {error}");
+        }
+        Self(longest_us)
+    }
+
+    /// The longest wait since the last call.
+    pub(super) fn take(&self) -> Duration {
+        Duration::from_micros(self.0.swap(0, Relaxed))
+    }
+}
