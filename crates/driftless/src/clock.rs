@@ -61,7 +61,7 @@ impl Clock {
 /// handling a request, so it is done once for each batch.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Reading {
-    instant: Instant,
+    pub(crate) instant: Instant,
     pub(crate) time: Time,
 }
 

@@ -3,6 +3,7 @@
 use crate::clock::Clock;
 
 use crate::consensus::views::StatusReceivers;
+use crate::consensus::wait_history::WaitHistory;
 use crate::error::NodeFailure;
 
 use crate::inbox::{Inbox, Message, Operation, RequestHandler};
@@ -37,6 +38,9 @@ pub struct Handle<M: StateMachine> {
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(10);
 /// Longer timeouts mean "never", and could overflow an `Instant`.
 pub(crate) const TIMEOUT_MAX: Duration = Duration::from_secs(30 * 365 * 24 * 3600);
+
+/// A result, and when the node gave it, if it did.
+type Answered<T> = (Result<T, RequestError>, Option<std::time::Instant>);
 
 /// Shared by all handles of a node.
 pub(crate) struct Shared<R> {
@@ -85,7 +89,7 @@ impl<M: StateMachine> Handle<M> {
         command: Bytes,
         deadline: Instant,
     ) -> Result<Applied, RequestError> {
-        self.propose_via(command, deadline, None).await
+        self.propose_via(command, deadline, None).await.0
     }
 
     /// The same for a task on `runtime`, which serves many clients on another thread than the node.
@@ -96,25 +100,23 @@ impl<M: StateMachine> Handle<M> {
         command: Bytes,
         deadline: Instant,
         runtime: Option<runtime::Handle>,
-    ) -> Result<Applied, RequestError> {
+    ) -> Answered<Applied> {
         let mut pending = PendingProposal::begin(&self.shared.counters);
-        match self
-            .submit(Operation::Propose { command, deadline: deadline.into_std() }, runtime)
-            .await?
-        {
-            Answer::Applied { position, reply } => {
-                pending.is_done = true;
-                Ok(Applied { position, reply })
-            }
+        let deadline = deadline.into_std();
+        let (answer, at) = self.submit(Operation::Propose { command, deadline }, runtime).await;
+        pending.is_done = answer.is_ok();
+        let applied = answer.map(|answer| match answer {
+            Answer::Applied { position, reply } => Applied { position, reply },
             answer => unreachable!("a proposal is answered as one, not {answer:?}"),
-        }
+        });
+        (applied, at)
     }
 
     /// Waits until this node's state machine contains all writes that were acknowledged by any
     /// member before this call. Reads with
     /// [`reader`](Self::reader) after `Ok` are therefore linearizable.
     pub async fn read_barrier(&self, deadline: Instant) -> Result<(), RequestError> {
-        self.read_barrier_via(deadline, None).await
+        self.read_barrier_via(deadline, None).await.0
     }
 
     /// The same for a task on `runtime`. See [`propose_via`](Self::propose_via).
@@ -123,11 +125,20 @@ impl<M: StateMachine> Handle<M> {
         &self,
         deadline: Instant,
         runtime: Option<runtime::Handle>,
-    ) -> Result<(), RequestError> {
-        match self.submit(Operation::Read { deadline: deadline.into_std() }, runtime).await? {
-            Answer::ReadReady => Ok(()),
+    ) -> Answered<()> {
+        let deadline = deadline.into_std();
+        let (answer, at) = self.submit(Operation::Read { deadline }, runtime).await;
+        let ready = answer.map(|answer| match answer {
+            Answer::ReadReady => (),
             answer => unreachable!("a read is answered as one, not {answer:?}"),
-        }
+        });
+        (ready, at)
+    }
+
+    /// What requests have waited for during the last seconds.
+    #[doc(hidden)]
+    pub fn wait_history(&self) -> WaitHistory {
+        self.shared.views.waits.clone()
     }
 
     /// Reads the state machine while commands are applied. Without a
@@ -364,18 +375,22 @@ impl<M: StateMachine> Handle<M> {
         bytes: usize,
         request: impl FnOnce(RequestToken) -> ClientRequest + Send + Sync + 'static,
     ) -> Result<Answer, RequestError> {
-        self.submit(Operation::Other { bytes, request: Box::new(request) }, None).await
+        self.submit(Operation::Other { bytes, request: Box::new(request) }, None).await.0
     }
 
     async fn submit(
         &self,
         operation: Operation,
         runtime: Option<runtime::Handle>,
-    ) -> Result<Answer, RequestError> {
-        match self.shared.inbox.submit(operation, runtime)?.await {
-            Ok(Answer::Refused(error)) => Err(error),
-            Ok(answer) => Ok(answer),
-            Err(_) => Err(RequestError::Stopped),
+    ) -> Answered<Answer> {
+        let answered = match self.shared.inbox.submit(operation, runtime) {
+            Ok(answered) => answered,
+            Err(error) => return (Err(error), None),
+        };
+        match answered.await {
+            Ok((Answer::Refused(error), at)) => (Err(error), Some(at)),
+            Ok((answer, at)) => (Ok(answer), Some(at)),
+            Err(_) => (Err(RequestError::Stopped), None),
         }
     }
 

@@ -98,7 +98,11 @@ mod typed;
 pub use builder::Builder;
 pub use bytes::Bytes;
 pub use cluster_id::ClusterId;
+#[doc(hidden)]
+pub use consensus::wait_history::{WaitHistory, WaitTimes};
 pub use driftless_node::StartError as NodeStartError;
+#[doc(hidden)]
+pub use driftless_node::Wait;
 pub use driftless_node::codec::frame::HelloRefusal;
 pub use driftless_node::codec::{Version, Versions};
 pub use driftless_node::log::{OpenError, Options as LogOptions};

@@ -3,6 +3,7 @@
 //! It is implemented by a member of a cluster ([`driftless::Handle`]), and in tests by a
 //! single store in the same process.
 
+use crate::metrics::{Phase, Waiting};
 use bytes::Bytes;
 use driftless::raft::Term;
 use driftless::{
@@ -125,6 +126,12 @@ pub trait Backend: Clone + Send + Sync + 'static {
         watch::channel(Comparison::default()).1
     }
 
+    /// What requests have waited for during the last seconds.
+    #[doc(hidden)]
+    fn wait_history(&self) -> Option<driftless::WaitHistory> {
+        None
+    }
+
     /// The counters of this member since its start.
     fn metrics(&self) -> driftless::Metrics;
 }
@@ -141,11 +148,17 @@ fn client_runtime() -> Option<runtime::Handle> {
 
 impl Backend for Handle<Store> {
     async fn propose(&self, command: Bytes, deadline: Instant) -> Result<Applied, RequestError> {
-        while_busy(deadline, || self.propose_via(command.clone(), deadline, client_runtime())).await
+        let propose = || self.propose_via(command.clone(), deadline, client_runtime());
+        while_busy(deadline, Phase::Write, propose).await
     }
 
     async fn read_barrier(&self, deadline: Instant) -> Result<(), RequestError> {
-        while_busy(deadline, || self.read_barrier_via(deadline, client_runtime())).await
+        while_busy(deadline, Phase::Read, || self.read_barrier_via(deadline, client_runtime()))
+            .await
+    }
+
+    fn wait_history(&self) -> Option<driftless::WaitHistory> {
+        Some(Self::wait_history(self))
     }
 
     fn wake_if_due(&self) -> bool {
@@ -193,6 +206,7 @@ impl Backend for Handle<Store> {
         change: MemberChange,
         deadline: Instant,
     ) -> Result<Members, RequestError> {
+        let _waiting = Waiting::begin(Phase::Write);
         Self::change_members(self, change, deadline).await
     }
 
@@ -201,7 +215,8 @@ impl Backend for Handle<Store> {
     }
 
     async fn ask_leader(&self, request: Bytes, deadline: Instant) -> Result<Bytes, RequestError> {
-        while_busy(deadline, || Self::ask_leader(self, request.clone(), deadline)).await
+        let ask = || async { (Self::ask_leader(self, request.clone(), deadline).await, None) };
+        while_busy(deadline, Phase::Replication, ask).await
     }
 
     fn answer_requests(&self, handler: LeaderRequestHandler) {
@@ -209,6 +224,7 @@ impl Backend for Handle<Store> {
     }
 
     async fn transfer_leadership(&self, to: NodeId, deadline: Instant) -> Result<(), RequestError> {
+        let _waiting = Waiting::begin(Phase::Election);
         Self::transfer_leadership(self, to, deadline).await
     }
 
@@ -227,17 +243,23 @@ impl Backend for Handle<Store> {
 
 /// Retries a request until `deadline` while the member has too many in progress. A request
 /// that is refused for this reason had no effect. So a client that sends many requests at once
-/// gets its answers later.
-async fn while_busy<T, F: Future<Output = Result<T, RequestError>>>(
+/// gets its answers later. `request` also returns when the node answered.
+async fn while_busy<
+    T,
+    F: Future<Output = (Result<T, RequestError>, Option<std::time::Instant>)>,
+>(
     deadline: Instant,
+    phase: Phase,
     request: impl Fn() -> F,
 ) -> Result<T, RequestError> {
     const PAUSE_MIN: Duration = Duration::from_millis(1);
     const PAUSE_MAX: Duration = Duration::from_millis(50);
     let mut pause = PAUSE_MIN;
     loop {
-        match request().await {
+        let waiting = Waiting::begin(phase);
+        match waiting.answered(request().await) {
             Err(RequestError::Busy) if Instant::now() + pause < deadline => {
+                let _waiting = Waiting::begin(Phase::Queue);
                 // Boxed to keep the future small.
                 Box::pin(sleep(pause)).await;
             }
@@ -256,12 +278,14 @@ mod tests {
     async fn a_busy_member_is_retried_until_the_deadline() {
         let calls = Cell::new(0);
         let deadline = Instant::now() + Duration::from_millis(300);
-        let answer = while_busy(deadline, async || {
+        let answer = while_busy(deadline, Phase::Write, async || {
             calls.set(calls.get() + 1);
-            if calls.get() < 5 { Err(RequestError::Busy) } else { Ok(calls.get()) }
+            (if calls.get() < 5 { Err(RequestError::Busy) } else { Ok(calls.get()) }, None)
         });
         assert_eq!(answer.await, Ok(5));
-        let never = while_busy(deadline, async || Err::<(), _>(RequestError::Busy)).await;
+        let never =
+            while_busy(deadline, Phase::Write, async || (Err::<(), _>(RequestError::Busy), None))
+                .await;
         assert_eq!(never, Err(RequestError::Busy));
     }
 }

@@ -31,5 +31,5 @@ fn the_log_names_the_reason_for_each_leader() {
     // On a busy machine, the member stops before the transfer has ended.
     let reason = format!(": {second} handed over because it stops");
     assert!(log.contains(&reason) || !log.contains("transferred leadership"), "{log}");
-    assert!(!log.lines().any(|it| it.contains("WARN") && it.contains("all members support")));
+    assert!(!log.lines().any(|it| it.contains(" warn ") && it.contains("all members support")));
 }

@@ -29,6 +29,7 @@ mod released;
 mod replace_etcd;
 mod restarts;
 mod restores;
+mod slow_requests;
 mod supervisor;
 mod takeover;
 mod torture;

@@ -6,7 +6,7 @@ use driftless_node::machine::StateMachine;
 use driftless_node::raft::{Index, Moment, NodeId, Time};
 use driftless_node::{
     Action, ApplyJob, Comparison, ComparisonDone, ComparisonJob, Election, Event, FullDisks,
-    Members, Node, Status, VersionStatus, apply_detached, try_apply_inline,
+    Members, Node, Status, VersionStatus, Waits, apply_detached, try_apply_inline,
 };
 use std::collections::BTreeMap;
 use std::time::UNIX_EPOCH;
@@ -45,6 +45,10 @@ pub(crate) trait Host: Send + 'static {
     /// The latest changes of leader, oldest first.
     fn elections(&self) -> Vec<Election> {
         Vec::new()
+    }
+    /// What requests wait for now.
+    fn waits(&self) -> Waits {
+        Waits::default()
     }
     /// Takes a snapshot soon. Returns the entry that it covers at least.
     fn demand_snapshot(&mut self, _: &mut Vec<Action>) -> Index {
@@ -132,6 +136,10 @@ impl Host for Node {
 
     fn elections(&self) -> Vec<Election> {
         Node::elections(self).collect()
+    }
+
+    fn waits(&self) -> Waits {
+        Node::waits(self)
     }
 
     fn demand_snapshot(&mut self, actions: &mut Vec<Action>) -> Index {

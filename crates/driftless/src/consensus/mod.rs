@@ -11,15 +11,17 @@ pub(crate) mod host;
 pub(crate) mod report_logger;
 pub(crate) mod snapshot_demands;
 pub(crate) mod views;
+pub(crate) mod wait_history;
 
 use crate::clock::{Clock, Reading};
 use crate::consensus::application::Application;
 use crate::consensus::apply_thread::ApplyThread;
 use crate::consensus::deadline_timer::DeadlineTimer;
 use crate::consensus::host::Host;
-use crate::consensus::report_logger::{ReportLogger, log_leadership};
+use crate::consensus::report_logger::{ReportLogger, log_leadership, log_pause};
 use crate::consensus::snapshot_demands::SnapshotDemands;
 use crate::consensus::views::{StatusPublishers, publish_change};
+use crate::consensus::wait_history::TurnTimes;
 use crate::inbox::answers::{Answers, Clients};
 use crate::inbox::{Inbox, Message, PeerLink};
 use crate::links::Dialler;
@@ -78,6 +80,7 @@ pub(crate) struct Consensus<H, M> {
     deferred: VecDeque<Action>,
     status_changed: bool,
     report_logger: ReportLogger,
+    turn_times: TurnTimes,
 
     // Buffers that are reused.
     batch: Vec<Message>,
@@ -131,6 +134,7 @@ impl<H: Host, M: StateMachine> Consensus<H, M> {
             deferred: VecDeque::new(),
             status_changed: true,
             report_logger: ReportLogger::default(),
+            turn_times: TurnTimes { due: Instant::now(), applying: Duration::ZERO },
             batch: Vec::new(),
             actions: Vec::new(),
             log_jobs: Vec::new(),
@@ -209,13 +213,18 @@ impl<H: Host, M: StateMachine> Consensus<H, M> {
 
     fn turn(&mut self) -> Turn {
         let mut batch = std::mem::take(&mut self.batch);
-        self.inbox.take(&mut batch);
+        let arrived = self.inbox.take(&mut batch);
         if !batch.is_empty() {
             self.counters.messages_per_turn.add(batch.len() as u64);
         }
         // Read the clock after the messages were sent, so that a lease that has expired
         // meanwhile is not used.
         let now = self.clock.read();
+        let late = self.inbox.overdue_by(now.time);
+        log_pause(late, || self.host.status().node_id);
+        let expired = now.instant.checked_sub(late).unwrap_or(now.instant);
+        let due = arrived.map_or(expired, |arrived| arrived.min(expired));
+        self.turn_times = TurnTimes { due, applying: Duration::ZERO };
         let mut stop = false;
         for message in batch.drain(..) {
             stop |= self.handle_message(now, message);
@@ -435,8 +444,11 @@ impl<H: Host, M: StateMachine> Consensus<H, M> {
     fn apply(&mut self, job: ApplyJob) {
         add(&self.counters.applied, job.commands.len() as u64);
         let machine = self.machine.as_mut().expect(PRESENT);
+        let began = self.clock.now();
         if let Some(applied) = self.host.try_apply(machine, &job) {
-            return self.handle_event(self.clock.now(), applied);
+            let now = self.clock.now();
+            self.turn_times.applying += Duration::from_micros(now.since(began));
+            return self.handle_event(now, applied);
         }
         add(&self.counters.long_batches, 1);
         let work = self.host.detach(job);
@@ -456,6 +468,7 @@ impl<H: Host, M: StateMachine> Consensus<H, M> {
 
     /// Publishes the status. Watchers are notified only of changes of role, term and leader.
     fn publish(&mut self) {
+        self.publishers.waits.record(self.turn_times, Instant::now(), self.host.waits());
         self.inbox.set_deadline(self.host.deadline());
         let status = self.host.status();
         let newest_snapshot = status.snapshot;

@@ -2,7 +2,7 @@
 
 use crate::LEADERSHIP_LOG_TARGET;
 use crate::metrics::{Counters, add};
-use driftless_node::raft::Role;
+use driftless_node::raft::{NodeId, Role};
 use driftless_node::{Election, Report, Status};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
@@ -75,6 +75,18 @@ fn level(report: &Report) -> log::Level {
         | Report::Agreed(_)
         | Report::Members(_) => log::Level::Info,
         _ => log::Level::Warn,
+    }
+}
+
+/// Logs that a timer is handled very `late`. Requests have then waited in their sockets, where no
+/// other measurement sees them.
+pub(crate) fn log_pause(late: Duration, id: impl FnOnce() -> NodeId) {
+    if late >= Duration::from_millis(500) {
+        log::warn!(
+            "member {}: did not run for at least {late:.1?}, which delayed all requests: the \
+             process was suspended, or lacks CPU or memory",
+            id()
+        );
     }
 }
 

@@ -1,6 +1,7 @@
 //! The published state of a node, for handles.
 
 use crate::consensus::host::Host;
+use crate::consensus::wait_history::WaitHistory;
 use crate::operations::leadership::Leadership;
 use driftless_node::raft::{NodeId, Role, Term, Time};
 use driftless_node::{Comparison, Election, FullDisks, Members, Status, VersionStatus};
@@ -21,6 +22,7 @@ pub(crate) struct StatusPublishers {
     /// Notifies when a leadership of this member begins or ends.
     pub(crate) leadership: watch::Sender<Option<Leadership>>,
     elections: watch::Sender<Vec<(SystemTime, Election)>>,
+    pub(crate) waits: WaitHistory,
     term: Arc<AtomicU64>,
 }
 
@@ -34,6 +36,7 @@ pub(crate) struct StatusReceivers {
     pub(crate) comparison: watch::Receiver<Comparison>,
     pub(crate) leadership: watch::Receiver<Option<Leadership>>,
     pub(crate) elections: watch::Receiver<Vec<(SystemTime, Election)>>,
+    pub(crate) waits: WaitHistory,
     term: Arc<AtomicU64>,
 }
 
@@ -97,6 +100,7 @@ pub(crate) fn views(node: &impl Host) -> (StatusPublishers, StatusReceivers) {
     let (comparison, comparison_view) = watch::channel(Comparison::default());
     let (leadership, leadership_view) = watch::channel(None);
     let (elections, elections_view) = watch::channel(Vec::new());
+    let waits = WaitHistory::default();
     let term = Arc::new(AtomicU64::new(node.status().term.0));
     let views = StatusReceivers {
         status: status_view,
@@ -107,6 +111,7 @@ pub(crate) fn views(node: &impl Host) -> (StatusPublishers, StatusReceivers) {
         comparison: comparison_view,
         leadership: leadership_view,
         elections: elections_view,
+        waits: waits.clone(),
         term: Arc::clone(&term),
     };
     (
@@ -119,6 +124,7 @@ pub(crate) fn views(node: &impl Host) -> (StatusPublishers, StatusReceivers) {
             comparison,
             leadership,
             elections,
+            waits,
             term,
         },
         views,

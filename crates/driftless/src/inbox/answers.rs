@@ -4,12 +4,16 @@
 //! client, the answers of a turn for that runtime are passed to it as one task, with one wake-up.
 
 use driftless_node::Answer;
+use std::time::Instant;
 use tokio::runtime;
 use tokio::sync::oneshot;
 
+/// An answer, and when the node gave it.
+type Answered = (Answer, Instant);
+
 /// A client that waits for an answer.
 pub(crate) struct Client {
-    pub(super) channel: oneshot::Sender<Answer>,
+    pub(super) channel: oneshot::Sender<Answered>,
     /// The runtime that delivers the answer. `None`: the consensus thread does.
     pub(super) runtime: Option<runtime::Handle>,
 }
@@ -34,6 +38,8 @@ impl Clients {
 #[derive(Default)]
 pub(crate) struct Answers {
     batches: Vec<(runtime::Handle, Batch)>,
+    /// The time of the first answer since the last flush, which all share.
+    now: Option<Instant>,
 }
 
 impl Answers {
@@ -50,6 +56,7 @@ impl Answers {
     }
 
     fn send_to(&mut self, Client { channel, runtime }: Client, answer: Answer) {
+        let answer = (answer, *self.now.get_or_insert_with(Instant::now));
         let Some(runtime) = runtime else { return drop(channel.send(answer)) };
         match self.batches.iter_mut().find(|(known, _)| known.id() == runtime.id()) {
             Some((_, batch)) => batch.0.push((channel, answer)),
@@ -59,6 +66,7 @@ impl Answers {
 
     /// Passes each batch to its runtime.
     pub(crate) fn flush(&mut self) {
+        self.now = None;
         for (runtime, batch) in self.batches.drain(..) {
             runtime.spawn(async move { drop(batch) });
         }
@@ -66,7 +74,7 @@ impl Answers {
 }
 
 /// Sends its answers when it is dropped, so that none is lost if the runtime has shut down.
-struct Batch(Vec<(oneshot::Sender<Answer>, Answer)>);
+struct Batch(Vec<(oneshot::Sender<Answered>, Answered)>);
 
 impl Drop for Batch {
     fn drop(&mut self) {
@@ -81,7 +89,7 @@ impl Drop for Batch {
 mod tests {
     use super::*;
 
-    fn answer(answers: &mut Answers, on: Option<&runtime::Runtime>) -> oneshot::Receiver<Answer> {
+    fn answer(answers: &mut Answers, on: Option<&runtime::Runtime>) -> oneshot::Receiver<Answered> {
         let (channel, answered) = oneshot::channel();
         let client = Client { channel, runtime: on.map(|runtime| runtime.handle().clone()) };
         answers.send(Clients::Readers(vec![client]), Answer::ReadReady);
@@ -99,12 +107,12 @@ mod tests {
         answers.flush();
         assert_eq!([&one, &other].map(|on| on.metrics().num_alive_tasks()), [1, 1]);
         assert!(answered.iter_mut().all(|answered| answered.try_recv().is_err()));
-        assert_eq!(one.block_on(&mut answered[0]), Ok(Answer::ReadReady));
-        assert_eq!(answered[2].try_recv(), Ok(Answer::ReadReady));
+        assert_eq!(one.block_on(&mut answered[0]).unwrap().0, Answer::ReadReady);
+        assert_eq!(answered[2].try_recv().unwrap().0, Answer::ReadReady);
         assert!(answered[1].try_recv().is_err());
 
         // Without a runtime, an answer goes to its client directly.
-        assert_eq!(answer(&mut answers, None).try_recv(), Ok(Answer::ReadReady));
+        assert_eq!(answer(&mut answers, None).try_recv().unwrap().0, Answer::ReadReady);
     }
 
     #[test]
@@ -115,7 +123,7 @@ mod tests {
         let mut later = answer(&mut answers, Some(&runtime));
         drop(runtime);
         answers.flush();
-        assert_eq!(queued.try_recv(), Ok(Answer::ReadReady));
-        assert_eq!(later.try_recv(), Ok(Answer::ReadReady));
+        assert_eq!(queued.try_recv().unwrap().0, Answer::ReadReady);
+        assert_eq!(later.try_recv().unwrap().0, Answer::ReadReady);
     }
 }

@@ -124,6 +124,8 @@ struct InboxState {
     link_bytes: usize,
     /// The waker of the consensus thread while it waits.
     waker: Option<Waker>,
+    /// Since when there are messages that cannot wait.
+    due_since: Option<Instant>,
     closed: bool,
 }
 
@@ -152,6 +154,7 @@ impl Inbox {
                 client_bytes: 0,
                 link_bytes: 0,
                 waker: None,
+                due_since: None,
                 closed: false,
             }),
             client_bytes_max,
@@ -196,7 +199,7 @@ impl Inbox {
         &self,
         operation: Operation,
         runtime: Option<runtime::Handle>,
-    ) -> Result<oneshot::Receiver<Answer>, RequestError> {
+    ) -> Result<oneshot::Receiver<(Answer, Instant)>, RequestError> {
         let (channel, answered) = oneshot::channel();
         let client = Client { channel, runtime };
         let bytes = match &operation {
@@ -247,6 +250,11 @@ impl Inbox {
         self.deadline.store(deadline.map_or(u64::MAX, |deadline| deadline.0), Relaxed);
     }
 
+    /// How long ago the published deadline has passed.
+    pub(crate) fn overdue_by(&self, now: Time) -> Duration {
+        Duration::from_micros(now.0.saturating_sub(self.deadline.load(Relaxed)))
+    }
+
     /// Wakes the consensus thread if the node's deadline has passed. Returns whether it has.
     pub(crate) fn wake_if_due(&self, now: Time) -> bool {
         if now.0 < self.deadline.load(Relaxed) {
@@ -259,14 +267,15 @@ impl Inbox {
         true
     }
 
-    /// Moves all messages to `batch`, which must be empty.
-    pub(crate) fn take(&self, batch: &mut Vec<Message>) {
+    /// Moves all messages to `batch`, which must be empty. Returns since when they were due.
+    pub(crate) fn take(&self, batch: &mut Vec<Message>) -> Option<Instant> {
         debug_assert!(batch.is_empty());
         let mut state = self.state.lock();
         std::mem::swap(&mut state.messages, batch);
         (state.reads_at, state.read_messages) = (None, 0);
         state.client_bytes = 0;
         state.link_bytes = 0;
+        state.due_since.take()
     }
 
     /// Drops all messages, and accepts no more.
@@ -290,7 +299,12 @@ impl Inbox {
         let (result, waker) = {
             let mut state = self.state.lock();
             let result = change(&mut state);
-            let waker = if self.needs_turn(&state) { state.waker.take() } else { None };
+            let waker = if self.needs_turn(&state) {
+                state.due_since.get_or_insert_with(Instant::now);
+                state.waker.take()
+            } else {
+                None
+            };
             (result, waker)
         };
         if let Some(waker) = waker {

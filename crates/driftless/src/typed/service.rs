@@ -261,7 +261,7 @@ impl<A: App> Service<A> {
         let fitting = |result: Bytes| (result.len() <= wire::RESULT_BYTES_MAX).then_some(result);
         let entry = match request {
             Request::Query(query) => {
-                handle.read_barrier_via(deadline, runtime).await.map_err(read_error)?;
+                handle.read_barrier_via(deadline, runtime).await.0.map_err(read_error)?;
                 let answer = fitting(handle.reader().answer(query)?);
                 return answer.ok_or_else(|| CallError::Invalid(too_large("answer")));
             }
@@ -272,7 +272,8 @@ impl<A: App> Service<A> {
                 Entry::Open { timeout_us, sessions_max: self.options.sessions_max }.encode()
             }
         };
-        let applied = handle.propose_via(entry, deadline, runtime).await.map_err(command_error)?;
+        let applied =
+            handle.propose_via(entry, deadline, runtime).await.0.map_err(command_error)?;
         fitting(applied.reply).ok_or_else(|| CallError::ReplyLost(too_large("reply")))
     }
 }

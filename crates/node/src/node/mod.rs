@@ -18,6 +18,7 @@ pub(crate) mod machine_port;
 mod member_changes;
 mod snapshots;
 mod steps;
+mod waits;
 
 use crate::apply::applied_members::AppliedMembers;
 use crate::apply::sessions::Sessions;

@@ -12,6 +12,7 @@ mod members;
 mod report;
 mod settings;
 mod stop_reason;
+mod waits;
 
 pub use client::{Answer, ClientRequest, RequestError, RequestToken};
 pub use election::Election;
@@ -23,6 +24,8 @@ pub use report::{FrameFault, Report, Status, VersionStatus};
 pub(crate) use settings::MESSAGE_PAYLOAD_MAX;
 pub use settings::{SettingError, StartError, check_log_options};
 pub use stop_reason::StopReason;
+#[doc(hidden)]
+pub use waits::{Wait, Waits};
 
 use bytes::Bytes;
 use driftless_raft::NodeId;

@@ -85,6 +85,11 @@ impl Reads {
         self.requested.is_some()
     }
 
+    /// Whether a confirmed batch waits for entries to be applied.
+    pub(crate) fn waits_for_entries(&self) -> bool {
+        !self.confirmed.is_empty()
+    }
+
     /// The latest deadline in the requested batch.
     pub(crate) fn requested_until(&self) -> Time {
         let requested = self.requested.iter().flat_map(|(_, _, batch)| batch);

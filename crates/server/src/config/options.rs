@@ -257,7 +257,7 @@ options! {
         ENABLE_LOG_ROTATION: bool = "enable-log-rotation";
         /// maxsize in MiB, maxbackups or else maxage in days, and compress [100 MiB, keep all]
         LOG_ROTATION_CONFIG_JSON: Option<String> = "log-rotation-config-json", value "JSON";
-        /// log requests that take longer, at most one in a second
+        /// log requests that take longer, with where their time went; about one in a second
         WARNING_UNARY_REQUEST_DURATION: ZeroIsDefault<Duration> = "warning-unary-request-duration",
             default "300ms";
         /// count batches of writes that take longer to apply, and log at most one in a second

@@ -9,6 +9,7 @@ use crate::status::{Code, Status};
 use crate::yielding::yielding_to_consensus;
 use bytes::{Bytes, BytesMut};
 use driftless_http2::grpc::{Encoding, MessageBuffer, MessageFormat, compress_frame};
+use std::future::poll_fn;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -30,13 +31,27 @@ pub(super) async fn unary<B: Backend>(
     timer: &mut CallTimer,
 ) -> Result<Bytes, Status> {
     timer.received(&message);
-    let answer = services.unary(method, message, call, token).await;
+    let mut end = EndTimer { services, timer, code: Code::Canceled };
+    let mut answer = pin!(services.unary(method, message, call, token));
+    let answer = poll_fn(|context| end.timer.around_poll(|| answer.as_mut().poll(context))).await;
     if let Ok(frame) = &answer {
-        timer.sent(frame);
+        end.timer.sent(frame);
     }
-    let code = answer.as_ref().map_or_else(|status| status.code, |_| Code::Ok);
-    services.end_timer(timer, code);
+    end.code = answer.as_ref().map_or_else(|status| status.code, |_| Code::Ok);
     answer
+}
+
+/// Ends the timer of a call, also if the client cancels the call.
+struct EndTimer<'a, B: Backend> {
+    services: &'a Services<B>,
+    timer: &'a mut CallTimer,
+    code: Code,
+}
+
+impl<B: Backend> Drop for EndTimer<'_, B> {
+    fn drop(&mut self) {
+        self.services.end_timer(self.timer, self.code);
+    }
 }
 
 /// Compresses the response of a unary call.

@@ -113,14 +113,15 @@ async fn unary<B: Backend>(
     mut metadata: CallMetadata,
     body: &mut JsonBody<impl Pieces>,
 ) -> Result<Page, Status> {
+    let begun = std::time::Instant::now();
     let message = body.only_message().await?;
     let token = metadata.token.take();
     let call = Call::new(&metadata, services.limits());
-    let mut timer = services.begin_timer(std::time::Instant::now(), route.method, token.as_ref());
+    let mut timer = services.begin_timer(begun, route.method, token.as_ref());
     let frame = calls::unary(services, route.method, message, call, token, &mut timer).await?;
     let text = response_text(route.response, frame.clone(), ["", ""]).await?;
     let text = if text.len() > LONG_BYTES { keep_until_sent(frame, text) } else { text };
-    Ok(Page { status: 200, content_type: JSON, text, ..Page::default() })
+    Ok(Page { status: 200, content_type: JSON, text: timer.until_sent(text), ..Page::default() })
 }
 
 async fn stream<B: Backend>(

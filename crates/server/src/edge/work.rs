@@ -49,11 +49,11 @@ pub(super) async fn answer<B: Backend>(services: Services<B>, work: Work) -> Ans
             match calls::unary(&services, *method, message, *call, token.take(), timer).await {
                 Ok(frame) if *encoding == Encoding::Gzip => {
                     match Box::pin(calls::compress(frame)).await {
-                        Ok(frame) => Answer::Compressed(frame),
+                        Ok(frame) => Answer::Compressed(timer.until_sent(frame)),
                         Err(status) => Answer::Refused(status),
                     }
                 }
-                Ok(frame) => Answer::Message(frame),
+                Ok(frame) => Answer::Message(timer.until_sent(frame)),
                 Err(status) => Answer::Refused(status),
             }
         }

@@ -24,6 +24,16 @@ pub(crate) fn key_of(method: Method, message: &[u8]) -> Option<&[u8]> {
     field(message, number)
 }
 
+/// Whether the key of a request is the first of a range.
+pub(crate) fn is_range(method: Method, message: &[u8]) -> bool {
+    let number = match method {
+        Method::Range => range_request::RANGE_END,
+        Method::DeleteRange => delete_range_request::RANGE_END,
+        _ => return false,
+    };
+    field(message, number).is_some_and(|end| !end.is_empty())
+}
+
 /// The key of the first condition, or else that of the first operation.
 fn key_of_txn(txn: &[u8]) -> Option<&[u8]> {
     let compared = field(txn, txn_request::COMPARE).and_then(|it| field(it, compare::KEY));

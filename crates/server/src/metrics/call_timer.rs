@@ -1,7 +1,9 @@
-//! Measures calls for the metrics, the load tables and the access log.
+//! Measures calls for the metrics, the load tables, the access log and the log of slow requests.
 
 use super::counters::Metrics;
-use crate::grpc::peek::key_of;
+use super::phases::{Phase, Phases};
+use super::slow_requests::{Request, Text};
+use crate::grpc::peek::{is_range, key_of};
 use crate::grpc::{AuthToken, Method, PREFIX_BYTES};
 use crate::metrics::access_log::{AccessRecord, AccessSender};
 use crate::metrics::client::Client;
@@ -32,8 +34,12 @@ pub(crate) struct CallTimer {
     method: Method,
     begun: Instant,
     code: Code,
-    /// The user in the access log, if there is one.
     user: TokenUser,
+    phases: Phases,
+    /// The key for the log of slow requests, and whether a range begins there.
+    slow_key: Option<(Text, bool)>,
+    /// Whether this timer logs the call if it is slow.
+    warns: bool,
     /// The key, if there is an access log.
     key: Option<Box<[u8]>>,
     /// The prefix of the key.
@@ -44,11 +50,11 @@ pub(crate) struct CallTimer {
     stream: Option<Arc<StreamMeter>>,
 }
 
-/// The user of the token of a call, for the access log.
+/// The user of the token of a call, for the logs.
 enum TokenUser {
-    /// There is no token or no access log.
+    /// There is no token.
     None,
-    /// The token is invalid, or this member has not applied yet what makes it valid.
+    /// No log needs the user so far, or the token is not valid on this member yet.
     Unknown(AuthToken),
     Known(Arc<Caller>),
 }
@@ -114,16 +120,16 @@ impl CallTimer {
         token: Option<&AuthToken>,
     ) -> Self {
         meter.metrics.calls.started(method);
-        let user = match token {
-            Some(token) if meter.metrics.access_log.is_some() => TokenUser::Unknown(token.clone()),
-            _ => TokenUser::None,
-        };
+        let user = token.cloned().map_or(TokenUser::None, TokenUser::Unknown);
         Self {
             meter: Arc::clone(meter),
             method,
             begun,
             code: Code::Canceled,
             user,
+            phases: Phases::new(begun),
+            slow_key: None,
+            warns: !waits_for_others(method),
             key: None,
             prefix: None,
             received_bytes: 0,
@@ -138,6 +144,7 @@ impl CallTimer {
         self.meter.metrics.calls.received(self.received_bytes);
         if let Some(key) = key_of(self.method, message) {
             self.prefix = Some(Label::of_key(key));
+            self.slow_key = Some((Text::new(key), is_range(self.method, message)));
             self.key = self.meter.metrics.access_log.as_ref().map(|_| AccessSender::key(key));
         }
     }
@@ -148,8 +155,46 @@ impl CallTimer {
         self.meter.metrics.calls.sent(self.sent_bytes);
     }
 
+    /// Runs `poll`, which polls the future of a unary call, and notes what the call waits for.
+    #[inline]
+    pub(crate) fn around_poll<T>(&mut self, poll: impl FnOnce() -> T) -> T {
+        self.phases.around_poll(poll)
+    }
+
+    /// Takes the response of a unary call, as it will be sent. For a long one, the log of slow requests
+    /// includes the time until the connection has dropped it.
+    pub(crate) fn until_sent(&mut self, response: Bytes) -> Bytes {
+        if response.len() as u64 <= LONG_RESPONSE_BYTES || !std::mem::take(&mut self.warns) {
+            return response;
+        }
+        self.phases.enter(Phase::Send, Instant::now());
+        Bytes::from_owner(Unsent {
+            response,
+            request: self.request(),
+            meter: Arc::clone(&self.meter),
+        })
+    }
+
+    fn request(&self) -> Request {
+        Request {
+            method: self.method,
+            key: self.slow_key.map(|(key, _)| key),
+            is_range: self.slow_key.is_some_and(|(_, is_range)| is_range),
+            caller: match &self.user {
+                TokenUser::Known(caller) => Some(Arc::clone(caller)),
+                TokenUser::None | TokenUser::Unknown(_) => None,
+            },
+            code: self.code,
+            received_bytes: self.received_bytes,
+            sent_bytes: self.sent_bytes,
+            begun: self.begun,
+            phases: self.phases,
+        }
+    }
+
     /// Counts the messages of a streaming call.
     pub(crate) fn stream_meter(&mut self) -> Arc<StreamMeter> {
+        self.warns = false;
         let meter = Arc::new(StreamMeter {
             meter: Arc::clone(&self.meter),
             is_load: is_load(self.method),
@@ -160,9 +205,13 @@ impl CallTimer {
         meter
     }
 
-    /// Looks for the user of the token, if the access log needs it and it is not known yet.
+    /// Looks for the user of the token, if a log may need it and it is not known yet.
     pub(crate) fn identify_user(&mut self, find: impl FnOnce(&AuthToken) -> Option<Arc<Caller>>) {
         if let TokenUser::Unknown(token) = &self.user
+            && (self.meter.metrics.access_log.is_some()
+                // The JSON gateway's form of the response is larger.
+                || self.sent_bytes > LONG_RESPONSE_BYTES / 8
+                || self.warns && self.begun.elapsed() > self.meter.metrics.slow_requests.threshold)
             && let Some(caller) = find(token)
         {
             self.user = TokenUser::Known(caller);
@@ -172,6 +221,31 @@ impl CallTimer {
     /// Sets the status of the call.
     pub(crate) fn end(&mut self, code: Code) {
         self.code = code;
+    }
+}
+
+/// A shorter response fits into the buffers of a connection.
+const LONG_RESPONSE_BYTES: u64 = 64 << 10;
+
+/// A response that the client has not read yet.
+struct Unsent {
+    response: Bytes,
+    request: Request,
+    meter: Arc<ClientMeter>,
+}
+
+impl AsRef<[u8]> for Unsent {
+    fn as_ref(&self) -> &[u8] {
+        &self.response
+    }
+}
+
+impl Drop for Unsent {
+    fn drop(&mut self) {
+        let (now, slow) = (Instant::now(), &self.meter.metrics.slow_requests);
+        if now - self.request.begun > slow.threshold {
+            slow.warn(&self.request, &self.meter.client, now);
+        }
     }
 }
 
@@ -189,10 +263,10 @@ impl Drop for CallTimer {
             let time_us = if waits_for_others(self.method) { 0 } else { took_us };
             let load = Load { requests: 1, bytes, time_us };
             self.meter.metrics.load.add(&self.meter.client.label, self.prefix.as_ref(), load, now);
-            let slow = &self.meter.metrics.slow_requests;
-            if took > slow.threshold && !waits_for_others(self.method) {
-                slow.warn(self.method, &self.meter.client, took, now);
-            }
+        }
+        let slow = &self.meter.metrics.slow_requests;
+        if took > slow.threshold && self.warns {
+            slow.warn(&self.request(), &self.meter.client, now);
         }
         if let Some(log) = &self.meter.metrics.access_log {
             log.add(AccessRecord {

@@ -63,6 +63,11 @@ impl Metrics {
         Self { slow_requests: SlowRequests::new(threshold), ..self }
     }
 
+    /// Explains slow requests with this history of the node.
+    pub(crate) fn explain_with(&self, history: driftless::WaitHistory) {
+        let _ = self.slow_requests.history.set(history);
+    }
+
     /// Counts and logs the batches that `store` applies in more than `threshold`.
     pub(crate) fn count_slow_applies(self: &Arc<Self>, store: &mut Store, threshold: Duration) {
         let (metrics, warnings) = (Arc::clone(self), SlowRequests::new(threshold));

@@ -7,6 +7,7 @@ mod client;
 mod counters;
 mod exposition;
 mod load;
+mod phases;
 mod slow_requests;
 mod text;
 
@@ -18,3 +19,4 @@ pub(crate) use counters::Count;
 pub use counters::Metrics;
 pub(crate) use exposition::{MemberCondition, OutOfSpace, render};
 pub(crate) use load::{Label, Load};
+pub(crate) use phases::{Phase, Waiting};

@@ -78,6 +78,9 @@ impl<B: Backend> Services<B> {
     /// Creates the services of a member.
     pub fn new(backend: B, identity: Identity, limits: Limits, metrics: Arc<Metrics>) -> Self {
         let hub = start_hub(&backend, &metrics);
+        if let Some(history) = backend.wait_history() {
+            metrics.explain_with(history);
+        }
         let member = Arc::new(LocalMember::new(backend, identity, limits, metrics));
         let auth = Arc::new(Auth::new(Arc::clone(&member)));
         let shared = MemberServices {

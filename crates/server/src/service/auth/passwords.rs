@@ -4,6 +4,7 @@
 //! time, at a low priority. Many clients that authenticate at once wait for each other, not the others
 //! for them.
 
+use crate::metrics::{Phase, Waiting};
 use crate::service::call::Call;
 use crate::status::{Code, Status};
 use base64::Engine as _;
@@ -122,7 +123,9 @@ impl Passwords {
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, Status> {
         let _place = self.waiting.try_acquire().map_err(|_| Status::TOO_MANY_REQUESTS)?;
+        let waiting = Waiting::begin(Phase::Queue);
         let turn = timeout_at(call.deadline, Arc::clone(&self.running).acquire_owned()).await;
+        drop(waiting);
         let turn = turn.map_err(|_| call.refusal(RequestError::TimedOut))?;
         // The work continues if the client stops waiting, so it owns its permit.
         let (result, _turn) = at_low_priority(move || (work(), turn)).await?;

@@ -2,6 +2,7 @@
 //! their own, a few at a time, and the memory for their responses is limited. These threads have a normal
 //! priority: consensus would have to wait for one that is suspended while it holds the lock of the store.
 
+use crate::metrics::{Phase, Waiting};
 use crate::service::call::{Call, off_thread};
 use crate::status::Status;
 use bytes::Bytes;
@@ -43,12 +44,15 @@ impl LongReads {
         let late = |_| call.refusal(RequestError::TimedOut);
         let deadline = call.client_deadline.unwrap_or_else(|| Instant::now() + QUEUE_TIMEOUT);
         let turn = Arc::clone(&self.running).acquire_owned();
+        let waiting = Waiting::begin(Phase::Queue);
         let turn = timeout_at(deadline, turn).await.map_err(late)?;
+        drop(waiting);
         // The read continues if the client stops waiting, so it owns its permit.
         let (frame, _turn) = off_thread(move || (read(), turn)).await?;
         let frame = frame?;
         let kib = u32::try_from(frame.len() >> 10).unwrap_or(u32::MAX).min(RESPONSES_KIB as u32);
         let memory = Arc::clone(&self.responses_kib).acquire_many_owned(kib);
+        let _waiting = Waiting::begin(Phase::Queue);
         let memory = timeout_at(deadline, memory).await.map_err(late)?;
         let memory = memory.map_err(|_| Status::STOPPED)?;
         Ok(Bytes::from_owner(LargeFrame { frame, _memory: memory }))

@@ -6,6 +6,7 @@
 
 use super::LocalMember;
 use crate::backend::Backend;
+use crate::metrics::{Phase, Waiting};
 use crate::service::call::Call;
 use crate::status::Status;
 use driftless::RequestError;
@@ -20,6 +21,7 @@ impl<B: Backend> LocalMember<B> {
         if call.refuse_without_leader {
             return Err(call.refusal(RequestError::NoLeader));
         }
+        let _waiting = Waiting::begin(Phase::Election);
         let mut status = self.backend().watch_status();
         let until = call.deadline.min(Instant::now() + self.limits().leader_patience);
         match Box::pin(timeout_at(until, status.wait_for(|status| status.leader.is_some()))).await {

@@ -7,6 +7,7 @@
 use super::LocalMember;
 use crate::backend::Backend;
 use crate::grpc::Method;
+use crate::metrics::{Phase, Waiting};
 use crate::service::call::Call;
 use crate::status::{Code, Status};
 use driftless::{Comparison, MemberKind, NodeId, RequestError};
@@ -74,6 +75,8 @@ impl<B: Backend> LocalMember<B> {
             return Ok(());
         }
         let mut reasons = self.readiness.reasons.subscribe();
+        // The member waits for a read barrier of its own.
+        let _waiting = Waiting::begin(Phase::Read);
         let is_decided = |reasons: &Reasons| !reasons.is_starting || reasons.is_corrupt;
         let _ = timeout_at(before_deadline(call), reasons.wait_for(is_decided)).await;
         let Reasons { is_starting, is_corrupt } = *reasons.borrow();
