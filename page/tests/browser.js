@@ -45,6 +45,8 @@ function installClock() {
 export class Browser {
   /** Exceptions and errors of the page. */
   errors = /** @type {string[]} */ ([]);
+  /** The addresses that the page has requested, after `Network.enable`. */
+  requests = /** @type {string[]} */ ([]);
   /** @type {Map<number, (answer: any) => void>} */
   #waiting = new Map();
   #last = 0;
@@ -88,6 +90,7 @@ export class Browser {
   /** @param {any} message */
   #receive(message) {
     if (message.id) this.#waiting.get(message.id)?.(message);
+    if (message.method === "Network.requestWillBeSent") this.requests.push(message.params.request.url);
     if (message.method === "Runtime.exceptionThrown") {
       const { exception, text } = message.params.exceptionDetails;
       this.errors.push(exception?.description ?? text);
@@ -109,11 +112,11 @@ export class Browser {
     });
   }
 
-  /** Loads an address, also if only its fragment differs. @param {string} url */
-  async open(url) {
+  /** Loads an address, also if only its fragment differs, and waits for an element. @param {string} url */
+  async open(url, selector = ".stage svg, .lanes svg") {
     await this.send("Page.navigate", { url: "about:blank" });
     await this.send("Page.navigate", { url });
-    await this.until("document.querySelector('.stage svg, .lanes svg') !== null");
+    await this.until(`document.querySelector(${JSON.stringify(selector)}) !== null`);
   }
 
   /** @param {string} expression @returns {Promise<any>} */

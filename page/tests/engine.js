@@ -11,9 +11,11 @@ const root = fileURLToPath(new URL("../../", import.meta.url));
 const target = process.env.CARGO_TARGET_DIR ?? `${root}target`;
 const binaries = [process.env.DRIFTLESS, `${target}/release/driftless`, `${target}/debug/driftless`];
 
+/** The program, if it is built. */
+export const binary = binaries.find((path) => path && existsSync(path));
+
 /** Starts `driftless play`, or serves the folder that `EXPORTED` names. Returns nothing if it is not built. */
 export async function startEngine() {
-  const binary = binaries.find((path) => path && existsSync(path));
   if (!binary) return undefined;
   const folder = process.env.EXPORTED;
   return { binary, ...(await (folder ? serveFiles(folder) : serve(binary, ["play"]))) };

@@ -227,6 +227,13 @@ impl<'a> Console<'a> {
         let _ = print(&self.usage_hints());
     }
 
+    /// The page of a follower, if one runs: it still answers when the leader is killed.
+    fn page_url(&self) -> String {
+        let follower =
+            (0..self.pids.len()).find(|&at| self.pids[at].is_some() && self.leader != Some(at));
+        self.launcher.members[follower.or(self.leader).unwrap_or(0)].client_url()
+    }
+
     fn usage_hints(&self) -> String {
         let mut table = Table::new(["MEMBER", "CLIENTS", "PEERS", "PID", "LOG"]);
         for (member, pid) in self.launcher.members.iter().zip(&self.pids) {
@@ -245,8 +252,9 @@ impl<'a> Console<'a> {
         } else {
             format!(" --endpoints {endpoints}")
         };
+        let page = self.page_url();
         let mut text = format!(
-            "\n{}\nTry in another terminal:\n  \
+            "\n{}\nWatch the cluster in a browser: {page}/\n\nTry in another terminal:\n  \
              {program} put{flag} greeting hello\n  \
              {program} get{flag} greeting\n  \
              {program} status{flag}\n  \

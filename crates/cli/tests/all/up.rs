@@ -60,6 +60,9 @@ fn members_stop_when_up_stops() {
     let home = tempfile::tempdir().unwrap();
     let mut up = Up::start(home.path());
     assert_eq!(up.pids.len(), 3);
+    let hint = up.process.output.iter().find(|line| line.contains("in a browser")).unwrap();
+    let page = up.endpoints.iter().position(|one| hint.ends_with(&format!(" http://{one}/")));
+    assert_ne!(up.pids[page.unwrap()], up.leader_pid, "the page must outlive the leader");
     up.process.kill();
     for pid in up.pids {
         eventually("the member has stopped", || (!is_alive(pid)).then_some(()));

@@ -17,6 +17,7 @@ mod operator;
 mod page;
 mod runtimes;
 mod socket;
+mod status_page;
 mod target;
 mod wire;
 mod work;

@@ -54,6 +54,8 @@ pub(super) async fn page<B: Backend>(
                 checks(services, "livez", &LIVE, Some(name), &query).await
             } else if let Some(name) = path.strip_prefix("/readyz/") {
                 checks(services, "readyz", &READY, Some(name), &query).await
+            } else if let Some(file) = super::status_page::file(path) {
+                file
             } else {
                 plain(NOT_FOUND, TEXT, "404 page not found\n")
             }

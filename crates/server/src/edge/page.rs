@@ -18,6 +18,8 @@ pub(super) struct Page {
     /// The methods that are allowed, if the request has another one.
     pub(super) allow: Option<&'static str>,
     pub(super) origin: AllowedOrigin,
+    /// Header fields that only this kind of page has.
+    pub(super) more_fields: &'static [(&'static str, &'static [u8])],
     pub(super) text: Bytes,
 }
 
@@ -36,6 +38,7 @@ impl Page {
             fields.push(("access-control-allow-methods", b"POST, GET, OPTIONS, PUT, DELETE"));
             fields.push(("access-control-allow-headers", b"accept, content-type, authorization"));
         }
+        fields.extend_from_slice(self.more_fields);
         fields
     }
 }

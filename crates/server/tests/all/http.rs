@@ -94,6 +94,29 @@ async fn the_version_page_and_unknown_pages() {
 }
 
 #[tokio::test]
+async fn both_ports_serve_the_page_with_a_strict_policy() {
+    for operator_only in [false, true] {
+        let limits = ConnectionLimits { operator_only, ..ConnectionLimits::default() };
+        let server = start_with(Limits::default(), limits).await;
+        let mut stream = TcpStream::connect(server.address).await.unwrap();
+        stream.write_all(b"GET / HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n").await.unwrap();
+        let mut answer = String::new();
+        stream.read_to_string(&mut answer).await.unwrap();
+        for part in [
+            "HTTP/1.1 200 ",
+            "content-type: text/html",
+            "content-security-policy: default-src 'none'; script-src 'self';",
+            "x-content-type-options: nosniff",
+            "<title>Driftless</title>",
+        ] {
+            assert!(answer.contains(part), "{part} is missing in {answer}");
+        }
+        assert_eq!(get(&server, "/page/status/main.js").await.0, 200);
+        assert_eq!(get(&server, "/page/../Cargo.toml").await.0, 404);
+    }
+}
+
+#[tokio::test]
 async fn metrics_have_the_names_of_etcd() {
     let server = start().await;
     server.put("k", "v").await;

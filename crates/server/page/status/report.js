@@ -1,0 +1,24 @@
+export const HOUR_MS = 3_600_000;
+const FRESH_MS = 3500;
+export function parse(json) {
+    const visible = (character) => `\\u{${character.codePointAt(0).toString(16)}}`;
+    return JSON.parse(json, (_, value) => typeof value === "string" ? value.replace(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu, visible) : value);
+}
+export function merge(old, report) {
+    const points = report.history ?? [];
+    const until = points[0]?.at_ms ?? report.now_ms + 1;
+    const earlier = old?.history.filter(({ at_ms }) => at_ms < until && at_ms > report.now_ms - HOUR_MS) ?? [];
+    const firstTerm = report.elections[0]?.term ?? Number.POSITIVE_INFINITY;
+    const elections = old?.elections.filter(({ term }) => term < firstTerm).slice(-100) ?? [];
+    return { ...report, history: [...earlier, ...points], elections: [...elections, ...report.elections] };
+}
+export function nameOf(report, id) {
+    return report.members.find((member) => member.id === id)?.name || id;
+}
+export function problemsOf(report, member) {
+    return report.verdict.problems.filter((problem) => problem.member === (member.name || member.id));
+}
+export function freshFacts(report, member) {
+    const isStopped = problemsOf(report, member).some(({ cause }) => cause === "down" || cause === "hung");
+    return member.facts && member.facts.age_ms < FRESH_MS && !isStopped ? member.facts : undefined;
+}

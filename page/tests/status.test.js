@@ -1,0 +1,221 @@
+/** The page at `/` of real members. The tests continue each other, with one cluster. */
+
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { after, afterEach, before, describe, test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
+import { Browser, findChromium } from "./browser.js";
+import { binary } from "./engine.js";
+import { Cluster } from "./members.js";
+
+const chromium = findChromium();
+const skip = chromium && binary ? false : "the page of a member needs Chromium and a built `driftless`";
+if (skip) console.error(`SKIPPED: ${skip}`);
+
+/** In the order of the page. */
+const NAMES = ["a<script>alert(1)</script>", "b\"'><img>&amp;", "c\u202eevil"];
+const SHOWN = [NAMES[0], NAMES[1], "c\\u{202e}evil"];
+const KEY = "<img src=x onerror=alert(1)>secret\u202e\n/key";
+const AXE = new URL("../node_modules/axe-core/axe.min.js", import.meta.url);
+
+/** @param {string} selector */
+const texts = (selector) => `[...document.querySelectorAll("${selector}")].map((it) => it.textContent)`;
+/** @param {string} selector @param {string} text */
+const has = (selector, text) => `${texts(selector)}.some((it) => it.includes(${JSON.stringify(text)}))`;
+
+/** The verdict is "Healthy", or blames only the machine of the tests, which may be busy. */
+const IS_HEALTHY = `${texts(".members tbody small")}.sort().join() === "follower,follower,leader" &&
+  (${has("h1", "Healthy")} || (${has("h1", "Degraded")} && ${texts("mark")}.every((it) => /CPU|disk|slow/.test(it))))`;
+
+describe("the page of a member", { skip }, () => {
+  /** @type {Browser} */
+  let browser;
+  /** @type {Cluster} */
+  let cluster;
+  let origin = "";
+
+  before(async () => {
+    [browser, cluster] = [new Browser(String(chromium)), new Cluster()];
+    await cluster.create(NAMES);
+    await browser.start();
+    await browser.send("Network.enable");
+    const source = `addEventListener("securitypolicyviolation", (it) => reportError(new Error(it.violatedDirective)))`;
+    await browser.send("Page.addScriptToEvaluateOnNewDocument", { source });
+  });
+  after(() => Promise.all([cluster.end(), browser.close()]));
+  afterEach(checkRequests);
+
+  function checkRequests() {
+    const foreign = (/** @type {string} */ url) => !url.startsWith(`${origin}/`) && !url.startsWith("data:");
+    assert.deepEqual(browser.requests.splice(0).filter(foreign), [], "requests to another host");
+    assert.deepEqual(browser.errors.splice(0), []);
+  }
+
+  /** @param {string} url */
+  async function open(url) {
+    await browser.send("Page.navigate", { url: "about:blank" });
+    checkRequests();
+    origin = url;
+    for (let tries = 0; tries < 1200 && !(await fetch(url).catch(() => false)); tries++) await sleep(50);
+    await browser.open(url, ".members");
+  }
+
+  /** @param {boolean} value */
+  function hide(value) {
+    return browser.evaluate(`Object.defineProperty(document, "hidden", { value: ${value}, configurable: true });
+      document.dispatchEvent(new Event("visibilitychange"))`);
+  }
+
+  /** Checks the page with axe-core, and that it is not wider than the screen. */
+  async function checkAccessibility() {
+    await browser.evaluate(readFileSync(AXE, "utf8"));
+    // The page must not change during the check.
+    await hide(true);
+    const found = await browser.evaluate(`axe.run({ preload: false }).then(({ violations }) =>
+      violations.map(({ id, nodes }) => id + ": " + nodes[0].html + nodes[0].failureSummary))`);
+    assert.deepEqual(found, []);
+    assert.ok(await browser.evaluate("document.documentElement.scrollWidth <= innerWidth"));
+    await hide(false);
+  }
+
+  /** Waits for a healthy cluster. Returns the position of its leader, and the term. */
+  function leader() {
+    return browser.until(`${IS_HEALTHY} && (() => {
+      const at = ${texts(".members tbody small")}.indexOf("leader");
+      return { at, term: Number(${texts("[data-label=term]")}[at]) };
+    })()`);
+  }
+
+  /** Waits for an election after this term, with a reason. @param {number} term */
+  function electionAfter(term) {
+    return browser.until(`${texts(".elections li:has(p) b")}.some((it) => it.match(/\\d+$/)[0] > ${term})`);
+  }
+
+  /** Waits until the page shows the key. It is read again and again, because the load is that of one minute. */
+  function keyAppears() {
+    const body = JSON.stringify({ key: Buffer.from(KEY).toString("base64") });
+    return browser.until(`fetch("v3/kv/range", { method: "POST", body: '${body}', headers: window.headers })
+      .then(() => ${has(".load tbody th", "<img src=x onerror=alert(1)>secret\\u{202e}")})`);
+  }
+
+  test("shows a healthy cluster, and hostile names and keys as text", async () => {
+    await open(cluster.members[0].client);
+    await leader();
+    await browser.until(`${texts(".members bdi")}.join() === ${JSON.stringify(SHOWN.join())}`);
+    await keyAppears();
+    assert.equal(await browser.evaluate(`document.querySelector("#page :is(img, script)")`), null);
+    assert.doesNotMatch(await browser.evaluate("document.body.textContent"), /\u202e/);
+    await checkAccessibility();
+  });
+
+  test("asks nothing while it is hidden", async () => {
+    await open(cluster.members[0].client);
+    await hide(true);
+    await browser.evaluate(
+      "{ const real = fetch; window.asked = 0; fetch = (...all) => (asked++, real(...all)) }",
+    );
+    await sleep(1200);
+    assert.equal(await browser.evaluate("asked"), 0);
+    await hide(false);
+    await browser.until("asked > 0");
+  });
+
+  test("shows the election after the leader is killed, also on a dark phone", async () => {
+    const { at, term } = await leader();
+    await open(cluster.members[(at + 1) % 3].metrics);
+    await cluster.kill(at);
+    await electionAfter(term);
+    await browser.until(
+      `${has("h1", "Degraded")} && ${has(".card h2", SHOWN[at])} && ${has("mark", "down")}`,
+    );
+    await browser.until(`document.querySelector(".card a")?.href.includes("troubleshooting")`);
+    await browser.resize(360, 740);
+    await browser.prefer({ "prefers-color-scheme": "dark" });
+    await checkAccessibility();
+    await browser.resize(1366, 768);
+    cluster.start(at);
+  });
+
+  test("offers the other members while its own does not answer, and then shows the election", async () => {
+    const { at, term } = await leader();
+    await open(cluster.members[at].client);
+    await cluster.kill(at);
+    const links = await browser.until(
+      `${has("h1", "does not answer")} && [...document.querySelectorAll(".verdict a")].map((it) => it.origin)`,
+    );
+    assert.deepEqual(
+      links,
+      cluster.members.filter((_, other) => other !== at).map(({ client }) => client),
+    );
+    cluster.start(at);
+    await electionAfter(term);
+  });
+
+  test("shows clients and keys only after the login of root", async () => {
+    for (const name of ["root", "guest"])
+      await cluster.call("auth/user/add", { name, password: "pw" }, /exists/);
+    await cluster.call("auth/role/add", { name: "root" }, /exists/);
+    await cluster.call("auth/user/grant", { user: "root", role: "root" });
+    await open(cluster.members[0].client);
+    await keyAppears();
+    await cluster.call("auth/enable", {}, /user name is empty/);
+
+    /** Neither the page nor its data have the key, or a client. */
+    async function checkHidden() {
+      await browser.until(has(".load", "Clients and keys are hidden"));
+      assert.doesNotMatch(await browser.evaluate("document.body.textContent"), /secret/);
+      const report = await browser.evaluate(`fetch("status?since=0").then((it) => it.text())`);
+      assert.doesNotMatch(report, /secret|"clients":\[\{/);
+    }
+    /** @param {string} user @param {string} password */
+    async function logIn(user, password) {
+      await browser.click("[name=name]");
+      await browser.type(user);
+      await browser.press("Tab");
+      await browser.type(password);
+      await browser.press("Enter");
+    }
+
+    await checkHidden();
+    await open(cluster.members[0].metrics);
+    await checkHidden();
+    await browser.until(has(".load", "you cannot log in here"));
+
+    await open(cluster.members[0].client);
+    await logIn("root", "wrong");
+    await browser.until(has("[role=alert]", "The login failed"));
+    await logIn("guest", "pw");
+    await browser.until(has("[role=alert]", "does not have the role root"));
+    await checkHidden();
+    await checkAccessibility();
+    await logIn("root", "pw");
+    await browser.until(`fetch("v3/auth/authenticate", { method: "POST", body: '{"name":"root","password":"pw"}' })
+      .then((it) => it.json()).then(({ token }) => token && (window.headers = { authorization: token }))`);
+    await keyAppears();
+    assert.equal(
+      await browser.evaluate("localStorage.length + sessionStorage.length + document.cookie"),
+      "0",
+    );
+    await browser.click(".load > button");
+    await checkHidden();
+  });
+});
+
+test("the page keeps the history that a restarted member has lost, and links only to web pages", async () => {
+  /** The modules import nothing. @param {string} name */
+  const built = (name) => {
+    const text = readFileSync(new URL(`../../crates/server/page/status/${name}.js`, import.meta.url));
+    return import(`data:text/javascript;base64,${text.toString("base64")}`);
+  };
+  const { merge, HOUR_MS } = await built("report");
+  const old = { history: [{ at_ms: 10 }, { at_ms: 30 }], elections: [{ term: 1 }, { term: 2 }] };
+  const now_ms = HOUR_MS + 20;
+  assert.deepEqual(merge(old, { now_ms, history: [{ at_ms: 90 }], elections: [{ term: 2 }, { term: 3 }] }), {
+    now_ms,
+    history: [{ at_ms: 30 }, { at_ms: 90 }],
+    elections: [{ term: 1 }, { term: 2 }, { term: 3 }],
+  });
+  const { webAddress } = await built("format");
+  const addresses = ["https://a:1", "javascript:alert(1)", "unix:///run/a", "data:text/html,a", ""];
+  assert.deepEqual(addresses.filter(webAddress), ["https://a:1"]);
+});
