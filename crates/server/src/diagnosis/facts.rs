@@ -73,7 +73,7 @@ impl<B: Backend> Diagnosis<B> {
             },
             store: Store { is_compacted: setup.compacts || window.is_compacted(), ..store },
             certificates: certificates(setup),
-            elections: Vec::new(),
+            elections: self.member.elections(),
         }
     }
 

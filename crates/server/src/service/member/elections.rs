@@ -10,7 +10,6 @@ use std::time::UNIX_EPOCH;
 
 impl<B: Backend> LocalMember<B> {
     /// The latest changes of leader that this member has seen, oldest first.
-    #[allow(dead_code, reason = "for the diagnosis")]
     pub(crate) fn elections(&self) -> Vec<Election> {
         let (elections, name) = (self.backend().elections(), self.names());
         let elections = elections.into_iter().map(|(at, election)| Election {
