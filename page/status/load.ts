@@ -13,10 +13,7 @@ export function load(report: Report, login: Login): Child {
   const prefixes = sum(requests.flatMap((it) => it.prefixes));
   let content: Child = h("div", { class: "tables" }, table("client", clients), table("key prefix", prefixes));
   if (report.is_redacted) {
-    content = [
-      h("p", {}, "Clients and keys are hidden. Users with the role root may see them."),
-      login.form(),
-    ];
+    content = hidden(report, login);
   } else if (clients.length + prefixes.length === 0) content = h("p", { class: "note" }, "No requests.");
   // A reload forgets the token, and everything that it has shown.
   const logOut =
@@ -28,6 +25,14 @@ export function load(report: Report, login: Login): Child {
     logOut || undefined,
     content,
   );
+}
+
+function hidden(report: Report, login: Login): Child {
+  const observer = report.members.find(({ id }) => id === report.observer);
+  const say = (text: string) => h("p", {}, `Clients and keys are hidden${text}`);
+  if (observer?.is_witness) return say(": a witness does not know the users. Ask another member.");
+  if (observer?.facts?.is_starting) return say(" while this member starts.");
+  return [say("."), login.form()];
 }
 
 /** The shares with the same name as one, the heaviest first. */

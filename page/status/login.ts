@@ -26,7 +26,7 @@ export class Login {
       return h(
         "p",
         { class: "note" },
-        "This port has no JSON gateway, so you cannot log in here. Use a client port that has it, or ",
+        "This is a metrics port, or its JSON gateway is off, so you cannot log in here. Use another port, or ",
         h("code", {}, "driftless status"),
         ".",
       );
@@ -40,6 +40,7 @@ export class Login {
     return h(
       "form",
       { onsubmit },
+      h("p", { class: "note" }, "Users with the role root may see them."),
       field("User", "name", "text", "username"),
       field("Password", "password", "password", "current-password"),
       h("button", {}, "Log in"),

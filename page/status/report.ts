@@ -31,6 +31,7 @@ export interface Member {
 
 export interface Facts {
   age_ms: number;
+  is_starting: boolean;
   role: string;
   term: number;
   log: { last_index: number; last_term: number; durable: number; committed: number; applied: number };

@@ -15,7 +15,7 @@ if (skip) console.error(`SKIPPED: ${skip}`);
 /** In the order of the page. */
 const NAMES = ["a<script>alert(1)</script>", "b\"'><img>&amp;", "c\u202eevil"];
 const SHOWN = [NAMES[0], NAMES[1], "c\\u{202e}evil"];
-const KEY = "<img src=x onerror=alert(1)>secret\u202e\n/key";
+const KEY = "<img src=x onerror=f()>secret\u200b/key";
 const AXE = new URL("../node_modules/axe-core/axe.min.js", import.meta.url);
 
 /** @param {string} selector */
@@ -95,7 +95,7 @@ describe("the page of a member", { skip }, () => {
   function keyAppears() {
     const body = JSON.stringify({ key: Buffer.from(KEY).toString("base64") });
     return browser.until(`fetch("v3/kv/range", { method: "POST", body: '${body}', headers: window.headers })
-      .then(() => ${has(".load tbody th", "<img src=x onerror=alert(1)>secret\\u{202e}")})`);
+      .then(() => ${has(".load tbody th", "<img src=x onerror=f()>secret\\u{200b}/")})`);
   }
 
   test("shows a healthy cluster, and hostile names and keys as text", async () => {
@@ -125,6 +125,7 @@ describe("the page of a member", { skip }, () => {
     await open(cluster.members[(at + 1) % 3].metrics);
     await cluster.kill(at);
     await electionAfter(term);
+    await browser.until(`${JSON.stringify(SHOWN)}.includes(${texts(".elections bdi")}[0])`);
     await browser.until(
       `${has("h1", "Degraded")} && ${has(".card h2", SHOWN[at])} && ${has("mark", "down")}`,
     );

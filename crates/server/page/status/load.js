@@ -8,15 +8,21 @@ export function load(report, login) {
     const prefixes = sum(requests.flatMap((it) => it.prefixes));
     let content = h("div", { class: "tables" }, table("client", clients), table("key prefix", prefixes));
     if (report.is_redacted) {
-        content = [
-            h("p", {}, "Clients and keys are hidden. Users with the role root may see them."),
-            login.form(),
-        ];
+        content = hidden(report, login);
     }
     else if (clients.length + prefixes.length === 0)
         content = h("p", { class: "note" }, "No requests.");
     const logOut = login.token && !report.is_redacted && h("button", { onclick: () => location.reload() }, "Log out");
     return h("section", { class: "load" }, h("h2", {}, "The load of the last minute"), logOut || undefined, content);
+}
+function hidden(report, login) {
+    const observer = report.members.find(({ id }) => id === report.observer);
+    const say = (text) => h("p", {}, `Clients and keys are hidden${text}`);
+    if (observer?.is_witness)
+        return say(": a witness does not know the users. Ask another member.");
+    if (observer?.facts?.is_starting)
+        return say(" while this member starts.");
+    return [say("."), login.form()];
 }
 function sum(shares) {
     const sums = new Map();

@@ -17,14 +17,14 @@ export class Login {
     }
     form() {
         if (!this.#hasGateway) {
-            return h("p", { class: "note" }, "This port has no JSON gateway, so you cannot log in here. Use a client port that has it, or ", h("code", {}, "driftless status"), ".");
+            return h("p", { class: "note" }, "This is a metrics port, or its JSON gateway is off, so you cannot log in here. Use another port, or ", h("code", {}, "driftless status"), ".");
         }
         const onsubmit = (event) => {
             event.preventDefault();
             return this.#submit(event.target);
         };
         const field = (label, name, type, autocomplete) => h("label", {}, label, h("input", { name, type, autocomplete, autocapitalize: "none", required: true }));
-        return h("form", { onsubmit }, field("User", "name", "text", "username"), field("Password", "password", "password", "current-password"), h("button", {}, "Log in"), h("p", { role: "alert" }, this.#failure));
+        return h("form", { onsubmit }, h("p", { class: "note" }, "Users with the role root may see them."), field("User", "name", "text", "username"), field("Password", "password", "password", "current-password"), h("button", {}, "Log in"), h("p", { role: "alert" }, this.#failure));
     }
     async #submit(form) {
         const body = JSON.stringify(Object.fromEntries(new FormData(form)));
