@@ -4,7 +4,7 @@ use crate::BoxedFuture;
 use crate::copy_error::CopyError;
 use driftless_api as pb;
 use driftless_api::client::{ClientChannel, MaintenanceClient};
-use driftless_client::{Cluster, Error, describe, is_unanswered};
+use driftless_client::{Candidates, Cluster, Error, describe, is_unanswered};
 use driftless_etcd_files::snapshot::{Integrity, verify};
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write as _};
@@ -39,9 +39,10 @@ pub fn save_snapshot<'a>(
     path: &'a Path,
 ) -> BoxedFuture<'a, Result<SavedSnapshot, CopyError>> {
     Box::pin(async move {
-        for endpoint in cluster.endpoints() {
-            let member = cluster.only(endpoint);
-            if member.current_header(WHAT).await.is_ok() {
+        let mut candidates = Candidates::new(cluster, 0);
+        while let Some(candidate) = candidates.next().await {
+            let member = cluster.only(candidate.endpoint);
+            if candidate.failure().is_none() && member.current_header(WHAT).await.is_ok() {
                 match save_to(&member, path).await {
                     Err(error) if error.is_unanswered() => {}
                     saved => return Ok(SavedSnapshot { bytes: saved?, is_confirmed: true }),
@@ -86,8 +87,10 @@ pub(crate) async fn save_to(cluster: &Cluster, path: &Path) -> Result<u64, CopyE
 /// is the operation, for errors.
 pub(crate) async fn receive(cluster: &Cluster, what: &str, path: &Path) -> Result<u64, CopyError> {
     let mut tried = Vec::new();
-    for endpoint in cluster.endpoints() {
-        let channel = match cluster.connector().connect(endpoint, cluster.timeout()).await {
+    let mut candidates = Candidates::new(cluster, 0);
+    while let Some(candidate) = candidates.next().await {
+        let endpoint = candidate.endpoint;
+        let channel = match candidate.connect().await {
             Ok(channel) => channel,
             Err(reason) => {
                 tried.push((endpoint, reason));

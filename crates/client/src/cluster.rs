@@ -1,10 +1,10 @@
 //! [`Cluster`]: the order in which the client tries the members, and when it repeats a request.
 
 use crate::status::{
-    describe, has_no_leader, is_from_witness, is_refused_by_tls, is_unanswered,
+    describe, has_no_leader, is_from_learner, is_from_witness, is_refused_by_tls, is_unanswered,
     is_unhealthy_cluster,
 };
-use crate::{Connector, Endpoint, Error};
+use crate::{Candidate, Candidates, Connector, Endpoint, Error};
 use driftless_api as pb;
 use driftless_api::client::{ClientChannel, KvClient};
 use std::cell::Cell;
@@ -36,8 +36,12 @@ enum CallKind {
 ///
 /// [`read`](Self::read), [`write`](Self::write) and [`wait`](Self::wait) connect to one member after
 /// the other, and pass the connection to a closure that makes the call. Their first argument names the
-/// operation in errors. Use a `Cluster` for one call at a time; its futures are not `Send`.
-#[derive(Debug)]
+/// operation in errors. Use a `Cluster` for one call at a time, and a clone for another; its futures are
+/// not `Send`.
+///
+/// With several endpoints, a member must answer a health check before it gets the call. So a member that
+/// hangs delays a call by a quarter of a second.
+#[derive(Clone, Debug)]
 pub struct Cluster {
     endpoints: Vec<Endpoint>,
     connector: Connector,
@@ -101,7 +105,7 @@ impl Cluster {
         self.call(CallKind::Read, what, call).await
     }
 
-    /// Sends the request to the first member that accepts the connection and stores data. It
+    /// Sends the request to the first member that answers and stores data. It
     /// is sent only once, because it has side effects.
     pub async fn write<T>(
         &self,
@@ -182,10 +186,14 @@ impl Cluster {
         call: ErasedCall<'_>,
     ) -> Result<(), Error> {
         let mut tried = Vec::new();
-        let mut candidates: VecDeque<_> = self.endpoints.iter().map(|it| (it, true)).collect();
-        while let Some((endpoint, needs_leader)) = candidates.pop_front() {
+        let mut candidates = Candidates::new(self, 0);
+        let mut leaderless = VecDeque::new();
+        let mut refusal_of_learner = None;
+        while let Some((member, needs_leader)) = next_member(&mut candidates, &mut leaderless).await
+        {
+            let endpoint = member.endpoint;
             self.needs_leader.set(needs_leader);
-            let status = match self.attempt(endpoint, call).await {
+            let status = match self.attempt(&member, call).await {
                 Ok(Ok(())) => return Ok(()),
                 Ok(Err(status)) => status,
                 Err(reason) => {
@@ -195,7 +203,11 @@ impl Cluster {
             };
             // The member refused the request before doing anything.
             if needs_leader && has_no_leader(&status) {
-                candidates.push_back((endpoint, false));
+                leaderless.push_back(member);
+                continue;
+            }
+            if is_from_learner(&status) {
+                refusal_of_learner = Some((endpoint, status));
                 continue;
             }
             let can_repeat = match kind {
@@ -205,13 +217,21 @@ impl Cluster {
                 CallKind::Read | CallKind::Wait => is_unanswered(&status),
             };
             if can_repeat {
-                tried.push((endpoint, describe(&status)));
+                let cause =
+                    if needs_leader || has_no_leader(&status) { "" } else { "it has no leader; " };
+                tried.push((endpoint, format!("{cause}{}", describe(&status))));
             } else if is_unanswered(&status) && !is_unhealthy_cluster(&status) {
                 let (operation, endpoint) = (what.to_owned(), endpoint.clone());
                 return Err(Error::Unconfirmed { operation, endpoint, status: Box::new(status) });
             } else {
                 return Err(Error::refused(what, endpoint, status));
             }
+        }
+        if let Some((endpoint, status)) = refusal_of_learner {
+            if tried.is_empty() {
+                return Err(Error::refused(what, endpoint, status));
+            }
+            tried.push((endpoint, describe(&status)));
         }
         Err(Error::unreachable(what, tried))
     }
@@ -221,8 +241,10 @@ impl Cluster {
         let mut last_contact = None;
         loop {
             let mut tried = Vec::new();
-            for endpoint in &self.endpoints {
-                let reason = match self.connector.connect(endpoint, self.timeout).await {
+            let mut candidates = Candidates::new(self, 0);
+            while let Some(member) = candidates.next().await {
+                let endpoint = member.endpoint;
+                let reason = match member.connect().await {
                     Ok(channel) => match call(channel).await {
                         Ok(()) => return Ok(()),
                         Err(status) if is_unanswered(&status) => {
@@ -245,10 +267,10 @@ impl Cluster {
     /// The outer error means that the request was not sent.
     async fn attempt(
         &self,
-        endpoint: &Endpoint,
+        member: &Candidate<'_>,
         call: ErasedCall<'_>,
     ) -> Result<Result<(), Status>, String> {
-        let channel = self.connector.connect(endpoint, self.timeout).await?;
+        let channel = member.connect().await?;
         let sent_at = Instant::now();
         // The client enforces the deadline of the request. This timeout is for answers that
         // start but do not end.
@@ -261,5 +283,21 @@ impl Cluster {
             Ok(Err(status)) if status.code() == Code::Cancelled && has_waited => Err(no_answer()),
             Ok(answer) => answer,
         })
+    }
+}
+
+/// The next member to try, and whether it must know a leader. While other members are silent, those
+/// without a leader are asked again, because they may have elected one.
+async fn next_member<'a>(
+    candidates: &mut Candidates<'a>,
+    leaderless: &mut VecDeque<Candidate<'a>>,
+) -> Option<(Candidate<'a>, bool)> {
+    if leaderless.is_empty() {
+        return Some((candidates.next().await?, true));
+    }
+    match timeout(RETRY_PAUSE, candidates.next()).await {
+        Ok(Some(member)) => Some((member, true)),
+        Ok(None) => Some((leaderless.pop_front()?, false)),
+        Err(_) => Some((leaderless.pop_front()?, true)),
     }
 }

@@ -1,12 +1,13 @@
 //! Opens connections to members, with or without TLS.
 
 use crate::login::Credentials;
-use crate::status::root_cause;
+use crate::status::{describe, root_cause};
 use crate::{Endpoint, Error};
 use driftless_api as pb;
-use driftless_api::client::{ClientChannel, Login};
+use driftless_api::client::{ClientChannel, HealthClient, Login};
 use driftless_tls::{Stream, Tls, TlsOptions};
 use hyper_util::rt::TokioIo;
+use std::error::Error as _;
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -32,6 +33,8 @@ pub struct Connector {
     by_default: bool,
     /// The user of the calls.
     credentials: Option<Credentials>,
+    /// If set, it replaces the timeout of the calls for connecting.
+    dial_timeout: Option<Duration>,
     /// If set, all calls use this connection.
     shared: Option<Arc<OnceCell<Channel>>>,
 }
@@ -47,7 +50,7 @@ impl Connector {
             || options.identity.is_some();
         let tls = Tls::load(options).map_err(|error| Error::Certificates(Box::new(error)))?;
         tls.reload_changed_files().map_err(Error::CertificateWatch)?;
-        Ok(Self { tls, by_default, credentials: None, shared: None })
+        Ok(Self { tls, by_default, credentials: None, dial_timeout: None, shared: None })
     }
 
     /// Uses TLS for all endpoints without a scheme.
@@ -60,6 +63,12 @@ impl Connector {
     #[must_use]
     pub fn with_user(self, name: String, password: String) -> Self {
         Self { credentials: Some(Credentials::new(name, password)), ..self }
+    }
+
+    /// Limits the time to connect to a member. The default is the timeout of the calls.
+    #[must_use]
+    pub fn with_dial_timeout(self, dial_timeout: Duration) -> Self {
+        Self { dial_timeout: Some(dial_timeout), ..self }
     }
 
     /// Opens only one connection, for one endpoint. Behind a load balancer, another one could lead to
@@ -106,18 +115,60 @@ impl Connector {
         endpoint: &'a Endpoint,
         within: Duration,
     ) -> Connecting<'a, ClientChannel> {
+        Box::pin(
+            async move { self.authenticated(self.channel(endpoint, within).await?, within).await },
+        )
+    }
+
+    /// Authenticates the user, for calls on a connection from [`Self::open`].
+    #[doc(hidden)]
+    pub fn log_in<'a>(&'a self, endpoint: &'a Endpoint, within: Duration) -> Connecting<'a, Login> {
         Box::pin(async move {
-            let open = || self.connect_channel(endpoint, within);
-            let channel = match &self.shared {
-                Some(shared) => shared.get_or_try_init(open).await?.clone(),
-                None => open().await?,
-            };
+            let Some(credentials) = &self.credentials else { return Ok(Login::Anonymous) };
+            credentials.log_in(&self.channel(endpoint, within).await?, within).await
+        })
+    }
+
+    pub(crate) fn authenticated(
+        &self,
+        channel: Channel,
+        within: Duration,
+    ) -> Connecting<'_, ClientChannel> {
+        Box::pin(async move {
             let login = match &self.credentials {
                 Some(credentials) => credentials.log_in(&channel, within).await?,
                 None => Login::Anonymous,
             };
             Ok(ClientChannel::new(channel, login))
         })
+    }
+
+    /// Connects, and waits for any answer of the member. A health check needs no user and no leader.
+    pub(crate) async fn probe(
+        &self,
+        endpoint: &Endpoint,
+        within: Duration,
+    ) -> Result<Channel, String> {
+        let within = self.dial_timeout.unwrap_or(within);
+        let probing = async {
+            let channel = self.channel(endpoint, within).await?;
+            let mut client = HealthClient::new(channel.clone());
+            match client.check(pb::HealthCheckRequest::default()).await {
+                // An error without a source comes from the member.
+                Err(status) if status.source().is_some() => Err(describe(&status)),
+                _ => Ok(channel),
+            }
+        };
+        let probed = timeout(within, probing).await;
+        probed.unwrap_or_else(|_| Err(format!("no answer within {} s", within.as_secs_f64())))
+    }
+
+    async fn channel(&self, endpoint: &Endpoint, within: Duration) -> Result<Channel, String> {
+        let open = || self.connect_channel(endpoint, self.dial_timeout.unwrap_or(within));
+        match &self.shared {
+            Some(shared) => shared.get_or_try_init(open).await.cloned(),
+            None => open().await,
+        }
     }
 
     async fn connect_channel(

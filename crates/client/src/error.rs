@@ -16,7 +16,7 @@ pub enum Error {
     #[error("{operation}: {endpoint} refused: {}", describe(status))]
     Refused { operation: String, endpoint: Endpoint, status: Box<Status> },
     /// No member answered. A write was not executed. `tried` has the reason for each member.
-    #[error("{operation}: no member answered\n{}", reasons(tried))]
+    #[error("{operation}: no member answered\n{}", reasons(operation, tried))]
     Unreachable { operation: String, tried: Vec<(Endpoint, String)> },
     /// A write was sent, and its result is unknown.
     #[error(
@@ -68,16 +68,22 @@ impl Error {
     }
 }
 
-fn reasons(tried: &[(Endpoint, String)]) -> String {
+/// The reason of each member, and the remedy.
+fn reasons(operation: &str, tried: &[(Endpoint, String)]) -> String {
     let mut text = String::new();
     for (endpoint, reason) in tried {
         writeln!(text, "  {endpoint}: {reason}").expect("writing to a String");
     }
-    // Otherwise a member runs, and has said why it does not serve.
-    if !tried.iter().any(|(_, reason)| reason.contains("driftless: ")) {
+    if tried.iter().all(|(_, reason)| reason.starts_with("Connection refused")) {
         text.push_str(
             "Is the cluster running? `driftless up` starts one; --endpoints selects another.",
         );
+    // Otherwise a member has said why it does not serve.
+    } else if !tried.iter().any(|(_, reason)| reason.contains("driftless: ")) {
+        text.push_str("Is a majority of the members up, and reachable from here?");
+        if operation != "status" {
+            text.push_str(" `driftless status` shows their state.");
+        }
     }
     text
 }

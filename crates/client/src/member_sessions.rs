@@ -6,7 +6,7 @@
 //! that process or its leader is gone. Each session compares the cluster with the copy again.
 
 use crate::status::{describe, is_unanswered};
-use crate::{Cluster, Endpoint, Error};
+use crate::{Candidates, Cluster, Endpoint, Error};
 use driftless_api as pb;
 use driftless_api::client::WatchClient;
 use driftless_api::watch_request::RequestUnion;
@@ -45,11 +45,15 @@ impl<'a> MemberSessions<'a> {
         &mut self,
         work: impl AsyncFnOnce(&Cluster, pb::ResponseHeader) -> T,
     ) -> Result<T, Error> {
-        let endpoints = self.cluster.endpoints();
         let mut tried = Vec::new();
-        for _ in endpoints {
-            let endpoint = &endpoints[self.next % endpoints.len()];
-            self.next += 1;
+        let mut candidates = Candidates::new(self.cluster, self.next);
+        while let Some(candidate) = candidates.next().await {
+            let endpoint = candidate.endpoint;
+            self.next = candidate.number + 1;
+            if let Some(reason) = candidate.failure() {
+                tried.push((endpoint, NotBegun::Unanswered(reason.to_owned())));
+                continue;
+            }
             let member = self.cluster.only(endpoint);
             let mut begun = self.begin(&member, endpoint).await;
             // The users may have changed.

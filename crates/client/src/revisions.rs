@@ -5,7 +5,7 @@
 //! continues with the next revision.
 
 use crate::status::{describe, has_no_leader, is_unanswered};
-use crate::{Cluster, Endpoint, Error};
+use crate::{Candidate, Candidates, Cluster, Endpoint, Error};
 use driftless_api as pb;
 use driftless_api::client::WatchClient;
 use driftless_api::watch_request::RequestUnion;
@@ -131,13 +131,14 @@ impl<'a> Revisions<'a> {
         let cluster = self.cluster;
         loop {
             let mut tried = Vec::new();
-            for _ in cluster.endpoints() {
-                let endpoint = self.current_endpoint();
-                let Err(end) = self.watch_endpoint(endpoint).await else { return Ok(()) };
+            let mut candidates = Candidates::new(cluster, self.endpoint);
+            while let Some(member) = candidates.next().await {
+                self.endpoint = member.number;
+                let Err(end) = self.watch_at(&member).await else { return Ok(()) };
                 self.endpoint += 1;
                 match end {
                     WatchEnd::Failed(error) => return Err(error),
-                    WatchEnd::Lost(reason) => tried.push((endpoint, reason)),
+                    WatchEnd::Lost(reason) => tried.push((member.endpoint, reason)),
                 }
             }
             if self.last_contact.is_none_or(|contact| contact.elapsed() > cluster.timeout()) {
@@ -152,10 +153,9 @@ impl<'a> Revisions<'a> {
         &endpoints[self.endpoint % endpoints.len()]
     }
 
-    async fn watch_endpoint(&mut self, endpoint: &Endpoint) -> Result<(), WatchEnd> {
+    async fn watch_at(&mut self, member: &Candidate<'_>) -> Result<(), WatchEnd> {
         let max_wait = self.cluster.timeout();
-        let channel = self.cluster.connector().connect(endpoint, max_wait).await;
-        let channel = channel.map_err(WatchEnd::Lost)?;
+        let channel = member.connect().await.map_err(WatchEnd::Lost)?;
         let create = RequestUnion::CreateRequest(self.watch.clone());
         let create = pb::WatchRequest { request_union: Some(create) };
         let mut request = Request::new(tokio_stream::once(create).chain(tokio_stream::pending()));

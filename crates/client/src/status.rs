@@ -45,6 +45,10 @@ pub(crate) fn has_no_leader(status: &Status) -> bool {
     status.message() == error_texts::NO_LEADER
 }
 
+pub(crate) fn is_from_learner(status: &Status) -> bool {
+    status.message() == error_texts::LEARNER
+}
+
 pub(crate) fn is_from_witness(status: &Status) -> bool {
     status.message() == error_texts::WITNESS
 }

@@ -7,7 +7,7 @@ use crate::copy_error::CopyError;
 use bytes::Bytes;
 use driftless_api as pb;
 use driftless_api::client::{ClientChannel, KvClient, StandbyClient};
-use driftless_client::{Cluster, Endpoint, Error, describe, is_unanswered};
+use driftless_client::{Candidates, Cluster, Endpoint, Error, describe, is_unanswered};
 use driftless_kv::Command;
 use driftless_kv::auth::AuthError;
 use driftless_kv::standby::{StandbyCommand, StandbyPosition, StandbyStatus};
@@ -76,6 +76,9 @@ impl<'a> Target<'a> {
         let command = Command::Standby(command).encode();
         let (mut has_reported, mut has_new_login) = (false, false);
         loop {
+            if self.channel.borrow().is_none() {
+                self.skip_silent_members().await;
+            }
             let endpoint = self.current_endpoint();
             let reason = match self.attempt(endpoint, &command).await {
                 Ok(Ok(response)) => {
@@ -119,6 +122,15 @@ impl<'a> Target<'a> {
             }
         });
         compacted.await
+    }
+
+    async fn skip_silent_members(&self) {
+        let mut candidates = Candidates::new(self.cluster, self.endpoint.get());
+        while let Some(candidate) = candidates.next().await {
+            if candidate.failure().is_none() {
+                return self.endpoint.set(candidate.number);
+            }
+        }
     }
 
     fn current_endpoint(&self) -> &'a Endpoint {
