@@ -761,8 +761,8 @@ pub struct MemberAddRequest {
     /// Whether to add a witness. etcd has no such field and ignores it, so it would add a voter.
     #[prost(bool, tag = "1001")]
     pub is_witness: bool,
-    /// The name of a witness, which cannot publish it itself. etcd has no such field: its members
-    /// publish their names when they start.
+    /// The name until the member starts. A witness needs it, because it cannot publish one itself.
+    /// etcd has no such field: its members publish their names when they start.
     #[prost(string, tag = "1002")]
     pub name: String,
 }

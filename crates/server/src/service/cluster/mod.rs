@@ -73,18 +73,21 @@ impl<B: Backend> Cluster<B> {
         }
 
         let id = self.new_member_id(&urls);
-        let attributes = match &kind {
-            NewMemberKind::Voter => None,
-            NewMemberKind::Learner => Some(Command::Declare { id, intent: MemberIntent::Learner }),
-            // Clients that follow the member list must not connect to a witness, so it has no
-            // client URLs.
-            NewMemberKind::Witness(name) => {
-                let name = Bytes::copy_from_slice(name.as_bytes());
-                let client_urls = Vec::new();
-                Some(Command::Publish(MemberAttributes { id, name, client_urls }))
-            }
-        };
-        if let Some(attributes) = &attributes {
+        let mut attributes = Vec::new();
+        if request.is_learner {
+            attributes.push(Command::Declare { id, intent: MemberIntent::Learner });
+        }
+        // A member publishes its client URLs when it starts. A witness never has any, because clients
+        // that follow the member list must not connect to it.
+        if !request.name.is_empty() {
+            let name = Bytes::copy_from_slice(request.name.as_bytes());
+            attributes.push(Command::Publish(MemberAttributes {
+                id,
+                name,
+                client_urls: Vec::new(),
+            }));
+        }
+        for attributes in &attributes {
             let attributes =
                 self.member.backend().propose(attributes.encode(), call.deadline).await;
             attributes.map_err(|error| call.refusal(error))?;
@@ -92,12 +95,12 @@ impl<B: Backend> Cluster<B> {
         let addresses = BTreeMap::from([(NodeId(id), urls.join(","))]);
         let change = match kind {
             NewMemberKind::Voter | NewMemberKind::Learner => Change::AddLearner(NodeId(id)),
-            NewMemberKind::Witness(_) => Change::AddWitness(NodeId(id)),
+            NewMemberKind::Witness => Change::AddWitness(NodeId(id)),
         };
         let change = MemberChange { contacts: addresses, ..change.into() };
         if let Err(error) = self.member.backend().change_members(change, call.deadline).await {
             // After a timeout the change may still be made.
-            if attributes.is_some() && error != RequestError::TimedOut {
+            if !attributes.is_empty() && error != RequestError::TimedOut {
                 let _ = self.declare(id, MemberIntent::Gone, call.deadline).await;
             }
             return Err(refusal(error, call));
@@ -362,8 +365,7 @@ struct FutureVoters {
 enum NewMemberKind {
     Voter,
     Learner,
-    /// With its name.
-    Witness(String),
+    Witness,
 }
 
 impl NewMemberKind {
@@ -372,7 +374,7 @@ impl NewMemberKind {
             (true, true) => Err(Status::LEARNER_OR_WITNESS),
             (true, false) => Ok(Self::Learner),
             (false, true) if request.name.is_empty() => Err(Status::WITNESS_NAMELESS),
-            (false, true) => Ok(Self::Witness(request.name.clone())),
+            (false, true) => Ok(Self::Witness),
             (false, false) => Ok(Self::Voter),
         }
     }

@@ -35,9 +35,13 @@ impl ReconfigCheck {
         let voter = |member: &pb::Member| {
             let reached_for = reached_for(member.id);
             let is_itself = member.id == own;
-            // A witness does not publish its name itself.
-            let is_witness = member.role == pb::MemberRole::Witness as i32;
-            let is_heard = !is_witness || is_itself || reached_for.is_some();
+            // A member can get its name when it is added, and a witness never publishes it itself.
+            let has_published = match member.role() {
+                pb::MemberRole::Witness => false,
+                pb::MemberRole::Learner => !member.client_urls.is_empty(),
+                _ => true,
+            };
+            let is_heard = has_published || is_itself || reached_for.is_some();
             Voter {
                 id: member.id,
                 is_started: !member.name.is_empty() && is_heard,
