@@ -304,6 +304,13 @@ fn errors_for_invalid_options_name_the_remedy() {
 }
 
 #[test]
+fn milliseconds_may_have_a_unit() {
+    let config = parse(&["--heartbeat-interval=70ms", "--election-timeout=1.1s"]).unwrap();
+    assert_eq!(config.heartbeat_interval, Duration::from_millis(70));
+    assert_eq!(config.election_timeout, Duration::from_millis(1_100));
+}
+
+#[test]
 fn durations_are_parsed_like_in_go() {
     for (text, expected) in [
         ("500ms", Some(Duration::from_millis(500))),

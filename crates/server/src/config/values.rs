@@ -32,8 +32,7 @@ value_types! {
     u64 => u64, Text, "", |flag, text| integer(flag, text, flag.expected);
     i64 => i64, Text, "", |flag, text| integer(flag, text, flag.expected);
     usize => usize, Text, "", |flag, text| integer(flag, text, flag.expected);
-    Millis => Duration, Text, "MS", |flag, text|
-        integer(flag, text, "a number of milliseconds").map(Duration::from_millis);
+    Millis => Duration, Text, "MS", |flag, text| milliseconds(flag, text);
     Duration => Self, Duration, "TIME", |flag, text|
         parse_duration(text).ok_or_else(|| flag.invalid(text, DURATION));
     String => String, Text, "", |_, text| Ok(text.to_owned());
@@ -49,8 +48,16 @@ value_types! {
 
 const DURATION: &str = "a duration such as 500ms, 10s, 5m or 1h30m";
 
-/// A duration that is written as a number of milliseconds.
+/// A duration that is written as a number of milliseconds, or with a unit.
 pub(super) enum Millis {}
+
+fn milliseconds(flag: &Flag, text: &str) -> Result<Duration, ConfigError> {
+    // Rounding removes the error of floating point.
+    let with_unit = parse_duration(text).filter(|_| !text.starts_with('-'));
+    let with_unit = with_unit.map(|duration| (duration.as_secs_f64() * 1e3).round() as u64);
+    let number = integer(flag, text, "a number of milliseconds, or a duration such as 1s");
+    number.or_else(|error| with_unit.ok_or(error)).map(Duration::from_millis)
+}
 
 /// An [`AllowList`] whose elements have a scheme.
 pub(super) enum Origins {}
