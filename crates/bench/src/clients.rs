@@ -8,7 +8,7 @@ use crate::{BenchError, Load, Requests, Stage};
 use bytes::Bytes;
 use driftless_api as pb;
 use driftless_client::describe;
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::task::JoinSet;
@@ -21,8 +21,24 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// A client waits for this time after an error.
 const PAUSE_AFTER_ERROR: Duration = Duration::from_millis(20);
 
+/// The tasks that send requests.
+#[derive(Default)]
+pub(crate) struct Tasks {
+    running: JoinSet<Result<(), Status>>,
+    is_finishing: Rc<Cell<bool>>,
+}
+
+impl Tasks {
+    /// Waits until each task has the answer to its current request, or a timeout.
+    pub(crate) async fn finish(&mut self) {
+        self.is_finishing.set(true);
+        while self.running.join_next().await.is_some() {}
+    }
+}
+
 pub(crate) async fn measure(
     load: &Load,
+    tasks: &mut Tasks,
     on_progress: &mut dyn FnMut(Stage),
 ) -> Result<Results, BenchError> {
     let Load { endpoints, connector, connections, .. } = load;
@@ -35,7 +51,7 @@ pub(crate) async fn measure(
         opened.push(Rc::new(connection));
     }
     if load.writes_keys_first {
-        write_keys(load, &opened, on_progress).await?;
+        write_keys(load, &opened, &mut tasks.running, on_progress).await?;
     }
 
     // Read them before the load starts, to detect a wrong process ID at once.
@@ -43,18 +59,20 @@ pub(crate) async fn measure(
     let begin = Instant::now() + load.warmup;
     let end = begin + load.duration;
     let results = Rc::new(RefCell::new(Results::new(begin, end)));
-    let mut clients = JoinSet::new();
     for number in 0..load.clients as usize {
         let client = Client {
             connection: opened[number % opened.len()].clone(),
             random: fastrand::Rng::new(),
             requests: load.requests,
+            key_prefix: load.key_prefix.clone(),
             keyspace: load.keys,
             value: vec![b'x'; load.value_bytes].into(),
         };
-        clients.spawn_local(client.run(results.clone()));
+        tasks.running.spawn_local(client.run(results.clone(), tasks.is_finishing.clone()));
     }
 
+    // It ends when it is dropped.
+    let mut polling = JoinSet::new();
     if load.separates_snapshots {
         results.borrow_mut().during_snapshots = Some(DuringSnapshots::new());
         let results = results.clone();
@@ -63,7 +81,7 @@ pub(crate) async fn measure(
                 during.update(is_active);
             }
         };
-        clients.spawn_local(snapshots::poll(endpoints.clone(), connector.clone(), update));
+        polling.spawn_local(snapshots::poll(endpoints.clone(), connector.clone(), update));
     }
 
     sleep_until(begin).await;
@@ -74,7 +92,6 @@ pub(crate) async fn measure(
         on_progress(Stage::Measuring { elapsed: begin.elapsed(), answered });
     }
     let cpu = CpuTimes::read(&load.pids)?.since(&cpu_before);
-    clients.shutdown().await;
     Ok(Results { cpu, ..results.replace(Results::new(begin, end)) })
 }
 
@@ -82,29 +99,32 @@ struct Client {
     connection: Rc<Connection>,
     random: fastrand::Rng,
     requests: Requests,
+    key_prefix: String,
     keyspace: u64,
     value: Bytes,
 }
 
 impl Client {
-    async fn run(mut self, results: Rc<RefCell<Results>>) {
-        loop {
+    async fn run(
+        mut self,
+        results: Rc<RefCell<Results>>,
+        is_finishing: Rc<Cell<bool>>,
+    ) -> Result<(), Status> {
+        while !is_finishing.get() {
             let sent_at = Instant::now();
-            let answer = match timeout(REQUEST_TIMEOUT, self.run_request()).await {
-                Ok(answer) => answer,
-                Err(_) => Err(Status::deadline_exceeded("no answer")),
-            };
+            let answer = in_time(self.run_request()).await;
             let failed = answer.is_err();
             results.borrow_mut().count(sent_at, answer);
-            if failed {
+            if failed && !is_finishing.get() {
                 sleep(PAUSE_AFTER_ERROR).await;
                 self.connection.reconnect(REQUEST_TIMEOUT).await;
             }
         }
+        Ok(())
     }
 
     async fn run_request(&mut self) -> Result<Reply, Status> {
-        let key = key(self.random.u64(..self.keyspace));
+        let key = key(&self.key_prefix, self.random.u64(..self.keyspace));
         let is_read = match self.requests {
             Requests::Put => false,
             Requests::Get | Requests::GetSerializable => true,
@@ -130,25 +150,30 @@ async fn put(connection: &Connection, key: Bytes, value: Bytes) -> Result<(), St
     connection.call::<pb::PutResponse>(PUT, &request).await.map(drop)
 }
 
-fn key(number: u64) -> Bytes {
-    format!("bench/{number:010}").into_bytes().into()
+async fn in_time<T>(call: impl Future<Output = Result<T, Status>>) -> Result<T, Status> {
+    let answer = timeout(REQUEST_TIMEOUT, call).await;
+    answer.unwrap_or_else(|_| Err(Status::deadline_exceeded("no answer")))
+}
+
+fn key(prefix: &str, number: u64) -> Bytes {
+    format!("{prefix}{number:010}").into_bytes().into()
 }
 
 /// Writes all keys, with as many concurrent requests as there are clients.
 async fn write_keys(
     load: &Load,
     opened: &[Rc<Connection>],
+    writes: &mut JoinSet<Result<(), Status>>,
     on_progress: &mut dyn FnMut(Stage),
 ) -> Result<(), BenchError> {
     let value = Bytes::from(vec![b'x'; load.value_bytes]);
-    let mut writes = JoinSet::new();
     for number in 0..load.keys {
         if writes.len() >= load.clients as usize {
             loaded(writes.join_next().await)?;
         }
         let connection = opened[number as usize % opened.len()].clone();
-        let value = value.clone();
-        writes.spawn_local(async move { put(&connection, key(number), value).await });
+        let (key, value) = (key(&load.key_prefix, number), value.clone());
+        writes.spawn_local(async move { in_time(put(&connection, key, value)).await });
         if number % 1_000 == 0 {
             on_progress(Stage::Loading { written: number });
         }

@@ -2,12 +2,13 @@
 //! reduce the measured throughput.
 
 use bytes::{Buf as _, Bytes};
-use driftless_client::{Connector, Endpoint, root_cause};
+use driftless_api::client::Login;
+use driftless_client::{Connector, Endpoint, describe, root_cause};
 use driftless_server::Wire;
 use driftless_server::grpc::{encode, unframe_unary};
 use h2::client::SendRequest;
 use http::uri::Scheme;
-use http::{HeaderMap, Request, Uri, header};
+use http::{HeaderMap, HeaderValue, Request, Uri, header};
 use prost::Message;
 use std::cell::RefCell;
 use std::future::poll_fn;
@@ -24,6 +25,7 @@ pub(super) struct Connection {
     endpoint: Endpoint,
     connector: Connector,
     requests: RefCell<SendRequest<Bytes>>,
+    token: RefCell<Option<HeaderValue>>,
 }
 
 impl Connection {
@@ -33,11 +35,15 @@ impl Connection {
         within: Duration,
     ) -> Result<Self, String> {
         let requests = RefCell::new(open(endpoint, connector, within).await?);
-        Ok(Self { endpoint: endpoint.clone(), connector: connector.clone(), requests })
+        let token = RefCell::new(token(endpoint, connector, within).await?);
+        Ok(Self { endpoint: endpoint.clone(), connector: connector.clone(), requests, token })
     }
 
-    /// Reconnects if the connection is broken.
+    /// Reconnects if the connection is broken, and replaces a token that may have expired.
     pub(super) async fn reconnect(&self, within: Duration) {
+        if let Ok(token) = token(&self.endpoint, &self.connector, within).await {
+            self.token.replace(token);
+        }
         let mut requests = self.requests.borrow().clone();
         if poll_fn(|context| requests.poll_ready(context)).await.is_ok() {
             return;
@@ -58,11 +64,14 @@ impl Connection {
         let uses_tls = self.connector.uses_tls(&self.endpoint);
         let scheme = if uses_tls { Scheme::HTTPS } else { Scheme::HTTP };
         let uri = Uri::builder().scheme(scheme).authority(self.endpoint.as_str());
-        let request = Request::post(uri.path_and_query(path).build().map_err(internal)?)
+        let mut request = Request::post(uri.path_and_query(path).build().map_err(internal)?)
             .header(header::CONTENT_TYPE, "application/grpc")
             .header(header::TE, "trailers")
             .body(())
             .map_err(internal)?;
+        if let Some(token) = &*self.token.borrow() {
+            request.headers_mut().insert("token", token.clone());
+        }
         let (response, mut body) = requests.send_request(request, false).map_err(broken)?;
         body.send_data(encode(message), true).map_err(broken)?;
 
@@ -78,6 +87,19 @@ impl Connection {
         status(trailers.as_ref().unwrap_or(&head.headers))?;
         let message = unframe_unary(&frame).map_err(|status| internal(status.message))?;
         A::decode(frame.slice_ref(message)).map_err(internal)
+    }
+}
+
+/// The token of the user, if there is one.
+async fn token(
+    endpoint: &Endpoint,
+    connector: &Connector,
+    within: Duration,
+) -> Result<Option<HeaderValue>, String> {
+    match connector.log_in(endpoint, within).await? {
+        Login::Token(token) => Ok(HeaderValue::from_bytes(token.as_bytes()).ok()),
+        Login::Anonymous => Ok(None),
+        Login::Refused(status) => Err(describe(&status)),
     }
 }
 

@@ -12,7 +12,9 @@ pub use snapshots::DuringSnapshots;
 
 use driftless_client::{Connector, Endpoint};
 use hdrhistogram::Histogram;
+use std::pin::Pin;
 use std::time::Duration;
+use tokio::runtime::Runtime;
 
 /// What a benchmark does.
 pub struct Load {
@@ -28,6 +30,8 @@ pub struct Load {
     pub connections: u32,
     /// The size of each value.
     pub value_bytes: usize,
+    /// The beginning of each key. Its number follows.
+    pub key_prefix: String,
     /// The number of keys. Each request uses a random one.
     pub keys: u64,
     /// Whether every key is written once before the warm-up.
@@ -40,6 +44,13 @@ pub struct Load {
     pub pids: Vec<u32>,
     /// Whether latencies during a snapshot are counted separately.
     pub separates_snapshots: bool,
+}
+
+impl Load {
+    /// Whether it changes keys.
+    pub fn writes(&self) -> bool {
+        self.writes_keys_first || matches!(self.requests, Requests::Put | Requests::Mixed { .. })
+    }
 }
 
 /// The type of requests.
@@ -69,8 +80,8 @@ pub enum Stage {
 #[derive(Debug, thiserror::Error)]
 #[expect(missing_docs, reason = "the messages say it")]
 pub enum BenchError {
-    #[error("cannot start: {0}")]
-    Runtime(std::io::Error),
+    #[error("it was stopped")]
+    Stopped,
     #[error("{endpoint}: {reason}")]
     Unreachable { endpoint: Endpoint, reason: String },
     #[error("loading the keys: {0}")]
@@ -81,11 +92,23 @@ pub enum BenchError {
     UnknownFormat(u32),
 }
 
-/// Runs a benchmark on this thread.
-pub fn run(load: &Load, on_progress: &mut dyn FnMut(Stage)) -> Result<Results, BenchError> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.map_err(BenchError::Runtime)?;
-    tokio::task::LocalSet::new().block_on(&runtime, clients::measure(load, on_progress))
+/// Runs a benchmark on this thread, until its end or `stop`. Before it returns, it waits for the answers
+/// to all requests, so that none of them writes a key later.
+pub fn run(
+    runtime: &Runtime,
+    load: &Load,
+    stop: Pin<Box<dyn Future<Output = ()> + '_>>,
+    on_progress: &mut dyn FnMut(Stage),
+) -> Result<Results, BenchError> {
+    tokio::task::LocalSet::new().block_on(runtime, async {
+        let mut tasks = clients::Tasks::default();
+        let measured = tokio::select! {
+            measured = clients::measure(load, &mut tasks, on_progress) => measured,
+            () = stop => Err(BenchError::Stopped),
+        };
+        tasks.finish().await;
+        measured
+    })
 }
 
 const LATENCY_US_MAX: u64 = 60_000_000;

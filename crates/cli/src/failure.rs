@@ -1,8 +1,11 @@
 //! Errors of commands, and their exit codes.
 
+use crate::output::{is_stderr_json, print_stderr};
+use clap::error::ErrorKind;
 use driftless_api::escape::escape_within_lines;
 use driftless_backup::{BackupError, CopyError};
 use driftless_member::VerifyError;
+use serde_json::json;
 use std::fmt::{self, Display};
 use std::io;
 use std::process::ExitCode;
@@ -12,11 +15,14 @@ use std::process::ExitCode;
 pub(crate) enum Failure {
     /// An error, or the request was refused. The message names the cause and the remedy.
     Failed(String),
+    /// The command line is invalid, or asks for the help or the version.
+    Usage(clap::Error),
     /// No member could be reached, or none answered in time.
     Unreachable(String),
     /// The key or the lease does not exist.
     Absent(String),
-    /// A command that this one has run failed with this exit code, and has reported why.
+    /// A command that this one has run failed with this exit code, and has reported why. Or a signal
+    /// ended this one.
     Command(u8),
     /// The reader of the output has closed it: `driftless get … | head -1`.
     OutputClosed,
@@ -26,6 +32,12 @@ impl Failure {
     /// A failure with this message.
     pub(crate) fn new(message: impl Into<String>) -> Self {
         Self::Failed(message.into())
+    }
+
+    /// An invalid command line that its parser has accepted.
+    pub(crate) fn usage(message: impl Display) -> Self {
+        let message = escape_within_lines(&message.to_string()) + "\n";
+        Self::Usage(clap::Error::raw(ErrorKind::InvalidValue, message))
     }
 
     /// Prints the message to stderr and ends the process, where no error can be returned.
@@ -41,18 +53,35 @@ impl Failure {
     fn print_message(self) -> u8 {
         let (message, code) = match self {
             Self::Failed(message) => (message, 1),
+            Self::Usage(error) if error.use_stderr() && is_stderr_json() => {
+                (usage_error(&error), 2)
+            }
+            Self::Usage(error) => {
+                let _ = error.print();
+                return if error.use_stderr() { 2 } else { 0 };
+            }
             Self::Unreachable(message) => (message, 3),
             Self::Absent(message) => (message, 4),
             Self::Command(code) => return code,
             Self::OutputClosed => return 0,
         };
-        // If stderr is closed too, the message is lost.
-        let _ = io::Write::write_all(
-            &mut io::stderr(),
-            format!("driftless: {}\n", escape_within_lines(message.trim_end())).as_bytes(),
-        );
+        let message = message.trim_end();
+        if is_stderr_json() {
+            print_stderr(&json!({ "error": message, "exit_code": code }).to_string());
+        } else {
+            print_stderr(&format!("driftless: {message}"));
+        }
         code
     }
+}
+
+/// The message of the parser, without the usage that follows it.
+pub(crate) fn usage_error(error: &clap::Error) -> String {
+    let text = error.to_string();
+    let Some(text) = text.strip_prefix("error: ") else {
+        return "a command is missing; see --help".to_owned();
+    };
+    text.split("\n\n").next().unwrap_or_default().trim_end().to_owned()
 }
 
 impl Display for Failure {
@@ -61,6 +90,7 @@ impl Display for Failure {
             Self::Failed(message) | Self::Unreachable(message) | Self::Absent(message) => {
                 f.write_str(&escape_within_lines(message))
             }
+            Self::Usage(error) => f.write_str(&escape_within_lines(&usage_error(error))),
             Self::Command(code) => write!(f, "a command ended with exit code {code}"),
             Self::OutputClosed => f.write_str("the output was closed"),
         }

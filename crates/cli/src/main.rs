@@ -5,6 +5,8 @@
 mod backup;
 mod bench;
 mod client;
+mod command_line;
+mod duration;
 mod failure;
 mod hand_back;
 mod output;
@@ -54,6 +56,8 @@ Examples:
   driftless sim --seeds 1000            simulate a thousand clusters with faults
   driftless play                        watch Raft decide, step by step, in a browser
 
+The options of a connection, such as --endpoints, and -w may also come before the command.
+
 Exit codes:
   0  success
   1  an error, or the request was refused; the message names the remedy
@@ -89,13 +93,25 @@ enum Command {
     Snapshot(snapshot::SnapshotCommand),
     Import(snapshot::ImportArguments),
     HandBack(hand_back::HandBackArguments),
+    /// Print a script that completes commands and options in a shell
+    #[command(after_help = "\
+Examples:
+  source <(driftless completion bash)
+  driftless completion fish > ~/.config/fish/completions/driftless.fish")]
+    Completion {
+        /// The shell
+        shell: clap_complete::Shell,
+    },
 }
 
 fn main() -> ExitCode {
     if is_named_etcd() {
         return driftless_server::serve_command(std::env::args().skip(1));
     }
-    let arguments = Arguments::parse();
+    let arguments: Arguments = match command_line::parse() {
+        Ok(arguments) => arguments,
+        Err(failure) => return failure.report(),
+    };
     let result = match arguments.command {
         Command::Up(arguments) => up::run(&arguments),
         Command::Serve { options } => return driftless_server::serve_command(options),
@@ -114,8 +130,20 @@ fn main() -> ExitCode {
         Command::Snapshot(command) => snapshot::run(command),
         Command::Import(arguments) => snapshot::import(&arguments),
         Command::HandBack(arguments) => hand_back::run(&arguments),
+        Command::Completion { shell } => print_completion(shell),
     };
     result.map_or_else(Failure::report, |()| ExitCode::SUCCESS)
+}
+
+fn print_completion(shell: clap_complete::Shell) -> Result<(), Failure> {
+    let mut script = Vec::new();
+    clap_complete::generate(
+        shell,
+        &mut command_line::commands::<Arguments>(),
+        "driftless",
+        &mut script,
+    );
+    output::print_bytes(&script)
 }
 
 /// Whether the program was started as `etcd`, by a unit or manifest that was written for etcd.

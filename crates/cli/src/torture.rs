@@ -58,7 +58,7 @@ pub(crate) struct TortureArguments {
     #[arg(long)]
     dir: Option<PathBuf>,
     /// How long a member waits for a leader before it starts an election
-    #[arg(long, value_name = "MS", default_value_t = 500)]
+    #[arg(long, value_name = "MS", value_parser = crate::duration::milliseconds, default_value_t = 500)]
     election_timeout: u64,
     /// Entries between snapshots. A small number causes log compaction, and snapshots for
     /// members that were down. 0: the default of `serve`

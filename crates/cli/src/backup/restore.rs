@@ -45,12 +45,13 @@ pub(super) fn run(arguments: &RestoreArguments) -> Result<(), Failure> {
     };
     let moment = moment.map_err(|error| failure(&error))?;
     options.create(|bump_revision, values_directory| {
-        let loaded = backup.load_in(moment, bump_revision, values_directory, *accept_older_users)?;
+        let loaded =
+            backup.load_in(moment, bump_revision, values_directory, *accept_older_users)?;
         if loaded.has_unchecked_users {
-            eprintln!(
-                "driftless: an earlier release wrote this log, or the cluster is etcd 3.4. The users, \
+            crate::output::notify(
+                "an earlier release wrote this log, or the cluster is etcd 3.4. The users, \
                  the roles and whether authentication is enabled are those of the snapshot before \
-                 the moment: check them after the start"
+                 the moment: check them after the start",
             );
         }
         Ok(loaded)

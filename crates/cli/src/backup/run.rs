@@ -1,9 +1,8 @@
 //! `driftless backup run`: its arguments and its output.
 
-use super::time::parse_duration;
 use crate::client::{Connection, runtime};
 use crate::failure::{Context as _, Failure};
-use crate::output::{human_bytes, print, print_json};
+use crate::output::{human_bytes, notify, print, print_json};
 use clap::Args;
 use driftless_backup::{BackupDaemon, BackupEvent};
 use serde_json::json;
@@ -25,10 +24,10 @@ pub(crate) struct RunArguments {
     /// The directory of the backup
     directory: PathBuf,
     /// Take a snapshot this often, such as 12h. Restoring begins with the last one before its moment
-    #[arg(long, value_name = "TIME", default_value = "1d", value_parser = parse_duration)]
+    #[arg(long, value_name = "TIME", default_value = "1d", value_parser = crate::duration::with_unit)]
     snapshot_every: Duration,
     /// Delete files that are only needed for moments longer ago, such as 7d [default: keep all]
-    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
+    #[arg(long, value_name = "TIME", value_parser = crate::duration::with_unit)]
     keep: Option<Duration>,
     #[command(flatten)]
     connection: Connection,
@@ -86,9 +85,9 @@ fn report(event: BackupEvent, json: bool) {
         ),
         BackupEvent::Interrupted(error) => {
             let failure = Failure::from(error);
-            return eprintln!("driftless: {failure}\nThe backup tries again until this works.");
+            return notify(&format!("{failure}\nThe backup tries again until this works."));
         }
-        BackupEvent::SyncFailed(error) => return eprintln!("driftless: {}", Failure::from(error)),
+        BackupEvent::SyncFailed(error) => return notify(&Failure::from(error).to_string()),
     };
     // The backup continues if the output is closed.
     let _ = if json { print_json(&object) } else { print(&format!("{text}\n")) };

@@ -1,21 +1,8 @@
-//! Times and durations in the forms that people write.
+//! Times in the forms that people write.
 
 use jiff::civil::{DateTime, Time};
 use jiff::tz::TimeZone;
 use jiff::{Span, Timestamp, ZonedDateTime};
-use std::time::Duration;
-
-/// Parses a duration, such as `12h` or `7 days`.
-pub(super) fn parse_duration(text: &str) -> Result<Duration, String> {
-    let span: Option<Span> = text.parse().ok();
-    let now = ZonedDateTime::now();
-    let before = span.and_then(|span| now.checked_sub(span).ok());
-    let milliseconds = before.map_or(0, |before| milliseconds(&now) - milliseconds(&before));
-    match u64::try_from(milliseconds) {
-        Ok(milliseconds) if milliseconds > 0 => Ok(Duration::from_millis(milliseconds)),
-        _ => Err("specify a duration, such as 12h or 7d".to_owned()),
-    }
-}
 
 /// Parses a time in the past. Returns milliseconds since 1970.
 pub(super) fn parse_time(text: &str) -> Result<i64, String> {
@@ -88,14 +75,5 @@ mod tests {
     #[test]
     fn printed_times_are_accepted() {
         assert_eq!(parse_time(&format_time(1_797_865_392_123)), Ok(1_797_865_392_123));
-    }
-
-    #[test]
-    fn durations_have_a_unit() {
-        assert_eq!(parse_duration("12h"), Ok(Duration::from_secs(43_200)));
-        assert_eq!(parse_duration("1 minute"), Ok(Duration::from_secs(60)));
-        for wrong in ["", "5", "0s", "-1h", "1h ago", "week"] {
-            assert!(parse_duration(wrong).is_err(), "{wrong:?}");
-        }
     }
 }

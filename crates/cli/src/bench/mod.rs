@@ -1,14 +1,19 @@
 //! `driftless bench`: measures the speed of a cluster.
 
+mod own_keys;
 mod report;
 
-use crate::client::{Endpoints, TlsArguments};
-use crate::failure::Failure;
+use crate::client::{Connection, runtime};
+use crate::duration;
+use crate::failure::{Context as _, Failure};
+use crate::output::notify;
 use clap::builder::RangedU64ValueParser;
 use clap::{Args, ValueEnum};
 use driftless_bench::{BenchError, Load, Requests, Stage};
+use driftless_client::{Candidates, Cluster, Endpoint, Error};
 use report::{BenchReport, Progress};
 use std::time::Duration;
+use tokio::signal::unix::{Signal, SignalKind, signal};
 
 /// Measure the speed of a cluster
 #[derive(Args)]
@@ -16,6 +21,9 @@ use std::time::Duration;
 One thread of this process creates all load, in a closed loop. On the same machine it competes
 with the members for CPU time. The members' CPU time per operation (--pids) varies less than
 the throughput.
+
+A run that writes uses a new prefix under bench/, and deletes its keys at the end, also after Ctrl-C.
+Their history remains until the next compaction. A run that only reads uses the keys of --keep-keys.
 
 Examples:
   driftless bench put --clients 256 --connections 32 --seconds 10
@@ -28,12 +36,6 @@ pub(crate) struct BenchArguments {
     /// The type of requests
     #[arg(value_enum)]
     workload: Workload,
-    // Connections are distributed over the given members. If none is given, all connections go
-    // to the first one.
-    #[command(flatten)]
-    endpoints: Endpoints,
-    #[command(flatten)]
-    tls: TlsArguments,
     /// Concurrent requests
     #[arg(long, default_value_t = 64, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     clients: u32,
@@ -51,11 +53,11 @@ pub(crate) struct BenchArguments {
     /// Number of keys; each request uses a random one
     #[arg(long, default_value_t = 100_000, value_name = "KEYS", value_parser = clap::value_parser!(u64).range(1..))]
     keyspace: u64,
-    /// Duration of the measurement
-    #[arg(long, default_value = "10", value_parser = crate::client::seconds)]
+    /// Duration of the measurement, such as 10 (seconds) or 2m
+    #[arg(long, default_value = "10", value_name = "TIME", value_parser = duration::seconds)]
     seconds: Duration,
     /// Duration of the warm-up before it
-    #[arg(long, default_value = "1", value_name = "SECONDS", value_parser = crate::client::seconds)]
+    #[arg(long, default_value = "1", value_name = "TIME", value_parser = duration::seconds)]
     warmup: Duration,
     /// For `mixed`: percentage of reads
     #[arg(long, default_value_t = 90, value_parser = clap::value_parser!(u8).range(0..=100))]
@@ -63,15 +65,17 @@ pub(crate) struct BenchArguments {
     /// Write every key once first
     #[arg(long)]
     load: bool,
+    /// Write the keys bench/0000000000 and following, even if they exist, and leave them for later runs
+    #[arg(long)]
+    keep_keys: bool,
     /// Measure the CPU time of these processes (the members on this machine)
     #[arg(long, value_delimiter = ',', value_name = "PIDS")]
     pids: Vec<u32>,
     /// Separate the latencies while a member writes a snapshot
     #[arg(long)]
     during_snapshots: bool,
-    /// Print one line of JSON
-    #[arg(long)]
-    json: bool,
+    #[command(flatten)]
+    connection: Connection,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -91,37 +95,112 @@ const VALUE_BYTES_MAX: u64 = 16 << 20;
 
 /// Runs the benchmark.
 pub(crate) fn run(arguments: &BenchArguments) -> Result<(), Failure> {
-    let load = Load {
-        endpoints: arguments.endpoints.find_first()?,
-        connector: arguments.tls.connector()?,
-        requests: match arguments.workload {
-            Workload::Put => Requests::Put,
-            Workload::Get => Requests::Get,
-            Workload::GetSerializable => Requests::GetSerializable,
-            Workload::Mixed => Requests::Mixed { read_percent: arguments.read_percent },
-        },
-        clients: arguments.clients,
-        connections: arguments.connections.unwrap_or_else(|| arguments.clients.div_ceil(8)),
-        value_bytes: arguments.value_size,
-        keys: arguments.keyspace,
-        writes_keys_first: arguments.load,
-        warmup: arguments.warmup,
-        duration: arguments.seconds,
-        pids: arguments.pids.clone(),
-        separates_snapshots: arguments.during_snapshots,
-    };
-    let mut progress = Progress::new(arguments.json, arguments.seconds);
-    let measured = driftless_bench::run(&load, &mut |stage| match stage {
+    let (runtime, connection) = (runtime()?, &arguments.connection);
+    let cluster = connection.cluster()?;
+    let endpoints = runtime.block_on(members(&cluster, connection.names_endpoints()?))?;
+    let mut load = arguments.to_load(endpoints, &cluster);
+    let has_own_keys = load.writes() && !arguments.keep_keys;
+    if has_own_keys {
+        load.key_prefix = runtime.block_on(own_keys::unused_prefix(&cluster))?;
+    }
+    let mut signals =
+        runtime.block_on(async { Signals::new() }).context("cannot handle signals")?;
+    let mut interruption = None;
+    let stop = Box::pin(async { interruption = Some(signals.next().await) });
+    let mut progress = Progress::new(connection.json, arguments.seconds);
+    let measured = driftless_bench::run(&runtime, &load, stop, &mut |stage| match stage {
         Stage::Loading { written } => progress.show_load(written, load.keys),
         Stage::Measuring { elapsed, answered } => progress.show(elapsed, answered),
     });
     progress.clear();
-    let results = measured.map_err(|error| match error {
-        BenchError::Unreachable { .. } => Failure::Unreachable(format!(
-            "bench: {error}\n\
-             Is the cluster running? `driftless up` starts one; --endpoints selects another."
-        )),
-        error => Failure::new(format!("bench: {error}")),
-    })?;
-    BenchReport::new(arguments, load.connections, results).print(arguments.json)
+    let reported = match measured {
+        Ok(results) => {
+            BenchReport::new(arguments, load.connections, results).print(connection.json)
+        }
+        Err(error @ BenchError::Unreachable { .. }) => {
+            Err(Failure::Unreachable(format!("bench: {error}")))
+        }
+        Err(error) => Err(interruption.unwrap_or_else(|| Failure::new(format!("bench: {error}")))),
+    };
+    if !has_own_keys {
+        return reported;
+    }
+    let prefix = &load.key_prefix;
+    let deleted = runtime.block_on(async {
+        tokio::select! {
+            deleted = own_keys::delete(&cluster, prefix) => deleted.map_err(Failure::from),
+            interruption = signals.next() => Err(interruption),
+        }
+    });
+    if deleted.is_err() {
+        notify(&format!("bench: keys may be left. `driftless del --prefix {prefix}` deletes them"));
+    }
+    reported.and(deleted)
+}
+
+/// The members for the load: all that answer, or only the first one unless the user has listed them.
+async fn members(cluster: &Cluster, takes_all: bool) -> Result<Vec<Endpoint>, Failure> {
+    let (mut answering, mut tried) = (Vec::new(), Vec::new());
+    let mut candidates = Candidates::new(cluster, 0);
+    while let Some(member) = candidates.next().await {
+        match member.connect().await {
+            Ok(_) if takes_all => answering.push(member.endpoint),
+            Ok(_) => return Ok(vec![member.endpoint.clone()]),
+            Err(reason) => tried.push((member.endpoint, reason)),
+        }
+    }
+    if answering.is_empty() {
+        return Err(Error::unreachable("bench", tried).into());
+    }
+    for (endpoint, reason) in tried {
+        notify(&format!("bench: {endpoint} gets no requests: {reason}"));
+    }
+    Ok(cluster.endpoints().iter().filter(|it| answering.contains(it)).cloned().collect())
+}
+
+impl BenchArguments {
+    fn to_load(&self, endpoints: Vec<Endpoint>, cluster: &Cluster) -> Load {
+        Load {
+            endpoints,
+            connector: cluster.connector().clone(),
+            key_prefix: own_keys::SHARED_PREFIX.to_owned(),
+            requests: match self.workload {
+                Workload::Put => Requests::Put,
+                Workload::Get => Requests::Get,
+                Workload::GetSerializable => Requests::GetSerializable,
+                Workload::Mixed => Requests::Mixed { read_percent: self.read_percent },
+            },
+            clients: self.clients,
+            connections: self.connections.unwrap_or_else(|| self.clients.div_ceil(8)),
+            value_bytes: self.value_size,
+            keys: self.keyspace,
+            writes_keys_first: self.load,
+            warmup: self.warmup,
+            duration: self.seconds,
+            pids: self.pids.clone(),
+            separates_snapshots: self.during_snapshots,
+        }
+    }
+}
+
+/// The signals that end a run early. Without a handler they would leave its keys behind.
+struct Signals {
+    interrupt: Signal,
+    terminate: Signal,
+}
+
+impl Signals {
+    fn new() -> std::io::Result<Self> {
+        let interrupt = signal(SignalKind::interrupt())?;
+        Ok(Self { interrupt, terminate: signal(SignalKind::terminate())? })
+    }
+
+    /// Waits for a signal. The exit code is the one that shells report for it.
+    async fn next(&mut self) -> Failure {
+        let kind = tokio::select! {
+            _ = self.interrupt.recv() => SignalKind::interrupt(),
+            _ = self.terminate.recv() => SignalKind::terminate(),
+        };
+        Failure::Command(128 + kind.as_raw_value() as u8)
+    }
 }

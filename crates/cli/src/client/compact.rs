@@ -21,6 +21,9 @@ pub(crate) struct CompactArguments {
     /// The oldest revision that can still be read [default: the current one]
     #[arg(value_name = "REVISION", value_parser = clap::value_parser!(i64).range(1..))]
     revision: Option<i64>,
+    /// Wait until the member has removed the revisions
+    #[arg(long)]
+    physical: bool,
     #[command(flatten)]
     connection: Connection,
 }
@@ -31,7 +34,7 @@ pub(super) async fn compact(arguments: &CompactArguments) -> Result<(), Failure>
         Some(revision) => revision,
         None => cluster.current_header("compact").await?.revision,
     };
-    let request = pb::CompactionRequest { revision, physical: false };
+    let request = pb::CompactionRequest { revision, physical: arguments.physical };
     cluster
         .write("compact", async |channel| {
             KvClient::new(channel).compact(cluster.request(request)).await

@@ -59,15 +59,7 @@ impl Endpoints {
         })
     }
 
-    /// The same, but only the first one of a cluster that was not selected explicitly.
-    pub(crate) fn find_first(&self) -> Result<Vec<Endpoint>, Failure> {
-        Ok(match self.named()? {
-            Some(endpoints) => endpoints,
-            None => self.running_here()?.into_iter().take(1).collect(),
-        })
-    }
-
-    fn named(&self) -> Result<Option<Vec<Endpoint>>, Failure> {
+    pub(super) fn named(&self) -> Result<Option<Vec<Endpoint>>, Failure> {
         if !self.endpoints.is_empty() {
             return Ok(Some(self.endpoints.iter().flat_map(|list| list.0.clone()).collect()));
         }

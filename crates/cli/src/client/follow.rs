@@ -2,7 +2,7 @@
 
 use super::Connection;
 use crate::failure::Failure;
-use crate::output::try_print;
+use crate::output::{print_notice, try_print};
 use clap::Args;
 use driftless_backup::FollowEvent;
 use driftless_client::{Cluster, Endpoint};
@@ -50,14 +50,12 @@ pub(crate) struct FollowArguments {
 
 impl FollowArguments {
     fn source(&self) -> Result<Cluster, Failure> {
-        let Connection { tls, login, timeout, .. } = &self.connection;
-        let tls = tls.for_source(
+        let tls = self.connection.tls.for_source(
             self.source_cacert.as_ref(),
             self.source_cert.as_ref(),
             self.source_key.as_ref(),
         );
-        let connector = login.apply(tls.connector()?)?;
-        Ok(Cluster::new(self.source.clone(), connector, *timeout))
+        self.connection.cluster_at(self.source.clone(), &tls)
     }
 }
 
@@ -96,7 +94,7 @@ fn report(event: FollowEvent, json: bool) -> io::Result<()> {
             ),
         ),
         FollowEvent::Warning(warning) => {
-            eprintln!("{warning}");
+            print_notice("", &warning.to_string());
             return Ok(());
         }
     };

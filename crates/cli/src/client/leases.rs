@@ -6,9 +6,11 @@ use crate::output::{print, print_json, readable};
 use clap::{Args, Subcommand};
 use driftless_api as pb;
 use driftless_api::client::LeaseClient;
+use driftless_client::Error;
 use serde_json::{Map, Value, json};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
+use tonic::Code;
 
 /// Grant, renew and revoke leases, which delete their keys when they end
 #[derive(Subcommand)]
@@ -32,8 +34,8 @@ pub(crate) enum LeaseCommand {
 /// Grant a new lease
 #[derive(Args)]
 pub(crate) struct GrantArguments {
-    /// Seconds until it ends if it is not renewed. The cluster has a minimum, usually 2
-    #[arg(value_name = "SECONDS", value_parser = clap::value_parser!(i64).range(1..))]
+    /// When it ends if it is not renewed, such as 30 (seconds) or 5m. The cluster has a minimum, usually 2s
+    #[arg(value_parser = crate::duration::ttl)]
     ttl: i64,
     #[command(flatten)]
     connection: Connection,
@@ -113,7 +115,8 @@ async fn grant(arguments: &GrantArguments) -> Result<(), Failure> {
 
 async fn revoke(arguments: &RevokeArguments) -> Result<(), Failure> {
     let id = arguments.id;
-    let revision = arguments.connection.cluster()?.revoke_lease(id).await?;
+    let revision =
+        arguments.connection.cluster()?.revoke_lease(id).await.map_err(failure_with_lease)?;
     if arguments.connection.json {
         return print_json(&json!({ "revision": revision }));
     }
@@ -198,6 +201,16 @@ async fn time_to_live(arguments: &TimeToLiveArguments) -> Result<(), Failure> {
     }
     print(&format!("lease {id:x} has {} of {} s left\n", left.ttl, left.granted_ttl))?;
     keys.iter().try_for_each(|key| print(&format!("  {key}\n")))
+}
+
+/// The failure of a request that names a lease.
+pub(super) fn failure_with_lease(error: Error) -> Failure {
+    match &error {
+        Error::Refused { status, .. } if status.code() == Code::NotFound => Failure::Absent(
+            format!("{error}\nThe lease does not exist: it was revoked or has expired."),
+        ),
+        _ => error.into(),
+    }
 }
 
 fn missing(id: i64) -> Failure {

@@ -2,33 +2,36 @@
 
 use super::Connection;
 use super::job::Job;
-use super::keys::kv_json;
+use super::key_output::kv_json;
 use crate::failure::{Context as _, Failure};
-use crate::output::{print, print_json, readable};
+use crate::output::{notify, print, print_json, readable};
 use clap::Args;
 use driftless_api as pb;
-use driftless_api::client::{ElectionClient, LockClient};
-use driftless_client::{Cluster, Error, LeaseSession};
+use driftless_api::client::{ElectionClient, KvClient, LockClient};
+use driftless_client::{Cluster, Error, LeaseSession, range_end_of_prefix};
 use serde_json::json;
 use std::cell::Cell;
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::process::ExitStatusExt as _;
 use std::process::ExitStatus;
 use std::time::Duration;
 use tokio::process::Command;
 use tokio::signal::unix::{SignalKind, signal};
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 /// How long a command may take to stop after the lock is lost.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// After this time, a command says what it waits for.
+const NOTICE_DELAY: Duration = Duration::from_millis(500);
 
 /// Hold a lock, for example while a command runs
 #[derive(Args)]
 #[command(after_help = "\
 Only one client at a time holds a lock; the others wait in the order in which they came. The lock is
 released when the command ends, or without one when you press Ctrl-C. It is lost if this program cannot
-renew its lease for --ttl seconds; then the command is stopped, with all processes that it has started.
+renew its lease within --ttl; then the command is stopped, with all processes that it has started.
 
 The command gets the key of the lock in ETCD_LOCK_KEY, and a fencing token in ETCD_LOCK_REV: a number
 that is higher for each later holder. Its exit code becomes that of this program.
@@ -68,18 +71,64 @@ pub(crate) struct ElectArguments {
 
 #[derive(Args)]
 struct SessionArguments {
-    /// Seconds until the others continue if this program fails
-    #[arg(long, value_name = "SECONDS", default_value_t = 10)]
-    #[arg(value_parser = clap::value_parser!(i64).range(1..))]
+    /// When the others continue if this program fails, such as 30 (seconds) or 5m
+    #[arg(long, value_name = "TIME", default_value = "10s", value_parser = crate::duration::ttl)]
     ttl: i64,
     #[command(flatten)]
     connection: Connection,
 }
 
-impl SessionArguments {
-    async fn start(&self) -> Result<LeaseSession, Failure> {
-        Ok(LeaseSession::start(self.connection.cluster()?, self.ttl).await?)
+/// Waits for `work`. If that takes long, it says why on stderr. `lease` is that of this client, if it is
+/// in the queue of the lock or election `name`.
+async fn with_notice<T>(
+    cluster: &Cluster,
+    what: &str,
+    name: &OsStr,
+    lease: Option<i64>,
+    work: impl Future<Output = T>,
+) -> T {
+    let explain = async {
+        sleep(NOTICE_DELAY).await;
+        let reason = match (first_in_queue(&cluster.clone(), what, name).await, lease) {
+            (Ok(Some(first)), Some(own)) if first.lease != own => {
+                Some(format!("waiting for the client with lease {:x}", first.lease))
+            }
+            (Ok(None), None) => Some("waiting for the first leader".to_owned()),
+            (Err(error), _) if error.is_unanswered() => Some("waiting for the cluster".to_owned()),
+            (Ok(None) | Err(_), Some(_)) => Some("waiting".to_owned()),
+            _ => None,
+        };
+        if let Some(reason) = reason {
+            notify(&format!("{what}: {reason}"));
+        }
+        std::future::pending().await
+    };
+    tokio::select! {
+        biased;
+        result = work => result,
+        never = explain => never,
     }
+}
+
+/// The key of the holder of a lock, or of the leader of an election.
+async fn first_in_queue(
+    cluster: &Cluster,
+    what: &str,
+    name: &OsStr,
+) -> Result<Option<pb::KeyValue>, Error> {
+    let prefix = [name.as_bytes(), b"/"].concat();
+    let request = pb::RangeRequest {
+        range_end: range_end_of_prefix(&prefix),
+        key: prefix.into(),
+        limit: 1,
+        sort_order: pb::SortOrder::Ascend.into(),
+        sort_target: pb::SortTarget::Create.into(),
+        ..Default::default()
+    };
+    let answer = cluster.read(what, async |channel| {
+        KvClient::new(channel).range(cluster.request(request.clone())).await
+    });
+    Ok(answer.await?.into_inner().kvs.pop())
 }
 
 /// Waits for a result, but not longer than the lease exists. Interrupted by a signal, it ends the
@@ -122,22 +171,22 @@ async fn interrupted() -> Result<(), Failure> {
 }
 
 pub(super) async fn lock(arguments: &LockArguments) -> Result<(), Failure> {
-    let session = arguments.session.start().await?;
     let connection = &arguments.session.connection;
-    // Renewals use the other connection at the same time.
     let cluster = connection.cluster()?;
+    let session = LeaseSession::start(cluster.clone(), arguments.session.ttl).await?;
     let request =
         pb::LockRequest { name: arguments.name.as_bytes().to_vec().into(), lease: session.lease() };
     let what = format!("lock {}", arguments.name.display());
     let waiting = cluster.wait(&what, async |channel| {
         LockClient::new(channel).lock(cluster.request_without_deadline(request.clone())).await
     });
+    let waiting = with_notice(&cluster, &what, &arguments.name, Some(session.lease()), waiting);
     let Some(lock) = Box::pin(while_leased(&session, waiting)).await? else { return Ok(()) };
     let pb::LockResponse { key, fencing_token, .. } = lock.into_inner();
     if let Some((program, options)) = arguments.command.split_first() {
         let mut command = Command::new(program);
         command.args(options);
-        command.env("ETCD_LOCK_KEY", std::ffi::OsStr::from_bytes(&key));
+        command.env("ETCD_LOCK_KEY", OsStr::from_bytes(&key));
         command.env("ETCD_LOCK_REV", fencing_token.to_string());
         let job = Job::start(&mut command).context(format!("cannot run {}", program.display()));
         let status = match job {
@@ -188,18 +237,19 @@ pub(super) async fn elect(arguments: &ElectArguments) -> Result<(), Failure> {
     let name = bytes::Bytes::from(arguments.name.as_bytes().to_vec());
     let connection = &arguments.session.connection;
     let what = format!("elect {}", arguments.name.display());
-    let Some(value) = &arguments.value else {
-        return listen(&connection.cluster()?, &what, name, connection.json).await;
-    };
-    let session = arguments.session.start().await?;
-    // Renewals use the other connection at the same time.
     let cluster = connection.cluster()?;
+    let Some(value) = &arguments.value else {
+        let listening = listen(&cluster, &what, name, connection.json);
+        return with_notice(&cluster, &what, &arguments.name, None, listening).await;
+    };
+    let session = LeaseSession::start(cluster.clone(), arguments.session.ttl).await?;
     let value = value.as_bytes().to_vec().into();
     let request = pb::CampaignRequest { name, lease: session.lease(), value };
     let waiting = cluster.wait(&what, async |channel| {
         let request = cluster.request_without_deadline(request.clone());
         ElectionClient::new(channel).campaign(request).await
     });
+    let waiting = with_notice(&cluster, &what, &arguments.name, Some(session.lease()), waiting);
     let Some(elected) = Box::pin(while_leased(&session, waiting)).await? else { return Ok(()) };
     let leader = elected.into_inner().leader.unwrap_or_default();
     if connection.json {

@@ -141,7 +141,7 @@ async fn add(arguments: AddArguments) -> Result<(), Failure> {
         peer_urls,
         is_learner: learner,
         is_witness: witness,
-        name: if witness { name.clone() } else { String::new() },
+        name: name.clone(),
     };
     let answer = cluster
         .write("member add", async |channel| {
@@ -192,8 +192,8 @@ async fn check_witness_support(cluster: &Cluster) -> Result<(), Failure> {
     Ok(())
 }
 
-/// The value of `--initial-cluster` for the new member. Members that have not started yet are
-/// listed with their ID as name, because only the URL matters.
+/// The value of `--initial-cluster` for the new member. Members without a name are listed with
+/// their ID, because only the URL matters.
 fn initial_cluster(members: &[pb::Member], added: &pb::Member, name: &str) -> String {
     let named = members.iter().flat_map(|member| {
         let name = match member.name.as_str() {

@@ -5,6 +5,8 @@ mod endpoints;
 mod follow;
 mod inspect;
 mod job;
+mod key_output;
+mod key_requests;
 mod keys;
 mod leases;
 mod locks;
@@ -12,15 +14,15 @@ mod login;
 mod members;
 mod status;
 mod tls;
+mod txn;
+mod txn_input;
 mod users;
 mod watch;
 
-pub(crate) use endpoints::Endpoints;
-pub(crate) use tls::TlsArguments;
-
+use crate::duration;
 use crate::failure::{Context, Failure};
 use clap::{Args, Subcommand};
-use driftless_client::Cluster;
+use driftless_client::{Cluster, Endpoint};
 use std::time::Duration;
 
 /// The client commands.
@@ -29,6 +31,8 @@ pub(crate) enum ClientCommand {
     Get(keys::GetArguments),
     Put(keys::PutArguments),
     Del(keys::DelArguments),
+    Txn(txn::TxnArguments),
+    #[command(alias = "compaction")]
     Compact(compact::CompactArguments),
     Watch(watch::WatchArguments),
     Follow(follow::FollowArguments),
@@ -53,45 +57,57 @@ pub(crate) enum ClientCommand {
 #[derive(Args)]
 pub(crate) struct Connection {
     #[command(flatten)]
-    endpoints: Endpoints,
+    endpoints: endpoints::Endpoints,
 
     #[command(flatten)]
-    tls: TlsArguments,
+    tls: tls::TlsArguments,
 
     #[command(flatten)]
     login: login::LoginArguments,
 
-    /// Seconds to wait for the answer of a member
-    #[arg(
-        long,
-        default_value = "5",
-        value_name = "SECONDS",
-        value_parser = seconds,
-        help_heading = "Connection"
-    )]
-    timeout: Duration,
+    /// How long to wait for the answer of a member, such as 500ms or 1m [default: 5s]
+    #[arg(long, visible_alias = "command-timeout", value_name = "TIME")]
+    #[arg(value_parser = duration::seconds, help_heading = "Connection")]
+    timeout: Option<Duration>,
+
+    /// How long to wait for a connection to a member [default: --timeout]
+    #[arg(long, value_name = "TIME", value_parser = duration::seconds, help_heading = "Connection")]
+    dial_timeout: Option<Duration>,
 
     /// Print JSON, one object per line
     #[arg(long, help_heading = "Output")]
     pub(crate) json: bool,
 }
 
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(5);
+
 impl Connection {
     pub(crate) fn cluster(&self) -> Result<Cluster, Failure> {
-        let connector = self.login.apply(self.tls.connector()?)?;
-        Ok(Cluster::new(self.endpoints.find()?, connector, self.timeout))
+        self.cluster_at(self.endpoints.find()?, &self.tls)
     }
-}
 
-/// A year. Larger values could overflow the clock.
-const SECONDS_MAX: u64 = 31_536_000;
+    /// Whether an option or a variable lists the members.
+    pub(crate) fn names_endpoints(&self) -> Result<bool, Failure> {
+        Ok(self.endpoints.named()?.is_some())
+    }
 
-/// Parses a positive number of seconds, which may have a fraction.
-pub(crate) fn seconds(text: &str) -> Result<Duration, String> {
-    let number: f64 = text.parse().map_err(|_| "not a number of seconds".to_owned())?;
-    match Duration::try_from_secs_f64(number) {
-        Ok(duration) if !duration.is_zero() && duration.as_secs() <= SECONDS_MAX => Ok(duration),
-        _ => Err(format!("must be more than 0 seconds and at most {SECONDS_MAX}")),
+    fn cluster_at(
+        &self,
+        endpoints: Vec<Endpoint>,
+        tls: &tls::TlsArguments,
+    ) -> Result<Cluster, Failure> {
+        let given = |option: Option<Duration>, name| match (option, tls::variable(name)) {
+            (None, Some(value)) => {
+                duration::seconds(value.trim()).map(Some).context(format!("ETCDCTL_{name}"))
+            }
+            _ => Ok(option),
+        };
+        let timeout = given(self.timeout, "COMMAND_TIMEOUT")?.unwrap_or(DEFAULT_TIMEOUT);
+        let mut connector = self.login.apply(tls.connector()?)?;
+        if let Some(dial_timeout) = given(self.dial_timeout, "DIAL_TIMEOUT")? {
+            connector = connector.with_dial_timeout(dial_timeout);
+        }
+        Ok(Cluster::new(endpoints, connector, timeout))
     }
 }
 
@@ -104,8 +120,9 @@ pub(crate) fn run(command: ClientCommand) -> Result<(), Failure> {
     runtime()?.block_on(async {
         match command {
             ClientCommand::Get(arguments) => keys::get(&arguments).await,
-            ClientCommand::Put(arguments) => keys::put(arguments).await,
+            ClientCommand::Put(arguments) => keys::put(&arguments).await,
             ClientCommand::Del(arguments) => keys::del(&arguments).await,
+            ClientCommand::Txn(arguments) => txn::txn(&arguments).await,
             ClientCommand::Compact(arguments) => compact::compact(&arguments).await,
             ClientCommand::Watch(arguments) => watch::watch(&arguments).await,
             ClientCommand::Follow(arguments) => follow::follow(&arguments).await,

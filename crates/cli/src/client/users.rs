@@ -1,11 +1,10 @@
 //! The `auth`, `user` and `role` commands. Names and options are those of `etcdctl`.
 
 use super::Connection;
-use super::keys::range;
+use super::key_requests::KeyRange;
 use super::login::read_password;
 use crate::failure::Failure;
 use crate::output::{insert_bytes, join_lines, print, print_json, readable};
-use bytes::Bytes;
 use clap::{Args, Subcommand, ValueEnum};
 use driftless_api as pb;
 use driftless_api::client::{AuthClient, ClientChannel};
@@ -121,21 +120,6 @@ pub(crate) struct UserRoleArguments {
     connection: Connection,
 }
 
-/// A range of keys.
-#[derive(Args)]
-struct KeyArguments {
-    /// The key, or the first key of a range
-    key: String,
-    /// The end of the range, exclusive
-    range_end: Option<String>,
-    /// All keys that start with KEY; all keys if it is empty
-    #[arg(long, conflicts_with_all = ["range_end", "from_key"])]
-    prefix: bool,
-    /// All keys from KEY on
-    #[arg(long, conflicts_with = "range_end")]
-    from_key: bool,
-}
-
 /// Permit a role to read or write keys
 #[derive(Args)]
 pub(crate) struct GrantPermissionArguments {
@@ -145,7 +129,7 @@ pub(crate) struct GrantPermissionArguments {
     #[arg(value_name = "ACCESS")]
     access: Access,
     #[command(flatten)]
-    keys: KeyArguments,
+    keys: KeyRange,
     #[command(flatten)]
     connection: Connection,
 }
@@ -156,7 +140,7 @@ pub(crate) struct RevokePermissionArguments {
     /// The role
     role: String,
     #[command(flatten)]
-    keys: KeyArguments,
+    keys: KeyRange,
     #[command(flatten)]
     connection: Connection,
 }
@@ -166,20 +150,6 @@ enum Access {
     Read,
     Write,
     Readwrite,
-}
-
-impl KeyArguments {
-    fn range(&self) -> (Bytes, Bytes) {
-        let (key, range_end) = range(&self.key, self.prefix);
-        match &self.range_end {
-            Some(end) => (key, Bytes::copy_from_slice(end.as_bytes())),
-            None if self.from_key => {
-                let first = if key.is_empty() { Bytes::from_static(b"\0") } else { key };
-                (first, Bytes::from_static(b"\0"))
-            }
-            None => (key, range_end),
-        }
-    }
 }
 
 pub(super) async fn run_auth(command: AuthCommand) -> Result<(), Failure> {
@@ -309,7 +279,7 @@ pub(super) async fn run_role(command: RoleCommand) -> Result<(), Failure> {
         }
         RoleCommand::GrantPermission(arguments) => {
             let GrantPermissionArguments { role, access, keys, connection } = arguments;
-            let (key, range_end) = keys.range();
+            let (key, range_end) = keys.bounds();
             let perm_type = match access {
                 Access::Read => pb::PermissionType::Read,
                 Access::Write => pb::PermissionType::Write,
@@ -326,7 +296,7 @@ pub(super) async fn run_role(command: RoleCommand) -> Result<(), Failure> {
         }
         RoleCommand::RevokePermission(arguments) => {
             let RevokePermissionArguments { role, keys, connection } = arguments;
-            let (key, range_end) = keys.range();
+            let (key, range_end) = keys.bounds();
             let what = format!("role revoke-permission {role}");
             let done = format!("role {role} no longer has the permission");
             let request = pb::AuthRoleRevokePermissionRequest { role, key, range_end };

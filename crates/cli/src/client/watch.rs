@@ -1,16 +1,17 @@
 //! `watch`: prints every change in order.
 
 use super::Connection;
-use super::keys::{kv_json, range};
+use super::key_output::{kv_json, print_simple};
+use super::key_requests::KeyRange;
 use crate::failure::Failure;
-use crate::output::{print, print_json, readable};
+use crate::output::{is_simple, print, print_json, readable};
 use clap::Args;
 use driftless_api as pb;
 use driftless_client::{Revisions, RevisionsError};
 use serde_json::{Map, Value};
 use std::fmt::Write as _;
 
-/// Print each change of a key, or of all keys with a prefix
+/// Print each change of a key, or of a range of keys
 #[derive(Args)]
 #[command(after_help = "\
 Each change is one line: PUT or DELETE, the revision, the key, the value. If the
@@ -22,11 +23,8 @@ Examples:
   driftless watch --prefix app/ --json
   driftless watch --prefix '' --rev 1    all revisions that are not compacted, then new ones")]
 pub(crate) struct WatchArguments {
-    /// The key
-    key: String,
-    /// All keys that start with KEY; all keys if it is empty
-    #[arg(long)]
-    prefix: bool,
+    #[command(flatten)]
+    keys: KeyRange,
     /// Start at this revision [default: now]
     #[arg(long, value_name = "REVISION", default_value_t = 0, hide_default_value = true)]
     rev: i64,
@@ -38,9 +36,14 @@ pub(crate) struct WatchArguments {
 }
 
 pub(super) async fn watch(arguments: &WatchArguments) -> Result<(), Failure> {
+    // `etcdctl watch KEY -- COMMAND` runs a command, which must not be taken for the end of a range.
+    if arguments.keys.has_end() && std::env::args_os().nth_back(1).is_some_and(|word| word == "--")
+    {
+        return Err(Failure::usage("watch runs no command: pipe its output to one"));
+    }
     let cluster = arguments.connection.cluster()?;
-    let what = format!("watch {}", arguments.key);
-    let (key, range_end) = range(&arguments.key, arguments.prefix);
+    let what = format!("watch {}", arguments.keys.name());
+    let (key, range_end) = arguments.keys.bounds();
     let watch = pb::WatchCreateRequest {
         key,
         range_end,
@@ -77,6 +80,10 @@ impl WatchArguments {
                 object.insert("prev_kv".to_owned(), kv_json(previous));
             }
             return print_json(&object);
+        }
+        if is_simple() {
+            print(if is_put { "PUT\n" } else { "DELETE\n" })?;
+            return print_simple(event.prev_kv.iter().chain([kv]));
         }
         let kind = if is_put { "PUT   " } else { "DELETE" };
         let mut line = format!("{kind}  {}  {}", kv.mod_revision, readable(&kv.key));

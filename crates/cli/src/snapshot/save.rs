@@ -2,7 +2,7 @@
 
 use crate::client::{Connection, runtime};
 use crate::failure::Failure;
-use crate::output::{human_bytes, print, print_json};
+use crate::output::{human_bytes, notify, print, print_json};
 use clap::Args;
 use driftless_backup::{SavedSnapshot, save_snapshot};
 use serde_json::json;
@@ -31,9 +31,9 @@ pub(super) fn run(arguments: &SaveArguments) -> Result<(), Failure> {
     let SavedSnapshot { bytes, is_confirmed, .. } =
         runtime()?.block_on(save_snapshot(&cluster, path))?;
     if !is_confirmed {
-        eprintln!(
-            "driftless: no majority has confirmed the state of the member that sent the snapshot, so it \
-             may lack the latest writes"
+        notify(
+            "no majority has confirmed the state of the member that sent the snapshot, so it \
+             may lack the latest writes",
         );
     }
     if arguments.connection.json {

@@ -38,10 +38,10 @@ pub(crate) struct UpArguments {
     #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..))]
     pub(super) peer_port: Option<u16>,
     /// Interval of the leader's heartbeats in milliseconds
-    #[arg(long, value_name = "MS", default_value_t = 100)]
+    #[arg(long, value_name = "MS", value_parser = crate::duration::milliseconds, default_value_t = 100)]
     pub(super) heartbeat_interval: u64,
     /// How long a member waits for a leader before it starts an election
-    #[arg(long, value_name = "MS", default_value_t = 1000)]
+    #[arg(long, value_name = "MS", value_parser = crate::duration::milliseconds, default_value_t = 1000)]
     pub(super) election_timeout: u64,
     /// Serve reads by lease, with this maximum clock drift in millionths (see
     /// `driftless serve --help`)

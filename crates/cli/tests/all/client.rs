@@ -125,9 +125,13 @@ fn leases(client: &Client) {
     assert_eq!(client.exec(&["lease", "list"]), format!("{id}\n"));
     assert!(client.exec(&["lease", "revoke", id]).contains("keys are deleted"));
     assert_eq!(client.exec(&["lease", "list"]), "no leases\n");
-    for arguments in
-        [&["get", "leased"][..], &["lease", "timetolive", id], &["lease", "keep-alive", id]]
-    {
+    for arguments in [
+        &["get", "leased"][..],
+        &["lease", "timetolive", id],
+        &["lease", "keep-alive", id],
+        &["lease", "revoke", id],
+        &["put", "--lease", id, "leased", "v"],
+    ] {
         let text = failed(&client.run(arguments), 4);
         assert!(text.contains("does not exist"), "{text}");
     }
@@ -192,7 +196,8 @@ fn a_member_without_a_quorum_serves_serializable_reads_only() {
     let with = |arguments: &[&str]| client.run(&[arguments, &flags].concat());
     assert_eq!(succeeded(&with(&["get", "a", "--serializable", "--value-only"])), "1\n");
     let text = failed(&with(&["get", "a"]), 3);
-    assert!(text.contains(alone), "{text}");
+    assert!(text.contains(alone) && text.contains("majority"), "{text}");
+    assert!(!text.contains("driftless up"), "{text}");
     let text = failed(&with(&["put", "a", "2"]), 3);
     assert!(text.contains("may or may not"), "{text}");
     let text = failed(&with(&["status"]), 1);

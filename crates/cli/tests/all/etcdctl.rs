@@ -4,7 +4,7 @@ use crate::common::{LoggedProcess, Up, command, succeeded};
 use std::process::{Command, Output};
 
 /// Whether `etcdctl` is installed. If not, the tests are skipped with a message.
-fn has_etcdctl() -> bool {
+pub(crate) fn has_etcdctl() -> bool {
     let found = Command::new("etcdctl").arg("version").output().is_ok();
     if !found {
         crate::common::report_skipped("there is no etcdctl on this machine (Debian: etcd-client)");

@@ -84,6 +84,7 @@ fn waiting_survives_the_death_of_the_leader() {
     crate::common::eventually("the second client waits", || {
         (keys(&cluster, "l/").len() == 2).then_some(())
     });
+    waiter.expect("lock l: waiting");
     let leader = cluster.leader();
     cluster.kill(&leader);
     cluster.exec(&["put", "k", "v"]);
@@ -100,6 +101,7 @@ fn waiting_survives_the_death_of_the_leader() {
 fn others_see_the_leader_of_an_election() {
     let cluster = Cluster::of_three();
     let mut listener = LoggedProcess::spawn(with(&cluster, "elect", &["--listen", "e"]));
+    listener.expect("elect e: waiting");
     let mut first = LoggedProcess::spawn(with(&cluster, "elect", &["e", "host-1"]));
     first.expect("host-1");
     listener.expect("host-1");
@@ -107,6 +109,7 @@ fn others_see_the_leader_of_an_election() {
     crate::common::eventually("the second client waits", || {
         (keys(&cluster, "e/").len() == 2).then_some(())
     });
+    second.expect("elect e: waiting");
     signal(first.pid(), Signal::TERM);
     second.expect("host-2");
     listener.expect("host-2");

@@ -4,6 +4,7 @@
 mod access_log;
 mod backup;
 mod bad_input;
+mod bench;
 mod client;
 mod command_line;
 mod common;
@@ -12,7 +13,9 @@ mod damage;
 mod etcdctl;
 mod follow;
 mod full_disk;
+mod habits;
 mod hand_back;
+mod hung_member;
 mod in_place_of_etcd;
 mod leader_changes;
 mod lease_expiry;

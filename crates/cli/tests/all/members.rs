@@ -47,6 +47,8 @@ fn members_are_added_and_removed() {
     };
     let text = failed(&at(&cluster, "n3", &["put", "a", "b"]), 1);
     assert!(text.contains("rpc not supported for learner"), "{text}");
+    let learner_first = format!("{},{}", cluster.endpoint("n3"), cluster.endpoint("n1"));
+    cluster.exec(&["del", "a", "--endpoints", &learner_first]);
     let text = failed(&cluster.run(&["move-leader", "n3"]), 1);
     assert!(text.contains("bad leader transferee"), "{text}");
     eventually("n3 has caught up", || {
@@ -383,4 +385,20 @@ fn a_cluster_is_grown_shrunk_and_replaced_under_load() {
     assert!(output.status.success(), "{errors}");
     assert!(text.contains("7 members added, 5 killed meanwhile, 5 removed"), "{text}");
     assert!(text.contains("torture passed: membership changes"), "{text}");
+}
+
+#[test]
+fn an_added_member_has_its_name_before_it_starts() {
+    let cluster = Cluster::of_one();
+    let [second, third] = ["n2", "n3"].map(|name| cluster.peer_url(name));
+    cluster.changes(&["member", "add", "n2", "--peer-urls", &second]);
+    // The name does not make it count as started.
+    let text = failed(&cluster.run(&["member", "add", "n3", "--peer-urls", &third]), 1);
+    assert!(text.contains("not enough started"), "{text}");
+    cluster.changes(&["member", "update", "n2", "--peer-urls", &third]);
+    cluster.changes(&["member", "remove", "n2"]);
+    cluster.changes(&["member", "add", "n3", "--learner", "--peer-urls", &third]);
+    cluster.wait_for_kinds(&[("n1", "voter"), ("n3", "learner")]);
+    cluster.changes(&["member", "remove", "n3"]);
+    cluster.wait_for_kinds(&[("n1", "voter")]);
 }

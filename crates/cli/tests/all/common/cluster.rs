@@ -33,6 +33,14 @@ impl Cluster {
         Self { home, places, running: Vec::new() }
     }
 
+    /// One running member.
+    pub(crate) fn of_one() -> Self {
+        let mut cluster = Self::of(3);
+        cluster.start("n1", "new", &cluster.initial_cluster(1), &["--bcrypt-cost=4"]);
+        cluster.expect_ready("n1");
+        cluster
+    }
+
     /// Three running members.
     pub(crate) fn of_three() -> Self {
         let mut cluster = Self::of(5);

@@ -289,6 +289,13 @@ impl Client {
         command.output().expect("program is built")
     }
 
+    /// Starts a command that keeps running.
+    pub(crate) fn spawn(&self, arguments: &[&str]) -> LoggedProcess {
+        let mut command = command(DRIFTLESS);
+        command.args(arguments).env("DRIFTLESS_ENDPOINTS", &self.endpoints);
+        LoggedProcess::spawn(command)
+    }
+
     /// The output of a command that must succeed.
     #[track_caller]
     pub(crate) fn exec(&self, arguments: &[&str]) -> String {

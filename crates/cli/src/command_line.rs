@@ -1,0 +1,162 @@
+//! Parses the command line with the habits of `etcdctl`: options before the command, `--prefix=true`,
+//! and `-w`.
+//!
+//! The global options of clap do not fit: `up --dir` and `get --dir` differ, and many commands connect to
+//! no cluster.
+
+use crate::client::Connection;
+use crate::failure::Failure;
+use crate::output::{WriteOut, set_write_out};
+use clap::{Arg, ArgMatches, Args as _, Command, Parser, value_parser};
+use std::ffi::OsString;
+
+const WRITE_OUT: &str = "write_out";
+
+/// The commands of `T`. Those with `--json` also get `--write-out`.
+pub(crate) fn commands<T: Parser>() -> Command {
+    with_write_out(T::command()).args_override_self(true)
+}
+
+/// Parses the arguments of this process, and selects the format of its output.
+pub(crate) fn parse<T: Parser>() -> Result<T, Failure> {
+    let commands = commands::<T>();
+    let words: Vec<_> = std::env::args_os().collect();
+    let normalized = normalize(&commands, words.clone());
+    let matches = commands.try_get_matches_from(normalized).map_err(|error| {
+        if asks_for_json(&words) {
+            set_write_out(WriteOut::Json);
+        }
+        Failure::Usage(error)
+    })?;
+    if let Ok(Some(format)) = innermost(&matches).try_get_one(WRITE_OUT) {
+        set_write_out(*format);
+    }
+    T::from_arg_matches(&matches).map_err(Failure::Usage)
+}
+
+fn with_write_out(command: Command) -> Command {
+    let command = command.mut_subcommands(with_write_out);
+    let Some(json) = command.get_arguments().find(|option| option.get_id() == "json") else {
+        return command;
+    };
+    let write_out = Arg::new(WRITE_OUT)
+        .short('w')
+        .long("write-out")
+        .value_name("FORMAT")
+        .value_parser(value_parser!(WriteOut))
+        .help("The format of the output")
+        .help_heading(json.get_help_heading().and(Some("Output")));
+    command
+        .mut_args(|option| match option.get_id().as_str() {
+            "json" => option.default_value_if(WRITE_OUT, "json", "true"),
+            _ => option,
+        })
+        .arg(write_out)
+}
+
+fn innermost(matches: &ArgMatches) -> &ArgMatches {
+    matches.subcommand().map_or(matches, |(_, inner)| innermost(inner))
+}
+
+/// Moves the options of a connection behind the name of the command, and resolves `--flag=BOOL`.
+fn normalize(commands: &Command, words: Vec<OsString>) -> Vec<OsString> {
+    let movable = with_write_out(Connection::augment_args(Command::new("")));
+    let mut words = words.into_iter().peekable();
+    let mut names: Vec<_> = words.next().into_iter().collect();
+    let (mut command, mut rest) = (commands, Vec::new());
+    while command.has_subcommands() {
+        let word = words.peek().map(|word| word.to_string_lossy()).unwrap_or_default();
+        if let Some(inner) = command.find_subcommand(&*word) {
+            command = inner;
+            names.extend(words.next());
+        } else if let Some(count) = words_of_option(&movable, &word) {
+            rest.extend(words.by_ref().take(count));
+        } else {
+            // The help or the error is that of the line without these options.
+            return names.into_iter().chain(words).collect();
+        }
+    }
+    rest.extend(words);
+    // The words for another program are not changed.
+    let mut are_options = !command.get_positionals().any(Arg::is_trailing_var_arg_set);
+    for word in rest {
+        are_options &= word != "--";
+        let assignment = word.to_str().and_then(|word| word.split_once('='));
+        match assignment.filter(|(flag, _)| are_options && is_flag(command, flag)) {
+            Some((flag, "true")) => names.push(flag.into()),
+            Some((_, "false")) => {}
+            _ => names.push(word),
+        }
+    }
+    names
+}
+
+/// The number of words of the option that begins with `word`, if `command` has it.
+fn words_of_option(command: &Command, word: &str) -> Option<usize> {
+    if let Some(value) = word.strip_prefix("-w") {
+        return Some(if value.is_empty() { 2 } else { 1 });
+    }
+    let (name, has_value) = word.split_once('=').map_or((word, false), |(name, _)| (name, true));
+    let option = find_option(command, name)?;
+    let takes_next = option.get_action().takes_values() && !option.is_require_equals_set();
+    Some(if takes_next && !has_value { 2 } else { 1 })
+}
+
+fn is_flag(command: &Command, word: &str) -> bool {
+    find_option(command, word).is_some_and(|option| !option.get_action().takes_values())
+}
+
+fn find_option<'a>(command: &'a Command, word: &str) -> Option<&'a Arg> {
+    let name = word.strip_prefix("--")?;
+    command.get_arguments().find(|option| {
+        option.get_long() == Some(name)
+            || option.get_all_aliases().unwrap_or_default().contains(&name)
+    })
+}
+
+/// Whether a line that cannot be parsed has `-w json`.
+fn asks_for_json(words: &[OsString]) -> bool {
+    let options = words.split(|word| word == "--").next().unwrap_or_default();
+    let is_in = |word: &OsString, forms: &[&str]| forms.iter().any(|form| word == form);
+    options.iter().any(|word| is_in(word, &["-wjson", "-w=json", "--write-out=json"]))
+        || options
+            .windows(2)
+            .any(|pair| is_in(&pair[0], &["-w", "--write-out"]) && pair[1] == "json")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{commands, normalize};
+    use crate::Arguments;
+
+    #[test]
+    fn the_commands_are_consistent() {
+        commands::<Arguments>().debug_assert();
+    }
+
+    #[test]
+    fn options_move_behind_the_command() {
+        let commands = commands::<Arguments>();
+        for (line, expected) in [
+            ("--endpoints a:1 get k", "get --endpoints a:1 k"),
+            ("--user get --json get put", "get --user get --json put"),
+            (
+                "-w table lease --command-timeout=1s list",
+                "lease list -w table --command-timeout=1s",
+            ),
+            ("--insecure-transport -wsimple get k", "get --insecure-transport -wsimple k"),
+            ("--json=true get --prefix=false --count-only=true k", "get --json --count-only k"),
+            ("put -- k --prev-kv=true", "put -- k --prev-kv=true"),
+            ("--dir d lock l run --json=true", "lock --dir d l run --json=true"),
+            ("--endpoints a:1 --help", "--help"),
+            ("--endpoints", ""),
+            ("--unknown get k", "--unknown get k"),
+        ] {
+            let words = |line: &str| {
+                let words = std::iter::once("driftless").chain(line.split_whitespace());
+                words.map(Into::into).collect::<Vec<_>>()
+            };
+            assert_eq!(normalize(&commands, words(line)), words(expected));
+        }
+    }
+}

@@ -1,0 +1,39 @@
+//! `driftless bench` leaves the keys of a cluster as they were.
+
+use crate::common::cluster::Cluster;
+use crate::common::{eventually, failed, signal};
+use rustix::process::Signal;
+
+#[test]
+fn a_run_deletes_its_keys_and_no_others() {
+    let cluster = Cluster::of_one();
+    let client = cluster.client();
+    client.exec(&["put", "bench/0000000001", "of the user"]);
+    client.exec(&["user", "add", "root:secret"]);
+    let all = ["get", "--prefix", "", "--user", "root:secret", "--timeout", "1m"];
+    let before = client.exec(&all);
+    let bench = ["bench", "put", "--clients=8", "--warmup=1ms", "--timeout=1m"];
+    let endless = ["--seconds=10m", "--user=root:secret"];
+    for (more, stop, code) in [
+        (&["--keyspace=50"][..], Signal::INT, 130),
+        (&["--load", "--keyspace=99999999"], Signal::TERM, 143),
+    ] {
+        let mut running = client.spawn(&[&bench[..], &endless, more].concat());
+        eventually("it writes", || (client.exec(&all) != before).then_some(()));
+        signal(running.pid(), stop);
+        assert_eq!(running.ended().code(), Some(code), "{:?}", running.output);
+        assert_eq!(client.exec(&all), before);
+    }
+
+    // On a slow machine, no request may end within the measurement. The keys are written before it.
+    client.exec(&["auth", "enable"]);
+    let short = [&bench[..], &["--load", "--keyspace=3", "--seconds=100ms"]].concat();
+    let text = failed(&client.run(&short), 1);
+    assert!(text.contains("--user"), "{text}");
+    let output = client.run(&[&short[..], &["--user=root:secret", "--json"]].concat());
+    let report: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
+    assert_eq!(report["errors"], 0);
+    assert_eq!(client.exec(&all), before);
+    client.run(&[&short[..], &["--user=root:secret", "--keep-keys"]].concat());
+    assert_eq!(client.exec(&[&all[..], &["--count"]].concat()), "3\n");
+}
