@@ -131,11 +131,11 @@ fn a_single_member_does_not_start_on_a_damaged_log() {
 
 /// Restores three members from one snapshot. Then each gets its own value of `k`, in a file whose
 /// checksums are correct.
-fn cluster_with_values(values: [&str; 3]) -> Cluster {
+pub(crate) fn cluster_with_values(values: [&str; 3]) -> Cluster {
     let cluster = Cluster::of(3);
     let all = cluster.initial_cluster(3);
     let restore = |value: &str, name: &str, directory: &Path| {
-        let file = cluster.home.path().join(format!("{value}.db"));
+        let file = cluster.home.path().join(format!("{value:.8}.db"));
         if !file.exists() {
             let mut source = Cluster::of(1);
             source.start("n1", "new", &source.initial_cluster(1), &[]);

@@ -37,5 +37,6 @@ mod supervisor;
 mod takeover;
 mod torture;
 mod up;
+mod verdicts;
 mod witness;
 mod zones;
