@@ -18,6 +18,8 @@ pub struct Facts {
     pub uptime_s: u64,
     /// Whether it refuses calls, because its store may be older than before its start.
     pub is_starting: bool,
+    /// Whether the cluster may be quiesced. The member then sends no facts, and expects no messages.
+    pub is_idle: bool,
     /// The version of its program. Empty for a program that reports no facts, of which a client knows a few.
     pub version: String,
     /// The newest versions of the protocol and of the store that it supports.

@@ -107,9 +107,10 @@ fn shows_members(client: &Client) {
         status["members"].as_array()?.iter().all(uses_newest).then_some(())
     });
     let status = client.exec(&["status"]);
-    let (members, load) = status.split_once("\n\n").expect("the load follows the members");
-    assert_eq!(members.lines().count(), 4);
-    assert!(load.starts_with("CLIENT") && load.contains("127.0.0.1"), "{load}");
+    let part = |heading| status.split("\n\n").find(|it| it.starts_with(heading)).expect(&status);
+    assert_eq!(part("NAME").lines().count(), 4);
+    assert_eq!(part("  MEMBER").lines().count(), 4);
+    assert!(part("CLIENT").contains("127.0.0.1"), "{status}");
     assert_eq!(client.exec(&["members"]).lines().count(), 4);
 }
 

@@ -1,12 +1,12 @@
 //! Quiescence of an idle cluster of real processes.
 
 use crate::common::cluster::Cluster;
-use crate::common::{driftless, eventually, metric, signal, succeeded};
+use crate::common::{driftless, eventually, get, metric, signal, succeeded};
 use rustix::process::Signal;
 use std::time::{Duration, Instant};
 
-/// Several heartbeats, and nearly an election timeout.
-const SILENCE: Duration = Duration::from_millis(800);
+/// Longer than the second after which busy members exchange their measurements.
+const SILENCE: Duration = Duration::from_millis(1700);
 
 /// Waits until the members send no more messages to each other.
 fn wait_for_quiescence(cluster: &Cluster) {
@@ -35,6 +35,10 @@ fn an_idle_cluster_is_quiesced_until_a_request_or_failure() {
         cluster.expect_ready(name);
     }
     wait_for_quiescence(&cluster);
+    for name in ["n1", "n2", "n3"] {
+        let report = get(&cluster.endpoint(name), "/status").expect("the member answers");
+        assert!(!report.contains("\"hung\"") && !report.contains("mixed-versions"), "{report}");
+    }
     let leader = cluster.leader();
     cluster.exec(&["put", "a", "1"]);
     wait_for_quiescence(&cluster);

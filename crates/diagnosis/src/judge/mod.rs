@@ -3,6 +3,8 @@
 //! One fault has many symptoms: a slow disk makes its member lag, and requests slow. So the rules are
 //! tried in the order of `Cause`, and a symptom is reported only if nothing before explains it.
 
+#[cfg(test)]
+mod model_tests;
 mod presence;
 mod resources;
 #[cfg(test)]

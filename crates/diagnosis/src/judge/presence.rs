@@ -20,7 +20,7 @@ fn silence(facts: &Facts, link: &Link) -> Option<u64> {
     let silent_ms = link.heard_ms.unwrap_or(facts.uptime_s * 1000);
     // A candidate asks again only after an election timeout.
     let patience = if facts.leader.is_some() { 15 } else { 40 } * facts.heartbeat_ms.max(100);
-    (expects && silent_ms > patience).then_some(silent_ms)
+    (expects && !facts.is_idle && silent_ms > patience).then_some(silent_ms)
 }
 
 impl<'a> Case<'a> {

@@ -6,6 +6,10 @@ use crate::{Cause, Facts, Member, Share, WINDOW_S};
 /// A measurement is a problem if it is bad in this many of the last seconds. One pause is none.
 const SECONDS_MIN: u32 = 4;
 
+/// A round trip is slow if it exceeds this, and half the heartbeat interval. A busy machine alone causes
+/// shorter ones.
+const SLOW_TRIP_MS: f64 = 50.0;
+
 /// A member is behind if it has not applied what was committed this long ago.
 const BEHIND_MS: u64 = 3_000;
 
@@ -65,7 +69,7 @@ impl<'a> Case<'a> {
         let measured = |(member, facts): (&'a Member, &Facts)| {
             // The first round trips of a member include its start.
             let ms = facts.round_trip_ms.filter(|_| facts.uptime_s >= SECONDS_MIN.into())?;
-            Some((member, ms, ms > facts.heartbeat_ms as f64 / 2.0))
+            Some((member, ms, ms > SLOW_TRIP_MS.max(facts.heartbeat_ms as f64 / 2.0)))
         };
         let mut trips: Vec<_> = self.reporting().into_iter().filter_map(measured).collect();
         trips.retain(|(member, ..)| !self.has(member, &[Cause::LittleCpu, Cause::CutOff]));

@@ -93,6 +93,16 @@ fn a_silent_member_is_hung_unless_it_answers_probes() {
 }
 
 #[test]
+fn silence_means_nothing_in_a_quiesced_cluster() {
+    let quiesced = |all: &mut [Member]| {
+        facts(all, 1).is_idle = true;
+        (all[1].facts, facts(all, 3).age_ms) = (None, 60_000);
+        link(all, 1, 3).heard_ms = Some(60_000);
+    };
+    assert_eq!(verdict(quiesced), "healthy 1");
+}
+
+#[test]
 fn a_cut_is_blamed_on_the_member_that_all_failures_share() {
     let inbound = |all: &mut [Member]| (1..=2).for_each(|from| fail(all, from, 3, 9_000));
     assert_eq!(verdict(inbound), "degraded 0 cut-off:n3");

@@ -101,6 +101,7 @@ impl Case<'_> {
             && !self.has(member, &[Cause::CutOff])
             && self.links_to(member).iter().any(|(_, facts, link)| {
                 link.contact == Contact::Connected
+                    && !facts.is_idle
                     && (facts.role == "leader" || facts.leader.as_ref() == Some(&member.id))
                     && link.heard_ms.is_some_and(|ms| ms < 1000)
                     && link.probed_ms.is_some()

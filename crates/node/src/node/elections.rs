@@ -18,6 +18,8 @@ pub(super) struct Elections {
     reason: Option<ElectionReason>,
     /// When the last message of the leader arrived.
     heard_at: Time,
+    /// Whether this member leads, and has told another to take over.
+    has_handed_over: bool,
     stepped_at: Time,
     /// When this process continued after a long pause, and its length in microseconds.
     pause: Option<(Time, u64)>,
@@ -59,10 +61,18 @@ impl Node {
         {
             self.elections.pause = Some((now, since_step));
         }
+        for note in notes {
+            match note {
+                Note::TransferHandedOver { .. } => self.elections.has_handed_over = true,
+                Note::TransferFailed { .. } => self.elections.has_handed_over = false,
+                _ => {}
+            }
+        }
         let current = self.raft.leader().map(|leader| (leader, self.raft.term()));
         let last = self.elections.recent.back().map(|last| (last.leader, last.term));
         if current.is_none() || current != last {
             self.leader_is_lost(now, last, stimulus, notes);
+            self.elections.has_handed_over = false;
         }
         let Some((leader, term)) = current else { return };
         // The same leader may have been found again, in the same term.
@@ -113,7 +123,9 @@ impl Node {
             return ElectionReason::Paused(me, us);
         }
         let noted = |is_it: fn(&Note) -> bool| notes.iter().any(is_it);
-        let is_transfer = matches!(stimulus, Stimulus::VoteRequest { transfer: true, .. })
+        // The old leader may learn of the new term from any response, before it is asked for its vote.
+        let is_transfer = self.elections.has_handed_over
+            || matches!(stimulus, Stimulus::VoteRequest { transfer: true, .. })
             || noted(|note| matches!(note, Note::TransferTaken { .. } | Note::Resigned { .. }));
         let silent_us = now.since(self.elections.heard_at);
         if noted(|note| matches!(note, Note::QuorumLost { .. })) {

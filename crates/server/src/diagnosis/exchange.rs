@@ -72,7 +72,9 @@ impl<B: Backend> Diagnosis<B> {
                 (status.node_id, status.leader)
             };
             let asked = async {
-                if let Some(leader) = leader.filter(|leader| *leader != own) {
+                if self.is_idle() {
+                    self.others.lock().round_trips.clear();
+                } else if let Some(leader) = leader.filter(|leader| *leader != own) {
                     self.ask(own, leader).await;
                 }
                 sleep_until(next).await;

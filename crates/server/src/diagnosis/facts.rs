@@ -38,11 +38,13 @@ impl<B: Backend> Diagnosis<B> {
         let heaviest = self.member.metrics().load.heaviest(SHARES);
         let (store, round_trip) = (self.store(), self.others.lock().round_trip(status.leader));
         let links = node.peers.iter().map(|(id, peer)| self.link(*id, peer.contact)).collect();
+        let is_idle = self.is_idle();
         let window = self.window.lock();
         Facts {
             age_ms: 0,
             uptime_s: window.began.elapsed().as_secs(),
             is_starting: self.member.is_starting(),
+            is_idle,
             version: env!("CARGO_PKG_VERSION").to_owned(),
             supports: [supported.protocol.0.into(), supported.machine],
             refuses_writes: backend.full_disks().refuses_writes,

@@ -36,6 +36,7 @@ pub(crate) struct Setup {
     pub(crate) slow_request: Duration,
     /// Whether this member compacts automatically.
     pub(crate) compacts: bool,
+    pub(crate) quiesces: bool,
     pub(crate) tls: Vec<(&'static TlsOptionNames, Tls)>,
 }
 
@@ -76,6 +77,11 @@ impl<B: Backend> Diagnosis<B> {
                 self.history.lock().add(now_ms(), all.values());
             }
         }
+    }
+
+    /// Whether the cluster may be quiesced, which an exchange would end.
+    fn is_idle(&self) -> bool {
+        self.setup.get().is_some_and(|setup| setup.quiesces) && !self.window.lock().has_committed()
     }
 
     /// The facts of all members that have reported, by ID.

@@ -58,6 +58,11 @@ impl Window {
         self.compacted_at.is_some_and(|at| at.elapsed() < 3600 * SECOND)
     }
 
+    /// Whether anything was committed in the last complete second.
+    pub(super) fn has_committed(&self) -> bool {
+        self.pairs().last().is_some_and(|(before, after)| after.committed > before.committed)
+    }
+
     pub(super) fn committed_before(&self) -> Vec<u64> {
         self.samples.iter().rev().map(|sample| sample.committed).collect()
     }

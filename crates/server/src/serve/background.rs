@@ -28,6 +28,7 @@ pub(super) fn spawn<B: Backend>(
         heartbeat: config.heartbeat_interval,
         slow_request: config.slow_request,
         compacts: config.auto_compaction != AutoCompaction::Off,
+        quiesces: config.quiesce_after.is_some(),
         tls: clients.into_iter().chain([(&PEER_OPTIONS, tls.peers.clone())]).collect(),
     });
     let observed = services.clone();

@@ -13,7 +13,7 @@ use std::io::IsTerminal as _;
 const COLUMNS: usize = 80;
 
 /// Longer names are shortened in the table of measurements.
-const NAME_MAX: usize = 26;
+const NAME_MAX: usize = 23;
 
 pub(super) fn print_status(
     verdict: &Verdict,
@@ -36,8 +36,8 @@ pub(super) fn print_status(
     }
     let parts = [
         format!("  {}\n{}", verdict.summary, problems(verdict)),
-        measurements(answers, members).render(""),
         states(answers).render(""),
+        measurements(answers, members).render("  "),
         versions(answers),
     ];
     let parts: Vec<String> = parts.into_iter().filter(|part| !part.is_empty()).collect();
@@ -83,6 +83,7 @@ fn status(answer: &Answer) -> Option<&pb::StatusResponse> {
     }
 }
 
+/// Scripts find the row of a member by its name, so the rows of this table must begin differently.
 fn measurements(answers: &[Answer], members: &[Member]) -> Table {
     let mut table = Table::new(["MEMBER", "LAG", "CONTACT", "SYNC", "ROUND TRIP", "SIZE"]);
     for (answer, member) in answers.iter().zip(members) {
@@ -93,7 +94,7 @@ fn measurements(answers: &[Answer], members: &[Member]) -> Table {
         }
         let facts = member.fresh();
         table.row([
-            name,
+            name + ":",
             member.lag.map_or_else(dash, |lag| lag.to_string()),
             member.last_contact_ms.map_or_else(dash, |ms| duration(ms as f64)),
             facts.and_then(|facts| facts.disk.sync_ms).map_or_else(dash, duration),

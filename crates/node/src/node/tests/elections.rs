@@ -94,6 +94,21 @@ fn the_old_leader_knows_why_it_handed_over() {
 }
 
 #[test]
+fn the_old_leader_knows_that_it_handed_over_even_if_it_misses_the_election() {
+    let (own, _) = after(|cluster, old| {
+        let term =
+            |cluster: &Cluster, id| cluster.members[&id].node.as_ref().unwrap().status().term;
+        let (to, before) = (cluster.followers()[0], term(cluster, old));
+        transfer(cluster, old);
+        cluster.run_until(|cluster| term(cluster, to) > before);
+        cluster.isolated.push(old);
+        cluster.settle();
+        cluster.isolated.clear();
+    });
+    assert_eq!(own.as_deref(), Some("old handed over on request"));
+}
+
+#[test]
 fn the_successor_of_a_demoted_leader_knows_it() {
     let (own, others) = after(|cluster, old| {
         let change = MemberChange::from(Change::Demote(NodeId(old)));

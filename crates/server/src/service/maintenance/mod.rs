@@ -44,7 +44,7 @@ const INVALID_TARGET: Status =
 const UPGRADE_COMPLETE: Status = Status::new(
     Code::InvalidArgument,
     "etcdserver: invalid downgrade target version: all members run this release and have agreed on \
-     its versions (PROTOCOL and STORE in `driftless status`), which earlier releases cannot read",
+     its versions (see `driftless status`), which earlier releases cannot read",
 );
 const UNKNOWN_ACTION: Status = Status::new(Code::Unknown, "etcdserver: unknown method");
 
