@@ -113,12 +113,15 @@ impl<'a> Case<'a> {
     pub(super) fn cut_off(&mut self) {
         let mut cuts = self.cuts();
         let leader = self.leader().map(|(leader, _)| &leader.id);
-        // The member at the end of the most cuts explains them. Of two, it is the one that does not lead.
+        // The member at the end of the most cuts explains them. Only the leader talks to all others, so
+        // it is at the end of any cut: it is blamed only for those of most members.
         while let Some(member) =
             (self.members.iter().filter(|_| !cuts.is_empty())).max_by_key(|it| {
                 let inbound = cuts.iter().filter(|(_, to)| to.id == it.id).count();
                 let outbound = cuts.iter().filter(|(from, _)| from.id == it.id).count();
-                (inbound + outbound, Some(&it.id) != leader, inbound)
+                let leads = Some(&it.id) == leader;
+                let is_excused = leads && 2 * inbound.max(outbound) < self.members.len();
+                (if is_excused { 0 } else { inbound + outbound }, !leads, inbound)
             })
         {
             let callers = cuts.iter().filter(|(_, to)| to.id == member.id);
