@@ -40,6 +40,8 @@ pub struct Facts {
     pub links: Vec<Link>,
     /// The shortest recent round trip to the leader. `None` on the leader, and without one.
     pub round_trip_ms: Option<f64>,
+    /// The number of round trips of which that is the shortest.
+    pub round_trips: u32,
     /// Its disk.
     pub disk: Disk,
     /// In how many of the seconds it had to wait long for a core.

@@ -66,10 +66,10 @@ pub enum Cause {
     SlowDisk,
     /// A member waits for a core.
     LittleCpu,
-    /// The round trip to a member is long.
-    SlowNetwork,
     /// A member lacks entries that were committed seconds ago.
     Behind,
+    /// The round trip to a member is long.
+    SlowNetwork,
     /// Requests are slow because of the load of clients.
     Overloaded,
     /// History fills the store, and nobody compacts it.

@@ -26,8 +26,8 @@ pub fn judge(members: &mut [Member]) -> Verdict {
     case.disks();
     case.store();
     case.cores();
-    case.network();
     case.behind();
+    case.network();
     case.overload();
     case.certificates();
     case.versions();
@@ -135,7 +135,7 @@ impl<'a> Case<'a> {
         let is_stalled = |member: &Member| member.fresh().is_some_and(|it| it.disk.is_stalled);
         let failed = [Cause::Down, Cause::Hung, Cause::CutOff, Cause::Differs, Cause::FullDisk];
         let working = voters().filter(|it| !self.has(it, &failed) && !is_stalled(it)).count();
-        let survives = working.saturating_sub(majority) as u32;
+        let survives = if has_leader { working.saturating_sub(majority) as u32 } else { 0 };
         let can_write = voters().filter(|it| self.runs(it) && !is_stalled(it)).count();
         let is_full =
             |(_, facts): (&Member, &Facts)| facts.refuses_writes || facts.store.is_over_quota;

@@ -91,6 +91,7 @@ impl Model {
             },
             links: others.map(|to| self.link(random, id, to)).collect(),
             round_trip_ms: (id != 0).then(|| if is_starved { 90.0 } else { random.f64() * 40.0 }),
+            round_trips: 10,
             disk: Disk {
                 sync_ms: Some(70.0),
                 slow_s: slow_s(random, is_starved || fault == Some(Cause::SlowDisk)),

@@ -170,13 +170,26 @@ impl<'a> Case<'a> {
                     to.fresh().is_none_or(|it| it.uptime_s * 1000 > facts.age_ms + SETTLED_MS);
                 if fails(link.contact) && link.failing_ms >= SETTLED_MS && is_current {
                     cuts.push((from, to));
-                } else if to.fresh().is_none()
-                    && silence(facts, link).is_some_and(|ms| answers_probes(link, ms))
-                {
-                    cuts.push((to, from));
+                } else if let Some(silent_ms) = silence(facts, link) {
+                    // The connections are open, but something on the way drops their packets.
+                    match to.fresh() {
+                        None if answers_probes(link, silent_ms) => cuts.push((to, from)),
+                        Some(of_to) if to.votes && is_current && facts.age_ms <= of_to.age_ms => {
+                            let back = of_to.links.iter().find(|link| link.to == from.id);
+                            match back.map(|link| link.heard_ms) {
+                                Some(Some(ms)) if ms < silent_ms / 2 => cuts.push((to, from)),
+                                Some(_) => cuts.push((from, to)),
+                                None => {}
+                            }
+                        }
+                        _ => {}
+                    }
                 }
             }
         }
+        // Both ends may have noticed the same cut.
+        cuts.sort_by_key(|(from, to)| (&from.name, &from.id, &to.name, &to.id));
+        cuts.dedup_by_key(|(from, to)| (&from.id, &to.id));
         cuts
     }
 }

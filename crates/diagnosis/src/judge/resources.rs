@@ -67,12 +67,13 @@ impl<'a> Case<'a> {
             return;
         }
         let measured = |(member, facts): (&'a Member, &Facts)| {
-            // The first round trips of a member include its start.
-            let ms = facts.round_trip_ms.filter(|_| facts.uptime_s >= SECONDS_MIN.into())?;
+            let ms = facts.round_trip_ms.filter(|_| facts.round_trips > SECONDS_MIN)?;
             Some((member, ms, ms > SLOW_TRIP_MS.max(facts.heartbeat_ms as f64 / 2.0)))
         };
         let mut trips: Vec<_> = self.reporting().into_iter().filter_map(measured).collect();
-        trips.retain(|(member, ..)| !self.has(member, &[Cause::LittleCpu, Cause::CutOff]));
+        // The messages of a member that catches up wait behind entries, or behind a snapshot.
+        let explained = [Cause::Differs, Cause::CutOff, Cause::LittleCpu, Cause::Behind];
+        trips.retain(|(member, ..)| !self.has(member, &explained));
         let remedy = "Check the network. If the distance is intended, raise --heartbeat-interval to \
                       twice the round trip, and --election-timeout with it.";
         if let Some(leader) = leader.filter(|_| trips.len() > 1 && trips.iter().all(|trip| trip.2))
@@ -91,10 +92,10 @@ impl<'a> Case<'a> {
     }
 
     pub(super) fn behind(&mut self) {
-        use Cause::{CutOff, Differs, FullDisk, LittleCpu, SlowDisk, SlowNetwork};
+        use Cause::{CutOff, Differs, FullDisk, LittleCpu, SlowDisk};
         let Some((_, of_leader)) = self.leader() else { return };
         for member in self.members.iter().filter(|member| !member.is_witness) {
-            let explained = [CutOff, Differs, FullDisk, LittleCpu, SlowDisk, SlowNetwork];
+            let explained = [CutOff, Differs, FullDisk, LittleCpu, SlowDisk];
             let Some(facts) =
                 member.fresh().filter(|_| self.runs(member) && !self.has(member, &explained))
             else {
@@ -114,10 +115,10 @@ impl<'a> Case<'a> {
 
     pub(super) fn overload(&mut self) {
         let is_explained = self.leader().is_none()
-            || self
-                .findings
-                .iter()
-                .any(|it| (Cause::FullDisk..=Cause::SlowNetwork).contains(&it.cause));
+            || self.findings.iter().any(|it| {
+                it.cause != Cause::Behind
+                    && (Cause::FullDisk..=Cause::SlowNetwork).contains(&it.cause)
+            });
         for (member, facts) in self.reporting().into_iter().filter(|_| !is_explained) {
             let requests = &facts.requests;
             if requests.slow_s < SECONDS_MIN

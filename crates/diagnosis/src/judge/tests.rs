@@ -28,6 +28,7 @@ fn healthy() -> Vec<Member> {
             },
             links: ["n1", "n2", "n3"].into_iter().filter(|to| *to != id).map(link).collect(),
             round_trip_ms: (!leads).then_some(0.3),
+            round_trips: 10,
             ..Facts::default()
         };
         let (client_urls, facts) = (vec![format!("http://{id}")], Some(facts));
@@ -112,6 +113,18 @@ fn a_cut_is_blamed_on_the_member_that_all_failures_share() {
 }
 
 #[test]
+fn a_member_that_runs_but_hears_nothing_on_open_connections_is_cut_off() {
+    let deaf = |all: &mut [Member]| {
+        let own = facts(all, 3);
+        (own.age_ms, own.role, own.leader) = (0, "pre-candidate".into(), None);
+        own.log.applied = 899;
+        (1..=2).for_each(|to| link(all, 3, to).heard_ms = Some(9_000));
+        link(all, 2, 3).heard_ms = Some(700);
+    };
+    assert_eq!(verdict(deaf), "degraded 0 cut-off:n3");
+}
+
+#[test]
 fn lag_and_slow_requests_are_reported_only_without_another_cause() {
     let symptoms = |all: &mut [Member]| {
         facts(all, 2).log.applied = 100;
@@ -128,7 +141,8 @@ fn lag_and_slow_requests_are_reported_only_without_another_cause() {
         with(|it| (it.disk.slow_s, it.disk.sync_ms) = (8, Some(90.0))),
         "degraded 1 slow-disk:n2"
     );
-    assert_eq!(with(|it| it.round_trip_ms = Some(80.0)), "degraded 1 slow-network:n2");
+    let distant = |it: &mut Facts| (it.log.applied, it.round_trip_ms) = (900, Some(80.0));
+    assert_eq!(with(distant), "degraded 1 slow-network:n2");
     let starved =
         |it: &mut Facts| (it.starved_s, it.disk.slow_s, it.round_trip_ms) = (8, 8, Some(80.0));
     assert_eq!(with(starved), "degraded 1 little-cpu:n2");

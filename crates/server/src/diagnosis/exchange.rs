@@ -7,17 +7,14 @@ use super::{Diagnosis, SECOND, millis};
 use crate::backend::Backend;
 use bytes::Bytes;
 use driftless::NodeId;
-use driftless_diagnosis::Facts;
+use driftless_diagnosis::{Facts, WINDOW_S};
 use prost::Message;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 
-/// The round trip is the shortest of this many, because a busy member answers late now and then.
-const ROUND_TRIPS: usize = 5;
-
-/// How long a reply may take. It may wait behind entries on a narrow link.
-const REPLY_TIMEOUT: Duration = Duration::from_secs(5);
+/// A reply may wait behind entries on a narrow link. The next facts must be sent before these are old.
+const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A request or a reply. Field 1 belongs to `service/lease/leader_requests.rs`.
 #[derive(Clone, PartialEq, Message)]
@@ -51,9 +48,10 @@ impl Others {
         self.facts.iter().map(aged).collect()
     }
 
-    pub(super) fn round_trip(&self, leader: Option<NodeId>) -> Option<Duration> {
+    /// The shortest recent round trip, because a busy member answers late now and then; and their number.
+    pub(super) fn round_trip(&self, leader: Option<NodeId>) -> (Option<Duration>, u32) {
         let to_leader = self.round_trips.iter().filter(|(to, _)| Some(*to) == leader);
-        to_leader.map(|(_, time)| *time).min()
+        (to_leader.clone().map(|(_, time)| *time).min(), to_leader.count() as u32)
     }
 }
 
@@ -95,7 +93,7 @@ impl<B: Backend> Diagnosis<B> {
         self.keep(decode(&reply).unwrap_or_default());
         let round_trips = &mut self.others.lock().round_trips;
         round_trips.push_front((leader, took));
-        round_trips.truncate(ROUND_TRIPS);
+        round_trips.truncate(WINDOW_S);
     }
 
     /// The leader's reply. `None` if the request is of another kind.

@@ -36,7 +36,8 @@ impl<B: Backend> Diagnosis<B> {
         let (status, node) = (backend.status(), backend.metrics());
         let supported = backend.versions().supported;
         let heaviest = self.member.metrics().load.heaviest(SHARES);
-        let (store, round_trip) = (self.store(), self.others.lock().round_trip(status.leader));
+        let store = self.store();
+        let (round_trip, round_trips) = self.others.lock().round_trip(status.leader);
         let links = node.peers.iter().map(|(id, peer)| self.link(*id, peer.contact)).collect();
         let is_idle = self.is_idle();
         let window = self.window.lock();
@@ -62,6 +63,7 @@ impl<B: Backend> Diagnosis<B> {
             },
             links,
             round_trip_ms: round_trip.map(|time| time.as_micros() as f64 / 1e3),
+            round_trips,
             disk: Disk {
                 is_stalled: node.is_disk_stalled,
                 is_full: status.low_space,

@@ -90,7 +90,11 @@ impl Network {
 
     fn connect(&self, mut caller: TcpStream, id: u64, to: u16) -> Option<()> {
         let mut hello = [0; HELLO_BYTES];
-        caller.read_exact(&mut hello).ok()?;
+        caller.read_exact(&mut hello[..4]).ok()?;
+        // A probe is shorter, and does not name its caller.
+        let length = u32::from_le_bytes(hello[..4].try_into().expect("four bytes")) as usize;
+        let length = length.min(HELLO_BYTES);
+        caller.read_exact(hello.get_mut(4..length)?).ok()?;
         let from = u64::from_le_bytes(hello[CALLER_AT..].try_into().expect("eight bytes"));
         let callee = TcpStream::connect(("127.0.0.1", to)).ok()?;
         {
@@ -104,7 +108,7 @@ impl Network {
             state.open.push((from, id, ends));
         }
         self.carry((from, id), Vec::new(), callee.try_clone().ok()?, caller.try_clone().ok()?);
-        self.carry((from, id), hello.to_vec(), caller, callee);
+        self.carry((from, id), hello[..length].to_vec(), caller, callee);
         Some(())
     }
 

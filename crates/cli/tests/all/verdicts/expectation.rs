@@ -61,7 +61,8 @@ impl Expected {
             serde_json::from_slice(&output.stdout).map_err(|_| format!("no JSON: {stderr}"))?;
         let verdict: Verdict = serde_json::from_value(status["verdict"].take()).expect("a verdict");
         self.compare_verdict("status --json", &verdict)?;
-        let text_of_all: String = verdict.problems.iter().map(|it| it.text.as_str()).collect();
+        let text_of_all: String =
+            verdict.problems.iter().flat_map(|it| [&*it.text, &*it.remedy]).collect();
         if !text_of_all.contains(self.words) {
             return Err(format!("{:?} is missing in: {text_of_all}", self.words));
         }

@@ -25,7 +25,7 @@ fn bench(cluster: &Cluster, name: &str, clients: &str) -> LoggedProcess {
 #[test]
 #[ignore = "long: .ci/run runs it"]
 fn full_load_is_healthy_and_overload_names_the_client() {
-    let _alone = MACHINE.write().unwrap_or_else(PoisonError::into_inner);
+    let _alone = MACHINE.lock().unwrap_or_else(PoisonError::into_inner);
     full_load();
     overload();
 }

@@ -15,7 +15,7 @@ use crate::common::{LoggedProcess, eventually};
 use expectation::Expected;
 use std::process::Command;
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
-use std::sync::{PoisonError, RwLock};
+use std::sync::{Mutex, PoisonError};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
@@ -23,8 +23,8 @@ const NAMES: [&str; 3] = ["n1", "n2", "n3"];
 /// The defaults, which the other tests shorten.
 const TIMING: [&str; 2] = ["--heartbeat-interval=100", "--election-timeout=1000"];
 
-/// The scenarios that use all cores have the machine to themselves.
-static MACHINE: RwLock<()> = RwLock::new(());
+/// The tests run one after the other, because too many clusters really lack CPU.
+static MACHINE: Mutex<()> = Mutex::new(());
 
 /// Runs scenarios at the same time, each in a thread with its name, because they mostly wait.
 macro_rules! together {
@@ -35,7 +35,7 @@ macro_rules! together {
 use together;
 
 fn run_together(scenarios: &[(&str, fn())]) {
-    let _shared = MACHINE.read().unwrap_or_else(PoisonError::into_inner);
+    let _alone = MACHINE.lock().unwrap_or_else(PoisonError::into_inner);
     let spawn = |&(name, scenario): &(&str, fn())| {
         thread::Builder::new().name(name.to_owned()).spawn(scenario).expect("a thread")
     };

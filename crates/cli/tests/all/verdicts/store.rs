@@ -40,12 +40,15 @@ fn never_compacted() {
     cluster.expect(&Expected::healthy());
 }
 
-/// The member recovers by itself, and an operator learns of it all the same.
+/// The member recovers by itself, which takes a while on this link.
 fn one_differs() {
-    let cluster = cluster_with_values(["right", "right", "wrong"]);
+    let values = ["right", "right", "wrong"].map(|word| word.repeat(20_000));
+    let cluster = cluster_with_values([&values[0], &values[1], &values[2]]);
     let (cluster, network, [_, _, n3]) = cluster.start_on_a_network(&TIMING);
-    network.impair(Connections::To(n3), Fault::Narrow(30_000));
-    cluster.expect(&Expected::degraded(Differs, "n3", 1));
+    network.impair(Connections::To(n3), Fault::Narrow(6_000));
+    cluster.expect(&Expected::degraded(Differs, "n3", 0));
+    network.heal();
+    cluster.expect(&Expected::healthy());
 }
 
 fn all_differ() {
