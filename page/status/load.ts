@@ -3,7 +3,7 @@
 import { type Child, h } from "../src/dom.js";
 import { count, duration, size } from "./format.js";
 import type { Login } from "./login.js";
-import { freshFacts, type Report, type Share } from "./report.js";
+import { freshFacts, problemsOf, type Report, type Share } from "./report.js";
 
 const ROWS_MAX = 8;
 
@@ -32,6 +32,9 @@ function hidden(report: Report, login: Login): Child {
   const say = (text: string) => h("p", {}, `Clients and keys are hidden${text}`);
   if (observer?.is_witness) return say(": a witness does not know the users. Ask another member.");
   if (observer?.facts?.is_starting) return say(" while this member starts.");
+  if (observer && problemsOf(report, observer).some(({ cause }) => cause === "differs")) {
+    return say(" while this member replaces its state.");
+  }
   return [say("."), login.form()];
 }
 

@@ -51,6 +51,9 @@ export class Login {
   async #submit(form: HTMLFormElement): Promise<void> {
     const body = JSON.stringify(Object.fromEntries(new FormData(form)));
     form.reset();
+    // The result of the last attempt must not look like the result of this one.
+    [this.token, this.#failure] = ["", ""];
+    this.render();
     try {
       const response = await fetch(AUTHENTICATE, {
         method: "POST",

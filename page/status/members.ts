@@ -2,7 +2,7 @@
 
 import { type Child, h } from "../src/dom.js";
 import { ago, count, duration, hue, NONE } from "./format.js";
-import { type Facts, freshFacts, type Member, problemsOf, type Report } from "./report.js";
+import { type Facts, freshFacts, isStopped, type Member, problemsOf, type Report } from "./report.js";
 
 /** The parts of a log, from its beginning to its end. */
 const PARTS = {
@@ -48,6 +48,11 @@ export function members(report: Report): Child {
         { class: "key t0" },
         Object.entries(PARTS).map(([part, name]) => h("li", {}, h("i", { class: `cell is-${part}` }), name)),
       ),
+      h(
+        "p",
+        { class: "note" },
+        "Members report at different moments, so compare their lag, not their indexes.",
+      ),
     ),
   );
 }
@@ -73,7 +78,7 @@ function row(report: Report, member: Member): Child {
   const { facts, lag, last_contact_ms } = member;
   const fresh = freshFacts(report, member);
   const cell = (label: string, text: string) => h("td", { "data-label": label }, text);
-  const last = facts ? `${role(member, facts)} ${ago(facts.age_ms)}` : "no report";
+  const last = facts ? `was ${role(member, facts)} ${ago(facts.age_ms)}` : "no report";
   return h(
     "tr",
     { class: !fresh && "is-old" },
@@ -147,10 +152,13 @@ function ring(report: Report): Child {
         other.facts?.links.find(({ to }) => to === one.member.id)?.contact,
       ];
       const isBroken = contacts.some((it) => it === "refused" || it === "silent" || it === "failed");
+      // The connection to a hung member stays open.
+      const works =
+        contacts.includes("connected") && ![one, other].some((it) => isStopped(report, it.member));
       const [x, y] = [(one.x + other.x) / 2, (one.y + other.y) / 2];
       return [
         h("path", {
-          class: isBroken || !contacts.includes("connected") ? "link is-broken" : "link",
+          class: isBroken || !works ? "link is-broken" : "link",
           d: `M${one.x} ${one.y}L${other.x} ${other.y}`,
         }),
         isBroken && h("path", { class: "cut", d: `M${x - 5} ${y - 5}l10 10m0 -10l-10 10` }),

@@ -96,8 +96,12 @@ export function problemsOf(report: Report, member: Member): Problem[] {
   return report.verdict.problems.filter((problem) => problem.member === (member.name || member.id));
 }
 
+export function isStopped(report: Report, member: Member): boolean {
+  return problemsOf(report, member).some(({ cause }) => cause === "down" || cause === "hung");
+}
+
 /** The facts of a member, if they describe the present. */
 export function freshFacts(report: Report, member: Member): Facts | undefined {
-  const isStopped = problemsOf(report, member).some(({ cause }) => cause === "down" || cause === "hung");
-  return member.facts && member.facts.age_ms < FRESH_MS && !isStopped ? member.facts : undefined;
+  const { facts } = member;
+  return facts && facts.age_ms < FRESH_MS && !isStopped(report, member) ? facts : undefined;
 }

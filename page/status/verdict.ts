@@ -42,13 +42,13 @@ function problem({ text, remedy, link }: Problem): Child {
   return h(
     "div",
     { class: "card" },
-    h("h2", {}, withCode(text)),
+    h("h2", {}, text),
     h("p", { class: "remedy" }, withCode(remedy)),
     url && h("a", { href: url.href }, "More in the manual"),
   );
 }
 
-/** Sentences have their commands between backticks. */
+/** A remedy has its commands between backticks. Not for other texts: a name or a key may contain them. */
 function withCode(text: string): Child {
   return text.split(/`([^`]+)`/).map((part, at) => (at % 2 === 1 ? h("code", {}, part) : part));
 }

@@ -9,8 +9,11 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { binary } from "./engine.js";
 
-/** Below the ports that the system assigns, so that the port of a killed member stays free. */
-let nextPort = 10_000 + Math.floor(Math.random() * 10_000);
+/**
+ * Below the ports that the system assigns, so that the port of a killed member stays free. Above 10080,
+ * the last port that browsers refuse.
+ */
+let nextPort = 11_000 + Math.floor(Math.random() * 10_000);
 
 /** @returns {Promise<string>} */
 async function freeUrl() {

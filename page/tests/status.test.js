@@ -13,7 +13,7 @@ const skip = chromium && binary ? false : "the page of a member needs Chromium a
 if (skip) console.error(`SKIPPED: ${skip}`);
 
 /** In the order of the page. */
-const NAMES = ["a<script>alert(1)</script>", "b\"'><img>&amp;", "c\u202eevil"];
+const NAMES = ["a<script>alert(1)</script>", "b\"'><img>&amp;`x`", "c\u202eevil"];
 const SHOWN = [NAMES[0], NAMES[1], "c\\u{202e}evil"];
 const KEY = "<img src=x onerror=f()>secret\u200b/key";
 const AXE = new URL("../node_modules/axe-core/axe.min.js", import.meta.url);
@@ -32,7 +32,8 @@ describe("the page of a member", { skip }, () => {
   let browser;
   /** @type {Cluster} */
   let cluster;
-  let origin = "";
+  /** The addresses that were opened. Requests of the previous page may be reported late. */
+  const origins = ["data:"];
 
   before(async () => {
     [browser, cluster] = [new Browser(String(chromium)), new Cluster()];
@@ -46,16 +47,14 @@ describe("the page of a member", { skip }, () => {
   afterEach(checkRequests);
 
   function checkRequests() {
-    const foreign = (/** @type {string} */ url) => !url.startsWith(`${origin}/`) && !url.startsWith("data:");
+    const foreign = (/** @type {string} */ url) => !origins.some((origin) => url.startsWith(origin));
     assert.deepEqual(browser.requests.splice(0).filter(foreign), [], "requests to another host");
     assert.deepEqual(browser.errors.splice(0), []);
   }
 
   /** @param {string} url */
   async function open(url) {
-    await browser.send("Page.navigate", { url: "about:blank" });
-    checkRequests();
-    origin = url;
+    origins.push(`${url}/`);
     for (let tries = 0; tries < 1200 && !(await fetch(url).catch(() => false)); tries++) await sleep(50);
     await browser.open(url, ".members");
   }
@@ -140,6 +139,10 @@ describe("the page of a member", { skip }, () => {
   test("offers the other members while its own does not answer, and then shows the election", async () => {
     const { at, term } = await leader();
     await open(cluster.members[at].client);
+    // A member publishes its URLs some time after its start.
+    await browser.until(`fetch("status").then((it) => it.json())
+      .then(({ members }) => members.every(({ client_urls }) => client_urls.length > 0))`);
+    await open(cluster.members[at].client);
     await cluster.kill(at);
     const links = await browser.until(
       `${has("h1", "does not answer")} && [...document.querySelectorAll(".verdict a")].map((it) => it.origin)`,
@@ -168,13 +171,21 @@ describe("the page of a member", { skip }, () => {
       const report = await browser.evaluate(`fetch("status?since=0").then((it) => it.text())`);
       assert.doesNotMatch(report, /secret|"clients":\[\{/);
     }
-    /** @param {string} user @param {string} password */
-    async function logIn(user, password) {
-      await browser.click("[name=name]");
-      await browser.type(user);
-      await browser.press("Tab");
-      await browser.type(password);
-      await browser.press("Enter");
+    /**
+     * Logs in until the result is the expected one: a login also fails during an election.
+     * @param {string} user @param {string} password @param {RegExp} expected
+     */
+    async function logIn(user, password, expected) {
+      let result = "";
+      for (let tries = 0; tries < 10 && !expected.test(result); tries++) {
+        await browser.click("[name=name]");
+        await browser.type(user);
+        await browser.press("Tab");
+        await browser.type(password);
+        await browser.press("Enter");
+        result = await browser.until(`${texts("[role=alert], .load > button")}.join("")`);
+      }
+      assert.match(result, expected);
     }
 
     await checkHidden();
@@ -183,13 +194,11 @@ describe("the page of a member", { skip }, () => {
     await browser.until(has(".load", "you cannot log in here"));
 
     await open(cluster.members[0].client);
-    await logIn("root", "wrong");
-    await browser.until(has("[role=alert]", "The login failed"));
-    await logIn("guest", "pw");
-    await browser.until(has("[role=alert]", "does not have the role root"));
+    await logIn("root", "wrong", /invalid user ID or password/);
+    await logIn("guest", "pw", /does not have the role root/);
     await checkHidden();
     await checkAccessibility();
-    await logIn("root", "pw");
+    await logIn("root", "pw", /Log out/);
     await browser.until(`fetch("v3/auth/authenticate", { method: "POST", body: '{"name":"root","password":"pw"}' })
       .then((it) => it.json()).then(({ token }) => token && (window.headers = { authorization: token }))`);
     await keyAppears();
@@ -199,6 +208,12 @@ describe("the page of a member", { skip }, () => {
     );
     await browser.click(".load > button");
     await checkHidden();
+  });
+
+  test("names the members that are missing for a majority", async () => {
+    await Promise.all([cluster.kill(1), cluster.kill(2)]);
+    const causes = SHOWN.slice(1).map((name) => has(".card h2", `${name} is down`));
+    await browser.until([has("h1", "Unavailable"), ...causes].join(" && "));
   });
 });
 

@@ -1,6 +1,6 @@
 import { h } from "../src/dom.js";
 import { count, duration, size } from "./format.js";
-import { freshFacts } from "./report.js";
+import { freshFacts, problemsOf } from "./report.js";
 const ROWS_MAX = 8;
 export function load(report, login) {
     const requests = report.members.flatMap((member) => freshFacts(report, member)?.requests ?? []);
@@ -22,6 +22,9 @@ function hidden(report, login) {
         return say(": a witness does not know the users. Ask another member.");
     if (observer?.facts?.is_starting)
         return say(" while this member starts.");
+    if (observer && problemsOf(report, observer).some(({ cause }) => cause === "differs")) {
+        return say(" while this member replaces its state.");
+    }
     return [say("."), login.form()];
 }
 function sum(shares) {

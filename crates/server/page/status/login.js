@@ -29,6 +29,8 @@ export class Login {
     async #submit(form) {
         const body = JSON.stringify(Object.fromEntries(new FormData(form)));
         form.reset();
+        [this.token, this.#failure] = ["", ""];
+        this.render();
         try {
             const response = await fetch(AUTHENTICATE, {
                 method: "POST",

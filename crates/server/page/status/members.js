@@ -1,6 +1,6 @@
 import { h } from "../src/dom.js";
 import { ago, count, duration, hue, NONE } from "./format.js";
-import { freshFacts, problemsOf } from "./report.js";
+import { freshFacts, isStopped, problemsOf } from "./report.js";
 const PARTS = {
     applied: "applied",
     committed: "committed",
@@ -11,7 +11,7 @@ const PARTS = {
 const CAUSES = { "little-cpu": "too little CPU", quota: "store full" };
 export function members(report) {
     const columns = ["member", "term", "end of the log", "lag", "last contact", "sync time", "round trip"];
-    return h("section", { class: "members", "aria-label": "Members" }, ring(report), h("div", {}, h("table", {}, h("thead", {}, h("tr", {}, columns.map((name) => h("th", { scope: "col" }, name)))), h("tbody", {}, report.members.map((member) => row(report, member)))), h("ul", { class: "key t0" }, Object.entries(PARTS).map(([part, name]) => h("li", {}, h("i", { class: `cell is-${part}` }), name)))));
+    return h("section", { class: "members", "aria-label": "Members" }, ring(report), h("div", {}, h("table", {}, h("thead", {}, h("tr", {}, columns.map((name) => h("th", { scope: "col" }, name)))), h("tbody", {}, report.members.map((member) => row(report, member)))), h("ul", { class: "key t0" }, Object.entries(PARTS).map(([part, name]) => h("li", {}, h("i", { class: `cell is-${part}` }), name))), h("p", { class: "note" }, "Members report at different moments, so compare their lag, not their indexes.")));
 }
 function look(facts) {
     return facts ? `${hue(facts.term)} is-${facts.role}` : "t0 is-absent";
@@ -32,7 +32,7 @@ function row(report, member) {
     const { facts, lag, last_contact_ms } = member;
     const fresh = freshFacts(report, member);
     const cell = (label, text) => h("td", { "data-label": label }, text);
-    const last = facts ? `${role(member, facts)} ${ago(facts.age_ms)}` : "no report";
+    const last = facts ? `was ${role(member, facts)} ${ago(facts.age_ms)}` : "no report";
     return h("tr", { class: !fresh && "is-old" }, h("th", { scope: "row" }, h("i", { class: `dot ${look(fresh)}` }), h("bdi", {}, member.name || member.id), causes(report, member).map((cause) => [" ", h("mark", {}, cause)]), h("small", {}, fresh ? role(member, fresh) : last)), cell("term", facts ? String(facts.term) : NONE), h("td", { class: "end" }, facts ? log(facts.log, lag ?? 0, fresh !== undefined) : NONE), cell("lag", lag === null ? NONE : count(lag)), cell("last contact", fresh?.role === "leader" ? NONE : duration(last_contact_ms)), cell("sync time", duration(fresh?.disk.sync_ms)), cell("round trip", duration(fresh?.round_trip_ms)));
 }
 function log(log, lag, isFresh) {
@@ -72,10 +72,11 @@ function ring(report) {
             other.facts?.links.find(({ to }) => to === one.member.id)?.contact,
         ];
         const isBroken = contacts.some((it) => it === "refused" || it === "silent" || it === "failed");
+        const works = contacts.includes("connected") && ![one, other].some((it) => isStopped(report, it.member));
         const [x, y] = [(one.x + other.x) / 2, (one.y + other.y) / 2];
         return [
             h("path", {
-                class: isBroken || !contacts.includes("connected") ? "link is-broken" : "link",
+                class: isBroken || !works ? "link is-broken" : "link",
                 d: `M${one.x} ${one.y}L${other.x} ${other.y}`,
             }),
             isBroken && h("path", { class: "cut", d: `M${x - 5} ${y - 5}l10 10m0 -10l-10 10` }),

@@ -18,7 +18,10 @@ export function nameOf(report, id) {
 export function problemsOf(report, member) {
     return report.verdict.problems.filter((problem) => problem.member === (member.name || member.id));
 }
+export function isStopped(report, member) {
+    return problemsOf(report, member).some(({ cause }) => cause === "down" || cause === "hung");
+}
 export function freshFacts(report, member) {
-    const isStopped = problemsOf(report, member).some(({ cause }) => cause === "down" || cause === "hung");
-    return member.facts && member.facts.age_ms < FRESH_MS && !isStopped ? member.facts : undefined;
+    const { facts } = member;
+    return facts && facts.age_ms < FRESH_MS && !isStopped(report, member) ? facts : undefined;
 }

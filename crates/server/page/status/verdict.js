@@ -23,7 +23,7 @@ export function verdict(report, isSilent) {
 }
 function problem({ text, remedy, link }) {
     const url = webAddress(link);
-    return h("div", { class: "card" }, h("h2", {}, withCode(text)), h("p", { class: "remedy" }, withCode(remedy)), url && h("a", { href: url.href }, "More in the manual"));
+    return h("div", { class: "card" }, h("h2", {}, text), h("p", { class: "remedy" }, withCode(remedy)), url && h("a", { href: url.href }, "More in the manual"));
 }
 function withCode(text) {
     return text.split(/`([^`]+)`/).map((part, at) => (at % 2 === 1 ? h("code", {}, part) : part));

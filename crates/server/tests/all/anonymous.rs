@@ -141,3 +141,37 @@ async fn a_write_without_a_user_does_not_reach_the_log() {
     }
     assert_eq!(server.backend.status().commit_index, before);
 }
+
+/// Whether `/status` over HTTP/2 has the prefix `secret/`, and a client. The tests of the page use HTTP/1.1.
+async fn status_shows_load(server: &Server, token: Option<&str>) -> [bool; 2] {
+    let mut request = Request::get("http://x/status");
+    if let Some(token) = token {
+        request = request.header("authorization", token);
+    }
+    let mut client = connect(server, 1 << 16, 1 << 16).await.ready().await.unwrap();
+    let (response, _) = client.send_request(request.body(()).unwrap(), true).unwrap();
+    let (mut body, mut bytes) = (response.await.unwrap().into_body(), Vec::new());
+    while let Some(piece) = body.data().await {
+        bytes.extend_from_slice(&piece.unwrap());
+    }
+    let text = String::from_utf8(bytes).unwrap();
+    assert!(text.contains("\"verdict\""), "{text}");
+    ["secret/", "127.0.0.1"].map(|part| text.contains(part))
+}
+
+#[tokio::test]
+async fn the_status_page_shows_clients_and_prefixes_only_to_root() {
+    let server = start_with(limits(), ConnectionLimits::default()).await;
+    server.put("secret/1", "v").await;
+    assert_eq!(status_shows_load(&server, None).await, [true; 2]);
+    let mut auth = enable(&server).await;
+    for (name, may_see) in [("root", true), ("alice", false)] {
+        let password = format!("{name}'s password");
+        let login = pb::AuthenticateRequest { name: name.into(), password };
+        let token = auth.authenticate(login).await.unwrap().into_inner().token;
+        assert_eq!(status_shows_load(&server, Some(&token)).await, [may_see; 2], "{name}");
+    }
+    for token in [None, Some("invalid")] {
+        assert_eq!(status_shows_load(&server, token).await, [false; 2], "{token:?}");
+    }
+}
