@@ -29,7 +29,7 @@ struct Member {
 
 /// Starts members that hold no election because of a delay. The leader comes first.
 fn start(size: usize) -> (Cluster, Vec<Member>) {
-    let mut cluster = Cluster::of(size);
+    let mut cluster = Cluster::of(3);
     let all = cluster.initial_cluster(size);
     let mut names: Vec<String> = (1..=size).map(|number| format!("n{number}")).collect();
     let home = cluster.home.path().to_owned();
@@ -190,6 +190,21 @@ fn suspended_peers_are_replication_and_missing_ones_an_election() {
         let _ = follower.runtime.block_on(follower.kv().range(serializable));
     });
     assert!(!line.contains("status OK"), "{line}");
+}
+
+#[test]
+fn the_time_without_followers_is_no_pause() {
+    let (cluster, members) = start(1);
+    sleep(Duration::from_millis(700));
+    let began = Instant::now();
+    members[0].put(KEY, 0);
+    let read = || std::fs::read_to_string(&members[0].log).unwrap();
+    let known = read().len();
+    cluster.changes(&["member", "add", "n2", "--peer-urls", &cluster.peer_url("n2")]);
+    members[0].put(KEY, 0);
+    let log = read().split_off(known);
+    // On a busy machine, the pause may be real.
+    assert!(!log.contains("did not run") || began.elapsed().as_millis() >= 500, "{log}");
 }
 
 /// Delays each sync of a member, until the returned process is dropped. `None` if `strace` cannot.

@@ -80,6 +80,7 @@ pub(crate) struct Consensus<H, M> {
     deferred: VecDeque<Action>,
     status_changed: bool,
     report_logger: ReportLogger,
+    turn_began: Time,
     turn_times: TurnTimes,
 
     // Buffers that are reused.
@@ -134,6 +135,7 @@ impl<H: Host, M: StateMachine> Consensus<H, M> {
             deferred: VecDeque::new(),
             status_changed: true,
             report_logger: ReportLogger::default(),
+            turn_began: Time(0),
             turn_times: TurnTimes { due: Instant::now(), applying: Duration::ZERO },
             batch: Vec::new(),
             actions: Vec::new(),
@@ -220,6 +222,7 @@ impl<H: Host, M: StateMachine> Consensus<H, M> {
         // Read the clock after the messages were sent, so that a lease that has expired
         // meanwhile is not used.
         let now = self.clock.read();
+        self.turn_began = now.time;
         let late = self.inbox.overdue_by(now.time);
         log_pause(late, || self.host.status().node_id);
         let expired = now.instant.checked_sub(late).unwrap_or(now.instant);
@@ -469,7 +472,9 @@ impl<H: Host, M: StateMachine> Consensus<H, M> {
     /// Publishes the status. Watchers are notified only of changes of role, term and leader.
     fn publish(&mut self) {
         self.publishers.waits.record(self.turn_times, Instant::now(), self.host.waits());
-        self.inbox.set_deadline(self.host.deadline());
+        // A timer that this turn has enabled may have expired long ago, such as the heartbeat for a
+        // first follower. That is no delay.
+        self.inbox.set_deadline(self.host.deadline().map(|due| due.max(self.turn_began)));
         let status = self.host.status();
         let newest_snapshot = status.snapshot;
         self.counters.reads_by_lease.store(self.host.reads_by_lease(), Relaxed);
