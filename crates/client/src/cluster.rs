@@ -18,6 +18,9 @@ use tonic::{Code, Request, Status};
 /// The pause before all members are tried again.
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
+/// How long a read waits for a silent member, while the others have no leader.
+const SILENCE_MAX: Duration = Duration::from_secs(1);
+
 type BoxedFuture<'a, T> = Pin<Box<dyn Future<Output = T> + 'a>>;
 
 /// A call that stores its answer itself. The loops over the members are then compiled once, and not
@@ -189,7 +192,10 @@ impl Cluster {
         let mut candidates = Candidates::new(self, 0);
         let mut leaderless = VecDeque::new();
         let mut refusal_of_learner = None;
-        while let Some((member, needs_leader)) = next_member(&mut candidates, &mut leaderless).await
+        // A read may need no leader, and can still be repeated at a member that answers late.
+        let silent_until = (kind == CallKind::Read).then(|| Instant::now() + SILENCE_MAX);
+        while let Some((member, needs_leader)) =
+            next_member(&mut candidates, &mut leaderless, silent_until).await
         {
             let endpoint = member.endpoint;
             self.needs_leader.set(needs_leader);
@@ -287,10 +293,12 @@ impl Cluster {
 }
 
 /// The next member to try, and whether it must know a leader. While other members are silent, those
-/// without a leader are asked again, because they may have elected one.
+/// without a leader are asked again, because they may have elected one. After `silent_until` they get
+/// the request anyway.
 async fn next_member<'a>(
     candidates: &mut Candidates<'a>,
     leaderless: &mut VecDeque<Candidate<'a>>,
+    silent_until: Option<Instant>,
 ) -> Option<(Candidate<'a>, bool)> {
     if leaderless.is_empty() {
         return Some((candidates.next().await?, true));
@@ -298,6 +306,8 @@ async fn next_member<'a>(
     match timeout(RETRY_PAUSE, candidates.next()).await {
         Ok(Some(member)) => Some((member, true)),
         Ok(None) => Some((leaderless.pop_front()?, false)),
-        Err(_) => Some((leaderless.pop_front()?, true)),
+        Err(_) => {
+            Some((leaderless.pop_front()?, silent_until.is_none_or(|end| Instant::now() < end)))
+        }
     }
 }

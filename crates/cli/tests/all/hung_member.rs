@@ -1,7 +1,7 @@
 //! The first endpoint hangs, and the other members serve.
 
 use crate::common::cluster::Cluster;
-use crate::common::{Client, eventually, signal};
+use crate::common::{Client, eventually, metric, signal};
 use rustix::process::Signal;
 
 #[test]
@@ -45,4 +45,16 @@ fn no_command_waits_for_a_hung_member() {
     });
     let read: serde_json::Value = serde_json::from_slice(&read.stdout).unwrap();
     assert_eq!(read["kvs"][0]["version"], 1);
+
+    // Reads that need no leader do not wait for a hung majority either.
+    for name in ["n2", "n3"] {
+        signal(cluster.process(name).pid(), Signal::STOP);
+    }
+    let alone = cluster.endpoint("n1");
+    eventually("n1 has no leader", || {
+        (metric(&alone, "etcd_server_has_leader") == Some(0)).then_some(())
+    });
+    for mut process in [&["get", "k", "--serializable"][..], &["member", "list"]].map(start) {
+        assert!(process.ended().success(), "{:?}", process.output);
+    }
 }
