@@ -113,11 +113,11 @@ impl Client {
         while !is_finishing.get() {
             let sent_at = Instant::now();
             let answer = in_time(self.run_request()).await;
-            let failed = answer.is_err();
+            let error = answer.as_ref().err().map(Status::code);
             results.borrow_mut().count(sent_at, answer);
-            if failed && !is_finishing.get() {
+            if let Some(error) = error.filter(|_| !is_finishing.get()) {
                 sleep(PAUSE_AFTER_ERROR).await;
-                self.connection.reconnect(REQUEST_TIMEOUT).await;
+                self.connection.reconnect(error, REQUEST_TIMEOUT).await;
             }
         }
         Ok(())

@@ -39,9 +39,12 @@ impl Connection {
         Ok(Self { endpoint: endpoint.clone(), connector: connector.clone(), requests, token })
     }
 
-    /// Reconnects if the connection is broken, and replaces a token that may have expired.
-    pub(super) async fn reconnect(&self, within: Duration) {
-        if let Ok(token) = token(&self.endpoint, &self.connector, within).await {
+    /// After `error`, reconnects if the connection is broken, and replaces a token that was refused.
+    pub(super) async fn reconnect(&self, error: Code, within: Duration) {
+        // A token from before a change of the users is an invalid argument.
+        if matches!(error, Code::Unauthenticated | Code::InvalidArgument)
+            && let Ok(token) = token(&self.endpoint, &self.connector, within).await
+        {
             self.token.replace(token);
         }
         let mut requests = self.requests.borrow().clone();
