@@ -11,6 +11,8 @@ use serde_json::{Value, json};
 use std::cell::Cell;
 use tonic::Status;
 
+const NOT_STARTED: &str = "(not started yet)";
+
 /// List the members of the cluster
 #[derive(Args)]
 pub(crate) struct MembersArguments {
@@ -27,12 +29,18 @@ pub(super) async fn members(arguments: &MembersArguments) -> Result<(), Failure>
     let mut table = Table::new(["ID", "NAME", "KIND", "PEER URLS", "CLIENT URLS"]);
     for member in members {
         let kind = kind(&member).to_owned();
+        let has_started = !member.client_urls.is_empty() || is_witness(&member);
+        let client_urls = if has_started || member.name.is_empty() {
+            member.client_urls.join(",")
+        } else {
+            NOT_STARTED.to_owned()
+        };
         table.row([
             format!("{:x}", member.id),
-            if member.name.is_empty() { "(not started yet)".to_owned() } else { member.name },
+            if member.name.is_empty() { NOT_STARTED.to_owned() } else { member.name },
             kind,
             member.peer_urls.join(","),
-            member.client_urls.join(","),
+            client_urls,
         ]);
     }
     print(&table.render(""))

@@ -393,6 +393,7 @@ fn an_added_member_has_its_name_before_it_starts() {
     let [second, third] = ["n2", "n3"].map(|name| cluster.peer_url(name));
     cluster.changes(&["member", "add", "n2", "--peer-urls", &second]);
     // The name does not make it count as started.
+    assert!(cluster.exec(&["member", "list"]).contains("(not started yet)"));
     let text = failed(&cluster.run(&["member", "add", "n3", "--peer-urls", &third]), 1);
     assert!(text.contains("not enough started"), "{text}");
     cluster.changes(&["member", "update", "n2", "--peer-urls", &third]);
