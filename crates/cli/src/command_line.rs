@@ -7,7 +7,7 @@
 use crate::client::Connection;
 use crate::failure::Failure;
 use crate::output::{WriteOut, set_write_out};
-use clap::{Arg, ArgMatches, Args as _, Command, Parser, value_parser};
+use clap::{Arg, ArgMatches, Args as _, Command, Id, Parser, value_parser};
 use std::ffi::OsString;
 
 const WRITE_OUT: &str = "write_out";
@@ -76,19 +76,38 @@ fn normalize(commands: &Command, words: Vec<OsString>) -> Vec<OsString> {
             return names.into_iter().chain(words).collect();
         }
     }
-    rest.extend(words);
+    names.extend(resolve_flags(command, rest.into_iter().chain(words)));
+    names
+}
+
+/// Resolves `--flag=BOOL` in the arguments of `command`. The last mention of a flag decides.
+pub(crate) fn resolve_flags(
+    command: &Command,
+    mut words: impl Iterator<Item = OsString>,
+) -> Vec<OsString> {
     // The words for another program are not changed.
-    let mut are_options = !command.get_positionals().any(Arg::is_trailing_var_arg_set);
-    for word in rest {
-        are_options &= word != "--";
-        let assignment = word.to_str().and_then(|word| word.split_once('='));
-        match assignment.filter(|(flag, _)| are_options && is_flag(command, flag)) {
-            Some((flag, "true")) => names.push(flag.into()),
-            Some((_, "false")) => {}
-            _ => names.push(word),
+    let trailing = command.get_positionals().position(Arg::is_trailing_var_arg_set);
+    let (mut resolved, mut positionals) = (Vec::new(), 0);
+    while let Some(word) = words.next() {
+        let text = word.to_string_lossy().into_owned();
+        let (name, value) = text.split_once('=').unwrap_or((&text, "true"));
+        match (find_flag(command, name), value) {
+            (Some(_), "true") => resolved.push(name.into()),
+            (Some(flag), "false") => resolved.retain(|earlier: &OsString| {
+                find_flag(command, &earlier.to_string_lossy()) != Some(flag)
+            }),
+            _ => {
+                resolved.push(word);
+                match words_of_option(command, &text) {
+                    Some(count) => resolved.extend(words.by_ref().take(count - 1)),
+                    None if text == "--" || trailing == Some(positionals) => break,
+                    None => positionals += 1,
+                }
+            }
         }
     }
-    names
+    resolved.extend(words);
+    resolved
 }
 
 /// The number of words of the option that begins with `word`, if `command` has it.
@@ -102,8 +121,8 @@ fn words_of_option(command: &Command, word: &str) -> Option<usize> {
     Some(if takes_next && !has_value { 2 } else { 1 })
 }
 
-fn is_flag(command: &Command, word: &str) -> bool {
-    find_option(command, word).is_some_and(|option| !option.get_action().takes_values())
+fn find_flag<'a>(command: &'a Command, word: &str) -> Option<&'a Id> {
+    find_option(command, word).filter(|option| !option.get_action().takes_values()).map(Arg::get_id)
 }
 
 fn find_option<'a>(command: &'a Command, word: &str) -> Option<&'a Arg> {
@@ -148,6 +167,13 @@ mod tests {
             ("--json=true get --prefix=false --count-only=true k", "get --json --count-only k"),
             ("put -- k --prev-kv=true", "put -- k --prev-kv=true"),
             ("--dir d lock l run --json=true", "lock --dir d l run --json=true"),
+            ("del k --prefix --prev-kv --prefix=false", "del k --prev-kv"),
+            ("get k --count=true --count-only=false", "get k"),
+            (
+                "--json=true lock --ttl 5 l --json=false run --json=false",
+                "lock --ttl 5 l run --json=false",
+            ),
+            ("serve --name n --json=false", "serve --name n --json=false"),
             ("--endpoints a:1 --help", "--help"),
             ("--endpoints", ""),
             ("--unknown get k", "--unknown get k"),

@@ -197,9 +197,9 @@ pub(super) struct Del {
     /// Print what was deleted
     #[arg(long)]
     pub(super) prev_kv: bool,
-    /// Without it, etcdctl warns of a range
-    #[arg(long = "range", hide = true)]
-    _range: bool,
+    /// Delete from KEY to RANGE_END at once, without a warning and its delay
+    #[arg(long)]
+    pub(super) range: bool,
 }
 
 impl Del {

@@ -5,11 +5,15 @@ use super::key_output::{del_json, get_json, print_del, print_get, print_put, put
 use super::key_requests::{Del, Get, Put};
 use super::leases::failure_with_lease;
 use crate::failure::{Context, Failure};
-use crate::output::print_json;
+use crate::output::{notify, print_json};
 use bytes::Bytes;
 use clap::Args;
 use driftless_api::client::KvClient;
 use std::io::{IsTerminal as _, Read as _};
+use std::time::Duration;
+
+/// The time to cancel `del KEY END`.
+const RANGE_DELAY: Duration = Duration::from_secs(2);
 
 /// Read a key, or a range of keys
 #[derive(Args)]
@@ -48,7 +52,7 @@ pub(crate) struct PutArguments {
 Examples:
   driftless del greeting
   driftless del --prefix app/
-  driftless del a n                      all keys from a to before n")]
+  driftless del a n --range              all keys from a to before n")]
 pub(crate) struct DelArguments {
     #[command(flatten)]
     del: Del,
@@ -113,6 +117,17 @@ pub(super) async fn put(PutArguments { put, connection }: &PutArguments) -> Resu
 }
 
 pub(super) async fn del(DelArguments { del, connection }: &DelArguments) -> Result<(), Failure> {
+    // As in etcdctl. The user may have meant two keys, or one key with a space.
+    if del.keys.has_end() && !del.range {
+        let (first, end) = del.keys.bounds();
+        notify(&format!(
+            "del: deleting all keys from {:?} to before {:?} in {RANGE_DELAY:?}. Ctrl-C cancels; \
+             --range avoids the delay",
+            String::from_utf8_lossy(&first),
+            String::from_utf8_lossy(&end)
+        ));
+        tokio::time::sleep(RANGE_DELAY).await;
+    }
     let cluster = connection.cluster()?;
     let answer = cluster
         .write(&format!("del {}", del.keys.name()), async |channel| {

@@ -5,7 +5,7 @@ use super::key_output::{del_json, get_json, print_del, print_get, print_put, put
 use super::leases::failure_with_lease;
 use super::txn_input::{Operation, Transaction};
 use crate::failure::Failure;
-use crate::output::{print, print_json, print_stderr};
+use crate::output::{print, print_json};
 use clap::Args;
 use driftless_api::client::KvClient;
 use driftless_api::response_op::Response;
@@ -36,9 +36,8 @@ pub(crate) struct TxnArguments {
 pub(super) async fn txn(arguments: &TxnArguments) -> Result<(), Failure> {
     let cluster = arguments.connection.cluster()?;
     let stdin = std::io::stdin();
-    let prompt =
-        if arguments.interactive || stdin.is_terminal() { print_stderr } else { |_: &str| {} };
-    let transaction = Transaction::read(stdin.lock(), prompt)?;
+    let transaction =
+        Transaction::read(stdin.lock(), arguments.interactive || stdin.is_terminal())?;
     let answer = cluster
         .write("txn", async |channel| {
             let mut client = KvClient::new(channel).max_decoding_message_size(usize::MAX);

@@ -1,8 +1,9 @@
 //! The input of `txn`, in the format of `etcdctl txn`.
 
 use super::key_requests::{Del, Get, Put};
+use crate::command_line::resolve_flags;
 use crate::failure::{Context as _, Failure, usage_error};
-use clap::Parser;
+use clap::{CommandFactory as _, Parser};
 use driftless_api as pb;
 use driftless_api::compare::TargetUnion;
 use driftless_api::request_op::Request;
@@ -18,6 +19,7 @@ pub(super) struct Transaction {
 
 #[derive(Parser)]
 #[command(no_binary_name = true, disable_help_flag = true, disable_help_subcommand = true)]
+#[command(args_override_self = true)]
 pub(super) enum Operation {
     Get(Get),
     Put(Put),
@@ -25,8 +27,9 @@ pub(super) enum Operation {
 }
 
 impl Transaction {
-    /// Reads the three parts. `prompt` gets the heading of each.
-    pub(super) fn read(input: impl BufRead, prompt: fn(&str)) -> Result<Self, Failure> {
+    /// Reads the three parts. Interactive input gets a heading for each, and ends with the third.
+    pub(super) fn read(input: impl BufRead, is_interactive: bool) -> Result<Self, Failure> {
+        let prompt = if is_interactive { crate::output::print_stderr } else { |_: &str| {} };
         let mut lines = (1..).zip(input.split(b'\n'));
         prompt("compares:");
         let conditions = read_part(&mut lines, parse_condition)?;
@@ -34,6 +37,15 @@ impl Transaction {
         let success = read_part(&mut lines, parse_operation)?;
         prompt("failure requests (get, put, del):");
         let failure = read_part(&mut lines, parse_operation)?;
+        // An empty line too many has moved requests to the wrong part.
+        let is_text = |line: &Vec<u8>| !line.trim_ascii().is_empty();
+        if !is_interactive
+            && let Some((number, _)) = lines.find(|(_, line)| line.as_ref().map_or(true, is_text))
+        {
+            return Err(Failure::usage(format!(
+                "txn: nothing was sent: line {number} follows the third part; each empty line ends one"
+            )));
+        }
         Ok(Self { conditions, success, failure })
     }
 
@@ -123,8 +135,15 @@ fn parse_operation(mut line: &[u8]) -> Result<Operation, String> {
             line = rest;
             word.to_vec()
         };
+        // Otherwise `del 'it''s'` would delete a range.
+        if line.first().is_some_and(|next| !next.is_ascii_whitespace()) {
+            return Err("a space must follow a closing quote".to_owned());
+        }
         words.push(OsString::from_vec(word));
         line = line.trim_ascii_start();
+    }
+    if let Some(command) = Operation::command().find_subcommand(&words[0]) {
+        words = resolve_flags(command, words.into_iter());
     }
     match Operation::try_parse_from(words).map_err(|error| usage_error(&error))? {
         Operation::Put(put) if put.lacks_value() => Err("put needs a value".to_owned()),
@@ -203,8 +222,10 @@ mod tests {
             ("\nput a\n\n\n", "line 2: put needs a value"),
             ("\nput a \"b\n\n\n", "line 2: a quote"),
             ("\n\nwatch a\n\n", "line 3: unrecognized"),
+            ("\ndel 'it''s'\n\n\n", "line 2: a space"),
+            ("\nput a 1\n\nput b 1\n\nget a\n\n", "line 6 follows"),
         ] {
-            let error = Transaction::read(input.as_bytes(), |_| {}).err().unwrap().to_string();
+            let error = Transaction::read(input.as_bytes(), false).err().unwrap().to_string();
             assert!(error.contains(expected), "{input:?}: {error}");
         }
     }

@@ -31,7 +31,7 @@ mod("b") > "0"
 ver("absent") != "1"
 
 put "with space" "tab\t\"quoted\" \u00fc" --prev-kv
-put b 'single \n'  --prev-kv
+put b 'single \n'  --prev-kv=true
 get a c
 del c
 
@@ -47,6 +47,7 @@ const SESSION: &[(&str, &str, &str)] = &[
     ("put c --ignore-value --prev-kv", "", "OK\nc\n2\n"),
     ("get a c", "", "a\n1\nb\n3\n"),
     ("get x z", "", ""),
+    ("get a --keys-only --keys-only=false", "", "a\n1\n"),
     ("get b --from-key --keys-only=true", "", "b\n\nc\n\n"),
     ("get a z --sort-by=VALUE --order=DESCEND --limit 2 --print-value-only", "", "3\n2\n"),
     ("get a z --sort-by MODIFY --consistency s --prefix=false --limit 1", "", "a\n1\n"),
@@ -102,6 +103,7 @@ fn results_and_errors_are_json() {
         assert!(error["error"].as_str().unwrap().contains(words), "{line}: {error}");
         assert_eq!(error["exit_code"], code);
     }
+    cluster.client().spawn(&["del", "a", "z"]).expect(r#"all keys from "a" to before "z" in 2s"#);
     assert!(failed(&run("get a --json", ""), 4).starts_with("driftless: "), "as in the releases");
 }
 
