@@ -135,7 +135,9 @@ fn while_suspended(members: &[Member], delay: Duration, request: impl FnOnce()) 
     scope(|scope| {
         scope.spawn(|| {
             sleep(delay);
-            members.iter().for_each(|member| signal(member.pid, Signal::CONT));
+            for member in members {
+                signal(member.pid, Signal::CONT);
+            }
         });
         request();
     });
