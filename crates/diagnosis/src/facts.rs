@@ -138,6 +138,8 @@ pub struct Requests {
     pub clients: Vec<Share>,
     /// The heaviest key prefixes of the last minute. Empty for callers who may not see them.
     pub prefixes: Vec<Share>,
+    /// The revision of the permissions that protect those; 0 while authentication is disabled.
+    pub auth_epoch: u64,
 }
 
 /// The load of a client or a key prefix.

@@ -140,7 +140,9 @@ impl<'a> Case<'a> {
         let is_full =
             |(_, facts): (&Member, &Facts)| facts.refuses_writes || facts.store.is_over_quota;
         let outage = if running < majority {
-            Some(format!("Only {running} of {total} voters answer, and {majority} are needed."))
+            Some(format!(
+                "A majority needs {majority} of {total} voters, but only {running} can be reached."
+            ))
         } else if !has_leader {
             Some("No member leads.".to_owned())
         } else if can_write < majority {

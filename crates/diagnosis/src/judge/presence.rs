@@ -168,7 +168,13 @@ impl<'a> Case<'a> {
                 // Older facts may be from before a restart, or before the repair.
                 let is_current =
                     to.fresh().is_none_or(|it| it.uptime_s * 1000 > facts.age_ms + SETTLED_MS);
-                if fails(link.contact) && link.failing_ms >= SETTLED_MS && is_current {
+                // It still asks for votes, but has stopped reporting, and probes do not reach it.
+                let is_deaf = to.facts.is_some()
+                    && to.fresh().is_none()
+                    && !facts.is_idle
+                    && link.heard_ms.is_some_and(|ms| ms <= FRESH_MS)
+                    && link.probed_ms.unwrap_or(facts.uptime_s * 1000) > 2 * PROBED_MS;
+                if is_deaf || fails(link.contact) && link.failing_ms >= SETTLED_MS && is_current {
                     cuts.push((from, to));
                 } else if let Some(silent_ms) = silence(facts, link) {
                     // The connections are open, but something on the way drops their packets.

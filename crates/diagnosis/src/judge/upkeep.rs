@@ -77,7 +77,7 @@ impl Case<'_> {
             match member.fresh() {
                 Some(facts) => groups.entry(Version::of(facts)).or_default().push(member),
                 None if self.reports_nothing(member) => {
-                    groups.entry(Version::default()).or_default().push(member)
+                    groups.entry(Version::default()).or_default().push(member);
                 }
                 None => {}
             }

@@ -6,7 +6,7 @@
 use super::{Diagnosis, SECOND, millis};
 use crate::backend::Backend;
 use bytes::Bytes;
-use driftless::NodeId;
+use driftless::{MemberKind, NodeId};
 use driftless_diagnosis::{Facts, WINDOW_S};
 use prost::Message;
 use std::collections::{BTreeMap, VecDeque};
@@ -101,6 +101,16 @@ impl<B: Backend> Diagnosis<B> {
         let received = decode(request)?;
         let mut all = self.all_facts();
         all.retain(|id, _| !received.contains_key(id));
+        // A witness gets no keys.
+        let members = self.member.backend().members().members;
+        let has_store =
+            |id| members.get(&NodeId(id)).is_some_and(|it| it.kind != MemberKind::Witness);
+        if !received.keys().copied().all(has_store) {
+            for facts in all.values_mut() {
+                facts.requests.clients.clear();
+                facts.requests.prefixes.clear();
+            }
+        }
         self.keep(received);
         Some(encode(&all))
     }

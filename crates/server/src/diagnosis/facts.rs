@@ -73,6 +73,7 @@ impl<B: Backend> Diagnosis<B> {
             requests: Requests {
                 clients: shares(&heaviest.clients),
                 prefixes: shares(&heaviest.prefixes),
+                auth_epoch: backend.reader().auth_epoch(),
                 ..window.requests()
             },
             store: Store { is_compacted: setup.compacts || window.is_compacted(), ..store },
@@ -110,7 +111,7 @@ impl<B: Backend> Diagnosis<B> {
             bytes: reader.size().in_use_bytes,
             quota_bytes: self.member.limits().quota_bytes,
             is_over_quota: self.member.refuses_writes() == Some(OutOfSpace::Quota),
-            keys: reader.key_count() as u64,
+            keys: reader.key_count(),
             revisions: (reader.revision() - reader.compact_revision().max(0)).max(0) as u64,
             is_compacted: false,
             differing: comparison.differing.into_iter().map(hex).collect(),

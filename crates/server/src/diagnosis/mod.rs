@@ -94,9 +94,13 @@ impl<B: Backend> Diagnosis<B> {
     /// `since`: also the history after that time.
     pub(crate) fn report(&self, sees_load: bool, since: Option<u64>) -> Report {
         let mut all = self.all_facts();
+        // The caller was checked against the permissions of this member. If it lags, they may be
+        // outdated for the load of the others: authentication may have been enabled since.
+        let auth_epoch = self.member.backend().reader().auth_epoch();
+        let is_hidden = |facts: &&mut Facts| !sees_load || facts.requests.auth_epoch != auth_epoch;
         let member = |listed: pb::Member| {
             let mut facts = all.remove(&listed.id);
-            if let Some(facts) = facts.as_mut().filter(|_| !sees_load) {
+            if let Some(facts) = facts.as_mut().filter(is_hidden) {
                 facts.requests.clients.clear();
                 facts.requests.prefixes.clear();
             }

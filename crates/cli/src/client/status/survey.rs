@@ -27,7 +27,7 @@ pub(super) struct Answer {
     /// Its state, or why it is unknown.
     pub(super) status: Result<Reported, String>,
     pub(super) load: pb::LoadResponse,
-    contact: Contact,
+    pub(super) contact: Contact,
     report: Option<Report>,
 }
 
@@ -55,8 +55,11 @@ pub(super) async fn survey(cluster: &Cluster) -> Result<(Vec<Answer>, Vec<Member
         None => cluster.timeout(),
     };
     let members = match &first {
+        // The call may need a user, but the verdict does not.
         Some((endpoint, report)) if serves(report) => {
-            member_list(&cluster.only(endpoint), "status").await?
+            member_list(&cluster.only(endpoint), "status")
+                .await
+                .unwrap_or_else(|_| report.members.iter().map(listed).collect())
         }
         Some((_, report)) => report.members.iter().map(listed).collect(),
         None => member_list(cluster, "status").await?,

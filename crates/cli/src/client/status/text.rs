@@ -7,7 +7,7 @@ use crate::failure::Failure;
 use crate::output::{Table, human_bytes, print, print_bytes};
 use driftless_api as pb;
 use driftless_api::escape::escape_controls;
-use driftless_diagnosis::{MANUAL, Member, State, Verdict, duration};
+use driftless_diagnosis::{Contact, MANUAL, Member, State, Verdict, duration};
 use std::io::IsTerminal as _;
 
 const COLUMNS: usize = 80;
@@ -113,6 +113,7 @@ fn states(answers: &[Answer]) -> Table {
         let role = match &answer.status {
             Ok(Reported::Status(status)) => role(member.id, status),
             Ok(Reported::Witness(_)) => "witness",
+            Err(_) if answer.contact == Contact::Connected => "unknown",
             Err(_) => "unreachable",
         };
         let number = |of: fn(&pb::StatusResponse) -> u64| {
@@ -133,9 +134,12 @@ fn states(answers: &[Answer]) -> Table {
 
 /// One line, or one for each member if they differ.
 fn versions(answers: &[Answer]) -> String {
-    let version = |agreed, supported| match agreed == supported {
-        true => format!("{agreed}"),
-        false => format!("{agreed} (supports {supported})"),
+    let version = |agreed, supported| {
+        if agreed == supported {
+            format!("{agreed}")
+        } else {
+            format!("{agreed} (supports {supported})")
+        }
     };
     let of = |answer: &Answer| {
         let status = status(answer)?;

@@ -3,9 +3,10 @@
 use super::expectation::Expected;
 use super::{Repeated, run_by, three, three_with, together};
 use crate::common::cluster::Cluster;
-use crate::common::{DRIFTLESS, report_skipped, signal, succeeded};
+use crate::common::{Client, DRIFTLESS, eventually, get, report_skipped, signal, succeeded};
 use crate::ports::reserve_port;
 use driftless_diagnosis::Cause::{Certificate, FullDisk, LittleCpu, SlowDisk};
+use driftless_diagnosis::Report;
 use rustix::process::Signal;
 use std::fs::{self, File};
 use std::io::{self, Read as _};
@@ -21,6 +22,7 @@ fn faults_of_machines_are_named() {
         slow_disk_of_a_follower,
         slow_disk_of_the_leader,
         stalled_disk,
+        stalled_member_hides_later_keys,
         full_disk,
         little_cpu_of_a_follower,
         little_cpu_of_the_leader,
@@ -41,19 +43,45 @@ fn stalled_disk() {
     slow_disk("n1", 1_000_000, 0);
 }
 
-fn slow_disk(slow: &str, sync_ms: u32, survives: u32) {
-    let home = tempfile::tempdir().expect("temporary directory");
-    let (library, delay) = (home.path().join("slow_sync.so"), home.path().join("delay"));
+/// Three members. The syncs of one take as many milliseconds longer as the file `delay` in `home` says.
+fn with_slow_disk(slow: &str, home: &Path) -> Cluster {
+    let (library, delay) = (home.join("slow_sync.so"), home.join("delay"));
     let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/all/verdicts/slow_sync.c");
     let mut cc = Command::new("cc");
     cc.args(["-shared", "-fPIC", source, "-o"]).arg(&library);
     succeeded(&cc.output().expect("the build needs a C compiler too"));
-    let cluster = three_with(&[], |_, name, mut serve| {
+    three_with(&[], |_, name, mut serve| {
         if name == slow {
             serve.env("LD_PRELOAD", &library).env("SLOW_SYNC", &delay);
         }
         serve
+    })
+}
+
+/// It gets the load of the others, but does not learn that authentication was enabled.
+fn stalled_member_hides_later_keys() {
+    let home = tempfile::tempdir().expect("temporary directory");
+    let cluster = with_slow_disk("n3", home.path());
+    let n1 = Client { endpoints: cluster.endpoint("n1") };
+    n1.exec(&["user", "add", "root:secret"]);
+    fs::write(home.path().join("delay"), "1000000").expect("temporary directory");
+    n1.exec(&["put", "public/k", "v"]);
+    cluster.expect(&Expected::degraded(SlowDisk, "n3", 0));
+    n1.exec(&["auth", "enable"]);
+    n1.exec(&["put", "hidden/k", "v", "--user", "root:secret"]);
+    let status = eventually("n3 has the later facts of n1", || {
+        let status = get(&cluster.endpoint("n3"), "/status").ok()?;
+        let report: Report = serde_json::from_str(status.split_once("\r\n\r\n")?.1).ok()?;
+        (report.members[0].facts.as_ref()?.store.keys == 2).then_some(status)
     });
+    assert!(!status.contains("hidden"), "{status}");
+    // The verdict needs no user.
+    assert_eq!(n1.run(&["status", "--check"]).status.code(), Some(6));
+}
+
+fn slow_disk(slow: &str, sync_ms: u32, survives: u32) {
+    let home = tempfile::tempdir().expect("temporary directory");
+    let (cluster, delay) = (with_slow_disk(slow, home.path()), home.path().join("delay"));
     let _writes = Repeated::writes(&cluster, "n2", 10);
     fs::write(&delay, sync_ms.to_string()).expect("temporary directory");
     cluster.expect(&Expected::degraded(SlowDisk, slow, survives));
@@ -83,7 +111,7 @@ fn full_disk() {
     io::copy(&mut io::repeat(0).take(500 << 20), &mut file).expect_err("the disk is smaller");
     drop(file);
     let _writes = Repeated::writes(&cluster, "n1", 10);
-    cluster.expect(&Expected::degraded(FullDisk, "n3", 1));
+    cluster.expect(&Expected::degraded(FullDisk, "n3", 0));
     fs::remove_file(filler).expect("it was written");
     cluster.expect(&Expected::healthy());
 }
