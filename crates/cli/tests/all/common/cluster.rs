@@ -57,12 +57,7 @@ impl Cluster {
     /// Three running members whose connections go through a network that can be cut, and their
     /// IDs.
     pub(crate) fn on_a_network(more: &[&str]) -> (Self, Network, [u64; 3]) {
-        Self::of(3).start_on_a_network(more)
-    }
-
-    /// The same for three members that may have data.
-    pub(crate) fn start_on_a_network(self, more: &[&str]) -> (Self, Network, [u64; 3]) {
-        let (mut cluster, network) = (self, Network::default());
+        let (mut cluster, network) = (Self::of(3), Network::default());
         let all = cluster.initial_cluster(3);
         let names = ["n1", "n2", "n3"];
         let listen = names.map(|_| reserve_port());

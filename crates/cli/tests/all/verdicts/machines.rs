@@ -1,9 +1,10 @@
 //! Faults of a member's machine: its disk, its cores and its certificate.
 
 use super::expectation::Expected;
+use super::slow_sync::SlowSync;
 use super::{Repeated, run_by, three, three_with, together};
 use crate::common::cluster::Cluster;
-use crate::common::{Client, DRIFTLESS, eventually, get, report_skipped, signal, succeeded};
+use crate::common::{Client, DRIFTLESS, eventually, get, report_skipped, signal};
 use crate::ports::reserve_port;
 use driftless_diagnosis::Cause::{Certificate, FullDisk, LittleCpu, SlowDisk};
 use driftless_diagnosis::Report;
@@ -43,28 +44,23 @@ fn stalled_disk() {
     slow_disk("n1", 1_000_000, 0);
 }
 
-/// Three members. The syncs of one take as many milliseconds longer as the file `delay` in `home` says.
-fn with_slow_disk(slow: &str, home: &Path) -> Cluster {
-    let (library, delay) = (home.join("slow_sync.so"), home.join("delay"));
-    let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/all/verdicts/slow_sync.c");
-    let mut cc = Command::new("cc");
-    cc.args(["-shared", "-fPIC", source, "-o"]).arg(&library);
-    succeeded(&cc.output().expect("the build needs a C compiler too"));
-    three_with(&[], |_, name, mut serve| {
+fn with_slow_disk(slow: &str) -> (Cluster, SlowSync) {
+    let disk = SlowSync::new();
+    let cluster = three_with(&[], |_, name, mut serve| {
         if name == slow {
-            serve.env("LD_PRELOAD", &library).env("SLOW_SYNC", &delay);
+            disk.apply_to(&mut serve, "/");
         }
         serve
-    })
+    });
+    (cluster, disk)
 }
 
 /// It gets the load of the others, but does not learn that authentication was enabled.
 fn stalled_member_hides_later_keys() {
-    let home = tempfile::tempdir().expect("temporary directory");
-    let cluster = with_slow_disk("n3", home.path());
+    let (cluster, disk) = with_slow_disk("n3");
     let n1 = Client { endpoints: cluster.endpoint("n1") };
     n1.exec(&["user", "add", "root:secret"]);
-    fs::write(home.path().join("delay"), "1000000").expect("temporary directory");
+    disk.set_ms(1_000_000);
     n1.exec(&["put", "public/k", "v"]);
     cluster.expect(&Expected::degraded(SlowDisk, "n3", 0));
     n1.exec(&["auth", "enable"]);
@@ -80,12 +76,11 @@ fn stalled_member_hides_later_keys() {
 }
 
 fn slow_disk(slow: &str, sync_ms: u32, survives: u32) {
-    let home = tempfile::tempdir().expect("temporary directory");
-    let (cluster, delay) = (with_slow_disk(slow, home.path()), home.path().join("delay"));
+    let (cluster, disk) = with_slow_disk(slow);
     let _writes = Repeated::writes(&cluster, "n2", 10);
-    fs::write(&delay, sync_ms.to_string()).expect("temporary directory");
+    disk.set_ms(sync_ms);
     cluster.expect(&Expected::degraded(SlowDisk, slow, survives));
-    fs::remove_file(&delay).expect("it was written");
+    disk.set_ms(0);
     cluster.expect(&Expected::healthy());
 }
 

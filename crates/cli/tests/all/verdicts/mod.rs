@@ -8,6 +8,7 @@ mod load;
 mod machines;
 mod network;
 mod processes;
+mod slow_sync;
 mod store;
 
 use crate::common::cluster::Cluster;

@@ -1,8 +1,9 @@
 // A slow disk for one process, loaded with LD_PRELOAD. While the file $SLOW_SYNC contains a number,
-// each fdatasync takes that many milliseconds longer.
+// the sync of each file whose path contains $SLOW_FILES takes that many milliseconds longer.
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
@@ -16,7 +17,15 @@ static int delay_ms(void) {
     return delay;
 }
 
-int fdatasync(int descriptor) {
-    for (int waited_ms = 0; waited_ms < delay_ms(); waited_ms += 50) usleep(50000);
-    return syscall(SYS_fdatasync, descriptor);
+static int slowly(long call, int descriptor) {
+    char link[64], path[4096] = "";
+    snprintf(link, sizeof link, "/proc/self/fd/%d", descriptor);
+    if (readlink(link, path, sizeof path - 1) > 0 && strstr(path, getenv("SLOW_FILES"))) {
+        for (int waited_ms = 0; waited_ms < delay_ms(); waited_ms += 50) usleep(50000);
+    }
+    return syscall(call, descriptor);
 }
+
+int fdatasync(int descriptor) { return slowly(SYS_fdatasync, descriptor); }
+
+int fsync(int descriptor) { return slowly(SYS_fsync, descriptor); }

@@ -1,9 +1,9 @@
 //! Stores that are too large, or that differ.
 
 use super::expectation::Expected;
+use super::slow_sync::SlowSync;
 use super::{NAMES, TIMING, three, together};
-use crate::common::eventually;
-use crate::common::network::{Connections, Fault};
+use crate::common::{LoggedProcess, eventually};
 use crate::damage::cluster_with_values;
 use driftless_diagnosis::Cause::{Differs, NeverCompacted, Quota};
 
@@ -40,14 +40,20 @@ fn never_compacted() {
     cluster.expect(&Expected::healthy());
 }
 
-/// The member recovers by itself, which takes a while on this link.
+/// The member recovers by itself, as soon as it has saved its own state.
 fn one_differs() {
-    let values = ["right", "right", "wrong"].map(|word| word.repeat(20_000));
-    let cluster = cluster_with_values([&values[0], &values[1], &values[2]]);
-    let (cluster, network, [_, _, n3]) = cluster.start_on_a_network(&TIMING);
-    network.impair(Connections::To(n3), Fault::Narrow(6_000));
+    let (mut cluster, disk) = (cluster_with_values(["right", "right", "wrong"]), SlowSync::new());
+    disk.set_ms(1_000_000);
+    for name in NAMES {
+        let mut serve = cluster.command(name, "new", &cluster.initial_cluster(3), &TIMING);
+        disk.apply_to(&mut serve, "corrupt");
+        cluster.running.push((name.to_owned(), LoggedProcess::spawn(serve)));
+    }
+    for name in NAMES {
+        cluster.process(name).expect("differs from that of the majority");
+    }
     cluster.expect(&Expected::degraded(Differs, "n3", 0));
-    network.heal();
+    disk.set_ms(0);
     cluster.expect(&Expected::healthy());
 }
 
@@ -55,6 +61,9 @@ fn all_differ() {
     let mut cluster = cluster_with_values(["one", "two", "three"]);
     for name in NAMES {
         cluster.restart(name, &TIMING);
+    }
+    for name in NAMES {
+        cluster.process(name).expect("no majority agrees");
     }
     cluster.expect(&Expected::degraded(Differs, "", 1));
 }
