@@ -210,6 +210,26 @@ mod tests {
     }
 
     #[test]
+    fn damaged_input_is_parsed_or_refused() {
+        let valid = b"mod(\"a\\x41\") > \"0\"\nlease(`k`) = '7f'\n\nput \"\\u00fc\\101\" 'v' --prev-kv=true\n\ndel a --prefix\n\n";
+        let mut accepted = 0;
+        for seed in 0..2_000 {
+            let (random, mut input) = (&mut fastrand::Rng::with_seed(seed), valid.to_vec());
+            for _ in 0..random.usize(1..4) {
+                let at = random.usize(..input.len());
+                match random.u8(..3) {
+                    0 => drop(input.remove(at)),
+                    1 => input.insert(at, valid[random.usize(..valid.len())]),
+                    _ => input[at] = random.u8(..),
+                }
+            }
+            accepted +=
+                Transaction::read(&input[..], false).map_or(0, |it| it.request().compare.len());
+        }
+        assert!(accepted > 50, "{accepted}");
+    }
+
+    #[test]
     fn an_error_names_its_line() {
         for (input, expected) in [
             ("", "incomplete"),

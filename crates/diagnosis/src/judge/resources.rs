@@ -114,11 +114,10 @@ impl<'a> Case<'a> {
     }
 
     pub(super) fn overload(&mut self) {
-        let is_explained = self.leader().is_none()
-            || self.findings.iter().any(|it| {
-                it.cause != Cause::Behind
-                    && (Cause::FullDisk..=Cause::SlowNetwork).contains(&it.cause)
-            });
+        let slowing =
+            [Cause::FullDisk, Cause::Quota, Cause::SlowDisk, Cause::LittleCpu, Cause::SlowNetwork];
+        let is_explained =
+            self.leader().is_none() || self.findings.iter().any(|it| slowing.contains(&it.cause));
         for (member, facts) in self.reporting().into_iter().filter(|_| !is_explained) {
             let requests = &facts.requests;
             if requests.slow_s < SECONDS_MIN

@@ -122,6 +122,42 @@ fn a_member_that_runs_but_hears_nothing_on_open_connections_is_cut_off() {
         link(all, 2, 3).heard_ms = Some(700);
     };
     assert_eq!(verdict(deaf), "degraded 0 cut-off:n3");
+    let mut all = healthy();
+    deaf(&mut all);
+    // Both ends notice the cut from the leader.
+    fail(&mut all, 1, 3, 9_000);
+    assert!(judge(&mut all).problems[0].text.ends_with(": n1 and n2 cannot reach it."));
+
+    // The others only see that it asks for votes, but neither reports nor answers probes.
+    let seen_by_others = |all: &mut [Member]| {
+        facts(all, 3).age_ms = 20_000;
+        link(all, 1, 3).probed_ms = Some(20_000);
+    };
+    assert_eq!(verdict(seen_by_others), "degraded 0 cut-off:n3");
+}
+
+#[test]
+fn a_cluster_without_a_leader_survives_nothing() {
+    let electing = |all: &mut [Member]| {
+        for number in 1..=3 {
+            let own = facts(all, number);
+            (own.role, own.leader) = ("follower".into(), None);
+        }
+    };
+    assert_eq!(verdict(electing), "unavailable 0 no-leader:");
+}
+
+#[test]
+fn a_long_round_trip_is_not_always_a_slow_network() {
+    let with = |change: fn(&mut Facts)| {
+        verdict(|all| {
+            facts(all, 2).round_trip_ms = Some(80.0);
+            change(facts(all, 2));
+        })
+    };
+    assert_eq!(with(|it| it.round_trips = 4), "healthy 1");
+    assert_eq!(with(|it| (it.heartbeat_ms, it.round_trip_ms) = (20, Some(40.0))), "healthy 1");
+    assert_eq!(with(|it| it.log.applied = 100), "degraded 1 behind:n2");
 }
 
 #[test]

@@ -7,10 +7,10 @@ mod text;
 use super::Connection;
 use super::inspect::member_json;
 use crate::failure::Failure;
-use crate::output::{join_lines, print_json};
+use crate::output::{join_lines, notify, print_json};
 use clap::Args;
 use driftless_api as pb;
-use driftless_diagnosis::{Member, State, judge};
+use driftless_diagnosis::{Contact, Member, State, judge};
 use load::Load;
 use serde_json::{Value, json};
 use survey::{Answer, Reported, survey};
@@ -55,6 +55,12 @@ pub(super) async fn run(arguments: &StatusArguments) -> Result<(), Failure> {
         }))?;
     } else {
         text::print_status(&verdict, &answers, &members, &load)?;
+    }
+    // The verdict explains the members that do not answer, but not a call that was refused.
+    let mut running =
+        answers.iter().filter(|it| arguments.check && it.contact == Contact::Connected);
+    if let Some(reason) = running.find_map(|it| it.status.as_ref().err()) {
+        notify(&format!("status: some columns are unknown: {reason}"));
     }
     match verdict.state {
         _ if !arguments.check => {

@@ -56,7 +56,7 @@ pub(super) async fn survey(cluster: &Cluster) -> Result<(Vec<Answer>, Vec<Member
     };
     let members = match &first {
         // The call may need a user, but the verdict does not.
-        Some((endpoint, report)) if serves(report) => {
+        Some((endpoint, report)) if serves(report) && knows_leader(report) => {
             member_list(&cluster.only(endpoint), "status")
                 .await
                 .unwrap_or_else(|_| report.members.iter().map(listed).collect())
@@ -117,6 +117,11 @@ fn serves(report: &Report) -> bool {
     observer(report).and_then(|it| it.facts.as_ref()).is_some_and(|facts| !facts.is_starting)
 }
 
+/// Without a leader, a login waits until its timeout.
+fn knows_leader(report: &Report) -> bool {
+    observer(report).and_then(|it| it.facts.as_ref()).is_some_and(|facts| facts.leader.is_some())
+}
+
 fn listed(member: &Member) -> pb::Member {
     let role = match member {
         Member { is_witness: true, .. } => pb::MemberRole::Witness,
@@ -170,7 +175,9 @@ async fn ask(
     };
     if let Some(endpoint) = found {
         if answer.report.as_ref().is_none_or(serves) {
-            answer.status = call(&caller, &endpoint, &mut answer.load).await;
+            let can_log_in = answer.report.as_ref().is_none_or(knows_leader);
+            let max_wait = if can_log_in { caller.timeout } else { patience };
+            answer.status = call(&caller.connector, &endpoint, max_wait, &mut answer.load).await;
         } else {
             answer.status = Err("it has started, but does not serve yet".to_owned());
         }
@@ -238,12 +245,12 @@ async fn probe_witness(member: &pb::Member, within: Duration) -> Result<&'static
 
 /// The state of a member, and its load. Only some users may see the load.
 async fn call(
-    caller: &Caller,
+    connector: &Connector,
     endpoint: &Endpoint,
+    max_wait: Duration,
     load: &mut pb::LoadResponse,
 ) -> Result<Reported, String> {
-    let max_wait = caller.timeout;
-    let channel = caller.connector.connect(endpoint, max_wait).await?;
+    let channel = connector.connect(endpoint, max_wait).await?;
     let mut client = MaintenanceClient::new(channel.clone());
     let status = match timeout(max_wait, client.status(pb::StatusRequest {})).await {
         Ok(status) => status.map_err(|status| describe(&status))?.into_inner(),

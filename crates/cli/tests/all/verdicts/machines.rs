@@ -72,7 +72,9 @@ fn stalled_member_hides_later_keys() {
     });
     assert!(!status.contains("hidden"), "{status}");
     // The verdict needs no user.
-    assert_eq!(n1.run(&["status", "--check"]).status.code(), Some(6));
+    let output = n1.run(&["status", "--check"]);
+    assert_eq!(output.status.code(), Some(6));
+    assert!(String::from_utf8_lossy(&output.stderr).contains("some columns are unknown"));
 }
 
 fn slow_disk(slow: &str, sync_ms: u32, survives: u32) {
