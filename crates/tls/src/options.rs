@@ -62,6 +62,12 @@ pub enum AllowedNames {
 }
 
 impl TlsOptions {
+    /// For a server that presents a certificate, and asks its clients for none.
+    pub fn server(certificate: impl Into<PathBuf>, key: impl Into<PathBuf>) -> Self {
+        let identity = IdentityFiles { certificate: certificate.into(), key: key.into() };
+        Self { identity: Some(identity), ..Self::default() }
+    }
+
     /// Mutual authentication: both sides present a certificate of an authority in
     /// `trusted_ca_file`.
     pub fn mutual(
@@ -70,10 +76,9 @@ impl TlsOptions {
         trusted_ca_file: impl Into<PathBuf>,
     ) -> Self {
         Self {
-            identity: Some(IdentityFiles { certificate: certificate.into(), key: key.into() }),
             trusted_ca_file: Some(trusted_ca_file.into()),
             require_client_certificate: true,
-            ..Self::default()
+            ..Self::server(certificate, key)
         }
     }
 
