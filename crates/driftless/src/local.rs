@@ -73,7 +73,8 @@ use tokio::sync::oneshot;
 /// ```
 pub struct LocalCluster<M: StateMachine> {
     members: BTreeMap<NodeId, LocalMember<M>>,
-    options: Box<dyn Fn(NodeId) -> NodeOptions + Send>,
+    /// In a mutex, so that the threads of a test can share the cluster.
+    options: Mutex<Box<dyn Fn(NodeId) -> NodeOptions + Send>>,
     runtime: runtime::Handle,
     network: LocalNetwork,
     /// Dropping it ends the thread.
@@ -175,7 +176,7 @@ impl<M: StateMachine> LocalCluster<M> {
         let ids = || (1..=members).map(NodeId);
         let mut cluster = Self {
             members: ids().map(|id| (id, LocalMember::new(id, Membership::of(ids())))).collect(),
-            options: Box::new(options),
+            options: Mutex::new(Box::new(options)),
             runtime,
             network: LocalNetwork::new(),
             _thread: thread,
@@ -207,7 +208,7 @@ impl<M: StateMachine> LocalCluster<M> {
         let member = self.members.get_mut(&id).expect("a member of this cluster");
         assert!(member.running().is_none(), "member {id} runs already");
         member.identity.boots += 1;
-        let mut options = (self.options)(id);
+        let mut options = (self.options.lock())(id);
         options.raft.id = id;
         for id in ids {
             options.addresses.entry(id).or_insert_with(|| ADDRESS.to_owned());
