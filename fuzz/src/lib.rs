@@ -5,6 +5,8 @@ pub mod codec;
 pub mod etcd_files;
 #[path = "../../crates/http2/tests/fuzz/targets.rs"]
 pub mod http2;
+#[path = "../../examples/redis/src/request.rs"]
+pub mod redis;
 pub mod typed;
 
 /// Writes the first inputs of a target to the directory in `FUZZ_SEEDS`, if it is set.

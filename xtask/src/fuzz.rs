@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// The programs in `fuzz/src/bin`.
-const TARGETS: [&str; 9] = [
+const TARGETS: [&str; 10] = [
     "http2",
     "hpack",
     "grpc",
@@ -20,6 +20,7 @@ const TARGETS: [&str; 9] = [
     "etcd_wal",
     "backup_log",
     "typed",
+    "redis",
 ];
 
 /// The compiler flags with which libFuzzer detects the code that an input reaches.

@@ -1,0 +1,17 @@
+//! A Redis for locks and counters whose answers are true. The README is its manual.
+//!
+//! [`Store`] is the replicated state, and `commands` has what clients can do with it. [`server`] reads
+//! requests from connections, and passes them to the store through the library.
+
+mod commands;
+mod glob;
+mod lua;
+mod number;
+mod reply;
+pub mod request;
+pub mod server;
+mod store;
+
+pub use commands::batch::{Batch, Replies, Watched};
+pub use reply::Protocol;
+pub use store::{Command, Store};

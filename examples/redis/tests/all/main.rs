@@ -1,0 +1,12 @@
+//! The tests of the package.
+
+#![allow(clippy::unwrap_used)]
+
+mod connections;
+mod differential;
+mod failover;
+mod generator;
+mod processes;
+mod scripts;
+mod simulation;
+mod support;

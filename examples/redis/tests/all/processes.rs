@@ -1,0 +1,130 @@
+//! The program: `up`, SIGKILL, TLS and wrong options.
+
+use crate::support::{Client, Process, eventually};
+use driftless::{Tls, TlsOptions};
+use rustix::process::{Pid, Signal, kill_process};
+use std::net::TcpListener;
+use std::path::Path;
+use std::process::{Command, Stdio};
+use tempfile::TempDir;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+fn program(directory: &Path, arguments: &str) -> Command {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_driftless-redis"));
+    command
+        .current_dir(directory)
+        .args(arguments.split(' '))
+        .env_remove("DRIFTLESS_REDIS_PASSWORD");
+    command
+}
+
+/// The first of three free ports, from `from` on. The ports of their peers are free too.
+fn free_ports(from: u16) -> u16 {
+    let is_free = |port| TcpListener::bind(("127.0.0.1", port)).is_ok();
+    (from..)
+        .step_by(3)
+        .find(|first| [0, 1, 2, 10_000, 10_001, 10_002].iter().all(|it| is_free(first + it)))
+        .unwrap()
+}
+
+fn ask(port: u16, request: &str) -> String {
+    eventually(request, || {
+        Some(Client::connect(port)?.ask(request))
+            .filter(|it| it != "closed" && !it.starts_with("-TRYAGAIN"))
+    })
+}
+
+#[test]
+fn writes_scripts_and_deadlines_survive_the_death_of_all_members() {
+    let (directory, port) = (TempDir::new().unwrap(), free_ports(8300));
+    let up = Process(
+        program(directory.path(), &format!("up --port {port}"))
+            .stderr(Stdio::null())
+            .spawn()
+            .unwrap(),
+    );
+    assert_eq!(ask(port, "DBSIZE"), ":0");
+    assert_eq!(ask(port, "SET lock a EX 1000"), "+OK");
+    let digest = ask(port + 1, "SCRIPT LOAD \"return redis.call('incr', 'count')\"").split_off(1);
+    assert_eq!(ask(port + 2, &format!("EVALSHA {digest} 0")), ":1");
+
+    let members = [port, port + 1, port + 2].map(|port| {
+        let info = ask(port, "INFO server");
+        info.lines().find_map(|line| line.strip_prefix("process_id:")?.parse().ok()).unwrap()
+    });
+    for member in members {
+        kill_process(Pid::from_raw(member).unwrap(), Signal::KILL).unwrap();
+    }
+    assert_eq!(ask(port + 1, "GET count"), "$1");
+    assert_eq!(ask(port, &format!("EVALSHA {digest} 0")), ":2");
+    assert!((900..=1000).contains(&ask(port + 2, "TTL lock")[1..].parse::<u32>().unwrap()));
+
+    drop(up);
+    eventually("the members end with `up`", || {
+        (port..port + 3).all(|it| Client::connect(it).is_none()).then_some(())
+    });
+}
+
+#[tokio::test]
+async fn clients_and_members_use_tls() {
+    let (directory, port) = (TempDir::new().unwrap(), free_ports(8400));
+    let file = |name: &str| directory.path().join(name);
+    let mut authority = rcgen::CertificateParams::default();
+    authority.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
+    authority.distinguished_name.push(rcgen::DnType::CommonName, "authority");
+    let authority =
+        rcgen::CertifiedIssuer::self_signed(authority, rcgen::KeyPair::generate().unwrap())
+            .unwrap();
+    let key = rcgen::KeyPair::generate().unwrap();
+    let certificate =
+        rcgen::CertificateParams::new(["127.0.0.1".into()]).unwrap().signed_by(&key, &authority);
+    for (name, pem) in
+        [("ca", authority.pem()), ("crt", certificate.unwrap().pem()), ("key", key.serialize_pem())]
+    {
+        std::fs::write(file(name), pem).unwrap();
+    }
+    let with_certificate = TlsOptions::mutual(file("crt"), file("key"), file("ca"));
+    let mut without_certificate = with_certificate.clone();
+    without_certificate.identity = None;
+
+    for (port, option) in [(port, ""), (free_ports(8500), " --tls-ca-cert-file ca")] {
+        let arguments = format!(
+            "up --port {port} --dir {port} -- --tls-cert-file crt --tls-key-file key --peer-cert-file crt \
+             --peer-key-file key --peer-ca-cert-file ca{option}"
+        );
+        let _up =
+            Process(program(directory.path(), &arguments).stderr(Stdio::null()).spawn().unwrap());
+        let mut plain = eventually("the member listens", || Client::connect(port));
+        assert_eq!(plain.ask("PING"), "closed");
+        for (options, is_admitted) in
+            [(&with_certificate, true), (&without_certificate, option.is_empty())]
+        {
+            let socket = tokio::net::TcpStream::connect(("127.0.0.1", port)).await.unwrap();
+            let tls = Tls::load(options.clone()).unwrap();
+            let mut replies = String::new();
+            if let Ok(mut stream) = tls.connect(socket, "127.0.0.1:1").await {
+                let _ = stream.write_all(b"SET a 1\r\nQUIT\r\n").await;
+                let _ = stream.read_to_string(&mut replies).await;
+            }
+            assert_eq!(replies, if is_admitted { "+OK\r\n+OK\r\n" } else { "" });
+        }
+    }
+}
+
+#[test]
+fn a_wrong_option_is_named() {
+    let (directory, port) = (TempDir::new().unwrap(), free_ports(8600));
+    let one = format!("serve --dir d --peers 127.0.0.1:{} --addresses 127.0.0.1:{port}", port + 1);
+    for (arguments, expected) in [
+        (format!("{one} --id 0"), "--id is 0"),
+        (format!("{one},127.0.0.1:1 --id 1"), "--peers has 1 members, but --addresses 2"),
+        (format!("{one},redis://a:1 --id 1"), "expected HOST:PORT"),
+        (format!("{one} --id 1 --bind 0.0.0.0"), "--unprotected"),
+        (format!("{one} --id 1 --tls-cert-file missing.crt --tls-key-file k"), "missing.crt"),
+        (format!("up --port {port} -- --nonsense"), "--nonsense"),
+    ] {
+        let output = program(directory.path(), &arguments).output().unwrap();
+        let message = String::from_utf8_lossy(&output.stderr);
+        assert!(!output.status.success() && message.contains(expected), "{arguments}: {message}");
+    }
+}

@@ -1,0 +1,117 @@
+//! Scripts have limits, see nothing of their member, and leave all members with the same state.
+
+use crate::support::Cluster;
+use driftless::NodeId;
+
+/// Runs each script, and requires a reply that contains the text.
+fn check(cases: &[(&str, &str)]) {
+    let cluster = Cluster::start();
+    let mut client = cluster.client(1);
+    for (script, expected) in cases {
+        let reply = client.call(&["EVAL", script, "0"]);
+        assert!(reply.contains(expected), "{script}: {reply}");
+    }
+    let states = [1, 2, 3].map(|id| {
+        assert_eq!(cluster.client(id).ask("EXISTS missing"), ":0");
+        cluster.members.handle(NodeId(id)).reader().read(|store| format!("{store:?}")).unwrap()
+    });
+    assert!(states[0] == states[1] && states[0] == states[2], "the members differ");
+}
+
+#[test]
+fn a_script_cannot_outlast_its_instructions() {
+    let scripts = [
+        "while true do end",
+        "while true do pcall(function() while true do end end) end",
+        "while true do xpcall(error, function() while true do end end) end",
+        "local big = ('x'):rep(1e5) while true do redis.call('append', 'a', 'x') redis.call('set', 'b', big) end",
+        "return (('a'):rep(50)):find(('a*'):rep(20) .. 'b')",
+        "local big = ('x'):rep(1e6) while true do big:upper() end",
+        "local t = {} for i = 1, 1e5 do t[i] = i end while true do table.insert(t, 1, table.remove(t, 1)) end",
+        "table.insert({}, -1e9, 1)",
+        "local t = {} for i = 1, 60 do t = {t, t} end return t",
+    ];
+    check(
+        &scripts.map(|script| (script, "-ERR the script has exceeded its 10000000 instructions")),
+    );
+}
+
+#[test]
+fn a_script_runs_out_of_memory_at_the_same_point_on_all_members() {
+    let scripts = [
+        "local s = 'x' while true do pcall(function() s = s .. s end) end",
+        "local s = ('x'):rep(5e4) while true do local t = s .. redis.call('incr', 'a') end",
+        "redis.call('set', 'b', ('x'):rep(5e4)) local s = ('y'):rep(1e6)
+         for i = 1, 55 do local t = s .. i end
+         while true do redis.call('append', 'b', 'x') pcall(redis.call, 'get', 'b') end",
+    ];
+    check(&scripts.map(|script| (script, "-ERR the script has exceeded its 67108864 bytes")));
+}
+
+#[test]
+fn a_script_cannot_overflow_a_stack() {
+    check(&[
+        ("local function f() return 1 + f() end return f()", "stack overflow"),
+        ("local function f() table.sort({1, 2}, f) end f()", "stack overflow"),
+        ("local function f() ('a'):gsub('.', f) end f()", "stack overflow"),
+        ("local t = {} t[1] = t return cjson.encode(t)", "stack overflow"),
+        ("local t = {} t[1] = t return t", "reached lua stack limit"),
+        ("return cjson.decode(('['):rep(1e5))", "recursion limit"),
+        ("return ('a'):rep(1e4):find(('a?'):rep(1e4))", "pattern too complex"),
+        ("return unpack({}, -2^31, 2^31 - 1)", "bad argument"),
+        ("return unpack({}, 1, 1e8)", "too many results"),
+        (&format!("return {}", "(".repeat(10_000)), "too many syntax levels"),
+        (&" ".repeat(300_000), "the script has more than 262144 bytes"),
+        (
+            "local t = {} for i = 1, 7000 do t[i] = 'k' .. i end return #redis.call('mget', unpack(t))",
+            ":7000",
+        ),
+    ]);
+}
+
+#[test]
+fn a_script_reaches_no_file_and_no_address() {
+    let names = "io os require dofile loadfile load loadstring debug getfenv setfenv collectgarbage gcinfo \
+                 newproxy coroutine print package";
+    let scripts: Vec<_> = names.split(' ').map(|name| format!("return {name}")).collect();
+    let mut cases: Vec<_> =
+        scripts.iter().map(|it| (it.as_str(), "nonexistent global variable")).collect();
+    cases.extend([
+        (
+            "return {tostring({}), tostring(pcall), tostring(cjson.null)}",
+            "*[$table $function $userdata]",
+        ),
+        ("return string.format('%s', {})", "string expected"),
+        ("return type(('').dump)", "$nil"),
+        ("\x1bLua", "binary chunk"),
+        ("local t = {} t[{}] = 1", "a table cannot be the key"),
+        ("return {[pcall] = 1}", "a function cannot be the key"),
+        ("rawset({}, {}, 1)", "a table cannot be the key"),
+        ("local __guard__ = 1", "is reserved"),
+        ("string.rep, redis.call = nil, nil return 1", ":1"),
+        ("return ('a'):rep(2)", "$aa"),
+        ("#!lua flags=no-writes\nreturn redis.call('del', 'a')", "Write commands are not allowed"),
+    ]);
+    check(&cases);
+}
+
+#[test]
+fn time_and_random_numbers_come_from_the_log() {
+    let script = "return redis.call('hset', 'h', math.random(1e9), redis.call('time')[2])";
+    check(&[(script, ":1"), (script, ":1"), (script, ":1")]);
+}
+
+#[test]
+fn only_loaded_scripts_are_kept_for_ever() {
+    let cluster = Cluster::start();
+    let mut client = cluster.client(1);
+    let loaded = client.ask("SCRIPT LOAD 'return 0'");
+    for number in 1..=501 {
+        assert_eq!(client.ask(&format!("EVAL 'return {number}' 0")), format!(":{number}"));
+    }
+    let first = "e0e1f9fabfc9d4800c877a703b823ac0578ff8db";
+    assert_eq!(
+        cluster.client(2).ask(&format!("SCRIPT EXISTS {} {first}", &loaded[1..])),
+        "*[:1 :0]"
+    );
+}
