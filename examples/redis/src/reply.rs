@@ -103,7 +103,7 @@ impl Reply {
             Self::Error(Error(text)) => put_line(b'-', text, out),
             Self::Integer(number) => put_header(b':', *number, out),
             Self::Double(number) if is_resp3 => {
-                put_line(b',', format_double(*number).as_bytes(), out)
+                put_line(b',', format_double(*number).as_bytes(), out);
             }
             Self::Double(number) => put_string(format_double(*number).as_bytes(), out),
             Self::String(string) if out.len() + string.len() > until => return None,

@@ -57,7 +57,7 @@ fn supervise(id: u8, mut command: Command) -> String {
         });
         match ended {
             Ok(status) if status.code().is_none() => {
-                log::warn!("member {id} has ended with {status}")
+                log::warn!("member {id} has ended with {status}");
             }
             Ok(status) => return format!("member {id} has ended with {status}"),
             Err(error) => return format!("member {id} cannot be started: {error}"),

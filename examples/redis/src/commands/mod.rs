@@ -3,6 +3,8 @@
 //! A command gets its arguments without its name, and in a number that the table allows. It checks them
 //! in the order in which Redis does, so that the same error comes first.
 
+#![expect(clippy::unnecessary_wraps, reason = "the functions of the table have one signature")]
+
 pub(crate) mod batch;
 mod expiry;
 mod hashes;

@@ -134,8 +134,10 @@ pub(super) async fn sentinel(server: &Server, arguments: &[Bytes]) -> Result {
         "get-master-addr-by-name" => Ok(Reply::NullArray),
         _ if !is_ours => Err(Error::new("ERR No such master with that name")),
         "master" => Ok(describe(server.name.clone(), leader(server).await?, "master")),
+        // redis-py asks the next sentinel after an empty list, but not after an error.
         "masters" => {
-            Ok(Reply::Array(vec![describe(server.name.clone(), leader(server).await?, "master")]))
+            let leader = leader(server).await.into_iter();
+            Ok(leader.map(|address| describe(server.name.clone(), address, "master")).collect())
         }
         "sentinels" => {
             let own = server.member.status().node_id;

@@ -27,6 +27,7 @@ fn a_member_without_a_majority_gives_no_answer_that_could_be_wrong() {
     for request in ["GET a", "SENTINEL get-master-addr-by-name mymaster", "WATCH a"] {
         assert!(client.ask(request).starts_with("-TRYAGAIN"), "{request}");
     }
+    assert_eq!(client.ask("SENTINEL masters"), "*[]");
     let master = eventually("a master", || {
         let reply = cluster.client(other).ask("SENTINEL get-master-addr-by-name mymaster");
         cluster.ports.iter().position(|port| reply == format!("*[$127.0.0.1 ${port}]"))

@@ -111,7 +111,9 @@ impl Client {
 
 pub(crate) fn encoded<W: AsRef<[u8]>>(requests: &[impl AsRef<[W]>]) -> Vec<u8> {
     let mut out = Vec::new();
-    requests.iter().for_each(|words| request::encode(words.as_ref(), &mut out));
+    for words in requests {
+        request::encode(words.as_ref(), &mut out);
+    }
     out
 }
 
