@@ -101,12 +101,26 @@ pub(super) fn to_reply(value: &Value, meter: &Meter, level: usize) -> mlua::Resu
         Value::Table(table) => match (table.raw_get("err")?, table.raw_get("ok")?) {
             (Value::String(text), _) => Reply::Error(Error(bytes(&text)?)),
             (_, Value::String(text)) => Reply::Status(bytes(&text)?),
-            _ => {
-                let elements = table.sequence_values().map(|it| to_reply(&it?, meter, level + 1));
-                Reply::Array(elements.collect::<mlua::Result<_>>()?)
-            }
+            _ => table_to_reply(table, meter, level + 1)?,
         },
         _ => Reply::Null,
+    })
+}
+
+fn table_to_reply(table: &Table, meter: &Meter, level: usize) -> mlua::Result<Reply> {
+    let mut replies = Vec::new();
+    let mut push = |value: Value| to_reply(&value, meter, level).map(|reply| replies.push(reply));
+    Ok(match (table.raw_get("double")?, table.raw_get("map")?) {
+        (Value::Integer(number), _) => Reply::Double(number as f64),
+        (Value::Number(number), _) => Reply::Double(number),
+        (_, Value::Table(map)) => {
+            map.for_each(|key, value| push(key).and_then(|()| push(value)))?;
+            Reply::Map(replies)
+        }
+        _ => {
+            table.sequence_values().try_for_each(|value| push(value?))?;
+            Reply::Array(replies)
+        }
     })
 }
 

@@ -22,7 +22,7 @@ use std::sync::LazyLock;
 // Logs are replayed, so the limits and what counts against them can change only with `App::VERSION`.
 const INSTRUCTIONS_MAX: u64 = 10_000_000;
 const MEMORY_BYTES_MAX: usize = 64 << 20;
-const SOURCE_BYTES_MAX: usize = 256 << 10;
+const SOURCE_BYTES_MAX: usize = 64 << 10;
 /// The instructions between two checks of the limit.
 const HOOK_INSTRUCTIONS: u32 = 1000;
 /// What it costs to start an interpreter, and to call a command.
@@ -75,6 +75,7 @@ fn describe(error: &mlua::Error) -> String {
         mlua::Error::SyntaxError { message, .. }
         | mlua::Error::RuntimeError(message)
         | mlua::Error::MemoryError(message) => message,
+        mlua::Error::StackError => "not enough memory",
         other => &other.to_string(),
     };
     match message.lines().next().unwrap_or_default() {
@@ -187,7 +188,13 @@ fn native_functions(lua: &Lua, meter: &Meter) -> mlua::Result<Table> {
 
     let json = meter.clone();
     let decode = move |lua: &Lua, text: LuaString| {
-        json.charge(text.as_bytes().len())?;
+        // The tree of `serde_json` is outside of Lua's memory, and a node is far larger than its text.
+        let cost = |byte: &u8| match byte {
+            b'{' | b'[' => 100,
+            b',' => 10,
+            _ => 1,
+        };
+        json.charge(text.as_bytes().iter().map(cost).sum())?;
         match serde_json::from_slice(&text.as_bytes()) {
             Ok(value) => (true, convert::from_json(lua, value)?).into_lua_multi(lua),
             Err(error) => (false, format!("invalid JSON: {error}")).into_lua_multi(lua),

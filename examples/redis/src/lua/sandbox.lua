@@ -1,13 +1,14 @@
 -- Builds what a script can see, and runs it. Returns true and its result, or false and its error.
 --
 -- No function here shows an address, or does much work without counting it. The script can change the
--- libraries, so this file keeps its own references to their functions.
+-- libraries, so this file keeps its own references to their functions. Lua's `gsub` must never call code of the
+-- script: it has a large buffer on the stack of the thread.
 
 local native, command, script, KEYS, ARGV, seed = ...
 
 local error, getmetatable, next, pcall, rawget, rawset = error, getmetatable, next, pcall, rawget, rawset
 local select, tonumber, tostring, type, unpack = select, tonumber, tostring, type, unpack
-local format, gsub, lower, rep = string.format, string.gsub, string.lower, string.rep
+local byte, format, gsub, lower, rep = string.byte, string.format, string.gsub, string.lower, string.rep
 local reverse, sub, upper = string.reverse, string.sub, string.upper
 local concat, insert, remove, sort = table.concat, table.insert, table.remove, table.sort
 local abs, floor, max, min = math.abs, math.floor, math.max, math.min
@@ -27,6 +28,12 @@ end
 local function charged(result)
     charge(#result / 8)
     return result
+end
+
+---@return any ...
+local function counted(...)
+    charge(select("#", ...))
+    return ...
 end
 
 ---@generic T
@@ -135,6 +142,12 @@ local function substitute(replacement, whole, ...)
 end
 
 string.dump, string.gfind, string.find = nil, nil, find
+getmetatable("").__metatable = false
+
+---@return number ...
+function string.byte(...)
+    return counted(byte(...))
+end
 
 ---@return any ...
 function string.match(subject, pattern, from)
@@ -245,8 +258,8 @@ end
 ---@return string
 local function escape(character)
     local named = { ["\b"] = "b", ["\f"] = "f", ["\n"] = "n", ["\r"] = "r", ["\t"] = "t" }
-    local byte = character:byte()
-    return "\\" .. (named[character] or (byte < 32 or byte == 127) and format("u%04x", byte) or character)
+    local code = byte(character)
+    return "\\" .. (named[character] or (code < 32 or code == 127) and format("u%04x", code) or character)
 end
 
 --- The length of a table as an array, or 0 if it is an object.
@@ -361,7 +374,9 @@ local globals = {
     setmetatable = setmetatable,
     string = string,
     table = table,
-    tonumber = tonumber,
+    tonumber = function(value, base)
+        return tonumber(type(value) == "string" and charged(value) or value, base)
+    end,
     tostring = function(value)
         if is_plain[type(value)] then
             return tostring(value)
@@ -373,7 +388,7 @@ local globals = {
     type = type,
     -- Lua's own overflows an integer for a long range.
     unpack = function(list, first, last)
-        return unpack(list, as_integer(first, 1), as_integer(last, #list))
+        return counted(unpack(list, as_integer(first, 1), as_integer(last, #list)))
     end,
     xpcall = function(work, handler)
         return handled(handler, caught(pcall(work)))

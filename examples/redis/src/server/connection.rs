@@ -29,7 +29,6 @@ pub(super) async fn run(
             return Ok(());
         }
         needs_input = false;
-        // A session that has been interrupted by its replies continues its batch first.
         while session.is_ready() && session.output.len() < WRITE_BYTES && !needs_input {
             match parser.next(&mut input, session.limits()) {
                 Ok(Some(request)) => session.take(request).await,

@@ -18,7 +18,7 @@ use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{sleep, timeout};
 
-/// The size of the commands that members must accept. A batch can end with the largest request.
+/// The size of the commands that members must accept. The encoding adds a little to the largest request.
 pub const COMMAND_BYTES_MAX: usize = Limits::AUTHENTICATED.bytes + (1 << 20);
 
 const CONNECTIONS_MAX: u64 = 10_000;

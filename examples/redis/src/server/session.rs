@@ -15,12 +15,12 @@ use std::collections::BTreeMap;
 use std::mem::take;
 use subtle::ConstantTimeEq;
 
-/// A batch takes no further request beyond this size.
+/// A larger batch has one request. What is left of a batch when it pauses enters the log again.
 const BATCH_BYTES: usize = 64 << 10;
 /// The limit for the requests of a transaction together with its watched keys.
 const TRANSACTION_BYTES_MAX: usize = Limits::AUTHENTICATED.bytes;
-/// What a watched key needs in the log besides its name.
-const WATCH_BYTES: usize = 16;
+/// What an argument or a watched key needs in the log besides its bytes.
+const ARGUMENT_BYTES: usize = 16;
 
 /// The commands that do not run in the store.
 #[derive(Clone, Copy, PartialEq)]
@@ -98,8 +98,6 @@ pub(super) struct Session<'a> {
     is_ended: bool,
     transaction: Transaction,
     batch: Requests,
-    /// Whether the batch takes further requests.
-    is_collecting: bool,
     next: Option<Next>,
     /// The replies that are not sent yet.
     pub(super) output: Vec<u8>,
@@ -116,7 +114,6 @@ impl<'a> Session<'a> {
             is_ended: false,
             transaction: Transaction::default(),
             batch: Requests::default(),
-            is_collecting: true,
             next: None,
             output: Vec::new(),
         }
@@ -132,7 +129,7 @@ impl<'a> Session<'a> {
 
     /// Whether it can [take](Self::take) a request.
     pub(super) fn is_ready(&self) -> bool {
-        !self.is_ended && self.is_collecting && self.next.is_none()
+        !self.is_ended && self.next.is_none()
     }
 
     /// Whether every request is answered.
@@ -147,10 +144,11 @@ impl<'a> Session<'a> {
     /// Adds a request to the batch, answers it, or keeps it until the batch is done.
     pub(super) async fn take(&mut self, request: Vec<Bytes>) {
         let is_open = self.is_authenticated && self.transaction.queued.is_none();
+        let bytes: usize = request.iter().map(|argument| argument.len() + ARGUMENT_BYTES).sum();
+        let has_room = self.is_idle() || self.batch.encoded.len() + bytes <= BATCH_BYTES;
         match commands::find(&request) {
-            Ok(run) if is_open && !matches!(run, Run::Alone(_)) => {
+            Ok(run) if is_open && has_room && !matches!(run, Run::Alone(_)) => {
                 self.batch.push(run, &request);
-                self.is_collecting = self.batch.encoded.len() < BATCH_BYTES;
             }
             _ if !self.is_idle() => self.next = Some(Next::Request(request)),
             found => Box::pin(self.answer(found, &request)).await,
@@ -167,9 +165,8 @@ impl<'a> Session<'a> {
         if !self.batch.encoded.is_empty() {
             let requests = take(&mut self.batch);
             self.batch = self.submit(requests, None).await;
-            self.is_collecting = self.batch.encoded.is_empty();
         }
-        match self.next.take_if(|_| self.is_collecting && !self.is_ended) {
+        match self.next.take_if(|_| self.batch.encoded.is_empty() && !self.is_ended) {
             Some(Next::Request(request)) => self.take(request).await,
             Some(Next::Refusal(error)) => {
                 self.reply(Err(format!("ERR Protocol error: {error}").into()));
@@ -192,7 +189,8 @@ impl<'a> Session<'a> {
         match result {
             Ok(Replies(replies, bytes_left)) => {
                 self.output.extend_from_slice(&replies);
-                Requests { encoded: requests[requests.len() - bytes_left..].to_vec(), needs_log }
+                let encoded = requests[requests.len() - bytes_left..].to_vec();
+                Requests { encoded, needs_log: needs_log && bytes_left > 0 }
             }
             Err(error) => {
                 // A later request could overtake one whose outcome is unknown.
@@ -293,8 +291,8 @@ impl<'a> Session<'a> {
         let Transaction { watched, watched_bytes, .. } = &mut self.transaction;
         for key in keys {
             if !watched.contains_key(key) {
-                check_size(*watched_bytes + key.len() + WATCH_BYTES)?;
-                *watched_bytes += key.len() + WATCH_BYTES;
+                check_size(*watched_bytes + key.len() + ARGUMENT_BYTES)?;
+                *watched_bytes += key.len() + ARGUMENT_BYTES;
                 watched.insert(owned(key), revision);
             }
         }

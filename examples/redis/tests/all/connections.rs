@@ -1,6 +1,7 @@
 //! Limits, passwords, pipelines, expiry and scans, through sockets.
 
 use crate::support::{Cluster, PATIENCE, Reply, encoded, eventually};
+use driftless::NodeId;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
@@ -60,6 +61,22 @@ fn a_client_may_send_a_long_pipeline_before_it_reads() {
         let expected = if request[0] == "INCR" { format!(":{count}") } else { format!("${value}") };
         assert!(client.shown() == expected, "after {count}");
     }
+}
+
+#[test]
+fn reads_stay_out_of_the_log_and_a_large_write_enters_it_once() {
+    let cluster = Cluster::start();
+    let (mut client, value) = (cluster.client(1), "x".repeat(1_100_000));
+    assert_eq!(client.call(&["SET", "a", &value]), "+OK");
+    let entries = || cluster.members.handle(NodeId(1)).status().applied_index.0;
+    let before = entries();
+    // The member reads all of this while it cannot send the first replies.
+    client.write(&encoded(&[["GET", "a"]; 40]));
+    client.write(&encoded(&[["SET", "b", &value]]));
+    assert!((0..40).all(|_| client.shown().len() > value.len()));
+    assert_eq!(client.shown(), "+OK");
+    let added = entries() - before;
+    assert!(added < 30, "{added} entries: the requests have entered the log at each pause");
 }
 
 #[test]

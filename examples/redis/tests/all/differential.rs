@@ -205,6 +205,7 @@ fn scripts_get_the_replies_of_redis() {
     let scripts = r#"
         return {1, 2.9, -2.9, 'a', true, false, {ok='fine'}, {err='BAD thing'}, {{}}, nil, 3}
         return {KEYS[1], ARGV[1], #KEYS, #ARGV, select('#', ...)}
+        return {{double = 1.5}, {double = 2}, {map = {a = {1}}}}
         return redis.error_reply('plain')
         return redis.error_reply('-MY thing')
         return redis.status_reply('a\r\nb')

@@ -29,6 +29,8 @@ fn a_script_cannot_outlast_its_instructions() {
         "local big = ('x'):rep(1e6) while true do big:upper() end",
         "local t = {} for i = 1, 1e5 do t[i] = i end while true do table.insert(t, 1, table.remove(t, 1)) end",
         "table.insert({}, -1e9, 1)",
+        "local s = ('x'):rep(7000) for i = 1, 2000 do s:byte(1, -1) end",
+        "return #cjson.decode('[' .. ('{},'):rep(1e5) .. '0]')",
         "local t = {} for i = 1, 60 do t = {t, t} end return t",
     ];
     check(
@@ -56,12 +58,12 @@ fn a_script_cannot_overflow_a_stack() {
         ("local function f() ('a'):gsub('.', f) end f()", "stack overflow"),
         ("local t = {} t[1] = t return cjson.encode(t)", "stack overflow"),
         ("local t = {} t[1] = t return t", "reached lua stack limit"),
-        ("return cjson.decode(('['):rep(1e5))", "recursion limit"),
+        ("return cjson.decode(('['):rep(1e4))", "recursion limit"),
         ("return ('a'):rep(1e4):find(('a?'):rep(1e4))", "pattern too complex"),
         ("return unpack({}, -2^31, 2^31 - 1)", "bad argument"),
         ("return unpack({}, 1, 1e8)", "too many results"),
         (&format!("return {}", "(".repeat(10_000)), "too many syntax levels"),
-        (&" ".repeat(300_000), "the script has more than 262144 bytes"),
+        (&" ".repeat(70_000), "the script has more than 65536 bytes"),
         (
             "local t = {} for i = 1, 7000 do t[i] = 'k' .. i end return #redis.call('mget', unpack(t))",
             ":7000",
@@ -83,6 +85,8 @@ fn a_script_reaches_no_file_and_no_address() {
         ),
         ("return string.format('%s', {})", "string expected"),
         ("return type(('').dump)", "$nil"),
+        ("getmetatable('').__tostring = error", "attempt to index"),
+        ("string.byte, string.format = error, error return cjson.encode('\\1')", "$\"\\u0001\""),
         ("\x1bLua", "binary chunk"),
         ("local t = {} t[{}] = 1", "a table cannot be the key"),
         ("return {[pcall] = 1}", "a function cannot be the key"),
