@@ -182,6 +182,8 @@ impl<D: Disk> Log<D> {
             calls: 0,
             places: Vec::new(),
         };
+        log.active().file.drop_cache(page_start);
+        log.ready.iter().for_each(|segment| segment.file.drop_cache(0));
         log.remove_leftovers()?;
         log.idle().map_err(opening)?;
         log.note_end();

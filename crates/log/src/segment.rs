@@ -140,6 +140,7 @@ pub(crate) fn activate<D: Disk>(
 ) -> io::Result<Segment<D::File>> {
     file.write_at(&header_page(incarnation, id, len), 0)?;
     file.sync()?;
+    file.drop_cache(0);
     disk.rename(from, &segment_name(id))?;
     Ok(Segment { id, file, len })
 }

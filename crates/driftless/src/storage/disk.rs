@@ -1,7 +1,7 @@
 //! The real disk: files in a directory that is locked by one process.
 
 use driftless_node::log::{Disk, DiskFile, OpenError};
-use rustix::fs::{FlockOperation, flock, fstatvfs};
+use rustix::fs::{Advice, FlockOperation, fadvise, flock, fstatvfs};
 use std::ffi::OsString;
 use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io;
@@ -284,5 +284,9 @@ impl DiskFile for RealFile {
 
     fn set_len(&mut self, len: u64) -> io::Result<()> {
         self.file.set_len(len)
+    }
+
+    fn drop_cache(&self, offset: u64) {
+        let _ = fadvise(&self.file, offset, None, Advice::DontNeed);
     }
 }

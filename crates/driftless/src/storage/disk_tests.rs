@@ -65,6 +65,34 @@ fn a_data_directory_is_locked_and_private() {
     }
 }
 
+/// Monitoring reads this counter. It can be too high only on a file system with large folios.
+#[test]
+fn the_kernel_counts_few_bytes_for_a_small_record() {
+    let counted = || {
+        let text = std::fs::read_to_string("/proc/thread-self/io").unwrap_or_default();
+        text.lines()
+            .find_map(|line| line.strip_prefix("write_bytes: ")?.parse().ok())
+            .unwrap_or(0u64)
+    };
+    let directory = tempfile::tempdir().unwrap();
+    let disk = RealDisk::open(directory.path()).unwrap();
+    let (identity, groups) =
+        (Identity::new(1, NodeId(1), 99), [(GROUP, Membership::of([NodeId(1)]))]);
+    let options = Options::small(4 << 20);
+    let mut log = Log::create(disk.clone(), &identity, &groups, options.clone()).unwrap().log;
+    for first in [1, 101] {
+        while log.prepare_spare().unwrap() {}
+        let before = counted();
+        for index in first..first + 100 {
+            log.append(&[record(index, &[1; 1000])]).unwrap();
+        }
+        let bytes = (counted() - before) / 100;
+        assert!(bytes < 32 << 10, "{bytes} bytes for each record from {first} on");
+        drop(log);
+        log = Log::open(disk.clone(), None, options.clone()).unwrap().log;
+    }
+}
+
 #[test]
 fn files_support_the_operations_of_the_log() {
     let parent = tempfile::tempdir().unwrap();

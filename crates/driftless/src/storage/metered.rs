@@ -85,4 +85,8 @@ impl<F: DiskFile> DiskFile for MeteredFile<F> {
     fn set_len(&mut self, len: u64) -> io::Result<()> {
         self.file.set_len(len)
     }
+
+    fn drop_cache(&self, offset: u64) {
+        self.file.drop_cache(offset);
+    }
 }
