@@ -17,7 +17,7 @@ use driftless_machine::{Batch, Durable, RestoreError, Snapshot, SnapshotFile, St
 use parking_lot::RwLockWriteGuard;
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 /// Readers can get the lock after this many commands of a batch.
@@ -53,6 +53,8 @@ struct BatchTimer {
 pub struct Store {
     shared: Arc<Shared>,
     batch_timer: Option<BatchTimer>,
+    /// The size of the readable records after the last batch. It can be read without the lock.
+    record_bytes: AtomicU64,
 }
 
 impl Store {
@@ -70,11 +72,12 @@ impl Store {
     #[doc(hidden)]
     pub fn with_segment_bytes(segment_bytes: usize) -> Self {
         let shared = Arc::new(Shared::new(StoreState::new(segment_bytes), segment_bytes));
-        Self { shared, batch_timer: None }
+        Self { shared, batch_timer: None, record_bytes: AtomicU64::new(0) }
     }
 
     pub(crate) fn from_state(state: StoreState) -> Self {
-        Self { shared: Arc::new(Shared::new(state, SEGMENT_BYTES)), batch_timer: None }
+        let shared = Arc::new(Shared::new(state, SEGMENT_BYTES));
+        Self { shared, batch_timer: None, record_bytes: AtomicU64::new(0) }
     }
 
     /// Calls `hook` after each batch, with its duration by `clock` and the number of its commands.
@@ -164,6 +167,7 @@ impl Store {
         let sweep = SWEEP_PER_BATCH + (state.written - written) * SWEEP_PER_WRITE;
         let sweep_max = if pace == Pace::Long { SWEEP_MAX } else { SWEEP_SHORT_MAX };
         self.shared.sweep(&mut state, sweep.min(sweep_max) as usize);
+        self.record_bytes.store(state.versioned.arena.bytes().1 as u64, Ordering::Relaxed);
         let revision = state.revision;
         let clock_ms = state.leases.records.clock_ms;
         let has_lease_commands = state.leases.commands != lease_commands;
@@ -232,6 +236,10 @@ impl StateMachine for Store {
 
     fn state_to_compare(&mut self) -> Option<Box<dyn Snapshot>> {
         Some(self.snapshot())
+    }
+
+    fn snapshot_bytes(&self) -> u64 {
+        self.record_bytes.load(Ordering::Relaxed)
     }
 
     fn needs_verified_snapshot(&self) -> bool {

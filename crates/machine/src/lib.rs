@@ -221,6 +221,13 @@ pub trait StateMachine: Send + 'static {
         None
     }
 
+    /// The approximate size of a snapshot of the current state. With it, the member takes the snapshots of
+    /// a large state less often than its options say, so that they stay in proportion to the log. It is
+    /// called after every batch, and must not wait.
+    fn snapshot_bytes(&self) -> u64 {
+        0
+    }
+
     /// Whether the member must verify a whole snapshot before it calls [`StateMachine::restore`].
     /// Otherwise, the snapshot is read only once, and the read of a damaged part fails. Return false
     /// only if `restore` reads to the end, and changes nothing if a read fails.

@@ -197,3 +197,13 @@ fn snapshots_restore_the_members() {
         assert_eq!(reader.revision(), 1, "they create no revision");
     }
 }
+
+#[test]
+fn the_store_knows_the_size_of_its_snapshot() {
+    let mut store = Store::new();
+    for key in 0..100 {
+        do_put(&mut store, &key.to_string(), &"x".repeat(10_000));
+    }
+    let bytes = snapshot(&mut store, 1 << 20).len() as u64;
+    assert!(store.snapshot_bytes().abs_diff(bytes) < bytes / 20, "{bytes}");
+}

@@ -9,10 +9,11 @@ use driftless_raft::Position;
 use std::time::Duration;
 
 impl Node {
-    /// Notes the timers of the state machine, and stops if it has failed. Call this before the first
+    /// Notes the timers and the size of the state machine, and stops if it has failed. Call this before the first
     /// event, and before each event that reports an applied batch or a loaded snapshot.
     pub fn observe_machine(&mut self, machine: &impl StateMachine, actions: &mut Vec<Action>) {
         self.timekeeper.observe(machine.time_since(), machine.next_timer());
+        self.snapshots.set_state_bytes(machine.snapshot_bytes());
         if let Some(failure) = machine.failure() {
             self.machine_failed(failure, actions);
         }

@@ -15,6 +15,12 @@ const RETRY_US: u64 = 1_000_000;
 const DOUBLED_WHILE_LOW: u32 = 3;
 /// While the disk is nearly full, a witness compacts its log this many times as often.
 const LOW_SPACE_FACTOR: u64 = 16;
+/// A snapshot may be this many times as large as the entries since the previous one, and larger by
+/// `SMALL_STATE_BYTES`.
+const AMPLIFICATION_MAX: u64 = 2;
+const SMALL_STATE_BYTES: u64 = 16 << 20;
+/// What an entry counts besides its payload. It limits the entries that a restart applies.
+const ENTRY_BYTES: u64 = 128;
 
 /// A request to send a snapshot.
 #[derive(Clone, Copy, Debug)]
@@ -95,6 +101,8 @@ pub(crate) struct Snapshots {
     taken_while_low: u32,
     bytes_since: u64,
     entries_since: u64,
+    /// The size of a snapshot, if the state machine reports it.
+    state_bytes: u64,
 }
 
 impl Snapshots {
@@ -116,6 +124,7 @@ impl Snapshots {
             taken_while_low: 0,
             bytes_since: 0,
             entries_since: 0,
+            state_bytes: 0,
         }
     }
 
@@ -174,6 +183,10 @@ impl Snapshots {
         self.bytes_since += bytes;
     }
 
+    pub(crate) fn set_state_bytes(&mut self, bytes: u64) {
+        self.state_bytes = bytes;
+    }
+
     /// The log reports whether the disk is nearly full.
     pub(crate) fn set_low_space(&mut self, is_low: bool) {
         if !is_low {
@@ -202,8 +215,17 @@ impl Snapshots {
         // disk.
         let may_shrink = self.entries_since > 0 && (low_space || self.is_wanted_by_log);
         let may = !self.saving && !self.is_paused();
-        let enough = may_shrink || self.is_interval_over(options, 1);
+        let enough = may_shrink || (self.is_interval_over(options, 1) && self.is_in_proportion());
         may && (enough || self.newest_is_lost || self.wanted || self.is_demanded())
+    }
+
+    /// Whether the entries since the last snapshot justify writing the whole state. A failed snapshot has
+    /// reset their counts.
+    fn is_in_proportion(&self) -> bool {
+        let log_bytes =
+            self.bytes_since.saturating_add(self.entries_since.saturating_mul(ENTRY_BYTES));
+        let state_bytes = self.state_bytes.saturating_sub(SMALL_STATE_BYTES);
+        self.failures > 0 || log_bytes >= state_bytes / AMPLIFICATION_MAX
     }
 
     /// Whether a witness should compact its log now, which costs a record.

@@ -7,7 +7,7 @@ use crate::port::{
     Action, Answer, ClientRequest, Event, LogDone, NodeOptions, Report, RequestError, RequestToken,
     SnapshotDone, SnapshotJob,
 };
-use crate::snapshots::ChunkSender;
+use crate::snapshots::{ChunkSender, Snapshots};
 use bytes::Bytes;
 use driftless_codec::EntryKind;
 use driftless_log::SnapshotMeta;
@@ -24,6 +24,40 @@ pub(super) fn frequent_snapshots(id: NodeId) -> NodeOptions {
     // The log is not retained for followers that lag more.
     options.raft.catch_up_entries_max = 2;
     options
+}
+
+#[test]
+fn snapshots_of_a_large_state_stay_in_proportion_to_the_log() {
+    let options = NodeOptions { snapshot_every_entries: 10_000, ..NodeOptions::new(NodeId(1)) };
+    let entries_until_due = |state_bytes, entry_bytes| {
+        let mut snapshots = Snapshots::new(None);
+        snapshots.set_state_bytes(state_bytes);
+        (1..).find(|_| {
+            snapshots.count(1, entry_bytes);
+            snapshots.due(&options, false)
+        })
+    };
+    assert_eq!(entries_until_due(16 << 20, 0), Some(10_000));
+    assert_eq!(entries_until_due(1040 << 20, 896), Some(1 << 19));
+    assert_eq!(entries_until_due(1040 << 20, 0), Some(1 << 22));
+}
+
+#[test]
+fn a_snapshot_of_a_large_state_does_not_wait_if_it_is_needed() {
+    let options = frequent_snapshots(NodeId(1));
+    let is_due = |low_space, cause: &dyn Fn(&mut Snapshots)| {
+        let mut snapshots = Snapshots::new(None);
+        snapshots.set_state_bytes(1 << 30);
+        snapshots.count(100, 100);
+        cause(&mut snapshots);
+        snapshots.end_pause(Time(u64::MAX));
+        snapshots.due(&options, low_space)
+    };
+    assert!(!is_due(false, &|_| {}));
+    assert!(is_due(true, &|_| {}));
+    assert!(is_due(false, &|snapshots| _ = snapshots.request_by_log()));
+    assert!(is_due(false, &|snapshots| snapshots.demand(driftless_raft::Index(1))));
+    assert!(is_due(false, &|snapshots| snapshots.failed(Time(0), &options, false)));
 }
 
 /// A follower that responds and lags only slightly needs no snapshot.
