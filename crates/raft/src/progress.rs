@@ -30,6 +30,9 @@ pub struct Progress {
     pub(crate) round_missed: Round,
     /// When the round in `round_heard` was sent, or slightly earlier.
     pub(crate) heard_at: Time,
+    /// When the follower last acknowledged new entries. A lease must not rely on it, because the
+    /// acknowledgement may be of any age.
+    pub(crate) stored_at: Time,
     /// The number of heartbeats since the follower last stored new entries or had the whole
     /// log. Counted only if there are witnesses (`witnesses.rs`).
     pub(crate) heartbeats_missed: u32,
@@ -38,6 +41,9 @@ pub struct Progress {
     /// While the follower needs a snapshot: which one it is receiving, and how many bytes it
     /// has.
     pub(crate) partial: Option<(Position, u64)>,
+    /// The number of entries by which the follower fell behind while it received a snapshot, as
+    /// far as it has not caught up since.
+    pub(crate) snapshot_lag: u64,
     /// The only member that may send the follower a snapshot: the one that began to, as long as
     /// it makes progress, and then the leader itself. `None` if no member has begun to since
     /// the follower last kept up.
@@ -137,9 +143,11 @@ impl Progress {
             round_heard: Round(0),
             round_missed: Round(0),
             heard_at: now,
+            stored_at: now,
             heartbeats_missed: 0,
             commit_sent: Index(0),
             partial: None,
+            snapshot_lag: 0,
             snapshot_sender: None,
         }
     }
@@ -162,6 +170,13 @@ impl Progress {
     /// When the newest round that the follower answered was sent, or slightly earlier.
     pub fn heard_at(&self) -> Time {
         self.heard_at
+    }
+
+    /// When the follower was last known to follow. On a narrow link, heartbeats wait behind the
+    /// entries in flight, possibly for longer than an election timeout.
+    pub(crate) fn active_at(&self) -> Time {
+        // Rule CQ.2: a follower that acknowledges new entries counts as heard from.
+        self.heard_at.max(self.stored_at)
     }
 
     /// While a snapshot is being sent: which one, and how many bytes the follower has.

@@ -7,7 +7,7 @@ use crate::input::Input;
 use crate::message::DelegateReport;
 use crate::outbox::{Promise, Waiting};
 use crate::roles::RoleState::{self, Candidate, Follower, Leader, PreCandidate};
-use crate::roles::{StepDown, refuse_change, refuse_transfer};
+use crate::roles::{self, StepDown, refuse_change, refuse_transfer};
 use crate::server_state::ServerState;
 use crate::types::{Moment, NodeId, Term};
 
@@ -150,7 +150,15 @@ impl Raft {
             }
             PreCandidate(candidacy) => candidacy.election_deadline,
             Candidate(candidacy) => candidacy.election_deadline,
-            Leader(leader) => return leader.wake(server, context),
+            Leader(leader) => {
+                let result = leader.wake(server, context);
+                if result.is_ok() || leader.hears_quorum(server, context.now()) {
+                    return result;
+                }
+                let deadline = server.config.draw_deadline_after_quorum_loss(context.moment);
+                role.change_to(context, Follower(roles::Follower::without_leader(deadline)));
+                return Ok(());
+            }
         };
         if context.now() >= election_deadline {
             if let Some(leader) = role.known_leader(server) {

@@ -116,7 +116,8 @@ impl Raft {
 
     /// The first entry that followers may still need from the log of this leader. Only
     /// followers that answer are considered, and at most the last `catch_up_entries_max`
-    /// entries. Earlier entries need not be kept once a snapshot covers them. On members that
+    /// entries, plus twice the entries by which a follower fell behind while it received a snapshot.
+    /// Earlier entries need not be kept once a snapshot covers them. On members that
     /// do not lead, one past the end of the log.
     pub fn log_needed_from(&self, now: Time) -> Index {
         let needed = self.role.as_leader().map(|leader| leader.log_needed_from(&self.server, now));

@@ -208,8 +208,9 @@ pub struct Config {
     /// learners first. The leader sends a snapshot itself only if no other member can.
     pub snapshots_from_followers: bool,
     /// The log is kept for followers that answer, unless they are more than this number of
-    /// entries behind its end ([`Raft::log_needed_from`]). A host may derive this limit from an
-    /// option of its own.
+    /// entries behind its end ([`Raft::log_needed_from`]). The limit is higher for a follower that
+    /// fell behind while it received a snapshot. A host may derive this limit from an option of its
+    /// own.
     ///
     /// [`Raft::log_needed_from`]: crate::Raft::log_needed_from
     pub catch_up_entries_max: u64,

@@ -10,7 +10,7 @@ use crate::note::Note;
 use crate::progress::{Delivery, Flow, Progress};
 use crate::roles::{Leader, RoleState};
 use crate::server_state::ServerState;
-use crate::types::{Config, Index, NodeId, Position, Time};
+use crate::types::{Config, Index, NodeId, Position, Round, Time};
 use alloc::vec::Vec;
 
 impl RoleState {
@@ -85,6 +85,8 @@ impl Leader {
             DelegateReport::Progress { snapshot, received } => {
                 if progress.partial.is_none_or(|(of, bytes)| of != snapshot || bytes < received) {
                     progress.partial = Some((snapshot, received));
+                    progress.snapshot_lag =
+                        server.log_terms.last().index.0.saturating_sub(snapshot.index.0);
                     progress.flow =
                         Flow::Snapshot(Delivery::UnderWay { moved_at: now, moved: true });
                 }
@@ -139,16 +141,24 @@ impl Leader {
 
     /// See [`Raft::log_needed_from`](crate::Raft::log_needed_from).
     pub(crate) fn log_needed_from(&self, server: &ServerState, now: Time) -> Index {
-        let last = server.log_terms.last().index;
-        let answers = self.followers.iter().filter(|(id, _)| self.hears(*id, &server.config, now));
-        let needs = answers.map(|(_, progress)| match (&progress.flow, progress.partial) {
+        let (last, config) = (server.log_terms.last().index, &server.config);
+        let answers = self.followers.iter().filter(|(_, progress)| {
+            progress.round_heard > Round(0)
+                && now.since(progress.active_at()) < config.election_timeout_us
+        });
+        let needs = |progress: &Progress| match (&progress.flow, progress.partial) {
             // After the snapshot, the follower needs the entries that follow it.
             (Flow::Snapshot(_), Some((snapshot, _))) => snapshot.index.next(),
             (Flow::Snapshot(_), None) => server.log_terms.base().index.next(),
             _ => progress.match_index.next(),
+        };
+        let kept = answers.map(|(_, progress)| {
+            // Otherwise every long transfer would be followed by another one. The lag counts twice,
+            // because it still grows while the follower installs the snapshot.
+            let lag_max = config.catch_up_entries_max.saturating_add(2 * progress.snapshot_lag);
+            needs(progress).max(Index(last.0.saturating_sub(lag_max)).next())
         });
-        let needed = needs.min().unwrap_or(last.next());
-        needed.max(Index(last.0.saturating_sub(server.config.catch_up_entries_max)).next())
+        kept.min().unwrap_or(last.next())
     }
 
     /// The connection to `peer` was lost, and with it the snapshot transfers that `peer`

@@ -3,7 +3,8 @@
 //! The election timeout prevents a member from deposing a leader only because it missed some
 //! messages. If members run a pre-vote first (thesis §9.6), and refuse votes while they hear
 //! from their leader (§4.2.3), an early attempt is harmless. So a restarted member starts a
-//! pre-vote at once, and a member whose pre-vote failed retries soon, at growing intervals.
+//! pre-vote at once, and so does a leader that has lost its quorum. A member whose pre-vote failed
+//! retries soon, at growing intervals.
 
 use crate::types::{Config, Moment, Time};
 
@@ -26,6 +27,18 @@ impl Config {
         } else {
             self.draw_election_deadline(moment)
         }
+    }
+
+    /// When a leader that has lost its quorum begins an election. After packet loss, its delayed
+    /// heartbeats still arrive. The followers then refuse all other candidates for a whole election
+    /// timeout, but they grant its own request, which arrives after the heartbeats.
+    pub(crate) fn draw_deadline_after_quorum_loss(&self, moment: Moment) -> Time {
+        let whole = self.draw_election_deadline(moment);
+        if !self.may_campaign_early() {
+            return whole;
+        }
+        // Rule EE.4: a leader that steps down for lack of a quorum starts a pre-vote at once.
+        self.draw_short_deadline(moment).min(whole)
     }
 
     /// When a member begins its next election after `tries` failed attempts. The intervals

@@ -106,18 +106,21 @@ impl Leader {
         server: &ServerState,
         context: &mut Context<'_>,
     ) -> Result<(), StepDown> {
-        let now = context.now();
-        let timeout = server.config.election_timeout_us;
-        let heard_quorum = server.log_terms.membership().is_quorum(|id| {
-            let progress = self.followers.get(id);
-            progress.is_none_or(|progress| now.since(progress.heard_at) < timeout)
-        });
+        let heard_quorum = self.hears_quorum(server, context.now());
         // Rule CQ.1: a leader that has not heard from a quorum for an election timeout steps down.
         if server.config.check_quorum && !heard_quorum {
             context.note(|| Note::QuorumLost { term: server.hard_state.current_term });
             return Err(StepDown);
         }
         Ok(())
+    }
+
+    /// Whether a quorum has answered within an election timeout.
+    pub(crate) fn hears_quorum(&self, server: &ServerState, now: Time) -> bool {
+        let timeout = server.config.election_timeout_us;
+        server.log_terms.membership().is_quorum(|id| {
+            self.followers.get(id).is_none_or(|progress| now.since(progress.active_at()) < timeout)
+        })
     }
 
     /// Opens a round for all followers, unless the cluster can quiesce.

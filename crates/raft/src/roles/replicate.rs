@@ -93,6 +93,10 @@ impl Leader {
         if matches!(progress.flow, Flow::Snapshot(_)) && last >= log_terms.base().index {
             progress.probe_from(last.next());
         }
+        if last > progress.match_index {
+            progress.stored_at = context.now();
+            progress.snapshot_lag = progress.snapshot_lag.min(log_terms.last().index.0 - last.0);
+        }
         progress.note_stored(last, log_terms.last().index);
         progress.stored(last);
         self.advance_commit_index(server, context)?;

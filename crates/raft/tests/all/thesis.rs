@@ -34,6 +34,7 @@ fn elected_leader_with(set: impl FnOnce(&mut Config)) -> Member {
     // With leases, a restarted member does not vote for an election timeout.
     me.now = me.now.after(3 * TIMEOUT);
     me.step(Input::Campaign);
+    me.hear(BOB, Message::PreVoteReply { term: Term(1), granted: true });
     me.sync();
     me.hear(BOB, granted(1));
     me.sync();
@@ -324,6 +325,22 @@ fn cq_1_a_leader_without_a_quorum_steps_down() {
     assert_eq!(me.raft.role(), Role::Follower);
 }
 
+#[test]
+fn cq_2_a_follower_that_acknowledges_new_entries_counts_as_heard_from() {
+    let mut me = elected_leader_with(|config| config.check_quorum = true);
+    me.step(Input::Propose { count: 4 });
+    me.use_permissions();
+    for last in 2..=5 {
+        me.wait(TIMEOUT / 2);
+        me.hear(BOB, stored(1, last));
+    }
+    me.wait(TIMEOUT / 2);
+    assert_eq!(me.raft.role(), Role::Leader);
+    me.hear(BOB, stored(1, 5));
+    me.wait(TIMEOUT / 2);
+    assert_eq!(me.raft.role(), Role::Follower, "a repeated acknowledgement does not count");
+}
+
 // Elections before the timeout has passed
 
 /// A member that restarts at time 0, with an entry of term 1.
@@ -379,6 +396,23 @@ fn ee_3_a_candidate_that_cannot_win_retries_before_the_timeout() {
     assert_eq!(time_to_election(&me), TIMEOUT + 7, "Carol's vote is enough");
     me.hear(CAROL, refusal);
     assert!(time_to_election(&me) < TIMEOUT / 10);
+}
+
+#[test]
+fn ee_4_a_leader_that_loses_its_quorum_starts_a_pre_vote_at_once() {
+    let mut me = elected_leader_with(|config| {
+        (config.pre_vote, config.check_quorum) = (true, true);
+    });
+    me.wait(TIMEOUT);
+    assert_eq!(me.raft.role(), Role::Follower);
+    me.wait(TIMEOUT / 10);
+    assert_eq!(me.raft.role(), Role::PreCandidate);
+    // Without a pre-vote, it could depose its successor.
+    let mut me = elected_leader_with(|config| {
+        (config.pre_vote, config.check_quorum) = (false, true);
+    });
+    me.wait(TIMEOUT);
+    assert!(time_to_election(&me) >= TIMEOUT);
 }
 
 // Parallel disk writes

@@ -85,6 +85,20 @@ fn the_log_after_a_snapshot_in_transfer_is_kept() {
 }
 
 #[test]
+fn the_entries_that_were_written_during_a_transfer_are_kept_beyond_the_limit() {
+    let mut me = sending();
+    me.step(Input::Propose { count: 198 });
+    progress(&mut me, at(1, 7), 10);
+    assert_eq!(needed(&me), 8, "Carol is 200 entries behind");
+    me.step(Input::Propose { count: 301 });
+    assert_eq!(needed(&me), 9, "the limit is 100 + 2 * 200");
+    // The usual limit applies again when she has caught up.
+    me.hear(CAROL, stored(1, 508));
+    me.step(Input::Propose { count: 200 });
+    assert_eq!(needed(&me), 609);
+}
+
+#[test]
 fn only_additional_bytes_of_a_snapshot_are_progress() {
     let mut me = sending();
     let (one, other) = (at(1, 7), at(1, 8));
