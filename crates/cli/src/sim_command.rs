@@ -34,7 +34,8 @@ pub(crate) struct SimArguments {
     #[arg(long, value_name = "COUNT", default_value_t = 1_000, conflicts_with = "seed")]
     seeds: u64,
 
-    /// The first seed.
+    /// The first seed. From 1000000000 on, members are 30 to 150 ms apart, on narrow links that
+    /// lose packets.
     #[arg(long, value_name = "N", default_value_t = 0, conflicts_with = "seed")]
     from: u64,
 

@@ -1,10 +1,11 @@
 //! Deterministic simulation of Raft clusters, replayable from a seed. The unmodified node of
 //! the product runs under virtual time, with the real log code on disks in memory and real
 //! frames on simulated links. The simulator injects faults: power cuts between any two disk
-//! operations, process crashes, pauses, network partitions, broken connections, clock jumps
-//! and drift, and disks that are slow, stalled, full, corrupted, wiped, restored from an old
-//! copy, fail to sync or lose a write. Meanwhile an operator changes the membership. The seed
-//! determines everything, so each failure can be replayed exactly.
+//! operations, process crashes, pauses, network partitions, broken connections, packet loss,
+//! clock jumps and drift, and disks that are slow, stalled, full, corrupted, wiped, restored from
+//! an old copy, fail to sync or lose a write. Meanwhile an operator changes the membership. The seed
+//! determines everything, so each failure can be replayed exactly. From
+//! [`Plan::FIRST_DISTANT_SEED`] on, the members are far apart.
 //!
 //! After each step the simulator checks the invariants ([`Property`]). At the end it lifts all
 //! faults; then all members must be running and have the same state, their data directories
@@ -51,6 +52,7 @@ pub mod campaign;
 mod clients;
 mod clock;
 mod disk;
+mod distance;
 mod divergence;
 mod event_text;
 mod expected_log;

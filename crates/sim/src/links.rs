@@ -16,12 +16,17 @@ use driftless_node::raft::{Message, NodeId};
 use driftless_node::{Event, Frame, LinkId};
 
 impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
-    /// The travel time of a frame.
-    pub(crate) fn travel_us(&mut self) -> u64 {
+    /// The travel time of a frame between two members.
+    fn travel_us(&mut self, [one, other]: [NodeId; 2]) -> u64 {
         let jitter_us = self.random.below(self.plan.latency_jitter_us + 1);
         // Most frames are fast.
         let jitter_us = if self.random.chance(3, 4) { jitter_us / 8 } else { jitter_us };
-        (self.plan.latency_us + jitter_us) * self.network.slowness
+        (self.plan.latency_us_between(one, other) + jitter_us) * self.network.slowness
+    }
+
+    /// The travel time of a frame on a connection.
+    fn travel_us_on(&mut self, id: ConnectionId) -> u64 {
+        self.travel_us(self.network.get(id).map_or([NodeId(0); 2], Connection::members))
     }
 
     /// A node requests a connection to `peer` at `address`.
@@ -81,7 +86,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
 
     pub(crate) fn dial(&mut self, call: Call) {
         if self.is_wanted(call) {
-            let travel_us = self.travel_us();
+            let travel_us = self.travel_us([call.from.member, call.peer]);
             self.after(travel_us, SimEvent::CallArrives(call));
         }
     }
@@ -102,7 +107,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
         for (process, link) in process.into_iter().zip(link) {
             self.running(process).links.insert(link, id);
         }
-        let back_us = self.travel_us();
+        let back_us = self.travel_us_on(id);
         let connected = Event::Connected { link: link[0], peer: call.peer };
         self.after(back_us, SimEvent::Node(from, ToNode::Event(connected)));
         if let Some(connection) = self.network.get_mut(id) {
@@ -138,12 +143,13 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
             process.member,
             bytes.len()
         );
-        let travel_us = self.travel_us();
+        let travel_us = self.travel_us_on(id);
         self.log_frame(process, id, &bytes);
         self.misroute_votes(process, id, &bytes);
         let Some(connection) = self.network.get(id) else { return Ok(()) };
         let Some(end) = connection.end_of(process) else { return Ok(()) };
-        if !self.transmit(id, end.other(), bytes, travel_us) {
+        let stall_us = self.stall_us(id, end.other());
+        if !self.transmit(id, end.other(), bytes, stall_us + travel_us) {
             self.count(Situation::FrameLost);
         }
         // A slow network breaks connections occasionally.
@@ -183,7 +189,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
                 && other.process[End::Acceptor as usize].member != to
         };
         for other in self.network.find(has_other_receiver) {
-            let travel_us = self.travel_us();
+            let travel_us = self.travel_us_on(other);
             self.transmit(other, End::Acceptor, bytes.clone(), travel_us);
         }
     }
@@ -240,7 +246,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
     /// A node closes its end: frames that it wrote still arrive, then the stream ends.
     pub(crate) fn close(&mut self, process: Process, link: LinkId) {
         let Some(&id) = self.running(process).links.get(&link) else { return };
-        let at = self.now + self.travel_us();
+        let at = self.now + self.travel_us_on(id);
         let Some(connection) = self.network.get_mut(id) else { return };
         let Some(end) = connection.end_of(process) else { return };
         connection.towards[end.other() as usize].end(at);
@@ -263,7 +269,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
         let other_is_open = connection.open[end.other() as usize] && !learns_by_itself;
         self.network.forget_if_dead(id);
         if other_is_open {
-            let travel_us = self.travel_us();
+            let travel_us = self.travel_us_on(id);
             self.after(travel_us, SimEvent::LinkEnds(id, end.other()));
         }
         if !self.is_running(process) {
@@ -304,7 +310,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
     /// Breaks a connection if one of its directions is still cut.
     pub(crate) fn keep_alive(&mut self, id: ConnectionId) {
         let Some(connection) = self.network.get(id) else { return };
-        let [one, other] = connection.process.map(|process| process.member);
+        let [one, other] = connection.members();
         if self.network.is_cut(one, other) || self.network.is_cut(other, one) {
             self.break_link(id);
         }
@@ -352,11 +358,15 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
             let Some(end) = connection.end_of(process) else { continue };
             connection.open[end as usize] = false;
             connection.broken = true;
+            let members = connection.members();
             self.network.forget_if_dead(id);
             // The kernel of a killed process closes its connections; a machine without power
             // does not.
-            let notices_us =
-                if silently { self.random.between(1_000, 3_000_000) } else { self.travel_us() };
+            let notices_us = if silently {
+                self.random.between(1_000, 3_000_000)
+            } else {
+                self.travel_us(members)
+            };
             self.after(notices_us, SimEvent::LinkEnds(id, end.other()));
         }
     }

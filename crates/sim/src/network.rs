@@ -4,6 +4,7 @@
 //! newer one.
 
 use crate::clock::WorldTime;
+use crate::distance::PacketLoss;
 use crate::random::Random;
 use bytes::Bytes;
 use driftless_node::LinkId;
@@ -146,6 +147,11 @@ impl Lane {
         Some((frame, number))
     }
 
+    /// When all frames have left the sender's machine.
+    pub(crate) fn free_at(&self) -> WorldTime {
+        self.sent_at
+    }
+
     /// When the last frame arrives.
     pub(crate) fn last_due(&self) -> WorldTime {
         self.latest
@@ -163,6 +169,7 @@ pub(crate) struct Network {
     /// Number of faults that cut this direction.
     cuts: BTreeMap<(NodeId, NodeId), u32>,
     pub(crate) slowness: u64,
+    pub(crate) losses: Vec<PacketLoss>,
     /// Time per KiB.
     us_per_kib: u64,
 }
@@ -284,8 +291,13 @@ impl Network {
 }
 
 impl Connection {
+    /// The dialer and the acceptor.
+    pub(crate) fn members(&self) -> [NodeId; 2] {
+        self.process.map(|process| process.member)
+    }
+
     pub(crate) fn is_between(&self, one: NodeId, other: NodeId) -> bool {
-        let [dialer, acceptor] = self.process.map(|process| process.member);
+        let [dialer, acceptor] = self.members();
         (dialer, acceptor) == (one, other) || (dialer, acceptor) == (other, one)
     }
 

@@ -60,6 +60,8 @@ pub struct Plan {
     pub pending_bytes_max: usize,
     /// Shortest travel time of a frame.
     pub latency_us: u64,
+    /// Each pair of members has its own shortest travel time, which is longer by up to this time.
+    pub latency_spread_us: u64,
     /// Longest additional travel time.
     pub latency_jitter_us: u64,
     /// Longest time that a disk takes for one batch of jobs.
@@ -129,6 +131,7 @@ impl Plan {
             message_bytes_max: *random.pick(&[100, 2_000, 1 << 20]).expect("not empty"),
             pending_bytes_max: *random.pick(&[1_500, 64 << 20, 64 << 20]).expect("not empty"),
             latency_us: random.between(50, 2 * MILLI),
+            latency_spread_us: 0,
             latency_jitter_us: random.between(50, 10 * MILLI),
             disk_us_max: *random.pick(&[300, 2_000, 15_000]).expect("not empty"),
             snapshot_every_entries: *random.pick(&[20, 60, 200, 1_000]).expect("not empty"),
@@ -155,6 +158,12 @@ impl Plan {
             plan.lease_drift_ppm = Some(*random.pick(&[200, 20_000, 250_000]).expect("not empty"));
         }
         plan.clock_rates_ppm = (0..members).map(|_| plan.draw_clock_rate(random)).collect();
+        if seed >= Self::FIRST_DISTANT_SEED {
+            plan.draw_distance(random);
+            plan.draw_faults(random);
+            plan.draw_link_faults(random);
+            return plan;
+        }
         plan.draw_faults(random);
         if seed % 16 == 15 {
             plan.lose_one_at_a_time(random);

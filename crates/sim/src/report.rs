@@ -68,6 +68,10 @@ situations! {
     LateFrame: "a frame of an old connection arrived after a newer one was up", required;
     RepeatedFrame: "a frame of a breaking connection arrived twice", required;
     FrameLost: "a frame was lost with its connection", required;
+    DistantFrame: "a frame travelled between members that are 30 to 150 ms apart", optional;
+    QueuedFrame: "a frame waited for a narrow link for longer than a heartbeat interval", optional;
+    Retransmitted: "fault: a packet was lost, and its stream stalled", optional;
+    LongStall: "... for longer than an election timeout", optional;
     Election: "a leader was elected", required;
     ElectionUnderLoad: "a leader was elected while requests were open", required;
     SurvivedOneLoss: "a data member and a witness continued without the other data member", required;

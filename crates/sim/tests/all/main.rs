@@ -1,6 +1,7 @@
 //! Simulations of whole clusters.
 #![allow(clippy::unwrap_used, reason = "what fails here fails the test")]
 
+mod distance;
 mod mutations;
 mod simulations;
 mod support;

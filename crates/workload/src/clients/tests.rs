@@ -25,6 +25,13 @@ fn three_hundred_simulations_succeed() {
     }
 }
 
+#[test]
+#[ignore = "long: .ci/run runs it"]
+fn a_hundred_simulations_of_distant_members_succeed() {
+    let verdict = Campaign::new(Plan::FIRST_DISTANT_SEED, 100).run(KvWorkload::new, |_| {});
+    assert!(verdict.is_good(), "{:#?}, missing: {:?}", verdict.failures, verdict.missing);
+}
+
 /// Changes a part of the store that the clients do not read.
 fn spoil(store: &mut Store, number: u64) {
     let attributes = MemberAttributes { id: 1_000 + number, ..MemberAttributes::default() };
@@ -54,7 +61,7 @@ fn a_fault_in_the_state_of_a_member_is_found_and_healed() {
 
 #[test]
 fn a_simulation_is_reproducible() {
-    for seed in [1, 20, 300] {
+    for seed in [1, 20, 300, Plan::FIRST_DISTANT_SEED] {
         let run = || {
             let plan = Plan::draw(seed);
             let workload = KvWorkload::new(&plan);

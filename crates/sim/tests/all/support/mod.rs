@@ -17,6 +17,7 @@ pub(crate) const KEYS: usize = 3;
 #[derive(Clone, Default)]
 pub(crate) struct Machine {
     values: Arc<Mutex<[u64; KEYS]>>,
+    padding_bytes: usize,
 }
 
 impl Machine {
@@ -25,13 +26,15 @@ impl Machine {
     }
 }
 
-struct Frozen(Option<[u64; KEYS]>);
+/// The registers, and the number of zeros that follow them.
+struct Frozen(Option<[u64; KEYS]>, usize);
 
 impl Snapshot for Frozen {
     fn read_chunk(&mut self, _bytes_max: usize, out: &mut Vec<u8>) -> std::io::Result<()> {
         for value in self.0.take().into_iter().flatten() {
             out.put_u64_le(value);
         }
+        out.put_bytes(0, std::mem::take(&mut self.1));
         Ok(())
     }
 }
@@ -70,7 +73,7 @@ impl StateMachine for Machine {
     }
 
     fn snapshot(&mut self) -> Box<dyn Snapshot> {
-        Box::new(Frozen(Some(*self.lock())))
+        Box::new(Frozen(Some(*self.lock()), self.padding_bytes))
     }
 
     fn restore(&mut self, snapshot: &mut dyn Read) -> Result<(), RestoreError> {
@@ -92,6 +95,14 @@ const COMPARE: u8 = 2;
 #[derive(Default)]
 pub(crate) struct Clients {
     last_value: u64,
+    padding_bytes: usize,
+}
+
+impl Clients {
+    /// Clients of a machine whose snapshots are larger by `padding_bytes`.
+    pub(crate) fn with_padding(padding_bytes: usize) -> Self {
+        Self { last_value: 0, padding_bytes }
+    }
 }
 
 impl Workload<Machine> for Clients {
@@ -102,7 +113,7 @@ impl Workload<Machine> for Clients {
     }
 
     fn machine(&mut self, _member: NodeId) -> Machine {
-        Machine::default()
+        Machine { padding_bytes: self.padding_bytes, ..Machine::default() }
     }
 
     fn next(&mut self, random: &mut Random) -> Request<Access<usize, u64>> {
