@@ -153,25 +153,27 @@ def written(server: Server, stack: ExitStack) -> Figures:
         sectors = Path(f"/sys/dev/block/{os.major(device)}:{os.minor(device)}/stat").read_text().split()[6]
         return int(sectors) * 512, cluster.proc(0, "io", "write_bytes")
 
+    def snapshots() -> float:
+        # Puts during a snapshot belong to the next cycle, so the load waits for its end.
+        wait_for("the end of a snapshot", lambda: not cluster.metric(0, "driftless_snapshot_under_way"))
+        return cluster.metric(0, "driftless_snapshots_saved_total", "etcd_snap_fsync_duration_seconds_count")
+
     def cycle(clients: int) -> int:
         """Overwrites keys until a compaction and a snapshot have ended. Returns the number of puts."""
-        names = "driftless_snapshots_saved_total", "etcd_snap_fsync_duration_seconds_count"
-        snapshots, puts, compacted = cluster.metric(0, *names), 0, 0
-        while not compacted or cluster.metric(0, *names) == snapshots:
+        run = "--keyspace=1000", "--value-size=1000", "--seconds=1", "--warmup=1ms"
+        earlier, puts, compacted = snapshots(), 0, 0
+        while snapshots() == earlier or not compacted:
             if puts > 2_000_000:
                 raise RuntimeError(f"no snapshot after {puts} puts")
-            puts += cluster.bench("put", clients, "--keyspace=1000", "--value-size=1000", "--seconds=1", "--warmup=0")[
-                "operations"
-            ]
+            puts += cluster.bench("put", clients, *run)["operations"]
             if puts >= compacted + 50_000:
-                cluster.http(
-                    0, "/v3/kv/compaction", {"revision": cluster.status(0)["header"]["revision"], "physical": True}
-                )
-                compacted = puts
+                revision, compacted = cluster.status(0)["header"]["revision"], puts
+                cluster.http(0, "/v3/kv/compaction", {"revision": revision, "physical": True})
         return puts
 
     cluster.load(100_000, 10_000)
-    cycle(256)
+    # The first cycle ends at a snapshot of the whole store, where the measured one begins.
+    cycle(64)
     before, puts, after = counters(), cycle(16), counters()
     yield Figure("bytes per put, at the device", (after[0] - before[0]) / puts, 1000)
     yield Figure("bytes per put, in `/proc/PID/io`", (after[1] - before[1]) / puts, 1000)
@@ -219,7 +221,7 @@ def print_table(name: str, servers: list[Server]) -> None:
         limits = [figure.limit for figures in columns for figure in figures if figure.limit]
         cells = [
             *map(cell, values),
-            f"{values[1] / values[0]:.2f}" if values[0] else "",
+            f"{values[1] / values[0]:.2f}" if columns[0][0].combine is not sum and values[0] else "",
             cell(median(limits)) if limits else "",
         ]
         print(f"| {label} | {' | '.join(cells)} |", flush=True)
@@ -255,4 +257,7 @@ def main() -> None:
 
 
 if __name__ == "__main__":
-    main()
+    try:
+        main()
+    except (RuntimeError, subprocess.CalledProcessError) as error:
+        sys.exit("\n".join([str(error), *getattr(error, "__notes__", [])]))
