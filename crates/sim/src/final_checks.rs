@@ -158,8 +158,12 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
             // A removed member no longer repairs its log.
             let is_left = member.is_removed && member.damage != DiskDamage::None;
             let report = verify(&member.disk);
+            // Nor does a leader replace its damaged entries that were never committed.
+            let damaged = report.groups.iter().flat_map(|group| &group.damaged);
+            let superseded =
+                damaged.filter(|at| member.is_removed && !self.invariants.is_committed(**at));
             ensure!(
-                member.is_damaged() || is_left || report.is_whole(),
+                member.is_damaged() || is_left || report.problems.len() == superseded.count(),
                 LogVerifies,
                 "the data directory of member {id}: {:?}",
                 report.problems

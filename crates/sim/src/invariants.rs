@@ -115,7 +115,7 @@ impl InvariantChecker {
         range.iter().filter(|entry| entry.is_repeated).count()
     }
 
-    fn is_committed(&self, position: Position) -> bool {
+    pub(crate) fn is_committed(&self, position: Position) -> bool {
         let committed = self.committed.get(position.index.previous().0 as usize);
         committed.is_some_and(|committed| committed.term == position.term)
     }

@@ -32,6 +32,14 @@ fn a_hundred_simulations_of_distant_members_succeed() {
     assert!(verdict.is_good(), "{:#?}, missing: {:?}", verdict.failures, verdict.missing);
 }
 
+/// A member was removed before a leader replaced its damaged entry, which was never committed.
+#[test]
+fn a_removed_member_may_keep_a_damaged_entry_that_was_superseded() {
+    let plan = Plan::draw(Plan::FIRST_DISTANT_SEED + 150);
+    let workload = KvWorkload::new(&plan);
+    assert_eq!(World::new(plan, workload).run().failure, None);
+}
+
 /// Changes a part of the store that the clients do not read.
 fn spoil(store: &mut Store, number: u64) {
     let attributes = MemberAttributes { id: 1_000 + number, ..MemberAttributes::default() };

@@ -100,6 +100,7 @@ pub(crate) struct Clients {
 
 impl Clients {
     /// Clients of a machine whose snapshots are larger by `padding_bytes`.
+    #[allow(dead_code, reason = "the example shares this file")]
     pub(crate) fn with_padding(padding_bytes: usize) -> Self {
         Self { last_value: 0, padding_bytes }
     }
