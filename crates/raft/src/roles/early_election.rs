@@ -31,10 +31,10 @@ impl Config {
 
     /// When a leader that has lost its quorum begins an election. After packet loss, its delayed
     /// heartbeats still arrive. The followers then refuse all other candidates for a whole election
-    /// timeout, but they grant its own request, which arrives after the heartbeats.
+    /// timeout, but grant its own request. A leader of a higher rank must not use that advantage.
     pub(crate) fn draw_deadline_after_quorum_loss(&self, moment: Moment) -> Time {
         let whole = self.draw_election_deadline(moment);
-        if !self.may_campaign_early() {
+        if !self.may_campaign_early() || self.election_rank > 0 {
             return whole;
         }
         // Rule EE.4: a leader that steps down for lack of a quorum starts a pre-vote at once.

@@ -413,6 +413,12 @@ fn ee_4_a_leader_that_loses_its_quorum_starts_a_pre_vote_at_once() {
     });
     me.wait(TIMEOUT);
     assert!(time_to_election(&me) >= TIMEOUT);
+    // With a higher rank, it lets others go first.
+    let mut me = elected_leader_with(|config| {
+        (config.pre_vote, config.check_quorum, config.election_rank) = (true, true, 1);
+    });
+    me.wait(TIMEOUT);
+    assert!(time_to_election(&me) >= TIMEOUT);
 }
 
 // Parallel disk writes
