@@ -16,9 +16,17 @@ from typing import NamedTuple
 from cluster import Cluster, Server, wait_for
 from places import NARROW_BYTES_PER_SECOND, Network, machine, own_device
 
+
+def positive(name: str, default: int) -> int:
+    text = os.environ.get(name, "").strip() or str(default)
+    if not text.isdecimal() or int(text) == 0:
+        sys.exit(f"{name}: {text!r} is not a positive whole number")
+    return int(text)
+
+
 HOSTS = [host for host in os.environ.get("HOSTS", "").split(",") if host]
-REPETITIONS = int(os.environ.get("REPETITIONS") or 3)
-KEYS = int(os.environ.get("KEYS") or 100_000)
+REPETITIONS = positive("REPETITIONS", 3)
+KEYS = positive("KEYS", 100_000)
 RUN = [f"--keyspace={KEYS}", f"--seconds={os.environ.get('DURATION') or 2}", "--warmup=0.5"]
 # Reads come first, so that all servers have the same data for them.
 WORKS = os.environ.get("WORKS") or "get:1 get:64 get:256 get-serializable:256 mixed:256 put:1 put:64 put:256"
@@ -239,6 +247,10 @@ def main() -> None:
     chosen = os.environ.get("TABLES", "").replace(",", " ").split()
     if unknown := set(chosen) - set(TABLES):
         sys.exit(f"TABLES: there is no table {min(unknown)}; choose from: {' '.join(TABLES)}")
+    for work in WORKS.split():
+        workload, _, clients = work.partition(":")
+        if workload not in WORKLOADS or not clients.isdecimal():
+            sys.exit(f"WORKS: {work!r} is not WORKLOAD:CLIENTS; the workloads are: {' '.join(WORKLOADS)}")
     if HOSTS and (len(HOSTS) != 3 or len(set(HOSTS)) != 3):
         sys.exit(f"HOSTS: {','.join(HOSTS)} are not three different machines")
     has_skipped = False
