@@ -301,10 +301,15 @@ impl Node {
         // Entries from before the previous snapshot are not kept: they may be large, and only the
         // entries between two snapshots are limited in size. The exception is for followers that
         // answer and are not far behind. Without these entries, they would need a snapshot.
+        let needed = self.raft.log_needed_from(moment.now).previous();
         let needed = if self.storage.space.is_low() {
             Index(u64::MAX)
+        } else if frees_space {
+            // A transfer of a snapshot can need any number of entries.
+            let last = self.raft.log_terms().last().index;
+            needed.max(Index(last.0.saturating_sub(self.raft.config().catch_up_entries_max)))
         } else {
-            self.raft.log_needed_from(moment.now).previous()
+            needed
         };
         self.compact(moment, keep_from.max(before).min(needed), actions);
     }

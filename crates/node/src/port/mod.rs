@@ -198,7 +198,8 @@ pub struct NodeOptions {
     pub snapshot_every_entries: u64,
     /// The number of entries that stay in the log after a snapshot, for followers that are
     /// slightly behind. For followers that answer, up to ten times as many are kept, and at least
-    /// 10,000 (but never more than `raft.catch_up_entries_max`).
+    /// 10,000 (but no more than `raft.catch_up_entries_max`). While the disk has space, the entries that
+    /// are written while a follower receives a snapshot are kept too.
     pub retained_entries: u64,
     /// The size of a snapshot chunk, in bytes.
     pub snapshot_chunk_bytes: usize,

@@ -32,7 +32,7 @@ fn snapshots_of_a_large_state_stay_in_proportion_to_the_log() {
     let entries_until_due = |state_bytes, entry_bytes| {
         let mut snapshots = Snapshots::new(None);
         snapshots.set_state_bytes(state_bytes);
-        (1..).find(|_| {
+        (1..1 << 23).find(|_| {
             snapshots.count(1, entry_bytes);
             snapshots.due(&options, false)
         })
@@ -108,6 +108,29 @@ fn a_lagging_follower_receives_a_snapshot_in_chunks() {
     cluster.start(leader);
     cluster.advance(2_000_000);
     cluster.assert_same_state();
+}
+
+#[test]
+fn a_snapshot_for_space_does_not_keep_the_log_for_a_long_transfer() {
+    let mut cluster = elected(3, frequent_snapshots);
+    let (leader, follower) = (cluster.leader(), cluster.followers()[0]);
+    cluster.kill(follower);
+    for token in 0..50 {
+        cluster.propose(leader, token, "command");
+    }
+    cluster.start(follower);
+    cluster.run_until(|cluster| {
+        let raft = &cluster.members[&leader].node.as_ref().expect("it runs").raft;
+        raft.log_needed_from(Time(cluster.now)).0 + 2 < raft.log_terms().last().index.0
+    });
+    let newest = |cluster: &Cluster| {
+        cluster.members[&leader].node.as_ref().and_then(|node| node.snapshots.newest().cloned())
+    };
+    let before = newest(&cluster);
+    cluster.queue.push_back((leader, Event::Log(LogDone::SnapshotWanted)));
+    cluster.run_until(|cluster| newest(cluster) != before);
+    let log = cluster.members[&leader].node.as_ref().expect("it runs").raft.log_terms();
+    assert_eq!(log.last().index.0 - log.base().index.0, 2);
 }
 
 /// A restarted member may be saving a snapshot of its own when the leader's snapshot arrives.
