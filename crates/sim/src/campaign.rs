@@ -15,7 +15,7 @@ use std::sync::{Mutex, PoisonError};
 pub const WORLDS_TO_MEET_ALL: u64 = 1_000;
 
 /// From this many simulations of distant members on, their situations must have occurred.
-const DISTANT_WORLDS_TO_MEET_ALL: u64 = 100;
+const DISTANT_WORLDS_TO_MEET_ALL: u64 = 300;
 
 /// A range of seeds to simulate.
 #[derive(Clone, Copy, Debug)]

@@ -27,8 +27,8 @@ fn three_hundred_simulations_succeed() {
 
 #[test]
 #[ignore = "long: .ci/run runs it"]
-fn a_hundred_simulations_of_distant_members_succeed() {
-    let verdict = Campaign::new(Plan::FIRST_DISTANT_SEED, 100).run(KvWorkload::new, |_| {});
+fn three_hundred_simulations_of_distant_members_succeed() {
+    let verdict = Campaign::new(Plan::FIRST_DISTANT_SEED, 300).run(KvWorkload::new, |_| {});
     assert!(verdict.is_good(), "{:#?}, missing: {:?}", verdict.failures, verdict.missing);
 }
 
