@@ -8,7 +8,11 @@ use driftless_fuzz::redis::{Limits, Parser, ProtocolError, encode};
 const LIMITS: Limits = Limits { bytes: 300, arguments: 20 };
 
 /// The requests in input that arrives in pieces of this size, and the error after them.
-fn parse(input: &[u8], piece_bytes: usize, limits: Limits) -> (Vec<Vec<Bytes>>, Option<ProtocolError>) {
+fn parse(
+    input: &[u8],
+    piece_bytes: usize,
+    limits: Limits,
+) -> (Vec<Vec<Bytes>>, Option<ProtocolError>) {
     let (mut parser, mut buffer, mut requests) = (Parser::default(), BytesMut::new(), Vec::new());
     for piece in input.chunks(piece_bytes) {
         buffer.extend_from_slice(piece);
