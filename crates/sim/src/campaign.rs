@@ -1,6 +1,5 @@
 //! Runs many simulations in parallel.
 
-use crate::distance;
 use crate::plan::Plan;
 use crate::property::Failure;
 use crate::report::{Report, Situation};
@@ -13,9 +12,6 @@ use std::sync::{Mutex, PoisonError};
 
 /// From this many simulations on, every situation must have occurred.
 pub const WORLDS_TO_MEET_ALL: u64 = 1_000;
-
-/// From this many simulations of distant members on, their situations must have occurred.
-const DISTANT_WORLDS_TO_MEET_ALL: u64 = 300;
 
 /// A range of seeds to simulate.
 #[derive(Clone, Copy, Debug)]
@@ -114,13 +110,8 @@ impl Campaign {
         });
         let (_, mut verdict) = ended.into_inner().unwrap_or_else(PoisonError::into_inner);
         verdict.failures.sort_by_key(|(seed, _)| *seed);
-        let near = Plan::FIRST_DISTANT_SEED.saturating_sub(self.from).min(self.seeds);
-        if near >= WORLDS_TO_MEET_ALL {
+        if self.seeds >= WORLDS_TO_MEET_ALL {
             verdict.missing = verdict.report.missing();
-        }
-        if self.seeds - near >= DISTANT_WORLDS_TO_MEET_ALL {
-            let required = distance::REQUIRED.into_iter();
-            verdict.missing.extend(required.filter(|it| verdict.report.of(*it) == 0));
         }
         verdict
     }

@@ -105,9 +105,6 @@ impl fmt::Display for Fault {
                 let members = members.join(", ");
                 write!(f, "members {{{members}}} are cut off from the others, for {}", Ms(for_us))
             }
-            Self::PacketLoss { percent, for_us } => {
-                write!(f, "{percent}% of all packets are lost, for {}", Ms(for_us))
-            }
             Self::OneWay { from, to, for_us } => {
                 write!(f, "frames from member {from} to {to} are lost, for {}", Ms(for_us))
             }

@@ -118,13 +118,6 @@ pub enum Fault {
         /// Microseconds per KiB; 0 for no limit.
         us_per_kib: u64,
     },
-    /// Packets between all members are lost. A stream stalls until they are retransmitted.
-    PacketLoss {
-        /// The probability of a loss, for each attempt to send a frame.
-        percent: u64,
-        /// How long.
-        for_us: u64,
-    },
     /// One member of a cluster with a witness loses power while all others are reachable and up
     /// to date. The others must continue without it and have all acknowledged writes.
     LoseOneBesideWitness {

@@ -1,6 +1,5 @@
 //! Executes faults and ends them.
 
-use crate::distance::PacketLoss;
 use crate::member::Suspended;
 use crate::network::Process;
 use crate::observer::EventKind;
@@ -80,10 +79,6 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
                 self.after(for_us, SimEvent::FaultEnd(FaultEnd::NetworkSpeed));
             }
             Fault::Bandwidth { us_per_kib } => self.network.set_bandwidth(us_per_kib),
-            Fault::PacketLoss { percent, for_us } => {
-                let until = (self.now + for_us).min(self.plan.active_us);
-                self.network.losses.push(PacketLoss { percent, until });
-            }
             Fault::LoseOneBesideWitness { target, for_us } => {
                 return self.lose_member_of_witness_group(self.resolve_target(target), for_us);
             }

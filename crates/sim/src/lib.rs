@@ -91,6 +91,7 @@ pub mod world;
 
 pub use application::{AskResult, Host};
 pub use campaign::{Campaign, Progress};
+pub use distance::{Distance, PacketLoss};
 pub use driftless_node as node;
 pub use observer::{Observation, Observer};
 pub use plan::Plan;

@@ -21,7 +21,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
         let jitter_us = self.random.below(self.plan.latency_jitter_us + 1);
         // Most frames are fast.
         let jitter_us = if self.random.chance(3, 4) { jitter_us / 8 } else { jitter_us };
-        (self.plan.latency_us_between(one, other) + jitter_us) * self.network.slowness
+        (self.distance.latency_us(&self.plan, one, other) + jitter_us) * self.network.slowness
     }
 
     /// The travel time of a frame on a connection.

@@ -4,7 +4,6 @@
 //! newer one.
 
 use crate::clock::WorldTime;
-use crate::distance::PacketLoss;
 use crate::random::Random;
 use bytes::Bytes;
 use driftless_node::LinkId;
@@ -169,7 +168,6 @@ pub(crate) struct Network {
     /// Number of faults that cut this direction.
     cuts: BTreeMap<(NodeId, NodeId), u32>,
     pub(crate) slowness: u64,
-    pub(crate) losses: Vec<PacketLoss>,
     /// Time per KiB.
     us_per_kib: u64,
 }

@@ -4,6 +4,7 @@
 //! The faults are a list, so that a failing run can be reduced by leaving some of them out
 //! while everything else stays the same.
 
+use crate::distance::Distance;
 pub use crate::fault::{Fault, PlannedFault, RequestedChange, Sabotage, Target};
 #[doc(hidden)]
 pub use crate::former_names::{Planned, Who, Wish};
@@ -60,8 +61,6 @@ pub struct Plan {
     pub pending_bytes_max: usize,
     /// Shortest travel time of a frame.
     pub latency_us: u64,
-    /// Each pair of members has its own shortest travel time, which is longer by up to this time.
-    pub latency_spread_us: u64,
     /// Longest additional travel time.
     pub latency_jitter_us: u64,
     /// Longest time that a disk takes for one batch of jobs.
@@ -106,6 +105,10 @@ const KINDS: u64 = 25;
 impl Plan {
     /// Draws the plan of `seed`.
     pub fn draw(seed: u64) -> Self {
+        Self::draw_with_distance(seed).0
+    }
+
+    pub(crate) fn draw_with_distance(seed: u64) -> (Self, Distance) {
         let mut random = Random::new(seed);
         let random = &mut random;
         let members = *random.pick(&[3, 3, 3, 3, 3, 5, 5, 4, 2, 1]).expect("not empty");
@@ -131,7 +134,6 @@ impl Plan {
             message_bytes_max: *random.pick(&[100, 2_000, 1 << 20]).expect("not empty"),
             pending_bytes_max: *random.pick(&[1_500, 64 << 20, 64 << 20]).expect("not empty"),
             latency_us: random.between(50, 2 * MILLI),
-            latency_spread_us: 0,
             latency_jitter_us: random.between(50, 10 * MILLI),
             disk_us_max: *random.pick(&[300, 2_000, 15_000]).expect("not empty"),
             snapshot_every_entries: *random.pick(&[20, 60, 200, 1_000]).expect("not empty"),
@@ -159,16 +161,16 @@ impl Plan {
         }
         plan.clock_rates_ppm = (0..members).map(|_| plan.draw_clock_rate(random)).collect();
         if seed >= Self::FIRST_DISTANT_SEED {
-            plan.draw_distance(random);
+            let latency_spread_us = plan.draw_distance(random);
             plan.draw_faults(random);
-            plan.draw_link_faults(random);
-            return plan;
+            let losses = plan.draw_link_faults(random);
+            return (plan, Distance { latency_spread_us, losses });
         }
         plan.draw_faults(random);
         if seed % 16 == 15 {
             plan.lose_one_at_a_time(random);
         }
-        plan
+        (plan, Distance::default())
     }
 
     /// A clock rate within the bounds of this plan.

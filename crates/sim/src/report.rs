@@ -1,6 +1,7 @@
 //! Counts the faults and situations that occurred in a run, so that no check passes only
 //! because the situation that it checks never occurred.
 
+use crate::distance::DISTANT_SITUATIONS;
 use std::fmt;
 
 macro_rules! situations {
@@ -68,10 +69,6 @@ situations! {
     LateFrame: "a frame of an old connection arrived after a newer one was up", required;
     RepeatedFrame: "a frame of a breaking connection arrived twice", required;
     FrameLost: "a frame was lost with its connection", required;
-    DistantFrame: "a frame travelled between members that are 30 to 150 ms apart", optional;
-    QueuedFrame: "a frame waited for a narrow link for longer than a heartbeat interval", optional;
-    Retransmitted: "fault: a packet was lost, and its stream stalled", optional;
-    LongStall: "... for longer than an election timeout", optional;
     Election: "a leader was elected", required;
     ElectionUnderLoad: "a leader was elected while requests were open", required;
     SurvivedOneLoss: "a data member and a witness continued without the other data member", required;
@@ -151,6 +148,7 @@ situations! {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Report {
     counts: Vec<u64>,
+    pub(crate) distant_counts: [u64; DISTANT_SITUATIONS.len()],
     /// Number of simulations.
     pub worlds: u64,
     /// Number of events in them.
@@ -164,7 +162,14 @@ pub struct Report {
 impl Default for Report {
     fn default() -> Self {
         let counts = vec![0; Situation::ALL.len()];
-        Self { counts, worlds: 0, events: 0, virtual_us: 0, operations: 0 }
+        Self {
+            counts,
+            distant_counts: Default::default(),
+            worlds: 0,
+            events: 0,
+            virtual_us: 0,
+            operations: 0,
+        }
     }
 }
 
@@ -184,9 +189,17 @@ impl Report {
         self.counts[situation as usize]
     }
 
+    /// The situations of [distant members](crate::Distance), and the number of occurrences of each.
+    pub fn of_distance(&self) -> impl Iterator<Item = (&'static str, u64)> {
+        DISTANT_SITUATIONS.into_iter().zip(self.distant_counts)
+    }
+
     /// Adds the counts of another report.
     pub fn add(&mut self, other: &Self) {
         for (mine, theirs) in self.counts.iter_mut().zip(&other.counts) {
+            *mine += theirs;
+        }
+        for (mine, theirs) in self.distant_counts.iter_mut().zip(other.distant_counts) {
             *mine += theirs;
         }
         self.worlds += other.worlds;
@@ -217,6 +230,9 @@ impl fmt::Display for Report {
         let is_shown = |situation: &&Situation| show_all || self.of(**situation) > 0;
         for situation in Situation::ALL.iter().filter(is_shown) {
             writeln!(f, "{:>12}  {}", self.of(*situation), situation.text())?;
+        }
+        for (text, count) in self.of_distance().filter(|(_, count)| *count > 0) {
+            writeln!(f, "{count:>12}  {text}")?;
         }
         Ok(())
     }

@@ -8,6 +8,7 @@
 use crate::clients::Clients;
 use crate::clients::PendingRequest;
 use crate::clock::WorldTime;
+use crate::distance::Distance;
 use crate::divergence::Divergence;
 use crate::history::History;
 use crate::invariants::InvariantChecker;
@@ -173,6 +174,7 @@ pub struct World<'a, M: StateMachine, W: Workload<M>> {
     pub(crate) quorum_loss: QuorumLoss,
     pub(crate) snapshots: SnapshotRecords,
     pub(crate) network: Network,
+    pub(crate) distance: Distance,
     pub(crate) clients: Clients<M, W>,
     pub(crate) leader_requests: LeaderRequests,
     /// Pending requests of applications, with their numbers.
@@ -236,6 +238,7 @@ impl<'a, M: StateMachine, W: Workload<M>> World<'a, M, W> {
             quorum_loss: QuorumLoss::default(),
             snapshots: SnapshotRecords::default(),
             network: Network::new(),
+            distance: Distance::of(plan.seed),
             clients: Clients::new(&plan, client_random),
             leader_requests: LeaderRequests::new(plan.seed),
             application_requests: BTreeMap::new(),
@@ -249,6 +252,12 @@ impl<'a, M: StateMachine, W: Workload<M>> World<'a, M, W> {
             random,
             plan,
         }
+    }
+
+    /// Replaces the distance that the seed has drawn.
+    #[must_use]
+    pub fn at_distance(self, distance: Distance) -> Self {
+        Self { distance, ..self }
     }
 
     /// Passes the event log to `narrator`, line by line.

@@ -4,7 +4,9 @@
 use crate::support::Clients;
 use driftless_sim::node::raft::{Index, NodeId, Note, Role};
 use driftless_sim::plan::{Fault, PlannedFault, Target};
-use driftless_sim::{Campaign, Observation, Observer, Plan, Report, Situation, World};
+use driftless_sim::{
+    Campaign, Distance, Observation, Observer, PacketLoss, Plan, Report, Situation, World,
+};
 use std::collections::BTreeMap;
 
 const MILLI: u64 = 1_000;
@@ -14,7 +16,8 @@ const SECOND: u64 = 1_000_000;
 /// the default.
 fn healthy(number: u64, members: u64) -> Plan {
     let drawn = Plan::draw(Plan::FIRST_DISTANT_SEED + number);
-    let election_timeout_us = (20 * (drawn.latency_us + drawn.latency_spread_us)).max(SECOND);
+    let election_timeout_us =
+        (20 * (drawn.latency_us + Distance::of(drawn.seed).latency_spread_us)).max(SECOND);
     Plan {
         members,
         clients: 4,
@@ -87,8 +90,15 @@ impl Observer for Timeline {
 }
 
 fn run(plan: &Plan, clients: Clients) -> (Timeline, Report) {
+    let mut distance = Distance::of(plan.seed);
+    distance.losses.clear();
+    run_at(distance, plan, clients)
+}
+
+fn run_at(distance: Distance, plan: &Plan, clients: Clients) -> (Timeline, Report) {
     let mut timeline = Timeline { until_us: plan.active_us, ..Timeline::default() };
-    let outcome = World::new(plan.clone(), clients).observed(&mut timeline).run();
+    let outcome =
+        World::new(plan.clone(), clients).at_distance(distance).observed(&mut timeline).run();
     assert_eq!(outcome.failure, None, "{plan}");
     (timeline, outcome.report)
 }
@@ -97,6 +107,7 @@ fn run(plan: &Plan, clients: Clients) -> (Timeline, Report) {
 fn simulations_of_distant_members_succeed() {
     let verdict = Campaign::new(Plan::FIRST_DISTANT_SEED, 100).run(|_| Clients::default(), |_| {});
     assert!(verdict.is_good(), "{:#?}, missing: {:?}", verdict.failures, verdict.missing);
+    assert!(verdict.report.of_distance().all(|(_, count)| count > 0), "{}", verdict.report);
 }
 
 #[test]
@@ -115,7 +126,7 @@ fn a_write_at_the_leader_takes_one_round_trip_to_the_nearest_majority_and_one_sy
         let (leader, _) = timeline.serving.unwrap();
         let others = (1..=members).map(NodeId).filter(|id| *id != leader);
         let mut round_trips: Vec<u64> =
-            others.map(|id| 2 * plan.latency_us_between(leader, id)).collect();
+            others.map(|id| 2 * Distance::of(plan.seed).latency_us(&plan, leader, id)).collect();
         round_trips.sort_unstable();
         let limit_us = round_trips[members as usize / 2 - 1] + SYNC_US;
         // The client's own link and the state machine take up to 2 ms.
@@ -155,7 +166,10 @@ fn catch_up(mut plan: Plan, is_needed: bool) -> Report {
 #[test]
 fn a_follower_receives_entries_over_a_narrow_link_and_the_leader_stays() {
     for number in 0..3 {
-        assert!(catch_up(healthy(number, 3), false).of(Situation::QueuedFrame) > 0);
+        let report = catch_up(healthy(number, 3), false);
+        assert!(
+            report.of_distance().any(|(text, count)| text.contains("narrow link") && count > 0)
+        );
     }
 }
 
@@ -186,18 +200,18 @@ fn a_follower_receives_a_snapshot_over_a_narrow_link_and_the_leader_stays() {
 fn a_leader_is_back_within_two_election_timeouts_after_a_second_of_heavy_loss() {
     let (mut lost, mut late) = (0, Vec::new());
     for number in 0..100 {
-        let mut plan = Plan {
+        let plan = Plan {
             // The default timeout, with round trips of up to 100 ms.
             latency_us: 30 * MILLI,
-            latency_spread_us: 20 * MILLI,
             election_timeout_us: SECOND,
             heartbeat_interval_us: 100 * MILLI,
             active_us: 9 * SECOND,
             ..healthy(number, 3 + number % 2 * 2)
         };
-        let fault = Fault::PacketLoss { percent: 50, for_us: SECOND };
-        plan.faults.push(PlannedFault { at_us: 4 * SECOND, fault });
-        let (_, since) = run(&plan, Clients::default()).0.serving.unwrap();
+        let mut distance = Distance::default();
+        distance.latency_spread_us = 20 * MILLI;
+        distance.losses.push(PacketLoss { at_us: 4 * SECOND, for_us: SECOND, percent: 50 });
+        let (_, since) = run_at(distance, &plan, Clients::default()).0.serving.unwrap();
         lost += u64::from(since > 4 * SECOND);
         if since > 5 * SECOND + 2 * plan.election_timeout_us {
             late.push((number, since - 5 * SECOND));

@@ -29,7 +29,8 @@ fn three_hundred_simulations_succeed() {
 #[ignore = "long: .ci/run runs it"]
 fn three_hundred_simulations_of_distant_members_succeed() {
     let verdict = Campaign::new(Plan::FIRST_DISTANT_SEED, 300).run(KvWorkload::new, |_| {});
-    assert!(verdict.is_good(), "{:#?}, missing: {:?}", verdict.failures, verdict.missing);
+    assert!(verdict.is_good(), "{:#?}", verdict.failures);
+    assert!(verdict.report.of_distance().all(|(_, count)| count > 0), "{}", verdict.report);
 }
 
 /// A member was removed before a leader replaced its damaged entry, which was never committed.
