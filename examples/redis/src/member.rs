@@ -1,7 +1,7 @@
 //! `driftless-redis serve`: one member and its port for clients.
 
 use clap::builder::NonEmptyStringValueParser;
-use driftless::{Builder, NodeId, Tls, TlsOptions, Typed};
+use driftless::{Builder, NodeId, NodeOptions, Tls, TlsOptions, Typed};
 use driftless_redis::Store;
 use driftless_redis::server::{Address, COMMAND_BYTES_MAX, Server};
 use std::error::Error;
@@ -58,6 +58,9 @@ pub(crate) struct Options {
     /// How long a follower waits for a silent leader.
     #[arg(long, default_value_t = 1000, value_name = "MS")]
     election_timeout_ms: u64,
+    /// With an empty directory, the member gets its data from the others. Never use the old one again.
+    #[arg(long)]
+    replace_lost_disk: bool,
     /// Exits when standard input ends, so that no member outlives `up`.
     #[arg(long, hide = true)]
     supervised: bool,
@@ -109,6 +112,8 @@ async fn serve(options: Options) -> Result<(), Box<dyn Error>> {
 
     let mut builder =
         Builder::new(NodeId(id), options.name.as_str(), options.dir, Typed::<Store>::new())
+            // This concerns only a member that was started with `--replace-lost-disk`.
+            .options(NodeOptions { readmit_lost_disks: true, ..NodeOptions::new(NodeId(id)) })
             .members(options.peers.iter().map(Address::to_string))
             .listen(own(&options.peers))
             .election_timeout(Duration::from_millis(options.election_timeout_ms))
@@ -118,6 +123,9 @@ async fn serve(options: Options) -> Result<(), Box<dyn Error>> {
         load_tls(options.peer_cert_file, options.peer_key_file, options.peer_ca_cert_file)?
     {
         builder = builder.tls(tls);
+    }
+    if options.replace_lost_disk {
+        builder = builder.replace_lost_disk();
     }
     let member = builder.start()?;
 

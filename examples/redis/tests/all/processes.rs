@@ -65,6 +65,25 @@ fn writes_scripts_and_deadlines_survive_the_death_of_all_members() {
     });
 }
 
+#[test]
+fn a_member_that_has_lost_its_disk_gets_the_data_from_the_others() {
+    let (directory, port) = (TempDir::new().unwrap(), free_ports(8700));
+    let list = |first: u16| [0, 1, 2].map(|it| format!("127.0.0.1:{}", first + it)).join(",");
+    let start = |own: &str| {
+        let arguments =
+            format!("serve --addresses {} --peers {} {own}", list(port), list(port + 10_000));
+        Process(program(directory.path(), &arguments).stderr(Stdio::null()).spawn().unwrap())
+    };
+    let [_first, _second, third] = [1, 2, 3].map(|id| start(&format!("--id {id} --dir {id}")));
+    assert_eq!([port, port + 1, port + 2].map(|port| ask(port, "DBSIZE")), [":0"; 3]);
+    assert_eq!(ask(port + 2, "SET a 1"), "+OK");
+    drop(third);
+    let mut unconfirmed = start("--id 3 --dir empty");
+    assert!(!eventually("it is refused", || unconfirmed.0.try_wait().unwrap()).success());
+    let _third = start("--id 3 --dir new --replace-lost-disk");
+    assert_eq!(ask(port + 2, "GET a"), "$1");
+}
+
 #[tokio::test]
 async fn clients_and_members_use_tls() {
     let (directory, port) = (TempDir::new().unwrap(), free_ports(8400));
