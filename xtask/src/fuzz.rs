@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// The programs in `fuzz/src/bin`.
-const TARGETS: [&str; 10] = [
+const TARGETS: [&str; 11] = [
     "http2",
     "hpack",
     "grpc",
@@ -20,6 +20,7 @@ const TARGETS: [&str; 10] = [
     "etcd_wal",
     "backup_log",
     "typed",
+    "typed_value",
     "redis",
 ];
 

@@ -12,12 +12,10 @@ mod app;
 mod encoding;
 mod entry;
 mod error;
-mod fingerprint;
 mod journal;
 mod machine;
 mod replica;
 mod sessions;
-mod strict;
 
 pub use agenda::TimerId;
 pub use app::{App, Context, Queries};
@@ -27,8 +25,10 @@ pub use machine::{Reader, Typed};
 /// What `driftless` and the simulator need besides. It may change in any version.
 #[doc(hidden)]
 pub mod internal {
-    pub use crate::encoding::{decode_request, decode_tolerantly, encode, encode_request};
+    pub use crate::encoding::{
+        Summary, decode_request, decode_request_marked, decode_strictly, decode_tolerantly, encode,
+        encode_checked, encode_request, encode_summarized, fingerprint, is_small, summarize,
+    };
     pub use crate::entry::{ClientAddress, Entry, Origin, failed, succeeded, value_in};
-    pub use crate::fingerprint::fingerprint;
     pub use crate::replica::Step;
 }

@@ -1,10 +1,9 @@
 //! An application as a state machine of the byte interface.
 
 use crate::app::{App, Queries};
-use crate::encoding::{decode_request, decode_tolerantly};
+use crate::encoding::{decode_request, decode_tolerantly, fingerprint};
 use crate::entry::{ClientAddress, Entry, Origin, succeeded};
 use crate::error::CallError;
-use crate::fingerprint::fingerprint;
 use crate::journal::{Content, Journal};
 use crate::replica::{Inspect, Output, Replica, Step, catching};
 use bytes::Bytes;

@@ -2,10 +2,9 @@
 
 use crate::agenda::{Agenda, micros, mix};
 use crate::app::{App, Context};
-use crate::encoding::{decode_strictly, decode_tolerantly, encode, printable};
+use crate::encoding::{decode_strictly, decode_tolerantly, encode, fingerprint, printable};
 use crate::entry::{ClientAddress, Entry, FORMAT, failed, succeeded};
 use crate::error::CallError;
-use crate::fingerprint::fingerprint;
 use crate::sessions::Sessions;
 use bytes::{Buf, BufMut, Bytes};
 use driftless_machine::{Failure, Tick};

@@ -11,6 +11,7 @@ use bytes::Bytes;
 use driftless_typed::internal::{Origin, decode_tolerantly, encode_request};
 use driftless_typed::{App, CallError, Queries};
 use parking_lot::Mutex;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::fmt;
@@ -162,7 +163,7 @@ impl<A: App> Client<A> {
     }
 }
 
-fn encoded(request: &impl Serialize) -> Result<Vec<u8>, CallError> {
+fn encoded<T: Serialize + DeserializeOwned>(request: &T) -> Result<Vec<u8>, CallError> {
     let mut bytes = Vec::with_capacity(128);
     encode_request(request, &mut bytes).map(|()| bytes)
 }

@@ -130,11 +130,11 @@ fn a_request_arrives_as_it_was_sent_or_is_refused() {
     for tree in [
         Tree::Leaf(serde_json::json!({ "a": [null, 1.5, -1, {}, []] })),
         Tree::Tagged(Tagged::Host { address: [10, 0, 0, 1].into() }),
+        Tree::Maybe(Some(())),
     ] {
         let reply = apply(&mut Typed::<Trees>::new(), &[entry::<Trees>(&tree)]).remove(0);
         assert_eq!(decode_tolerantly(&value_in(&reply).unwrap()), Ok(tree));
     }
-    assert!(encode_request(&Tree::Maybe(Some(())), &mut Vec::new()).is_err());
 
     assert!(Typed::<One>::admit(b"\x91\x05", None, 1).is_err(), "a field by its position");
 

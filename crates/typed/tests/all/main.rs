@@ -4,3 +4,4 @@
 mod formats;
 mod snapshots;
 mod support;
+mod values;

@@ -3,10 +3,9 @@
 
 use crate::support::{apply, digest, entry, read, tick};
 use driftless_machine::StateMachine;
-use driftless_typed::internal::fingerprint;
 use driftless_typed::{App, Context, Typed};
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeSet, HashMap, HashSet};
+use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -113,22 +112,4 @@ fn a_snapshot_that_would_lose_something_is_refused() {
     apply(&mut member, &[entry::<Sets>(&Command::Lose)]);
     let error = read(member.snapshot()).unwrap_err().to_string();
     assert!(error.starts_with("the state cannot be stored"), "{error}");
-}
-
-#[test]
-fn fingerprints_tell_values_apart() {
-    type Value = (Vec<Vec<u8>>, [String; 2], Option<i128>, HashMap<u8, u8>);
-    let texts = [["", ""], ["a", ""], ["", "a"], ["\0", ""], ["12345678", ""], ["1234567", "8"]];
-    let mut values: Vec<Value> = Vec::new();
-    for lists in [vec![], vec![vec![]], vec![vec![0]], vec![vec![1, 2]], vec![vec![2, 1]]] {
-        for texts in texts {
-            for number in [None, Some(0), Some(-1), Some(1 << 64)] {
-                for map in [[(1, 2), (3, 4)], [(1, 4), (3, 2)], [(2, 1), (4, 3)]] {
-                    values.push((lists.clone(), texts.map(String::from), number, map.into()));
-                }
-            }
-        }
-    }
-    let hashes: BTreeSet<u64> = values.iter().map(|value| fingerprint(value).unwrap()).collect();
-    assert_eq!(hashes.len(), values.len());
 }

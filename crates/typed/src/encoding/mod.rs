@@ -1,0 +1,159 @@
+//! Values as bytes: MessagePack with the names of fields and variants, so that a log outlives changes
+//! of their order. Types such as addresses have the form that they have in JSON, because serde expects
+//! that form inside of `flatten` and `tag`. The format is in `docs/contributors/typed-format.md`.
+//!
+//! One encoder writes a value and computes its fingerprint, so both describe the same tokens.
+
+mod decoder;
+mod encoder;
+mod error;
+mod reader;
+mod writer;
+
+use crate::error::CallError;
+use decoder::{Decoder, Mode};
+use encoder::Encoder;
+use error::short_name;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use std::any::type_name;
+use writer::Writer;
+
+/// The deepest nesting in a request, and in a state, which may contain requests. Encoding and decoding
+/// are recursive.
+const REQUEST_LEVELS_MAX: u32 = 100;
+const STORED_LEVELS_MAX: u32 = 250;
+
+const NIL: u8 = 0xc0;
+/// The prefix of a `Some` whose content begins with nil or with this prefix. MessagePack does not use
+/// this byte.
+const SOME: u8 = 0xc1;
+/// The name of the newtype struct that stands for an extension type of MessagePack, by convention.
+const EXTENSION: &str = "_ExtStruct";
+
+/// Two hashes of a value. A value that survives encoding and decoding keeps both.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Summary {
+    /// The [`fingerprint`] of the value.
+    pub fingerprint: u64,
+    /// A hash of the types that serde showed, in any order. It tells `5_u8` from `5_u64`.
+    types: u64,
+}
+
+/// Appends `value` to `out`. After an error, `out` is unchanged.
+pub fn encode(value: &impl Serialize, out: &mut Vec<u8>) -> Result<(), String> {
+    run(value, Writer::new(Some(out)).without_fingerprint(), STORED_LEVELS_MAX).map(drop)
+}
+
+/// Appends `value` to `out`, and summarizes it in the same pass. After an error, `out` is unchanged.
+pub fn encode_summarized(value: &impl Serialize, out: &mut Vec<u8>) -> Result<Summary, String> {
+    run(value, Writer::new(Some(out)), STORED_LEVELS_MAX)
+}
+
+/// Appends `value` to `out`, unless it would be decoded as another value or not at all.
+pub fn encode_checked<T: Serialize + DeserializeOwned>(
+    value: &T,
+    out: &mut Vec<u8>,
+) -> Result<(), String> {
+    encode_checked_within(value, out, STORED_LEVELS_MAX)
+}
+
+/// Appends a command or a query, unless it would be decoded as another one or not at all.
+pub fn encode_request<T: Serialize + DeserializeOwned>(
+    request: &T,
+    out: &mut Vec<u8>,
+) -> Result<(), CallError> {
+    encode_checked_within(request, out, REQUEST_LEVELS_MAX).map_err(CallError::Invalid)
+}
+
+/// The summary of `value`. Fails if the value cannot be encoded.
+pub fn summarize(value: &impl Serialize) -> Result<Summary, String> {
+    run(value, Writer::new(None), STORED_LEVELS_MAX)
+}
+
+/// A hash of the encoding of `value`, apart from the order in maps and hash sets and the bits of a NaN.
+/// Fails if the value cannot be encoded.
+pub fn fingerprint<T: Serialize + ?Sized>(value: &T) -> Result<u64, String> {
+    run(value, Writer::new(None), STORED_LEVELS_MAX).map(|summary| summary.fingerprint)
+}
+
+/// Whether the encoding of `value` has at most `bytes_max` bytes. The encoder stops after that many. A
+/// value whose encoding fails earlier counts as small.
+pub fn is_small(value: &impl Serialize, bytes_max: usize) -> bool {
+    let writer = Writer::new(None).without_fingerprint();
+    let mut encoder = Encoder::new(writer, STORED_LEVELS_MAX, bytes_max);
+    let _ = value.serialize(&mut encoder);
+    encoder.writer.bytes <= bytes_max
+}
+
+/// Decodes a value, and skips the fields that its type does not have. Ignores trailing bytes.
+pub fn decode_tolerantly<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
+    Decoder::new(bytes, Mode::Tolerant, STORED_LEVELS_MAX).decode()
+}
+
+/// Decodes a value. A field that its type does not have is an error, because a program that has it
+/// would act on it. Ignores trailing bytes.
+pub fn decode_strictly<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
+    Decoder::new(bytes, Mode::Strict, STORED_LEVELS_MAX).decode()
+}
+
+/// Decodes a command or a query from outside. Refuses trailing bytes.
+pub fn decode_request<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CallError> {
+    decode_request_marked(bytes).map(|(request, _)| request)
+}
+
+/// Like [`decode_request`]. Also returns whether the request has the prefix of `Some(None)`, which
+/// members with a plain MessagePack decoder cannot read.
+pub fn decode_request_marked<T: DeserializeOwned>(bytes: &[u8]) -> Result<(T, bool), CallError> {
+    let mut decoder = Decoder::new(bytes, Mode::Request, REQUEST_LEVELS_MAX);
+    let request = decoder.decode().map_err(CallError::Invalid)?;
+    match decoder.reader.rest.len() {
+        0 => Ok((request, decoder.reader.has_some_prefix)),
+        bytes => Err(CallError::Invalid(format!("the value has trailing bytes ({bytes})"))),
+    }
+}
+
+/// Shortens a message that quotes input, and escapes its control characters.
+pub(crate) fn printable(message: &str) -> String {
+    let mut text = String::new();
+    for character in message.chars().take(400) {
+        if character.is_control() {
+            text.extend(character.escape_default());
+        } else {
+            text.push(character);
+        }
+    }
+    text
+}
+
+fn run<T: Serialize + ?Sized>(value: &T, writer: Writer, levels: u32) -> Result<Summary, String> {
+    let mut encoder = Encoder::new(writer, levels, usize::MAX);
+    match value.serialize(&mut encoder) {
+        Ok(()) => Ok(encoder.summary()),
+        Err(error) => {
+            encoder.writer.discard();
+            Err(error.of_encoding(type_name::<T>(), levels))
+        }
+    }
+}
+
+fn encode_checked_within<T: Serialize + DeserializeOwned>(
+    value: &T,
+    out: &mut Vec<u8>,
+    levels: u32,
+) -> Result<(), String> {
+    let from = out.len();
+    let written = run(value, Writer::new(Some(out)), levels)?;
+    let decoded = Decoder::new(&out[from..], Mode::Request, levels).decode::<T>();
+    let problem = match decoded.and_then(|decoded| summarize(&decoded)) {
+        Ok(read) if read == written => return Ok(()),
+        Ok(_) => "would be decoded as another value".to_owned(),
+        Err(why) => format!("cannot be decoded from its own encoding ({why})"),
+    };
+    out.truncate(from);
+    Err(format!(
+        "`{}` {problem}: make its `Deserialize` read what its `Serialize` writes (check `untagged`, \
+         `tag`, `flatten` and `skip_serializing_if`)",
+        short_name(type_name::<T>())
+    ))
+}
