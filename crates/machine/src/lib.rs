@@ -221,6 +221,29 @@ pub trait StateMachine: Send + 'static {
         None
     }
 
+    /// Evidence that the snapshots of this state machine may not restore its state. The member reports
+    /// it, and removes no entries from its log until it restarts.
+    #[doc(hidden)]
+    fn snapshot_doubt(&self) -> Option<&str> {
+        None
+    }
+
+    /// A command that must precede all others, until some member's one was applied. The member proposes
+    /// it, and its own commands and reads wait until this returns `None`.
+    #[doc(hidden)]
+    fn initial_command(&self) -> Option<Bytes> {
+        None
+    }
+
+    /// Whether the application may propose any bytes. Otherwise, a wrapper encodes and checks commands.
+    #[doc(hidden)]
+    fn takes_any_bytes() -> bool
+    where
+        Self: Sized,
+    {
+        true
+    }
+
     /// The approximate size of a snapshot of the current state. With it, the member takes the snapshots of
     /// a large state less often than its options say, so that they stay in proportion to the log. It is
     /// called after every batch, and must not wait.

@@ -119,9 +119,14 @@ impl Applier {
 
     /// The entry with a command of the current batch; without a command, its first entry.
     pub(crate) fn entry_of(&self, command: Option<usize>) -> Index {
+        let found = command.and_then(|command| self.entries().nth(command));
+        found.unwrap_or(self.applied.index.next())
+    }
+
+    /// The entries with the commands of the current batch.
+    pub(crate) fn entries(&self) -> impl Iterator<Item = Index> {
         let admitted = self.outstanding.iter().flat_map(|(_, admitted)| admitted);
-        let found = command.and_then(|command| admitted.filter(|it| it.is_fresh).nth(command));
-        found.map_or(self.applied.index.next(), |admitted| admitted.position.index)
+        admitted.filter(|it| it.is_fresh).map(|it| it.position.index)
     }
 
     /// The Raft algorithm allows to apply the entries up to `last`.

@@ -33,12 +33,7 @@ impl Node {
                 refuse(token, RequestError::Witness, actions);
             }
             ClientRequest::Propose { token, command, deadline } => {
-                let bytes = command.len();
-                // A command that can never fit into the queue would otherwise be refused as `Busy`,
-                // and the client would retry it forever.
-                let may_wait = self.options.pending_bytes_max.saturating_sub(ENVELOPE_BYTES);
-                let bytes_max =
-                    self.options.command_bytes_max.min(may_wait).min(self.command_bytes_limit());
+                let (bytes, bytes_max) = (command.len(), self.command_bytes_max());
                 let taken = if bytes > bytes_max {
                     Err(RequestError::TooLarge { bytes, bytes_max })
                 } else if self.has_no_space_for(&command, moment.now) {
@@ -90,12 +85,16 @@ impl Node {
         }
     }
 
-    /// The size of the largest command that all members can receive.
-    fn command_bytes_limit(&self) -> usize {
+    /// The size of the largest command that this member accepts, and all members can receive.
+    pub(super) fn command_bytes_max(&self) -> usize {
+        // A command that can never fit into the queue would otherwise be refused as `Busy`, and the
+        // client would retry it forever.
+        let may_wait = self.options.pending_bytes_max.saturating_sub(ENVELOPE_BYTES);
+        let accepted = self.options.command_bytes_max.min(may_wait);
         if self.agreed_version() >= Version::AGREEMENT {
-            usize::MAX
+            accepted
         } else {
-            MESSAGE_PAYLOAD_MAX as usize
+            accepted.min(MESSAGE_PAYLOAD_MAX as usize)
         }
     }
 
@@ -304,6 +303,9 @@ impl Node {
     }
 
     pub(super) fn serve_reads(&mut self, actions: &mut Vec<Action>) {
+        if self.requests.proposals.awaits_initial() {
+            return;
+        }
         for token in self.requests.reads.ready(self.applier.applied().index) {
             let differs = self.differs(self.raft.id());
             let answer =

@@ -2,10 +2,10 @@
 
 use crate::apply::PendingSidecar;
 use crate::node::Node;
-use crate::port::{Action, ApplyJob, Event, StopReason};
+use crate::port::{Action, ApplyJob, Event, Report, StopReason};
 use bytes::Bytes;
 use driftless_machine::{AppliedPosition, Batch, Failure, StateMachine, Tick};
-use driftless_raft::Position;
+use driftless_raft::{Index, Position};
 use std::time::Duration;
 
 impl Node {
@@ -14,9 +14,32 @@ impl Node {
     pub fn observe_machine(&mut self, machine: &impl StateMachine, actions: &mut Vec<Action>) {
         self.timekeeper.observe(machine.time_since(), machine.next_timer());
         self.snapshots.set_state_bytes(machine.snapshot_bytes());
+        if let Some(why) = machine.snapshot_doubt().filter(|_| self.snapshots.doubt.is_none()) {
+            self.snapshots.doubt = Some(why.to_owned());
+            actions.push(Action::Report(Report::LogKept(why.to_owned())));
+        }
+        match machine.initial_command() {
+            None => self.requests.proposals.end_initial(),
+            Some(_) if self.lifecycle.has_started() => {}
+            Some(command) => match (command.len(), self.command_bytes_max()) {
+                (bytes, bytes_max) if bytes > bytes_max => {
+                    actions
+                        .push(Action::Report(Report::InitialStateNotLogged { bytes, bytes_max }));
+                }
+                _ => self.requests.proposals.begin_with(command),
+            },
+        }
         if let Some(failure) = machine.failure() {
             self.machine_failed(failure, actions);
         }
+    }
+
+    /// The entry with a command of the batch that is being applied; without a command, its first entry.
+    #[doc(hidden)]
+    pub fn entries_of_batch(&self) -> impl Fn(Option<usize>) -> Index + Send + use<> {
+        let (first, commands) =
+            (self.applier.entry_of(None), Vec::from_iter(self.applier.entries()));
+        move |command| command.and_then(|command| commands.get(command).copied()).unwrap_or(first)
     }
 
     fn machine_failed(&mut self, Failure { command, why }: Failure, actions: &mut Vec<Action>) {

@@ -255,6 +255,7 @@ impl Node {
             refuse_all(self.requests.proposals.refuse_unsent(error), actions);
             refuse_all(self.requests.reads.stop(error), actions);
         }
+        self.requests.proposals.submit_initial();
         match self.raft.leader() {
             Some(leader) if leader == self.raft.id() => self.propose(moment, actions),
             leader => {

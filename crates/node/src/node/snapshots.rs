@@ -302,7 +302,10 @@ impl Node {
         // entries between two snapshots are limited in size. The exception is for followers that
         // answer and are not far behind. Without these entries, they would need a snapshot.
         let needed = self.raft.log_needed_from(moment.now).previous();
-        let needed = if self.storage.space.is_low() {
+        let needed = if let Some(why) = &self.snapshots.doubt {
+            actions.push(Action::Report(Report::LogKept(why.clone())));
+            Index(0)
+        } else if self.storage.space.is_low() {
             Index(u64::MAX)
         } else if frees_space {
             // A transfer of a snapshot can need any number of entries.
@@ -319,10 +322,9 @@ impl Node {
         let Some(snapshot) = self.snapshots.newest().cloned() else { return };
         let log_terms = self.raft.log_terms();
         let through = log_terms.position_at(through).unwrap_or(log_terms.base());
-        if through > Position::ZERO {
-            actions.push(Action::Log(LogJob::Compact { snapshot, through }));
-            self.step(moment, Input::Compacted { through }, actions);
-        }
+        // Also if no entry is removed, because a restart begins at the snapshot that the log names.
+        actions.push(Action::Log(LogJob::Compact { snapshot, through }));
+        self.step(moment, Input::Compacted { through }, actions);
     }
 
     /// A witness does not need the entries that it has applied.
@@ -361,6 +363,7 @@ impl Node {
         if let Some(covered) = covered
             && covered > self.raft.log_terms().base().index
             && !self.snapshots.must_load()
+            && self.snapshots.doubt.is_none()
         {
             self.compact(moment, covered, actions);
         }

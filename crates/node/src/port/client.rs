@@ -189,6 +189,9 @@ pub enum RequestError {
          until it has recovered"
     )]
     Corrupt,
+    /// The state machine is a typed one, which takes no bytes. Nothing was done.
+    #[error("a typed state machine takes no bytes: use `call` instead of `propose`")]
+    NotTyped,
 }
 
 impl RequestError {

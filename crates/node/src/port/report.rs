@@ -131,6 +131,16 @@ pub enum Report {
     SnapshotLost(String),
     /// A snapshot could not be saved or received. This is retried.
     SnapshotFailed(String),
+    /// The state machine has evidence that its snapshots may not restore its state. No entries are
+    /// removed from the log until the member restarts.
+    LogKept(String),
+    /// The initial state is larger than a command may be, so it is not in the log.
+    InitialStateNotLogged {
+        /// Its size.
+        bytes: usize,
+        /// The size of the largest command.
+        bytes_max: usize,
+    },
     /// This member has sent a snapshot, and the receiver has stored it durably.
     SnapshotSent {
         /// The receiver.
@@ -330,6 +340,14 @@ impl fmt::Display for Report {
                  the disk"
             ),
             Self::SnapshotFailed(why) => write!(f, "saving or receiving a snapshot failed: {why}"),
+            Self::LogKept(why) => {
+                write!(f, "keeps its whole log, because its snapshots may be wrong: {why}")
+            }
+            Self::InitialStateNotLogged { bytes, bytes_max } => write!(
+                f,
+                "the initial state has {bytes} bytes, and a command at most {bytes_max}, so only a \
+                 snapshot stores it: take one before you change `Default`"
+            ),
             Self::SnapshotSent { to, for_leader: None } => {
                 write!(f, "sent a snapshot to member {to}")
             }

@@ -71,7 +71,9 @@ impl Requests {
 }
 
 pub(crate) fn refuse(token: RequestToken, error: RequestError, actions: &mut Vec<Action>) {
-    actions.push(Action::Answer { token, answer: Answer::Refused(error) });
+    if token != proposals::INITIAL {
+        actions.push(Action::Answer { token, answer: Answer::Refused(error) });
+    }
 }
 
 pub(crate) fn refuse_all(answers: Vec<(RequestToken, RequestError)>, actions: &mut Vec<Action>) {

@@ -21,6 +21,9 @@ const OPEN_RETRY_US: u64 = 300_000;
 /// allocator returns them to the kernel, which clears them for each use.
 pub(crate) const TAKEN_MAX: usize = 1024;
 
+/// The token of the state machine's initial command, for which no client waits.
+pub(crate) const INITIAL: RequestToken = RequestToken(u64::MAX);
+
 #[derive(Debug)]
 struct PendingCommand {
     token: RequestToken,
@@ -53,6 +56,8 @@ pub(crate) struct Proposals {
     bytes_max: usize,
     /// Nothing is forwarded before this time, because the last commands were refused.
     paused_until: Option<Time>,
+    /// The command for which all others wait, with its sequence number once it has one.
+    initial: Option<(Bytes, Option<u64>)>,
 }
 
 impl Proposals {
@@ -70,7 +75,36 @@ impl Proposals {
             bytes: 0,
             bytes_max,
             paused_until: None,
+            initial: None,
         }
+    }
+
+    /// Sends no other command than this one until [`Proposals::end_initial`].
+    pub(crate) fn begin_with(&mut self, command: Bytes) {
+        self.initial = Some((command, None));
+    }
+
+    /// Submits the initial command, again if it was refused. With a session, this member has applied
+    /// the log, and knows that the command is needed.
+    pub(crate) fn submit_initial(&mut self) {
+        if let Some((command, sequence)) = self.initial.clone()
+            && self.session.is_some()
+            && sequence.is_none_or(|sequence| self.pending_mut(sequence).is_none())
+        {
+            self.initial =
+                Some((command.clone(), Some(self.push(INITIAL, command, Time(u64::MAX)))));
+        }
+    }
+
+    /// The state machine has applied an initial command, or needs none.
+    pub(crate) fn end_initial(&mut self) {
+        if let Some((_, Some(sequence))) = self.initial.take() {
+            self.remove(sequence);
+        }
+    }
+
+    pub(crate) fn awaits_initial(&self) -> bool {
+        self.initial.is_some()
     }
 
     /// Accepts a client's command, or returns why not.
@@ -81,10 +115,17 @@ impl Proposals {
         deadline: Time,
     ) -> Result<(), RequestError> {
         let bytes = command.len() + ENVELOPE_BYTES;
-        if self.bytes + bytes > self.bytes_max || self.pending.len() as u64 >= WINDOW_MAX {
+        let pending = self.pending.len() as u64 + u64::from(self.awaits_initial());
+        if self.bytes + bytes > self.bytes_max || pending >= WINDOW_MAX {
             return Err(RequestError::Busy);
         }
-        self.bytes += bytes;
+        self.push(token, command, deadline);
+        Ok(())
+    }
+
+    /// Queues a command, and returns its sequence number.
+    fn push(&mut self, token: RequestToken, command: Bytes, deadline: Time) -> u64 {
+        self.bytes += command.len() + ENVELOPE_BYTES;
         let sequence = self.lowest + self.pending.len() as u64;
         self.pending.push_back(Some(PendingCommand {
             token,
@@ -95,7 +136,7 @@ impl Proposals {
             queued: true,
         }));
         self.queue.push_back(sequence);
-        Ok(())
+        sequence
     }
 
     /// Returns the request for a session, if one is needed and was not sent recently.
@@ -187,11 +228,12 @@ impl Proposals {
         let mut sequences = Vec::with_capacity(self.queue.len().min(TAKEN_MAX));
         let mut waiting = Vec::new();
         let (mut bytes, mut bytes_left) = (0, bytes_max);
+        let awaits_initial = self.awaits_initial();
         while sequences.len() < TAKEN_MAX
             && let Some(sequence) = self.queue.pop_front()
         {
             let Some(pending) = self.pending_mut(sequence) else { continue };
-            if !is_allowed(&pending.command) {
+            if !is_allowed(&pending.command) || awaits_initial && pending.token != INITIAL {
                 waiting.push(sequence);
                 continue;
             }
@@ -322,7 +364,7 @@ impl Proposals {
         }
         let token = self.pending_mut(sequence)?.token;
         self.remove(sequence);
-        Some(token)
+        (token != INITIAL).then_some(token)
     }
 
     /// The log contains a command of this member that was not applied, because its session was

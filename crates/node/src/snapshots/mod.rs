@@ -103,6 +103,8 @@ pub(crate) struct Snapshots {
     entries_since: u64,
     /// The size of a snapshot, if the state machine reports it.
     state_bytes: u64,
+    /// The state machine's evidence that its snapshots may be wrong.
+    pub(crate) doubt: Option<String>,
 }
 
 impl Snapshots {
@@ -125,6 +127,7 @@ impl Snapshots {
             bytes_since: 0,
             entries_since: 0,
             state_bytes: 0,
+            doubt: None,
         }
     }
 
