@@ -1,17 +1,15 @@
 //! What a typed state machine and its clients decode: requests, entries, results and snapshots.
 
-#[expect(dead_code, reason = "only the parsers are called")]
-#[path = "../../crates/driftless/src/typed/wire.rs"]
-mod wire;
-
 use bytes::Bytes;
+use driftless_codec::{Version, Versions};
 use driftless_machine::{AppliedPosition, Batch, Snapshot, StateMachine, Tick};
-use driftless_typed::internal::{Entry, Origin, encode_request, failed, value_in};
+use driftless_raft::Time;
+use driftless_typed::internal::wire::{self, Request};
+use driftless_typed::internal::{Caller, Entry, Origin, Wish, admit, encode_request, failed, value_in};
 use driftless_typed::{App, CallError, Context, Typed};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::time::Duration;
-use wire::Request;
 
 /// Keeps its commands, so that each one must survive a snapshot.
 #[derive(Default, Serialize, Deserialize)]
@@ -55,11 +53,21 @@ pub fn parsers(input: &[u8]) {
         assert_eq!(Entry::decode(&entry.encode()), Some(entry));
     }
     let _ = value_in(&Bytes::copy_from_slice(input));
+    let mut caller = Caller::new(1, vec!["member".into()]);
+    caller.submit(Time(0), 0, Wish::Call(Bytes::new()), Time(10));
+    for piece in std::iter::once(&[][..]).chain(input.chunks(16)) {
+        caller.received(Time(0), piece);
+        caller.advance(Time(0));
+    }
     let mut machine = Typed::<Keeper>::new();
     assert_eq!(machine.restore(&mut &*input).is_err(), machine.failure().is_some());
-    if let Ok(entry) = Typed::<Keeper>::admit(input, None, 0) {
+    if let Ok(entry) = admitted(input) {
         survives(entry);
     }
+}
+
+fn admitted(command: &[u8]) -> Result<Bytes, CallError> {
+    admit::<Keeper>(command, None)?.entry(Versions { protocol: Version::NEWEST, machine: 0 })
 }
 
 /// A command that was admitted stops no member, and neither do its timer and the snapshots around that.
@@ -103,8 +111,8 @@ pub fn parser_seeds() -> Vec<Vec<u8>> {
     let origin = Origin { session: 1, sequence: 2, done_below: 1 };
     let mut request = Vec::new();
     Request::Call(origin, &later).put(Duration::from_secs(1), &mut request);
-    let entry = Typed::<Keeper>::admit(&later, None, 0).expect("the command is valid");
-    let open = Entry::Open { timeout_us: 1_000_000, sessions_max: 1 }.encode();
+    let entry = admitted(&later).expect("the command is valid");
+    let open = Entry::Open { timeout_us: 1_000_000, sessions_max: 1, makes_room: true }.encode();
     let mut machine = Typed::<Keeper>::new();
     apply(&mut machine, &[open, entry.clone()]);
     let result = failed(&CallError::TooLarge { bytes: 2, bytes_max: 1 });

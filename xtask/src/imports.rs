@@ -52,8 +52,8 @@ const PACKAGES: &[PackageRule] = &[
     PackageRule {
         name: "driftless-typed",
         folder: "crates/typed",
-        what: "a serde struct as a state machine: timers, sessions, snapshots without a pause",
-        imports: &["driftless-machine"],
+        what: "a serde struct as a state machine: timers, snapshots, its client and port; no I/O",
+        imports: &["driftless-machine", "driftless-node"],
     },
     PackageRule {
         name: "driftless-log",

@@ -27,8 +27,10 @@ impl Version {
     pub const LEADER_REQUESTS: Self = Self(2);
     /// Members compare their states, with entries of kind `Noop` that have a payload.
     pub const COMPARISON: Self = Self(3);
+    /// Typed state machines store `Some(None)`, end idle sessions, and compare their whole encoding.
+    pub const EXACT_VALUES: Self = Self(4);
     /// The newest that this program supports.
-    pub const NEWEST: Self = Self::COMPARISON;
+    pub const NEWEST: Self = Self::EXACT_VALUES;
 }
 
 impl fmt::Display for Version {

@@ -89,6 +89,9 @@ impl<M: StateMachine> Handle<M> {
         command: Bytes,
         deadline: Instant,
     ) -> Result<Applied, RequestError> {
+        if !M::takes_any_bytes() {
+            return Err(RequestError::NotTyped);
+        }
         self.propose_via(command, deadline, None).await.0
     }
 

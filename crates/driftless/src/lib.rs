@@ -1,7 +1,8 @@
 //! A struct and one function become a replicated, durable, linearizable service, with Raft.
 //!
-//! The struct is the state. Every member begins with its `Default`, and calls [`App::apply`] with the
-//! same commands in the same order. Encoding, snapshots, locking and retries are the library's business.
+//! The struct is the state. A cluster begins with its `Default`, and every member calls [`App::apply`]
+//! with the same commands in the same order.
+//! Encoding, snapshots, locking and retries are the library's business.
 //!
 //! ```
 //! use driftless::{App, Context, LocalCluster, Typed};
@@ -77,6 +78,7 @@
 
 #![forbid(unsafe_code)]
 
+mod aborting;
 mod assembly;
 mod builder;
 mod clock;
@@ -98,6 +100,7 @@ mod typed;
 pub use builder::Builder;
 pub use bytes::Bytes;
 pub use cluster_id::ClusterId;
+pub use consensus::leadership::Follower;
 #[doc(hidden)]
 pub use consensus::wait_history::{WaitHistory, WaitTimes};
 pub use driftless_node::StartError as NodeStartError;
@@ -114,7 +117,9 @@ pub use driftless_node::{
 };
 #[cfg(feature = "tls")]
 pub use driftless_tls::{LoadError, Tls, TlsOptions};
-pub use driftless_typed::{App, CallError, Context, Queries, Reader, TimerId, Typed};
+pub use driftless_typed::{
+    App, CallError, Context, InvalidRequestId, Queries, Reader, RequestId, TimerId, Typed,
+};
 pub use error::{NodeFailure, StartError};
 #[doc(hidden)]
 pub use former_names::*;
@@ -134,7 +139,6 @@ pub use net::lookup::{Found, LookupError, lookup};
 #[doc(hidden)]
 pub use net::unix_socket::bind_unix;
 pub use operations::join::JoinError;
-pub use operations::leadership::Follower;
 pub use operations::snapshots::SnapshotError;
 pub use running::Running;
 #[doc(hidden)]
@@ -146,7 +150,8 @@ pub use storage::recover::{RecoverError, recover};
 #[doc(hidden)]
 pub use storage::restore::Restoring;
 pub use storage::restore::{RestoreMemberError, restore_member};
-pub use typed::{Client, ClientPort, InvalidRequestId, RequestId};
+pub use typed::client::Client;
+pub use typed::options::ClientPort;
 
 /// The log target of changes of the leader.
 pub const LEADERSHIP_LOG_TARGET: &str = "driftless::leadership";

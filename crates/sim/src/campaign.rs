@@ -4,7 +4,7 @@ use crate::plan::Plan;
 use crate::property::Failure;
 use crate::report::{Report, Situation};
 use crate::workload::Workload;
-use crate::world::World;
+use crate::world::{Outcome, World};
 use driftless_node::machine::StateMachine;
 use std::num::NonZeroUsize;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -71,14 +71,18 @@ impl Campaign {
         M: StateMachine,
         W: Workload<M>,
     {
-        self.run_plans(Plan::draw, workload, on_progress)
+        let run = |seed| {
+            let plan = Plan::draw(seed);
+            let workload = workload(&plan);
+            World::<M, W>::new(plan, workload).run()
+        };
+        self.run_seeds(run, on_progress)
     }
 
-    /// The same with other plans for the seeds.
-    pub(crate) fn run_plans<M: StateMachine, W: Workload<M>>(
+    /// The same with any simulation for each seed.
+    pub(crate) fn run_seeds(
         &self,
-        plan: fn(u64) -> Plan,
-        workload: impl Fn(&Plan) -> W + Sync,
+        run: impl Fn(u64) -> Outcome + Sync,
         on_progress: impl Fn(Progress) + Sync,
     ) -> Verdict {
         let next = AtomicU64::new(0);
@@ -89,10 +93,8 @@ impl Campaign {
                 if number >= self.seeds {
                     return;
                 }
-                let plan = plan(self.from + number);
-                let seed = plan.seed;
-                let workload = workload(&plan);
-                let outcome = World::<M, W>::new(plan, workload).run();
+                let seed = self.from + number;
+                let outcome = run(seed);
                 let mut ended = ended.lock().unwrap_or_else(PoisonError::into_inner);
                 let (done, verdict) = &mut *ended;
                 *done += 1;

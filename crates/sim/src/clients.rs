@@ -170,7 +170,10 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
     /// A request reaches its member. Returns whether to pass it to the node.
     pub(crate) fn on_request_arrival(&mut self, request: &ClientRequest) -> Result<bool, Breach> {
         let token = request.token();
-        if self.operator.requests.contains_key(&token) || self.leader_requests.contains(token) {
+        if self.operator.requests.contains_key(&token)
+            || self.leader_requests.contains(token)
+            || self.is_of_port(token)
+        {
             return Ok(true);
         }
         let Some(pending) = self.clients.pending.get(&token) else { return Ok(false) };
@@ -201,6 +204,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
     ) -> Result<(), Breach> {
         if self.on_operator_answer(process, token, &answer)?
             || self.on_leader_answer(process, token, &answer)?
+            || self.on_port_answer(process, token, &answer)
         {
             return Ok(());
         }
@@ -375,6 +379,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
             .map(|(token, _)| *token)
             .collect();
         self.drop_operator_requests(process);
+        self.close_port(process);
         self.application_requests.retain(|_, (receiver, _)| *receiver != process);
         for token in lost {
             let notices_us = self.clients.random.between(20, 2_000);

@@ -72,6 +72,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
             running.is_some_and(|running| running.node.status().role == Role::Leader)
         };
         self.clients.pending.is_empty()
+            && self.are_remote_clients_done()
             && self.operator.requests.is_empty()
             && self.operator.address_changes.is_empty()
             && *membership == self.cluster.committed

@@ -318,9 +318,16 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
             Ok(mut node) => {
                 node.set_machine_version(machine.newest_version());
                 node.set_frees_space(M::frees_space);
-                let mut stop = Vec::new();
-                node.observe_machine(&machine, &mut stop);
-                ensure!(stop.is_empty(), Starts, "member {id}: {:?}", machine.failure());
+                node.observe_machine(&machine, &mut Vec::new());
+                ensure!(
+                    machine.failure().is_none(),
+                    Starts,
+                    "member {id}: {:?}",
+                    machine.failure()
+                );
+                if let Some(command) = machine.initial_command() {
+                    self.invariants.command_requested(&command);
+                }
                 if let Some(interval_us) = self.comparison_interval_us() {
                     node.compare_states(&mut machine, interval_us);
                 }
@@ -365,6 +372,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
             results: Vec::new(),
         });
         self.schedule_application(process);
+        self.open_port(process);
         let is_restart = process.run > 1;
         for (situation, times) in [
             (Situation::Restart, usize::from(is_restart)),

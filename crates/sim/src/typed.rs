@@ -2,7 +2,8 @@
 //!
 //! They need no model and no search. Every member reports each call of `apply` with its number, and all
 //! of them must report the same. The checks of every simulation show the rest: all members apply the
-//! same commands in one order, each at most once, and no acknowledged one is lost.
+//! same commands in one order, each at most once, and no acknowledged one is lost. Commands come from the
+//! members' own processes, and from clients through their ports.
 
 use crate::campaign::Campaign;
 use crate::fault::Fault;
@@ -10,23 +11,29 @@ use crate::linearizable::Model;
 use crate::plan::Plan;
 use crate::property::Failure;
 use crate::random::{Random, hash_bytes};
+use crate::remote_clients::RemoteApp;
 use crate::workload::{Ask, Request, Workload};
+use crate::world::World;
 use bytes::Bytes;
+use driftless_node::codec::Versions;
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::NodeId;
-use driftless_typed::internal::{Step, encode_request, fingerprint};
+use driftless_typed::internal::{Admitted, ClientAddress, Done, Origin, Step, admit};
+use driftless_typed::internal::{decode_request, encode_request, fingerprint};
+use driftless_typed::internal::{reply_in, succeeded, value_in};
 use driftless_typed::{App, CallError, Reader, Typed};
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::ops::Range;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// Runs `A` in a simulated cluster for each of `seeds`, with crashes, power cuts, partitions, bad disks
 /// and wrong clocks. Time is virtual: a run covers 6 to 20 seconds of faults, and a few hundred
 /// commands.
 ///
 /// Clients send what `command` generates. `invariant` sees the state after each command and timer, on
-/// each member. A run also fails if `apply` panics or is not deterministic, or if a snapshot does not
-/// restore the state. A seed always gives the same run.
+/// each member. A run also fails if `apply` panics or is not deterministic, or if a command, a reply
+/// or a state would not be decoded as it was. A seed always gives the same run.
 pub fn simulate<A: App>(
     seeds: Range<u64>,
     command: impl Fn(&mut Random) -> A::Command + Sync,
@@ -34,9 +41,17 @@ pub fn simulate<A: App>(
 ) -> Result<(), SimulationError> {
     let invariant: Arc<Invariant<A>> = Arc::new(invariant);
     let campaign = Campaign::new(seeds.start, seeds.end.saturating_sub(seeds.start));
-    let callers = |_: &Plan| Callers::new(&command, invariant.clone());
-    let verdict = campaign.run_plans(plan, callers, |_| {});
-    let first = verdict.failures.into_iter().next();
+    let run = |seed| {
+        let (invariant, ledger) = (invariant.clone(), Arc::<Mutex<Ledger>>::default());
+        let callers = || Callers {
+            command: &command,
+            invariant: invariant.clone(),
+            ledger: ledger.clone(),
+            sent: 0,
+        };
+        World::new(plan(seed), callers()).with_remote_clients(callers()).run()
+    };
+    let first = campaign.run_seeds(run, |_| {}).failures.into_iter().next();
     first.map_or(Ok(()), |(seed, failure)| Err(SimulationError { seed, failure }))
 }
 
@@ -58,8 +73,8 @@ impl fmt::Debug for SimulationError {
     }
 }
 
-/// About so many commands are sent in a run.
-const COMMANDS: u64 = 300;
+/// About so many commands come from the members' own processes in a run.
+const COMMANDS: u64 = 200;
 
 /// The recovery from one survivor may discard entries that other members have applied.
 fn plan(seed: u64) -> Plan {
@@ -74,45 +89,62 @@ fn plan(seed: u64) -> Plan {
 
 type Invariant<A> = dyn Fn(&A) -> bool + Send + Sync;
 
-/// The clients of one simulation.
+/// The callers of one simulation.
 struct Callers<'a, A: App> {
     command: &'a dyn Fn(&mut Random) -> A::Command,
     invariant: Arc<Invariant<A>>,
-    /// The fingerprints of the state and the reply after each call of `apply`.
-    steps: Arc<Mutex<Vec<(u64, u64)>>>,
+    ledger: Arc<Mutex<Ledger>>,
     sent: u64,
 }
 
-impl<'a, A: App> Callers<'a, A> {
-    fn new(command: &'a dyn Fn(&mut Random) -> A::Command, invariant: Arc<Invariant<A>>) -> Self {
-        Self { command, invariant, steps: Arc::default(), sent: 0 }
-    }
+/// What the members have done, and what the clients were told.
+#[derive(Default)]
+struct Ledger {
+    /// The fingerprints of the state and the reply after each call of `apply`.
+    steps: Vec<(u64, u64)>,
+    /// The number of the step for each request of a client, by its session and its sequence number.
+    applied: BTreeMap<(u64, u64), u64>,
+    /// The requests of which a client knows that they may have been applied.
+    acknowledged: BTreeSet<(u64, u64)>,
+    /// The newest agreement that a member has applied.
+    agreed: Versions,
 }
 
-fn check<A: App>(
-    step: &Step<'_, A>,
-    invariant: &Invariant<A>,
-    steps: &mut Vec<(u64, u64)>,
-) -> Result<(), String> {
-    let state =
-        fingerprint(step.app).map_err(|why| format!("the state cannot be stored: {why}"))?;
-    let what = match steps.get(step.number as usize - 1) {
-        None if invariant(step.app) => {
-            steps.push((state, step.reply));
-            return Ok(());
-        }
-        None => return Err("the invariant does not hold after it".into()),
-        Some((first, _)) if *first != state => "state",
-        Some((_, first)) if *first != step.reply => "reply",
-        // Fields that are not serialized may differ.
-        Some(_) if invariant(step.app) => return Ok(()),
-        Some(_) => "result of the invariant",
-    };
-    Err(format!(
-        "`apply` is not deterministic: this member has another {what} than the one that applied the \
-         entry first; look for a clock, random numbers, the order of a HashMap, or a field that is \
-         not serialized"
-    ))
+fn lock(ledger: &Mutex<Ledger>) -> MutexGuard<'_, Ledger> {
+    ledger.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl Ledger {
+    fn check<A: App>(
+        &mut self,
+        step: &Step<'_, A>,
+        invariant: &Invariant<A>,
+    ) -> Result<(), String> {
+        let Some(&(state, reply)) = self.steps.get(step.number as usize - 1) else {
+            (step.check_encodings)()?;
+            self.steps.push((fingerprint(step.app)?, step.reply));
+            if let Some(Origin { session, sequence, .. }) = step.origin
+                && let Some(first) = self.applied.insert((session, sequence), step.number)
+            {
+                return Err(format!("the request of a client was applied in step {first} already"));
+            }
+            return invariant(step.app)
+                .then_some(())
+                .ok_or("the invariant does not hold after it".into());
+        };
+        let what = match () {
+            () if fingerprint(step.app) != Ok(state) => "state",
+            () if step.reply != reply => "reply",
+            // Fields that are not serialized may differ.
+            () if invariant(step.app) => return Ok(()),
+            () => "result of the invariant",
+        };
+        Err(format!(
+            "`apply` is not deterministic: this member has another {what} than the one that applied the \
+             entry first; look for a clock, random numbers, the order of a HashMap, or a field that is \
+             not serialized and that `App::after_restore` does not rebuild"
+        ))
+    }
 }
 
 impl<A: App> Workload<Typed<A>> for Callers<'_, A> {
@@ -123,26 +155,20 @@ impl<A: App> Workload<Typed<A>> for Callers<'_, A> {
     }
 
     fn machine(&mut self, _: NodeId) -> Typed<A> {
-        let (invariant, steps) = (self.invariant.clone(), self.steps.clone());
-        Typed::new().inspected(move |step| {
-            check(&step, &*invariant, &mut steps.lock().unwrap_or_else(PoisonError::into_inner))
-        })
+        let (invariant, ledger) = (self.invariant.clone(), self.ledger.clone());
+        Typed::new().inspected(move |step| lock(&ledger).check(&step, &*invariant))
     }
 
     fn next(&mut self, random: &mut Random) -> Request<u64> {
-        let mut encoded = Vec::new();
-        encode_request(&(self.command)(random), &mut encoded).expect("a command can be encoded");
-        let ask = match Typed::<A>::admit(&encoded, None, A::VERSION) {
-            Ok(entry) => Ask::Command(entry),
-            Err(CallError::Invalid(_)) if is_refused_by_check::<A>(&encoded) => Ask::Read,
-            Err(error) => panic!("no member accepts a generated command: {error}"),
-        };
+        let admitted = admit::<A>(&self.command(random), None);
+        let entry = admitted.and_then(|command| command.entry(lock(&self.ledger).agreed));
         self.sent += 1;
-        Request { input: self.sent, ask }
+        Request { input: self.sent, ask: entry.map_or(Ask::Read, Ask::Command) }
     }
 
-    fn output(&mut self, _: &u64, _: &Bytes) -> Result<(), String> {
-        Ok(())
+    fn output(&mut self, _: &u64, result: &Bytes) -> Result<(), String> {
+        let reply = value_in(result).and_then(|value| reply_in::<A::Reply>(&value));
+        reply.map(drop).map_err(|error| error.to_string())
     }
 
     fn read(&self, _: &u64, _: &Reader<A>) {}
@@ -154,16 +180,71 @@ impl<A: App> Workload<Typed<A>> for Callers<'_, A> {
     fn digest(&self, machine: &mut Typed<A>) -> u64 {
         let mut bytes = Vec::new();
         let mut frozen = machine.state_to_compare().expect("a typed machine is compared");
-        if let Err(error) = frozen.read_chunk(usize::MAX, &mut bytes) {
-            panic!("{error}");
+        let error = frozen.read_chunk(usize::MAX, &mut bytes).err().map(|error| error.to_string());
+        if let Some(why) = error.as_deref().or(machine.snapshot_doubt()) {
+            panic!("{why}");
         }
-        assert_eq!(bytes.len(), 8, "`apply` gives other replies when it runs again for a snapshot");
         hash_bytes(&bytes)
+    }
+
+    fn examine(&self, _: &Reader<A>) -> Result<(), String> {
+        let ledger = lock(&self.ledger);
+        let unknown = ledger.applied.iter().find(|(it, _)| !ledger.acknowledged.contains(it));
+        unknown.map_or(Ok(()), |(_, step)| {
+            Err(format!(
+                "step {step} has applied a command whose client was told that it has no effect"
+            ))
+        })
     }
 }
 
-fn is_refused_by_check<A: App>(encoded: &[u8]) -> bool {
-    driftless_typed::internal::decode_request(encoded).is_ok_and(|it| A::check(&it).is_err())
+impl<A: App> RemoteApp<Typed<A>> for Callers<'_, A> {
+    fn command(&self, random: &mut Random) -> Bytes {
+        let mut encoded = Vec::new();
+        let accepted = encode_request(&(self.command)(random), &mut encoded).and_then(|()| {
+            let is_refused = A::check(&decode_request(&encoded)?).is_err();
+            if is_refused { Ok(()) } else { admit::<A>(&encoded, None).map(drop) }
+        });
+        if let Err(error) = accepted {
+            panic!("no member accepts a generated command: {error}");
+        }
+        encoded.into()
+    }
+
+    fn admit(&self, command: &[u8], origin: Origin) -> Result<Admitted, CallError> {
+        admit::<A>(command, Some(origin))
+    }
+
+    fn announced(&self, reader: &Reader<A>, member: NodeId) -> Option<ClientAddress> {
+        reader.client_address(member.0)
+    }
+
+    fn count_steps(&self, reader: &Reader<A>) -> Result<Bytes, CallError> {
+        succeeded(&reader.steps(), &mut Vec::new()).map_err(CallError::Refused)
+    }
+
+    fn observe_agreement(&self, agreed: Versions) {
+        let mut ledger = lock(&self.ledger);
+        ledger.agreed = ledger.agreed.max(agreed);
+    }
+
+    fn judge(&self, done: &Done) -> Result<Option<u64>, String> {
+        let mut ledger = lock(&self.ledger);
+        let request = done.origin.map(|origin| (origin.session, origin.sequence));
+        if done.result.as_ref().err().is_none_or(CallError::may_be_done) {
+            ledger.acknowledged.extend(request);
+        }
+        let Ok(value) = &done.result else { return Ok(None) };
+        let reply: A::Reply = reply_in(value).map_err(|error| error.to_string())?;
+        match request.and_then(|request| ledger.applied.get(&request)) {
+            Some(&step) if Ok(ledger.steps[step as usize - 1].1) == fingerprint(&reply) => {
+                Ok(Some(step))
+            }
+            _ => {
+                Err(format!("a client has got a reply that `apply` has not given to it: {done:?}"))
+            }
+        }
+    }
 }
 
 /// A model in which no request affects another one.

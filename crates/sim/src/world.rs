@@ -19,9 +19,11 @@ use crate::network::{Call, ConnectionId, End, Network, PeerAddress, Process};
 use crate::observer::{EventKind, Observation, Observer, Observing};
 use crate::operator::Operator;
 use crate::plan::{Plan, Sabotage};
+use crate::ports::PortEvent;
 use crate::property::{Breach, Failure, Property};
 use crate::quorum_loss::QuorumLoss;
 use crate::random::Random;
+use crate::remote_clients::{Remote, RemoteEvent};
 use crate::report::{Report, Situation};
 use crate::schedule::Schedule;
 use crate::trace::Trace;
@@ -70,6 +72,8 @@ pub(crate) enum SimEvent {
     AnswerArrives(RequestToken),
     /// A client gives up waiting.
     ClientTimeout(RequestToken),
+    /// For a client of a typed state machine.
+    Remote(RemoteEvent),
     /// The operator gives up waiting.
     OperatorTimeout(RequestToken),
     /// The application on a member sends a request to the leader.
@@ -115,6 +119,8 @@ pub(crate) enum ToNode {
     Apply,
     /// The application runs.
     Application,
+    /// For the port of a typed state machine.
+    Port(PortEvent),
     /// A part of a job for a comparison is complete.
     Compare,
     /// A snapshot job is complete.
@@ -176,6 +182,7 @@ pub struct World<'a, M: StateMachine, W: Workload<M>> {
     pub(crate) network: Network,
     pub(crate) distance: Distance,
     pub(crate) clients: Clients<M, W>,
+    pub(crate) remote: Option<Remote<'a, M>>,
     pub(crate) leader_requests: LeaderRequests,
     /// Pending requests of applications, with their numbers.
     pub(crate) application_requests: BTreeMap<RequestToken, (Process, u64)>,
@@ -240,6 +247,7 @@ impl<'a, M: StateMachine, W: Workload<M>> World<'a, M, W> {
             network: Network::new(),
             distance: Distance::of(plan.seed),
             clients: Clients::new(&plan, client_random),
+            remote: None,
             leader_requests: LeaderRequests::new(plan.seed),
             application_requests: BTreeMap::new(),
             history: History::new(),
@@ -346,6 +354,7 @@ impl<'a, M: StateMachine, W: Workload<M>> World<'a, M, W> {
             SimEvent::OperatorTimeout(token) => return self.on_operator_timeout(token),
             SimEvent::ClientTimeout(token) => return self.on_client_timeout(token),
             SimEvent::LeaderRequestTimeout(token) => return self.on_leader_request_timeout(token),
+            SimEvent::Remote(event) => return self.on_remote_event(event),
             SimEvent::FaultEnd(end) => return self.end_fault(end),
             SimEvent::Fault(number) => return self.inject(self.plan.faults[number].fault),
             SimEvent::EndFaults => return self.end_all_faults(),

@@ -5,8 +5,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::time::Duration;
 
-/// The state of a replicated service. Every member begins with [`Default::default`], and applies the
-/// same commands in the same order.
+/// The state of a replicated service. A new cluster begins with the [`Default::default`] of one member,
+/// and every member applies the same commands in the same order.
 ///
 /// Only the command, the state and the [`Context`] may influence `apply`. Do not use the system's
 /// clock, other random numbers, or the order of a `HashMap`. `apply` runs more than once for a command
@@ -22,6 +22,10 @@ pub trait App: Default + Serialize + DeserializeOwned + Send + Sync + 'static {
 
     /// Applies a command. A panic stops every member at this entry of the log.
     fn apply(&mut self, command: Self::Command, context: &mut Context<'_, Self>) -> Self::Reply;
+
+    /// Rebuilds the fields that are not serialized, such as an index, after the state was decoded. It
+    /// must not change the other fields.
+    fn after_restore(&mut self) {}
 
     /// Refuses a command before it enters the log. The caller gets [`CallError::Invalid`](crate::CallError).
     fn check(command: &Self::Command) -> Result<(), String> {

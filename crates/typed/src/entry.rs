@@ -1,8 +1,9 @@
 //! What a typed state machine writes to the log, and what it replies (`docs/contributors/typed-format.md`).
 
-use crate::encoding::{decode_tolerantly, encode};
+use crate::encoding::{decode_tolerantly, encode, encode_summarized};
 use crate::error::CallError;
 use bytes::{Buf, BufMut, Bytes};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 /// The first byte of every entry and snapshot.
@@ -12,6 +13,10 @@ const COMMAND: u8 = 0;
 const REQUEST: u8 = 1;
 const OPEN: u8 = 2;
 const ANNOUNCE: u8 = 3;
+
+/// What may follow the limits in an entry of kind `OPEN`. Members of protocol 3 ignore it.
+const MAKES_ROOM: u8 = 1;
+const INITIAL_STATE: u8 = 2;
 
 /// The request of a client that a command belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -72,6 +77,15 @@ pub enum Entry<'a> {
         timeout_us: u64,
         /// No session is opened if there are this many.
         sessions_max: u64,
+        /// Whether an idle session ends instead. All members must know this.
+        makes_room: bool,
+    },
+    /// The state with which the cluster begins. Only the first of these entries has an effect.
+    Begin {
+        /// The version of the program that has encoded it.
+        writer: u32,
+        /// The encoded state.
+        state: &'a [u8],
     },
     /// A member tells the others where it listens for clients.
     Announce(ClientAddress),
@@ -93,10 +107,19 @@ impl<'a> Entry<'a> {
                 origin.inspect(|origin| origin.put(&mut out));
                 out.put_slice(command);
             }
-            Self::Open { timeout_us, sessions_max } => {
+            Self::Open { timeout_us, sessions_max, makes_room } => {
                 out.put_slice(&[FORMAT, OPEN]);
                 out.put_u64_le(*timeout_us);
                 out.put_u64_le(*sessions_max);
+                out.extend(makes_room.then_some(MAKES_ROOM));
+            }
+            // For members of protocol 3, this opens a session with a limit of 0, and so has no effect.
+            Self::Begin { writer, state } => {
+                out.put_slice(&[FORMAT, OPEN]);
+                out.put_u128(0);
+                out.put_u8(INITIAL_STATE);
+                out.put_u32_le(*writer);
+                out.put_slice(state);
             }
             Self::Announce(address) => {
                 out.put_slice(&[FORMAT, ANNOUNCE]);
@@ -115,10 +138,19 @@ impl<'a> Entry<'a> {
                 let origin = if kind == REQUEST { Some(Origin::take(&mut rest)?) } else { None };
                 Some(Self::Command { writer, origin, command: rest })
             }
-            OPEN => Some(Self::Open {
-                timeout_us: rest.try_get_u64_le().ok()?,
-                sessions_max: rest.try_get_u64_le().ok()?,
-            }),
+            OPEN => {
+                let timeout_us = rest.try_get_u64_le().ok()?;
+                let sessions_max = rest.try_get_u64_le().ok()?;
+                Some(match rest.try_get_u8().ok() {
+                    Some(INITIAL_STATE) => {
+                        Self::Begin { writer: rest.try_get_u32_le().ok()?, state: rest }
+                    }
+                    more => {
+                        let makes_room = more == Some(MAKES_ROOM);
+                        Self::Open { timeout_us, sessions_max, makes_room }
+                    }
+                })
+            }
             ANNOUNCE => decode_tolerantly(rest).ok().map(Self::Announce),
             _ => None,
         }
@@ -131,9 +163,18 @@ const ERROR: u8 = 1;
 
 /// Encodes a result with a value. `buffer` is reused between calls.
 pub fn succeeded(value: &impl Serialize, buffer: &mut Vec<u8>) -> Result<Bytes, String> {
+    fingerprinted(value, buffer).map(|(result, _)| result)
+}
+
+/// The same, with the fingerprint of the value.
+pub(crate) fn fingerprinted(
+    value: &impl Serialize,
+    buffer: &mut Vec<u8>,
+) -> Result<(Bytes, u64), String> {
     buffer.clear();
     buffer.push(VALUE);
-    encode(value, buffer).map(|()| Bytes::copy_from_slice(buffer))
+    let summary = encode_summarized(value, buffer)?;
+    Ok((Bytes::copy_from_slice(buffer), summary.fingerprint))
 }
 
 /// Encodes a result with an error.
@@ -152,4 +193,10 @@ pub fn value_in(result: &Bytes) -> Result<Bytes, CallError> {
         let why = format!("the member has sent an error that this program does not know ({why})");
         CallError::Unavailable { why, may_be_done: true }
     }))
+}
+
+/// Decodes the reply to a command.
+pub fn reply_in<T: DeserializeOwned>(value: &[u8]) -> Result<T, CallError> {
+    decode_tolerantly(value)
+        .map_err(|why| CallError::ReplyLost(format!("this program cannot decode its reply: {why}")))
 }

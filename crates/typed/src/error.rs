@@ -1,5 +1,6 @@
 //! Why a call of a typed state machine has failed.
 
+use driftless_node::RequestError;
 use serde::{Deserialize, Serialize};
 
 /// Why a command or a query has no result. [`may_be_done`](Self::may_be_done) says whether a command
@@ -72,4 +73,31 @@ impl CallError {
             Self::Expired | Self::ReplyLost(_) | Self::Unavailable { may_be_done: true, .. }
         )
     }
+}
+
+/// The error for a command that a member has not applied, or not answered.
+pub fn command_error(error: RequestError) -> CallError {
+    match error {
+        RequestError::Busy => CallError::Busy,
+        RequestError::DiskFull => CallError::DiskFull,
+        RequestError::TooLarge { bytes, bytes_max } => {
+            CallError::TooLarge { bytes: bytes as u64, bytes_max: bytes_max as u64 }
+        }
+        RequestError::TimedOut => unavailable("no majority has answered in time", true),
+        // This includes a lost reply, which the session of a client may still have.
+        error => unavailable(error, error.may_be_done()),
+    }
+}
+
+/// The same for a read, which has no effect.
+pub fn read_error(error: RequestError) -> CallError {
+    match command_error(error) {
+        CallError::Unavailable { why, .. } => unavailable(why, false),
+        error => error,
+    }
+}
+
+/// A [`CallError::Unavailable`].
+pub fn unavailable(why: impl std::fmt::Display, may_be_done: bool) -> CallError {
+    CallError::Unavailable { why: why.to_string(), may_be_done }
 }

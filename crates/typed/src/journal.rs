@@ -1,196 +1,106 @@
-//! Snapshots without a pause (ADR 10). The journal has the last snapshot and the batches since then. A
-//! new snapshot is made from these alone, by the thread that reads it, on a second copy of the state.
+//! The frozen states that wait for their content, and the batches that a copy has yet to apply.
 
 use crate::app::App;
-use crate::replica::{Output, Replica, catching};
-use bytes::{Buf, BufMut, Bytes};
-use driftless_machine::{Batch, Snapshot, Tick};
+use crate::encoding::Summary;
+use crate::replica::{Output, Replica};
+use bytes::Bytes;
+use driftless_machine::{Failure, Tick};
 use parking_lot::Mutex;
-use std::io;
-use std::marker::PhantomData;
-use std::sync::Arc;
+use std::collections::VecDeque;
+use std::sync::{Arc, Weak};
 
-/// The size at which a segment is complete. Larger ones would be copied as they grow.
-const SEGMENT_BYTES: usize = 256 << 10;
-
-/// The way from the last snapshot to the current state.
+/// A *position* is the number of batches that a copy has applied.
 #[derive(Default)]
 pub(crate) struct Journal {
-    /// Each completed snapshot replaces its beginning.
-    history: Arc<Mutex<History>>,
-    open: Segment,
+    /// The position of the copy that serves.
+    end: u64,
+    /// The batches before `end`.
+    batches: VecDeque<Arc<Recorded>>,
+    /// Oldest first. One that is dropped needs nothing any more.
+    freezes: Vec<Weak<Freeze>>,
+    /// The position of the original while it is set aside.
+    pub(crate) original_at: Option<u64>,
 }
 
-#[derive(Clone, Default)]
-struct History {
-    /// `None`: the initial state.
-    snapshot: Option<Bytes>,
-    /// The number of segments that the snapshot covers.
-    covered: usize,
-    segments: Vec<Arc<Segment>>,
-    /// The hash of the first replies that the second copy has not reproduced.
-    mismatch: Option<u64>,
+/// A batch, as the copy that serves has applied it.
+pub(crate) struct Recorded {
+    pub(crate) version: u32,
+    pub(crate) tick: Option<Tick>,
+    pub(crate) commands: Vec<Bytes>,
+    pub(crate) last_entry: u64,
+    pub(crate) reply_hash: u64,
 }
 
-#[derive(Default)]
-struct Segment {
-    batches: Vec<Recorded>,
-    /// The commands of the batches, each after its length.
-    commands: Vec<u8>,
+/// The request for the state at one position.
+pub(crate) struct Freeze {
+    pub(crate) at: u64,
+    pub(crate) purpose: Purpose,
+    /// `None` until the original has been at this position.
+    pub(crate) content: Mutex<Option<Result<Content, String>>>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Purpose {
+    Snapshot,
+    Comparison,
 }
 
 #[derive(Clone)]
-struct Recorded {
-    version: u32,
-    tick: Option<Tick>,
-    commands: usize,
-    last_entry: u64,
-    reply_hash: u64,
+pub(crate) enum Content {
+    Snapshot(Bytes, Summary),
+    Fingerprint(u64),
 }
 
 impl Journal {
-    /// A journal that begins with a snapshot.
-    pub(crate) fn after(snapshot: Bytes) -> Self {
-        let history = History { snapshot: Some(snapshot), ..History::default() };
-        Self { history: Arc::new(Mutex::new(history)), open: Segment::default() }
+    pub(crate) fn end(&self) -> u64 {
+        self.end
     }
 
-    pub(crate) fn record(
-        &mut self,
-        version: u32,
-        tick: Option<Tick>,
-        batch: &Batch<'_>,
-        reply_hash: u64,
-    ) {
-        let (commands, last_entry) = (batch.commands.len(), batch.through.index);
-        self.open.batches.push(Recorded { version, tick, commands, last_entry, reply_hash });
-        for command in batch.commands {
-            self.open.commands.put_u32_le(command.len() as u32);
-            self.open.commands.put_slice(command);
-        }
-        if self.open.commands.len() + size_of_val(&*self.open.batches) >= SEGMENT_BYTES {
-            self.complete_segment();
-        }
+    pub(crate) fn freeze(&mut self, purpose: Purpose) -> Arc<Freeze> {
+        let freeze = Arc::new(Freeze { at: self.end, purpose, content: Mutex::new(None) });
+        self.freezes.push(Arc::downgrade(&freeze));
+        freeze
     }
 
-    fn complete_segment(&mut self) {
-        if !self.open.batches.is_empty() {
-            let Segment { batches, commands } = &mut self.open;
-            let exact = Segment { batches: batches.clone(), commands: commands.clone() };
-            batches.clear();
-            commands.clear();
-            self.history.lock().segments.push(Arc::new(exact));
-        }
+    /// The frozen states that have no content yet.
+    pub(crate) fn waiting(&self) -> Vec<Arc<Freeze>> {
+        let freezes = self.freezes.iter().filter_map(Weak::upgrade);
+        freezes.filter(|freeze| freeze.content.lock().is_none()).collect()
     }
 
-    /// The current state, which is computed when it is read.
-    pub(crate) fn freeze<A: App>(&mut self, content: Content) -> Box<dyn Snapshot> {
-        self.complete_segment();
-        let (shared, history) = (self.history.clone(), Some(self.history.lock().clone()));
-        Box::new(Frozen::<A> {
-            shared,
-            history,
-            content,
-            unread: Ok(Bytes::new()),
-            app: PhantomData,
-        })
+    /// Adds a batch, and removes those that no copy will need.
+    pub(crate) fn record(&mut self, batch: Recorded) {
+        self.freezes.retain(|freeze| freeze.strong_count() > 0);
+        self.batches.push_back(Arc::new(batch));
+        self.end += 1;
+        let first_freeze = self.freezes.iter().find_map(Weak::upgrade).map(|freeze| freeze.at);
+        let needed = first_freeze.into_iter().chain(self.original_at).min().unwrap_or(self.end);
+        let unneeded = self.batches.len().saturating_sub((self.end - needed) as usize);
+        self.batches.drain(..unneeded);
+    }
+
+    /// The state was replaced, so no earlier position leads to the current one.
+    pub(crate) fn forget_batches(&mut self) {
+        self.batches.clear();
+        self.end += 1;
+    }
+
+    pub(crate) fn has_batches_since(&self, position: u64) -> bool {
+        self.end - position <= self.batches.len() as u64
+    }
+
+    /// The batches after a position at which a state was frozen.
+    pub(crate) fn since(&self, position: u64) -> Vec<Arc<Recorded>> {
+        let first = self.batches.len() - (self.end - position) as usize;
+        self.batches.range(first..).cloned().collect()
     }
 }
 
-/// What is read from a frozen state.
-#[derive(Clone, Copy)]
-pub(crate) enum Content {
-    Snapshot,
-    Fingerprint,
-}
-
-struct Frozen<A> {
-    shared: Arc<Mutex<History>>,
-    /// `None` after the first read.
-    history: Option<History>,
-    content: Content,
-    unread: Result<Bytes, String>,
-    app: PhantomData<A>,
-}
-
-impl<A: App> Snapshot for Frozen<A> {
-    fn read_chunk(&mut self, bytes_max: usize, out: &mut Vec<u8>) -> io::Result<()> {
-        if let Some(history) = self.history.take() {
-            let computed = catching(|| self.compute(history));
-            self.unread = computed.unwrap_or_else(|message| Err(format!("a panic: {message}")));
-        }
-        let unread = self.unread.as_mut().map_err(|why| io::Error::other(why.clone()))?;
-        out.extend_from_slice(&unread.split_to(bytes_max.min(unread.len())));
-        Ok(())
-    }
-}
-
-impl<A: App> Frozen<A> {
-    fn compute(&self, mut history: History) -> Result<Bytes, String> {
-        let covered = history.covered + history.segments.len();
-        let replica = history.replay::<A>()?;
-        let unstorable = |why| format!("the state cannot be stored: {why}");
-        let fingerprint = replica.fingerprint().map_err(unstorable)?;
-        let snapshot = Bytes::from(replica.encode().map_err(unstorable)?);
-        drop(replica);
-        // The snapshot replaces entries of the log, so it must not lose anything.
-        let decoded = Replica::<A>::fingerprint_of(&snapshot);
-        if decoded != Ok(fingerprint) {
-            let why = decoded.err().unwrap_or_else(|| "it is decoded as another one".into());
-            return Err(unstorable(format!("{why}; check its types and their serde attributes")));
-        }
-        let mut shared = self.shared.lock();
-        shared.mismatch = shared.mismatch.or(history.mismatch);
-        if covered > shared.covered {
-            // `history` still has what is removed here, and frees it without the lock.
-            let newly_covered = covered - shared.covered;
-            shared.segments.drain(..newly_covered);
-            (shared.snapshot, shared.covered) = (Some(snapshot.clone()), covered);
-        }
-        Ok(match self.content {
-            Content::Snapshot => snapshot,
-            // A member whose two copies differ must differ from the other members too.
-            Content::Fingerprint => {
-                let words = std::iter::once(fingerprint).chain(shared.mismatch);
-                words.flat_map(u64::to_le_bytes).collect()
-            }
-        })
-    }
-}
-
-impl History {
-    fn replay<A: App>(&mut self) -> Result<Replica<A>, String> {
-        let mut replica =
-            self.snapshot.as_deref().map_or(Ok(Replica::default()), Replica::decode)?;
-        let mut output = Output::new(0, None);
-        for segment in &self.segments {
-            let mut rest = segment.commands.as_slice();
-            for batch in &segment.batches {
-                let commands = (0..batch.commands).map(|_| {
-                    let length = rest.get_u32_le() as usize;
-                    rest.split_off(..length).expect("the journal has the whole command")
-                });
-                output.replies.clear();
-                output.hash = 0;
-                let entry = batch.last_entry;
-                replica.apply(batch.version, batch.tick, commands, &mut output).map_err(
-                    |failure| {
-                        format!(
-                            "the batch up to entry {entry} fails a second time: {}",
-                            failure.why
-                        )
-                    },
-                )?;
-                if output.hash != batch.reply_hash && self.mismatch.is_none() {
-                    self.mismatch = Some(batch.reply_hash);
-                    log::error!(
-                        "the state machine is not deterministic: the batch up to entry {entry} gives \
-                         other replies when it is applied again; look for a clock, random numbers, \
-                         the order of a HashMap, or a field that is not serialized"
-                    );
-                }
-            }
-        }
-        Ok(replica)
+impl Recorded {
+    /// Applies it to another copy. Returns whether that gives the same replies.
+    pub(crate) fn replay<A: App>(&self, replica: &mut Replica<A>) -> Result<bool, Failure> {
+        let mut output = Output::new(self.commands.len(), None);
+        replica.apply(self.version, self.tick, &self.commands, &mut output)?;
+        Ok(output.hash == self.reply_hash)
     }
 }

@@ -2,18 +2,23 @@
 //!
 //! An [`App`] has commands, replies and one function. [`Typed`] makes it a
 //! [`StateMachine`](driftless_machine::StateMachine): it encodes them, keeps the agreed time and the
-//! timers, applies each request of a client once, and takes snapshots from a second copy of the state.
+//! timers, applies each request of a client once, and takes snapshots without a pause. The
+//! client and its port are here too.
 //! There are no threads, sockets or clocks here, so the simulator runs the same code.
 
 #![forbid(unsafe_code)]
 
+mod admission;
 mod agenda;
 mod app;
+mod copies;
 mod encoding;
 mod entry;
 mod error;
 mod journal;
 mod machine;
+mod panics;
+mod remote;
 mod replica;
 mod sessions;
 
@@ -21,14 +26,21 @@ pub use agenda::TimerId;
 pub use app::{App, Context, Queries};
 pub use error::CallError;
 pub use machine::{Reader, Typed};
+pub use remote::request_id::{InvalidRequestId, RequestId};
 
 /// What `driftless` and the simulator need besides. It may change in any version.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::admission::{AGREEMENT_WAIT, Admitted, admit};
     pub use crate::encoding::{
         Summary, decode_request, decode_request_marked, decode_strictly, decode_tolerantly, encode,
         encode_checked, encode_request, encode_summarized, fingerprint, is_small, summarize,
     };
-    pub use crate::entry::{ClientAddress, Entry, Origin, failed, succeeded, value_in};
+    pub use crate::entry::{ClientAddress, Entry, Origin, failed, reply_in, succeeded, value_in};
+    pub use crate::error::{command_error, read_error, unavailable};
+    pub use crate::panics::{current_command, panic_message, refusal_for_panic};
+    pub use crate::remote::caller::{Caller, Done, Wish};
+    pub use crate::remote::port::{Host, Limits, Port, Stage, TICK_INTERVAL, Ticket};
+    pub use crate::remote::wire;
     pub use crate::replica::Step;
 }

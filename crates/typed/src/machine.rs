@@ -1,26 +1,26 @@
 //! An application as a state machine of the byte interface.
 
 use crate::app::{App, Queries};
-use crate::encoding::{decode_request, decode_tolerantly, fingerprint};
-use crate::entry::{ClientAddress, Entry, Origin, succeeded};
+use crate::copies::Copies;
+use crate::encoding::{decode_request, decode_tolerantly, encode_checked};
+use crate::entry::{ClientAddress, Entry, succeeded};
 use crate::error::CallError;
-use crate::journal::{Content, Journal};
-use crate::replica::{Inspect, Output, Replica, Step, catching};
+use crate::journal::{Purpose, Recorded};
+use crate::panics::{catching, refusing_panics};
+use crate::replica::{Inspect, Replica, Step};
 use bytes::Bytes;
 use driftless_machine::{Batch, Durable, Failure, RestoreError, Snapshot, StateMachine, Tick};
-use parking_lot::RwLock;
 use std::io::{self, Read};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The state, or `None` after a failure has left it half changed.
-type State<A> = Option<Replica<A>>;
 type AnswerQuery<A> = fn(&Reader<A>, &[u8]) -> Result<Bytes, CallError>;
 
 /// The [`StateMachine`] for an [`App`].
 pub struct Typed<A: App> {
     reader: Reader<A>,
-    journal: Journal,
+    /// The entry with this program's `Default`, until the cluster has its initial state.
+    initial: Option<Bytes>,
     version: u32,
     tick: Option<Tick>,
     next_timer: Option<Duration>,
@@ -30,17 +30,19 @@ pub struct Typed<A: App> {
 
 /// Reads the state of a [`Typed`] machine from any thread.
 pub struct Reader<A: App> {
-    state: Arc<RwLock<State<A>>>,
+    copies: Arc<Copies<A>>,
     answer_query: Option<AnswerQuery<A>>,
 }
 
 impl<A: App> Typed<A> {
     /// A machine in the initial state. A member restores the current one from its disk.
     pub fn new() -> Self {
-        let state = Arc::new(RwLock::new(Some(Replica::default())));
+        let (replica, mut state) = (Replica::<A>::default(), Vec::new());
+        // A state that cannot be stored is reported with each attempt at a snapshot.
+        let encoded = catching(|| encode_checked(&replica.app, &mut state)) == Ok(Ok(()));
         Self {
-            reader: Reader { state, answer_query: None },
-            journal: Journal::default(),
+            reader: Reader { copies: Arc::new(Copies::new(replica)), answer_query: None },
+            initial: encoded.then(|| Entry::Begin { writer: A::VERSION, state: &state }.encode()),
             version: 0,
             tick: None,
             next_timer: None,
@@ -58,8 +60,7 @@ impl<A: App> Typed<A> {
         machine.reader.answer_query = Some(|reader, query| {
             let query = decode_request(query)?;
             let answer = reader.read(|app| app.query(query))?;
-            let encoded = fingerprint(&answer).and_then(|_| succeeded(&answer, &mut Vec::new()));
-            encoded
+            succeeded(&answer, &mut Vec::new())
                 .map_err(|why| CallError::Refused(format!("the answer cannot be encoded: {why}")))
         });
         machine
@@ -75,18 +76,12 @@ impl<A: App> Typed<A> {
         Self { inspect: Some(Box::new(inspect)), ..self }
     }
 
-    /// The entry for an encoded command, if every member can apply it.
-    #[doc(hidden)]
-    pub fn admit(command: &[u8], origin: Option<Origin>, agreed: u32) -> Result<Bytes, CallError> {
-        let needed = refusing_panics(|| {
-            let decoded = decode_request(command)?;
-            A::check(&decoded).map_err(CallError::Invalid)?;
-            Ok(A::since(&decoded))
-        })?;
-        if needed > agreed {
-            return Err(CallError::NotAgreed { needed, agreed });
+    /// Notes what the member asks for after each change of the state.
+    fn note_state(&mut self) {
+        if let Some(replica) = self.reader.copies.serving.read().as_ref() {
+            self.next_timer = replica.agenda.next_timer();
+            self.initial.take_if(|_| replica.has_begun);
         }
-        Ok(Entry::Command { writer: A::VERSION, origin, command }.encode())
     }
 }
 
@@ -104,18 +99,16 @@ impl<A: App> StateMachine for Typed<A> {
     }
 
     fn apply(&mut self, batch: &Batch<'_>) -> Vec<Bytes> {
-        let mut state = self.reader.state.write();
-        let Some(replica) = state.as_mut() else { return Vec::new() };
-        let (tick, entries) = (self.tick.take(), batch.commands.iter().map(|entry| &**entry));
-        let mut output = Output::new(batch.commands.len(), self.inspect.as_deref());
-        if let Err(failure) = replica.apply(self.version, tick, entries, &mut output) {
-            (*state, self.failure) = (None, Some(failure));
-            return Vec::new();
-        }
-        self.next_timer = replica.agenda.next_timer();
-        drop(state);
-        self.journal.record(self.version, tick, batch, output.hash);
-        output.replies
+        let batch = Recorded {
+            version: self.version,
+            tick: self.tick.take(),
+            commands: batch.commands.to_vec(),
+            last_entry: batch.through.index,
+            reply_hash: 0,
+        };
+        let applied = self.reader.copies.apply(batch, self.inspect.as_deref());
+        self.note_state();
+        applied.map_err(|failure| self.failure = Some(failure)).unwrap_or_default()
     }
 
     /// Any command can take long: a `HashMap` with a million keys needs a second to grow.
@@ -128,11 +121,13 @@ impl<A: App> StateMachine for Typed<A> {
     }
 
     fn snapshot(&mut self) -> Box<dyn Snapshot> {
-        self.journal.freeze::<A>(Content::Snapshot)
+        self.reader.copies.freeze(Purpose::Snapshot)
     }
 
+    /// The member skips a comparison for which commands would wait.
     fn state_to_compare(&mut self) -> Option<Box<dyn Snapshot>> {
-        Some(self.journal.freeze::<A>(Content::Fingerprint))
+        let copies = &self.reader.copies;
+        (!copies.is_checking()).then(|| copies.freeze(Purpose::Comparison))
     }
 
     fn frees_space(entry: &Bytes) -> bool {
@@ -165,6 +160,18 @@ impl<A: App> StateMachine for Typed<A> {
         self.failure.clone()
     }
 
+    fn snapshot_doubt(&self) -> Option<&str> {
+        self.reader.copies.doubt()
+    }
+
+    fn initial_command(&self) -> Option<Bytes> {
+        self.initial.clone()
+    }
+
+    fn takes_any_bytes() -> bool {
+        false
+    }
+
     fn needs_verified_snapshot(&self) -> bool {
         false
     }
@@ -172,15 +179,12 @@ impl<A: App> StateMachine for Typed<A> {
     fn restore(&mut self, snapshot: &mut dyn Read) -> Result<(), RestoreError> {
         let mut bytes = Vec::new();
         snapshot.read_to_end(&mut bytes)?;
-        let replica = Replica::<A>::decode(&bytes).map_err(|why| {
+        self.reader.copies.restore(&bytes).map_err(|why| {
             // The file is intact, so the snapshot of another member would not help.
             self.failure = Some(Failure { command: None, why: why.clone() });
             io::Error::new(io::ErrorKind::InvalidData, why)
         })?;
-        self.next_timer = replica.agenda.next_timer();
-        self.journal = Journal::after(bytes.into());
-        // The old state is freed without the lock.
-        let _old = self.reader.state.write().replace(replica);
+        self.note_state();
         Ok(())
     }
 }
@@ -190,7 +194,7 @@ impl<A: App> Reader<A> {
     pub fn read<T>(&self, read: impl FnOnce(&A) -> T) -> Result<T, CallError> {
         let why = || "the state machine of this member has failed".into();
         let failed = || CallError::Unavailable { why: why(), may_be_done: false };
-        Ok(read(&self.state.read().as_ref().ok_or_else(failed)?.app))
+        Ok(read(&self.copies.serving.read().as_ref().ok_or_else(failed)?.app))
     }
 
     /// The result of an encoded query.
@@ -201,22 +205,21 @@ impl<A: App> Reader<A> {
         refusing_panics(|| answer(self, query))
     }
 
+    /// The number of calls of [`App::apply`] that have led to the state.
+    #[doc(hidden)]
+    pub fn steps(&self) -> Option<u64> {
+        Some(self.copies.serving.read().as_ref()?.steps)
+    }
+
     /// Where a member listens for clients.
     #[doc(hidden)]
     pub fn client_address(&self, member: u64) -> Option<ClientAddress> {
-        self.state.read().as_ref()?.addresses.get(&member).cloned()
+        self.copies.serving.read().as_ref()?.addresses.get(&member).cloned()
     }
 }
 
 impl<A: App> Clone for Reader<A> {
     fn clone(&self) -> Self {
-        Self { state: self.state.clone(), answer_query: self.answer_query }
+        Self { copies: self.copies.clone(), answer_query: self.answer_query }
     }
-}
-
-/// Runs code of the application that changes nothing.
-fn refusing_panics<T>(work: impl FnOnce() -> Result<T, CallError>) -> Result<T, CallError> {
-    let panicked =
-        |message| CallError::Invalid(format!("the member has panicked on it: {message}"));
-    catching(work).map_err(panicked)?
 }

@@ -2,9 +2,11 @@
 
 use crate::agenda::{Agenda, micros, mix};
 use crate::app::{App, Context};
-use crate::encoding::{decode_strictly, decode_tolerantly, encode, fingerprint, printable};
-use crate::entry::{ClientAddress, Entry, FORMAT, failed, succeeded};
+use crate::encoding::{Summary, decode_strictly, decode_tolerantly};
+use crate::encoding::{encode_checked, encode_summarized, fingerprint, summarize};
+use crate::entry::{ClientAddress, Entry, FORMAT, Origin, failed, fingerprinted, succeeded};
 use crate::error::CallError;
+use crate::panics::{applying, catching};
 use crate::sessions::Sessions;
 use bytes::{Buf, BufMut, Bytes};
 use driftless_machine::{Failure, Tick};
@@ -12,10 +14,9 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 
-/// The format of a snapshot, and its two versions.
-const HEADER_BYTES: usize = 9;
+/// Follows a snapshot from before the initial state. Members of protocol 3 ignore it.
+const NOT_BEGUN: &[u8] = b"\xc1\xc1not begun";
 
 /// Everything that a snapshot contains.
 #[derive(Serialize, Deserialize)]
@@ -24,8 +25,11 @@ pub(crate) struct Replica<A: App> {
     /// The agreed version. A snapshot has it in its header.
     #[serde(skip)]
     version: u32,
+    /// Whether `app` is the state of the cluster, and no longer the `Default` of this program.
+    #[serde(skip)]
+    pub(crate) has_begun: bool,
     /// The number of calls of [`App::apply`].
-    steps: u64,
+    pub(crate) steps: u64,
     pub(crate) agenda: Agenda<A::Command>,
     sessions: Sessions,
     pub(crate) addresses: BTreeMap<u64, ClientAddress>,
@@ -38,8 +42,12 @@ pub struct Step<'a, A> {
     pub number: u64,
     /// The state after it.
     pub app: &'a A,
+    /// The request of a client that it belongs to.
+    pub origin: Option<Origin>,
     /// The fingerprint of the reply.
     pub reply: u64,
+    /// Fails unless the reply and the whole state are decoded as they were encoded.
+    pub check_encodings: &'a dyn Fn() -> Result<(), String>,
 }
 
 pub(crate) type Inspect<A> = dyn Fn(Step<'_, A>) -> Result<(), String> + Send;
@@ -62,31 +70,33 @@ impl<'a, A> Output<'a, A> {
 impl<A: App> Default for Replica<A> {
     fn default() -> Self {
         let (agenda, sessions, addresses, app) = Default::default();
-        Self { version: 0, steps: 0, agenda, sessions, addresses, app }
+        Self { version: 0, has_begun: false, steps: 0, agenda, sessions, addresses, app }
     }
 }
 
 impl<A: App> Replica<A> {
     /// Applies a batch. After an error, the state may be half changed.
-    pub(crate) fn apply<'a>(
+    pub(crate) fn apply(
         &mut self,
         version: u32,
         tick: Option<Tick>,
-        entries: impl Iterator<Item = &'a [u8]>,
+        entries: &[Bytes],
         output: &mut Output<'_, A>,
     ) -> Result<(), Failure> {
         self.version = self.version.max(version);
         let mut command = None;
+        applying(command);
         let applied = catching(|| {
             if let Some(tick) = tick {
                 self.agenda.advance(tick);
                 self.sessions.expire(micros(self.agenda.elapsed()));
                 while let Some(due) = self.agenda.take_due() {
-                    self.step(due, output)?;
+                    self.step(due, None, output)?;
                 }
             }
             for entry in entries {
                 command = Some(output.replies.len());
+                applying(command);
                 let reply = self.apply_entry(entry, output)?;
                 output.replies.push(reply);
             }
@@ -112,20 +122,29 @@ impl<A: App> Replica<A> {
                 }
                 // A later version may have removed a field.
                 let command = decode::<A, _>("command", command, writer, writer >= A::VERSION)?;
-                let result = self.step(command, output)?;
+                let result = self.step(command, origin, output)?;
                 origin.inspect(|origin| self.sessions.record(*origin, result.clone()));
                 Ok(result)
             }
-            Entry::Open { sessions_max, .. } if self.sessions.count() >= sessions_max => {
-                Ok(failed(&CallError::TooManySessions { sessions_max }))
-            }
-            Entry::Open { timeout_us, .. } => loop {
-                // Random, so that a request for another cluster finds no session here.
-                let id = self.agenda.random();
-                if self.sessions.open(id, now_us, timeout_us) {
-                    return succeeded(&id, &mut output.buffer);
+            Entry::Open { timeout_us, sessions_max, makes_room } => {
+                if makes_room && self.sessions.count() >= sessions_max {
+                    self.sessions.make_room(now_us);
                 }
-            },
+                if self.sessions.count() >= sessions_max {
+                    return Ok(failed(&CallError::TooManySessions { sessions_max }));
+                }
+                loop {
+                    // Random, so that a request for another cluster finds no session here.
+                    let id = self.agenda.random();
+                    if self.sessions.open(id, now_us, timeout_us) {
+                        return succeeded(&id, &mut output.buffer);
+                    }
+                }
+            }
+            Entry::Begin { writer, state } => {
+                self.begin(writer, state)?;
+                succeeded(&(), &mut output.buffer)
+            }
             Entry::Announce(address) => {
                 self.addresses.insert(address.member, address);
                 succeeded(&(), &mut output.buffer)
@@ -134,42 +153,61 @@ impl<A: App> Replica<A> {
     }
 
     /// Calls the application, and returns the encoded result.
-    fn step(&mut self, command: A::Command, output: &mut Output<'_, A>) -> Result<Bytes, String> {
+    fn step(
+        &mut self,
+        command: A::Command,
+        origin: Option<Origin>,
+        output: &mut Output<'_, A>,
+    ) -> Result<Bytes, String> {
         let mut context = Context { agenda: &mut self.agenda, version: self.version };
         let reply = self.app.apply(command, &mut context);
         self.steps += 1;
-        let encoded = fingerprint(&reply)
-            .and_then(|hash| succeeded(&reply, &mut output.buffer).map(|result| (hash, result)));
-        let (hash, result) = match encoded {
-            Ok(encoded) => encoded,
-            Err(why) if output.inspect.is_some() => return Err(format!("bad reply: {why}")),
-            Err(why) => {
-                (0, failed(&CallError::ReplyLost(format!("its reply cannot be encoded: {why}"))))
-            }
-        };
+        self.has_begun = true;
+        let (result, hash) = fingerprinted(&reply, &mut output.buffer).unwrap_or_else(|why| {
+            (failed(&CallError::ReplyLost(format!("its reply cannot be encoded: {why}"))), 0)
+        });
         output.hash = mix(output.hash.rotate_left(1) ^ hash);
         if let Some(inspect) = output.inspect {
-            inspect(Step { number: self.steps, app: &self.app, reply: hash })?;
+            let check_encodings = &|| {
+                encode_checked(&reply, &mut Vec::new())
+                    .map_err(|why| format!("its reply does not reach the caller: {why}"))?;
+                let decoded = self.encode().and_then(|(bytes, it)| Self::decode_again(&bytes, it));
+                decoded.map(drop).map_err(|why| unstorable::<A>(&why))
+            };
+            let (number, app) = (self.steps, &self.app);
+            inspect(Step { number, app, origin, reply: hash, check_encodings })?;
         }
         Ok(result)
+    }
+
+    /// Adopts the initial state of the cluster, unless it has one.
+    fn begin(&mut self, writer: u32, state: &[u8]) -> Result<(), String> {
+        if !std::mem::replace(&mut self.has_begun, true) {
+            let app = decode::<A, A>("initial state", state, writer, writer == A::VERSION)?;
+            // `Default` may have set fields that are not serialized.
+            if summarize(&app) != summarize(&self.app) {
+                self.app = app;
+                self.app.after_restore();
+            }
+        }
+        Ok(())
     }
 
     /// A hash of what all members of one version have in common. The replies in the sessions may come
     /// from an earlier program.
     pub(crate) fn fingerprint(&self) -> Result<u64, String> {
-        fingerprint(&(self.steps, &self.agenda, &self.app))
+        fingerprint(&(self.steps, &self.agenda, self.has_begun.then_some(&self.app)))
     }
 
-    pub(crate) fn encode(&self) -> Result<Vec<u8>, String> {
+    pub(crate) fn encode(&self) -> Result<(Bytes, Summary), String> {
         let mut out = vec![FORMAT];
         out.put_u32_le(A::VERSION);
         out.put_u32_le(self.version);
-        encode(self, &mut out).map(|()| out)
-    }
-
-    /// The fingerprint of what this program has just encoded, when it is decoded again.
-    pub(crate) fn fingerprint_of(snapshot: &[u8]) -> Result<u64, String> {
-        decode_strictly::<Self>(&snapshot[HEADER_BYTES..])?.fingerprint()
+        let summary = encode_summarized(self, &mut out)?;
+        if !self.has_begun {
+            out.put_slice(NOT_BEGUN);
+        }
+        Ok((out.into(), summary))
     }
 
     pub(crate) fn decode(mut snapshot: &[u8]) -> Result<Self, String> {
@@ -183,8 +221,28 @@ impl<A: App> Replica<A> {
             ));
         }
         // The new fields of a later version have no effect before the members agree on it.
-        let replica = decode::<A, Self>("snapshot", snapshot, writer, writer == A::VERSION)?;
-        Ok(Self { version, ..replica })
+        decode::<A, Self>("snapshot", snapshot, writer, writer == A::VERSION)?
+            .restored(version, snapshot)
+    }
+
+    /// Decodes what [`Replica::encode`] has just returned, and fails unless it is the same state.
+    pub(crate) fn decode_again(snapshot: &[u8], summary: Summary) -> Result<Self, String> {
+        let mut rest = &snapshot[1 + size_of_val(&A::VERSION)..];
+        let version = rest.get_u32_le();
+        let replica = decode_strictly::<Self>(rest)?.restored(version, rest)?;
+        if summarize(&replica)? != summary {
+            return Err("it is decoded as another one".into());
+        }
+        Ok(replica)
+    }
+
+    fn restored(mut self, version: u32, encoded: &[u8]) -> Result<Self, String> {
+        self.version = version;
+        self.has_begun = self.steps > 0 || !encoded.ends_with(NOT_BEGUN);
+        self.sessions.after_restore();
+        catching(|| self.app.after_restore())
+            .map_err(|message| format!("`after_restore` has panicked ({message}): correct it"))?;
+        Ok(self)
     }
 }
 
@@ -209,7 +267,7 @@ fn decode<A: App, T: DeserializeOwned>(
             ),
         };
         format!(
-            "version {own} of the program cannot decode a {what} of version {writer} ({why}): {remedy}"
+            "version {own} of the program cannot decode the {what} of version {writer} ({why}): {remedy}"
         )
     })
 }
@@ -221,10 +279,10 @@ fn foreign(what: &str) -> String {
     )
 }
 
-/// Runs code of the application. Returns the message of its panic.
-pub(crate) fn catching<T>(work: impl FnOnce() -> T) -> Result<T, String> {
-    catch_unwind(AssertUnwindSafe(work)).map_err(|panic| {
-        let text = panic.downcast_ref::<String>().map(String::as_str);
-        printable(text.or(panic.downcast_ref::<&str>().copied()).unwrap_or("no message"))
-    })
+/// Why a state gets no snapshot, with the remedy.
+pub(crate) fn unstorable<A: App>(why: &str) -> String {
+    let name = std::any::type_name::<A>();
+    format!(
+        "the state `{name}` cannot be stored: {why}; correct its types or their serde attributes"
+    )
 }

@@ -15,6 +15,10 @@ const RECORDS_MAX: usize = if cfg!(test) { 20 } else { 1_000_000 };
 /// must not decide what is applied.
 const REPLY_BYTES_MAX: usize = if cfg!(test) { 100 } else { 64 << 20 };
 
+/// A session makes room for a new one only if it was not used for this long. This decides what is
+/// applied, so it can never change.
+const IDLE_US: u64 = if cfg!(test) { 30 } else { 2_000_000 };
+
 /// The open sessions, and their requests that may be repeated.
 #[derive(Default, Serialize, Deserialize)]
 pub(crate) struct Sessions {
@@ -27,6 +31,10 @@ pub(crate) struct Sessions {
     /// The records below this one have lost their replies.
     replies_from: u64,
     reply_bytes: usize,
+    /// The sessions with a floor, by their last use. These are the sessions of plain calls, whose
+    /// clients open another one unnoticed, and those of request IDs that have begun to expire.
+    #[serde(skip)]
+    replaceable: BTreeSet<(u64, u64)>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -48,6 +56,32 @@ impl Sessions {
         self.open.len() as u64
     }
 
+    /// Rebuilds what a snapshot does not contain.
+    pub(crate) fn after_restore(&mut self) {
+        let plain = self.open.iter().filter(|(_, session)| session.floor > 0);
+        self.replaceable = plain.map(|(id, session)| (session.used_us, *id)).collect();
+    }
+
+    /// Ends the session of plain calls that has been idle for the longest time, if there is one.
+    pub(crate) fn make_room(&mut self, now_us: u64) {
+        if let Some(&(used_us, id)) = self.replaceable.first()
+            && now_us - used_us >= IDLE_US
+        {
+            self.end(id);
+        }
+        if self.expiries.len() > 2 * self.open.len() {
+            self.expiries.retain(|(_, id)| self.open.contains_key(id));
+        }
+    }
+
+    fn end(&mut self, id: u64) {
+        let Some(session) = self.open.remove(&id) else { return };
+        self.replaceable.remove(&(session.used_us, id));
+        for key in session.requests.values() {
+            self.reply_bytes -= self.records.remove(key).map_or(0, |record| record.2.len());
+        }
+    }
+
     /// Opens a session. Returns false if there is one with this ID.
     pub(crate) fn open(&mut self, id: u64, now_us: u64, timeout_us: u64) -> bool {
         let is_new = !self.open.contains_key(&id);
@@ -64,6 +98,12 @@ impl Sessions {
     pub(crate) fn admit(&mut self, origin: Origin, now_us: u64) -> Result<(), Bytes> {
         let expired = || failed(&CallError::Expired);
         let session = self.open.get_mut(&origin.session).ok_or_else(expired)?;
+        if session.floor.max(origin.done_below) > 0
+            && (session.floor == 0 || session.used_us != now_us)
+        {
+            self.replaceable.remove(&(session.used_us, origin.session));
+            self.replaceable.insert((now_us, origin.session));
+        }
         session.used_us = now_us;
         session.floor = session.floor.max(origin.done_below);
         while let Some(first) = session.requests.first_entry()
@@ -91,9 +131,10 @@ impl Sessions {
         self.records.insert(self.recorded, Record(origin.session, origin.sequence, reply));
         self.recorded += 1;
         if self.records.len() > RECORDS_MAX
-            && let Some((_, Record(session, sequence, reply))) = self.records.pop_first()
+            && let Some((_, Record(id, sequence, reply))) = self.records.pop_first()
         {
-            let session = self.open.get_mut(&session).expect("records end with their session");
+            let session = self.open.get_mut(&id).expect("records end with their session");
+            self.replaceable.insert((session.used_us, id));
             session.requests.remove(&sequence);
             session.floor = session.floor.max(sequence + 1);
             self.reply_bytes -= reply.len();
@@ -112,16 +153,13 @@ impl Sessions {
             && at_us < now_us
         {
             self.expiries.pop_first();
-            let session = &self.open[&id];
+            let Some(session) = self.open.get(&id) else { continue };
             let ends_us = session.used_us.saturating_add(session.timeout_us);
             if ends_us >= now_us {
                 self.expiries.insert((ends_us, id));
-                continue;
+            } else {
+                self.end(id);
             }
-            for key in session.requests.values() {
-                self.reply_bytes -= self.records.remove(key).map_or(0, |record| record.2.len());
-            }
-            self.open.remove(&id);
         }
     }
 }
@@ -139,7 +177,7 @@ mod tests {
             let mut random = fastrand::Rng::with_seed(seed);
             let (mut sessions, mut now_us) = (Sessions::default(), 0);
             let mut applied: BTreeMap<(u64, u64), Bytes> = BTreeMap::new();
-            let mut used_us: Vec<u64> = Vec::new();
+            let (mut used_us, mut replaced) = (Vec::<u64>::new(), BTreeSet::new());
             for step in 0..400_u64 {
                 now_us += random.u64(0..10);
                 sessions.expire(now_us);
@@ -147,12 +185,24 @@ mod tests {
                     assert!(sessions.open(used_us.len() as u64, now_us, 100));
                     used_us.push(now_us);
                 }
+                if random.u8(..) < 8 {
+                    let before: Vec<u64> = sessions.open.keys().copied().collect();
+                    let kept = std::mem::take(&mut sessions.replaceable);
+                    sessions.after_restore();
+                    assert_eq!(sessions.replaceable, kept, "seed {seed}");
+                    sessions.make_room(now_us);
+                    for id in before.into_iter().filter(|id| !sessions.open.contains_key(id)) {
+                        assert!(now_us - used_us[id as usize] >= IDLE_US, "seed {seed}");
+                        replaced.insert(id);
+                        seen.insert("replaced");
+                    }
+                }
                 let index = random.usize(used_us.len().saturating_sub(4)..used_us.len());
                 let (session, sequence) = (index as u64, step / 4 + random.u64(0..12));
                 // Even sessions never confirm a reply, like those of request IDs.
                 let done_below = session % 2 * (step / 4 + random.u64(0..2));
                 let origin = Origin { session, sequence, done_below };
-                let is_open = now_us - used_us[index] <= 100;
+                let is_open = now_us - used_us[index] <= 100 && !replaced.contains(&session);
                 assert_eq!(sessions.open.contains_key(&session), is_open, "seed {seed}");
                 let first = applied.get(&(session, sequence)).cloned();
                 let is_newest = applied.range((session, sequence)..(session + 1, 0)).count() == 0;
@@ -189,6 +239,6 @@ mod tests {
             sessions.expire(now_us + 101);
             assert!(sessions.records.is_empty() && sessions.expiries.is_empty());
         }
-        assert_eq!(seen.len(), 5, "{seen:?}");
+        assert_eq!(seen.len(), 6, "{seen:?}");
     }
 }

@@ -1,7 +1,8 @@
 //! The interface between the consensus thread and the node.
 
+use crate::aborting;
 use crate::consensus::apply_thread::ApplyWork;
-use crate::operations::leadership::Follower;
+use crate::consensus::leadership::Follower;
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::{Index, Moment, NodeId, Time};
 use driftless_node::{
@@ -178,6 +179,11 @@ impl Host for Node {
     }
 
     fn detach<M: StateMachine>(&self, job: ApplyJob) -> ApplyWork<M> {
-        Box::new(apply_detached(self, job))
+        let apply = apply_detached(self, job);
+        if cfg!(panic = "abort") {
+            let entries = self.entries_of_batch();
+            return Box::new(|machine| aborting::naming_entry(entries, || apply(machine)));
+        }
+        Box::new(apply)
     }
 }

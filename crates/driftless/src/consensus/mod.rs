@@ -8,6 +8,7 @@ mod application;
 mod apply_thread;
 mod deadline_timer;
 pub(crate) mod host;
+pub(crate) mod leadership;
 pub(crate) mod report_logger;
 pub(crate) mod snapshot_demands;
 pub(crate) mod views;

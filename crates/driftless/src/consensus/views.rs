@@ -1,8 +1,8 @@
 //! The published state of a node, for handles.
 
 use crate::consensus::host::Host;
+use crate::consensus::leadership::Leadership;
 use crate::consensus::wait_history::WaitHistory;
-use crate::operations::leadership::Leadership;
 use driftless_node::raft::{NodeId, Role, Term, Time};
 use driftless_node::{Comparison, Election, FullDisks, Members, Status, VersionStatus};
 use std::collections::BTreeMap;

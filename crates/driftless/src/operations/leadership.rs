@@ -1,8 +1,9 @@
 //! What only a leader has: followers, and the application's tasks for the time of its leadership.
 
+use crate::consensus::leadership::Follower;
 use crate::handle::Handle;
 use driftless_node::machine::StateMachine;
-use driftless_node::raft::{Index, NodeId, Term};
+use driftless_node::raft::Term;
 use driftless_node::{Election, RequestError};
 use std::time::{Duration, SystemTime};
 use tokio::task::JoinHandle;
@@ -10,27 +11,6 @@ use tokio::time::sleep;
 
 /// The pause after a read barrier of a new leader has failed.
 const BARRIER_RETRY: Duration = Duration::from_millis(50);
-
-/// Another member, as its leader knows it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct Follower {
-    /// Its ID.
-    pub id: NodeId,
-    /// The last entry that it has stored durably. 0 until it has answered this leader.
-    pub match_index: Index,
-    /// The number of entries in the leader's log after `match_index`.
-    pub lag: u64,
-    /// Whether the leader has a connection to it.
-    pub is_connected: bool,
-}
-
-/// The state of a member while it leads.
-#[derive(Debug)]
-pub(crate) struct Leadership {
-    pub(crate) term: Term,
-    pub(crate) followers: Vec<Follower>,
-}
 
 impl<M: StateMachine> Handle<M> {
     /// The progress of all other members, ordered by ID. `None` unless this member leads.

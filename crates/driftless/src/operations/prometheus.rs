@@ -1,9 +1,9 @@
 //! The metrics of a member in Prometheus' text format, version 0.0.4. A fact that the server reports
 //! too has the same name, so the same dashboards and alerts work.
 
+use crate::consensus::leadership::Follower;
 use crate::handle::Handle;
 use crate::metrics::{Histogram, Metrics};
-use crate::operations::leadership::Follower;
 use driftless_node::machine::StateMachine;
 use driftless_node::{MemberKind, Status};
 use std::fmt::Write;

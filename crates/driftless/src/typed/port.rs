@@ -3,107 +3,24 @@
 //! Clients have a port of their own, because a peer may vote. They have a thread of their own, because
 //! handshakes and queries must not delay heartbeats.
 
-use super::service::Service;
+use super::options::ClientPort;
+use super::service::{OpenPort, Service};
+use crate::cluster_id::ClusterId;
 use crate::error::StartError;
 use crate::handle::Handle;
 use crate::net::address;
 use crate::net::listen::PeerListener;
 use crate::net::security::Security;
-use crate::{Builder, ClusterId, NodeOptions};
+use driftless_node::NodeOptions;
 use driftless_typed::{App, Typed};
 use rustix::process::{Resource, getrlimit};
 use std::any::Any;
+use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::time::Duration;
-use std::{fmt, io};
 use tokio::runtime::{self, Runtime};
 use tokio::sync::oneshot;
-
-/// The address and the limits of the port for [`Client`](crate::Client)s. An address converts to a port
-/// with the default limits.
-#[derive(Clone)]
-#[must_use]
-pub struct ClientPort {
-    pub(super) address: String,
-    pub(super) security: Option<Arc<dyn Security>>,
-    pub(super) session_timeout: Duration,
-    pub(super) sessions_max: u64,
-    pub(super) pending_max: u32,
-    pub(super) connections_max: usize,
-}
-
-impl ClientPort {
-    /// Listens on `host:port`. Clients learn this address from the other members. For `0.0.0.0`, they
-    /// learn the host of the member's peer address.
-    pub fn new(address: impl Into<String>) -> Self {
-        Self {
-            address: address.into(),
-            security: None,
-            session_timeout: Duration::from_secs(3_600),
-            sessions_max: 100_000,
-            pending_max: 16_384,
-            connections_max: 10_000,
-        }
-    }
-
-    /// Encrypts the port. By default, it has the certificates of the peer port, if that has any. Clients
-    /// should have another authority than members, because a peer may vote.
-    #[cfg(feature = "tls")]
-    pub fn tls(self, tls: driftless_tls::Tls) -> Self {
-        Self { security: Some(Arc::new(tls)), ..self }
-    }
-
-    /// Sets how long an unused session lasts, and with it how long a request can be repeated. The default
-    /// is an hour, and the minimum a second.
-    pub fn session_timeout(self, timeout: Duration) -> Self {
-        Self { session_timeout: timeout.max(Duration::from_secs(1)), ..self }
-    }
-
-    /// Sets the most sessions in the cluster, 100,000 by default. A client has one for its calls, and one
-    /// for its request IDs.
-    pub fn sessions_max(self, sessions_max: u64) -> Self {
-        Self { sessions_max, ..self }
-    }
-
-    /// Sets the most requests that wait at this member, 16,384 by default. A large one counts once for
-    /// every 4 KiB.
-    pub fn pending_max(self, pending_max: u32) -> Self {
-        Self { pending_max: pending_max.max(1), ..self }
-    }
-
-    /// Sets the most connections to this member, 10,000 by default. They never get more than half of the
-    /// files that the process may open.
-    pub fn connections_max(self, connections_max: usize) -> Self {
-        Self { connections_max, ..self }
-    }
-}
-
-impl<T: AsRef<str>> From<T> for ClientPort {
-    fn from(address: T) -> Self {
-        Self::new(address.as_ref())
-    }
-}
-
-impl fmt::Debug for ClientPort {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("ClientPort").field("address", &self.address).finish_non_exhaustive()
-    }
-}
-
-impl<A: App> Builder<Typed<A>> {
-    /// Serves [`Client`](crate::Client)s in other processes, on an address or a [`ClientPort`].
-    #[must_use]
-    pub fn listen_for_clients(mut self, port: impl Into<ClientPort>) -> Self {
-        let serve: Serve = |handle, port| {
-            let handle: &Handle<Typed<A>> = handle.downcast_ref().expect("the builder's handle");
-            Box::pin(Service::run(handle.clone(), port))
-        };
-        self.client_port = Some(PortPlan { options: port.into(), serve });
-        self
-    }
-}
 
 /// Serves the port with a handle, whose type the builder of any state machine does not name.
 type Serve = fn(&dyn Any, OpenPort) -> Pin<Box<dyn Future<Output = ()> + Send>>;
@@ -112,14 +29,6 @@ type Serve = fn(&dyn Any, OpenPort) -> Pin<Box<dyn Future<Output = ()> + Send>>;
 pub(crate) struct PortPlan {
     options: ClientPort,
     serve: Serve,
-}
-
-/// A port that listens, and what its service must know of the member.
-pub(super) struct OpenPort {
-    pub(super) options: ClientPort,
-    pub(super) listener: PeerListener,
-    pub(super) cluster: ClusterId,
-    pub(super) command_bytes_max: usize,
 }
 
 /// A port that listens, with a thread that waits for the member.
@@ -133,6 +42,14 @@ pub(crate) struct PortThread {
 }
 
 impl PortPlan {
+    pub(crate) fn new<A: App>(options: ClientPort) -> Self {
+        let serve: Serve = |handle, port| {
+            let handle: &Handle<Typed<A>> = handle.downcast_ref().expect("the builder's handle");
+            Box::pin(Service::run(handle.clone(), port))
+        };
+        Self { options, serve }
+    }
+
     pub(crate) fn open(
         self,
         cluster: ClusterId,

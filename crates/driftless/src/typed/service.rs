@@ -1,70 +1,98 @@
-//! A member's side of the connections of clients. It checks each request before it proposes it.
+//! The sockets of the port for clients. A [`Port`] decides what is done with their bytes.
 
-use super::port::{ClientPort, OpenPort};
-use super::wire::{self, Frame, FrameReader, Outbox, Request, WELCOME, Welcome};
-use super::{command_error, read_error, unavailable};
-use crate::ClusterId;
+use super::options::ClientPort;
+use crate::aborting::{Afterwards, refusing_panics};
+use crate::cluster_id::ClusterId;
 use crate::handle::Handle;
 use crate::links::configure_socket;
 use crate::net::address;
 use crate::net::failure_log::FailureLog;
 use crate::net::listen::{Accepted, PeerListener};
-use bytes::{BufMut, Bytes};
-use driftless_node::MemberKind;
-use driftless_typed::internal::{ClientAddress, Entry, failed, succeeded};
+use bytes::Bytes;
+use driftless_node::Members;
+use driftless_node::codec::Versions;
+use driftless_node::raft::{NodeId, Time};
+use driftless_typed::internal::{Admitted, ClientAddress, Origin, admit};
+use driftless_typed::internal::{Host, Limits, Port, Stage, TICK_INTERVAL, Ticket};
 use driftless_typed::{App, CallError, Typed};
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::runtime;
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::Notify;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 /// The time for the handshake and the hello, and for the last frame of a connection.
 const GREETING_TIMEOUT: Duration = Duration::from_secs(5);
-/// How often the addresses of the members are checked for changes.
-const ADDRESS_INTERVAL: Duration = Duration::from_millis(250);
-/// The pause while no connection can be accepted, or a client does not read.
+/// The pause while no connection can be accepted, and for a refused client to read why.
 const PAUSE: Duration = Duration::from_millis(20);
-/// The longest that a request waits for the cluster, whatever its client asks for.
-const PATIENCE_MAX: Duration = Duration::from_secs(60);
-/// A connection with more unsent bytes gets no further results, and is not read.
-const UNSENT_BYTES_MAX: usize = 16 << 20;
 /// The port sends an error to this many clients beyond its limit. It closes further connections at once.
 const REFUSALS_MAX: usize = 32;
-/// A request counts once towards the limit for each part of this size.
-const PENDING_UNIT_BYTES: usize = 4 << 10;
+const READ_BYTES: usize = 16 << 10;
 
-/// What the connections of one port share.
+/// A port that listens, and what its service must know of the member.
+pub(super) struct OpenPort {
+    pub(super) options: ClientPort,
+    pub(super) listener: PeerListener,
+    pub(super) cluster: ClusterId,
+    pub(super) command_bytes_max: usize,
+}
+
+/// What the tasks of one port share. They run on one thread.
 pub(super) struct Service<A: App> {
     handle: Handle<Typed<A>>,
     options: ClientPort,
-    cluster: ClusterId,
-    request_bytes_max: usize,
-    pending: Arc<Semaphore>,
-    members: watch::Sender<Vec<(u64, String)>>,
+    bound: SocketAddr,
+    port: Mutex<Port>,
+    /// Wakes the reader and the writer of each connection.
+    wakers: Mutex<BTreeMap<u64, Arc<[Notify; 2]>>>,
+    /// The instant at which the time of the port is 0.
+    began: Instant,
     runtime: runtime::Handle,
     failures: FailureLog,
 }
+
+/// The member, as its port sees it.
+struct Member<'a, A: App>(&'a Arc<Service<A>>);
 
 impl<A: App> Service<A> {
     /// Serves the port until the future is dropped.
     pub(super) async fn run(handle: Handle<Typed<A>>, port: OpenPort) {
         let OpenPort { options, listener, cluster, command_bytes_max } = port;
+        let limits = Limits {
+            cluster: cluster.0,
+            command_bytes_max,
+            session_timeout: options.session_timeout,
+            sessions_max: options.sessions_max,
+            pending_max: options.pending_max,
+            connections_max: options.connections_max,
+        };
         let service = Arc::new(Self {
             handle,
-            cluster,
-            request_bytes_max: command_bytes_max.saturating_sub(Entry::HEADER_BYTES_MAX),
-            pending: Arc::new(Semaphore::new(options.pending_max as usize)),
-            members: watch::Sender::default(),
+            options,
+            bound: listener.local_addr(),
+            port: Mutex::new(Port::new(limits)),
+            wakers: Mutex::default(),
+            began: Instant::now(),
             runtime: runtime::Handle::current(),
             failures: FailureLog::default(),
-            options,
         });
-        tokio::join!(service.accept(&listener), service.share_addresses(listener.local_addr()));
+        let ticks = async {
+            loop {
+                service.port.lock().tick(service.now(), &mut Member(&service));
+                sleep(TICK_INTERVAL).await;
+            }
+        };
+        tokio::join!(service.accept(&listener), ticks);
+    }
+
+    fn now(&self) -> Time {
+        Time(self.began.elapsed().as_micros() as u64)
     }
 
     async fn accept(self: &Arc<Self>, listener: &PeerListener) {
@@ -72,11 +100,10 @@ impl<A: App> Service<A> {
         loop {
             let accepted = listener.accept().await;
             while connections.try_join_next().is_some() {}
-            let (open, limit) = (connections.len(), self.options.connections_max);
             match accepted {
-                Ok(_) if open >= limit + REFUSALS_MAX => {}
+                Ok(_) if connections.len() >= self.options.connections_max + REFUSALS_MAX => {}
                 Ok(accepted) => {
-                    connections.spawn(self.clone().connect(accepted, open < limit));
+                    connections.spawn(self.clone().connect(accepted));
                 }
                 Err(error) => {
                     self.failures
@@ -87,194 +114,146 @@ impl<A: App> Service<A> {
         }
     }
 
-    /// Announces the address of this member, and tells the connections those of all members.
-    async fn share_addresses(&self, bound: SocketAddr) {
-        let id = self.handle.status().node_id;
-        let has_certificate = self.options.security.as_ref().is_some_and(|it| it.has_certificate());
-        loop {
-            let members = self.handle.members().members;
-            if let Some(me) = members.get(&id).filter(|me| me.kind != MemberKind::Witness)
-                && let Some(peer_address) = me.address.clone()
-            {
-                let address =
-                    advertised(&self.options.address, bound, &peer_address, has_certificate);
-                let own = ClientAddress { member: id.0, peer_address, address };
-                if self.handle.reader().client_address(id.0).as_ref() != Some(&own) {
-                    // After an error, the next round tries again.
-                    let deadline = Instant::now() + GREETING_TIMEOUT;
-                    let _ = self.handle.propose(Entry::Announce(own).encode(), deadline).await;
-                }
-            }
-            let addresses = self.addresses();
-            if *self.members.borrow() != addresses {
-                self.members.send_replace(addresses);
-            }
-            sleep(ADDRESS_INTERVAL).await;
-        }
-    }
-
-    fn addresses(&self) -> Vec<(u64, String)> {
-        let members = self.handle.members().members.into_iter();
-        let current = members.filter_map(|(id, member)| {
-            let known = self.handle.reader().client_address(id.0)?;
-            (member.address? == known.peer_address).then_some((id.0, known.address))
-        });
-        current.collect()
-    }
-
-    async fn connect(self: Arc<Self>, accepted: Accepted, has_room: bool) {
+    async fn connect(self: Arc<Self>, accepted: Accepted) {
         let Accepted { stream, address, uses_tls } = accepted;
         if configure_socket(&stream).is_err() {
             return; // The client has already disconnected.
         }
         let ended = match self.options.security.as_ref().filter(|_| uses_tls) {
-            None => self.converse(stream, has_room).await,
+            None => self.converse(stream).await,
             Some(security) => {
                 match timeout(GREETING_TIMEOUT, security.accept(stream, Some(address.ip()))).await {
-                    Ok(Ok(stream)) => self.converse(stream, has_room).await,
-                    Ok(Err(error)) => error,
+                    Ok(Ok(stream)) => self.converse(stream).await,
+                    Ok(Err(error)) => Err(error),
                     Err(_) => return,
                 }
             }
         };
-        if ended.kind() == io::ErrorKind::InvalidData {
-            self.failures.log(format!("refused a client at {}: {ended}", address.ip()));
+        if let Err(error) = ended
+            && error.kind() == io::ErrorKind::InvalidData
+        {
+            self.failures.log(format!("refused a client at {}: {error}", address.ip()));
         }
     }
 
-    /// Serves a connection. Returns why it has ended.
-    async fn converse(
-        self: &Arc<Self>,
-        stream: impl AsyncRead + AsyncWrite,
-        has_room: bool,
-    ) -> io::Error {
-        let (reader, mut writer) = tokio::io::split(stream);
-        let (mut frames, outbox) = (FrameReader::new(reader), Arc::new(Outbox::default()));
-        let hello = match timeout(GREETING_TIMEOUT, frames.next(wire::hello(0).len())).await {
-            Ok(Ok(Frame::Whole(WELCOME, hello))) => wire::cluster_in(&hello),
-            Ok(Ok(_)) => None,
-            Ok(Err(error)) => return error,
-            Err(elapsed) => return elapsed.into(),
+    /// Serves a connection until it ends.
+    async fn converse(self: &Arc<Self>, stream: impl AsyncRead + AsyncWrite) -> io::Result<()> {
+        let (mut reader, mut writer) = tokio::io::split(stream);
+        let (id, wakers) = (self.port.lock().open(), Arc::<[Notify; 2]>::default());
+        self.wakers.lock().insert(id, wakers.clone());
+        let ended = tokio::select! {
+            ended = self.read(id, &mut reader, &wakers[0]) => ended,
+            ended = self.write(id, &mut writer, &wakers[1]) => ended,
         };
-        let refusal = match hello {
-            None => CallError::Refused(
-                "this port serves only the clients of a typed state machine, without TLS or with it \
-                 as the member is configured"
-                    .into(),
-            ),
-            Some(cluster) if cluster != self.cluster.0 => {
-                CallError::Refused("the member belongs to a cluster with another name".into())
-            }
-            Some(_) if !has_room => {
-                let limit = self.options.connections_max;
-                unavailable(format!("the member has reached its limit of {limit} connections"), false)
-            }
-            Some(_) => {
-                let serving = async {
-                    let error = self.serve(&mut frames, &outbox).await;
-                    // The writer sends the last results meanwhile.
-                    sleep(PAUSE).await;
-                    error
-                };
-                return tokio::select! {
-                    error = serving => error,
-                    error = outbox.write_to(&mut writer) => error,
-                    () = self.welcome(&outbox) => unreachable!("the service has the sender"),
-                };
-            }
-        };
-        outbox.push(WELCOME, |out| out.put_slice(&failed(&refusal)));
-        let _ = timeout(GREETING_TIMEOUT, outbox.flush(&mut writer)).await;
-        io::Error::new(io::ErrorKind::InvalidData, refusal)
+        self.wakers.lock().remove(&id);
+        self.port.lock().close(id);
+        ended
     }
 
-    /// Sends a welcome now, and after each change of the addresses.
-    async fn welcome(&self, outbox: &Outbox) {
-        let mut members = self.members.subscribe();
+    async fn read(
+        self: &Arc<Self>,
+        id: u64,
+        stream: &mut (impl AsyncRead + Unpin),
+        waker: &Notify,
+    ) -> io::Result<()> {
+        let (mut buffer, hello_by) = (vec![0; READ_BYTES], Instant::now() + GREETING_TIMEOUT);
         loop {
-            let status = self.handle.status();
-            let welcome = Welcome {
-                member: status.node_id.0,
-                leader: status.leader.map(|leader| leader.0),
-                members: self.addresses(),
-                request_bytes_max: self.request_bytes_max,
-                session_timeout: self.options.session_timeout,
+            let (stage, wants_input) = {
+                let port = self.port.lock();
+                (port.stage(id).clone(), port.wants_input(id))
             };
-            let welcome = succeeded(&welcome, &mut Vec::new()).expect("it has numbers and texts");
-            outbox.push(WELCOME, |out| out.put_slice(&welcome));
-            if members.changed().await.is_err() {
-                return;
+            let bytes = match stage {
+                Stage::Greeting => timeout_at(hello_by, stream.read(&mut buffer)).await??,
+                Stage::Serving if wants_input => stream.read(&mut buffer).await?,
+                Stage::Serving => {
+                    waker.notified().await;
+                    continue;
+                }
+                Stage::Refused(error) => {
+                    sleep(GREETING_TIMEOUT).await;
+                    return Err(io::Error::new(io::ErrorKind::InvalidData, error));
+                }
+            };
+            if bytes == 0 {
+                return Ok(());
             }
+            self.port.lock().received(self.now(), id, &buffer[..bytes], &mut Member(self));
         }
     }
 
-    /// Starts a task for each request, until the connection fails.
-    async fn serve(
+    async fn write(
         self: &Arc<Self>,
-        frames: &mut FrameReader<impl AsyncRead + Unpin>,
-        outbox: &Arc<Outbox>,
-    ) -> io::Error {
+        id: u64,
+        stream: &mut (impl AsyncWrite + Unpin),
+        waker: &Notify,
+    ) -> io::Result<()> {
         loop {
-            while outbox.bytes() > UNSENT_BYTES_MAX {
-                sleep(PAUSE).await;
-            }
-            let refuse = |number, error| outbox.push(number, |out| out.put_slice(&failed(&error)));
-            let (number, body) =
-                match frames.next(self.request_bytes_max + wire::REQUEST_HEADER_BYTES).await {
-                    Ok(Frame::Whole(number, body)) => (number, body),
-                    Ok(Frame::TooLarge(number, bytes)) => {
-                        let (bytes, bytes_max) = (bytes as u64, self.request_bytes_max as u64);
-                        let error = CallError::TooLarge { bytes, bytes_max };
-                        refuse(number, error.clone());
-                        return io::Error::new(io::ErrorKind::InvalidData, error);
-                    }
-                    Err(error) => return error,
-                };
-            let units = (body.len() / PENDING_UNIT_BYTES + 1) as u32;
-            let units = units.min(self.options.pending_max);
-            let Ok(permit) = self.pending.clone().try_acquire_many_owned(units) else {
-                refuse(number, CallError::Busy);
+            let output = self.port.lock().take_output(self.now(), id, &mut Member(self));
+            if !output.is_empty() {
+                stream.write_all(&output).await?;
+                stream.flush().await?;
                 continue;
-            };
-            let (service, outbox) = (self.clone(), outbox.clone());
-            tokio::spawn(async move {
-                let result = service.execute(&body).await.and_then(|result| {
-                    // The client repeats the request, and its session has the reply.
-                    let has_room = outbox.bytes() <= UNSENT_BYTES_MAX;
-                    has_room
-                        .then_some(result)
-                        .ok_or_else(|| unavailable("the client reads too slowly", true))
-                });
-                let result = result.unwrap_or_else(|error| failed(&error));
-                outbox.push(number, |out| out.put_slice(&result));
-                drop(permit);
-            });
+            }
+            let stage = self.port.lock().stage(id).clone();
+            if let Stage::Refused(error) = stage {
+                sleep(PAUSE).await;
+                return Err(io::Error::new(io::ErrorKind::InvalidData, error));
+            }
+            waker.notified().await;
         }
     }
+}
 
-    async fn execute(&self, body: &[u8]) -> Result<Bytes, CallError> {
-        let unknown = || CallError::Invalid("the member does not know this kind of request".into());
-        let (request, patience) = Request::decode(body).ok_or_else(unknown)?;
-        let deadline = Instant::now() + patience.min(PATIENCE_MAX);
-        let (handle, runtime) = (&self.handle, Some(self.runtime.clone()));
-        let too_large = |what| format!("its {what} has more than {} bytes", wire::RESULT_BYTES_MAX);
-        let fitting = |result: Bytes| (result.len() <= wire::RESULT_BYTES_MAX).then_some(result);
-        let entry = match request {
-            Request::Query(query) => {
-                handle.read_barrier_via(deadline, runtime).await.0.map_err(read_error)?;
-                let answer = fitting(handle.reader().answer(query)?);
-                return answer.ok_or_else(|| CallError::Invalid(too_large("answer")));
-            }
-            Request::Call(origin, command) => handle.admit(command, Some(origin), deadline).await?,
-            Request::Open => {
-                let timeout_us = self.options.session_timeout.as_micros();
-                let timeout_us = timeout_us.try_into().unwrap_or(u64::MAX);
-                Entry::Open { timeout_us, sessions_max: self.options.sessions_max }.encode()
-            }
-        };
-        let applied =
-            handle.propose_via(entry, deadline, runtime).await.0.map_err(command_error)?;
-        fitting(applied.reply).ok_or_else(|| CallError::ReplyLost(too_large("reply")))
+impl<A: App> Host for Member<'_, A> {
+    fn ids(&self) -> (NodeId, Option<NodeId>) {
+        let status = self.0.handle.status();
+        (status.node_id, status.leader)
+    }
+
+    fn members(&self) -> Members {
+        self.0.handle.members()
+    }
+
+    fn agreed(&self) -> Versions {
+        self.0.handle.versions().agreed
+    }
+
+    fn announced(&self, member: NodeId) -> Option<ClientAddress> {
+        self.0.handle.reader().client_address(member.0)
+    }
+
+    fn client_address(&self, peer_address: &str) -> String {
+        let options = &self.0.options;
+        let has_certificate = options.security.as_ref().is_some_and(|it| it.has_certificate());
+        advertised(&options.address, self.0.bound, peer_address, has_certificate)
+    }
+
+    fn admit(&self, command: Bytes, origin: Origin) -> Result<Admitted, CallError> {
+        refusing_panics(Afterwards::Continue, move || admit::<A>(&command, Some(origin)))
+    }
+
+    fn answer(&self, query: Bytes) -> Result<Bytes, CallError> {
+        let reader = self.0.handle.reader().clone();
+        // The query has locked the state.
+        refusing_panics(Afterwards::End, move || reader.answer(&query))
+    }
+
+    fn request(&mut self, ticket: Ticket, entry: Option<Bytes>, deadline: Time) {
+        let service = self.0.clone();
+        self.0.runtime.spawn(async move {
+            let (handle, via) = (&service.handle, Some(service.runtime.clone()));
+            let deadline = service.began + Duration::from_micros(deadline.0);
+            let answer = match entry {
+                Some(entry) => handle.propose_via(entry, deadline, via).await.0.map(|it| it.reply),
+                None => handle.read_barrier_via(deadline, via).await.0.map(|()| Bytes::new()),
+            };
+            service.port.lock().answered(service.now(), ticket, answer, &mut Member(&service));
+        });
+    }
+
+    fn wake(&mut self, connection: u64) {
+        let wakers = self.0.wakers.lock();
+        wakers.get(&connection).into_iter().flat_map(|it| it.iter()).for_each(Notify::notify_one);
     }
 }
 

@@ -20,7 +20,15 @@ struct Queue {
     is_overdue: bool,
     #[serde(skip)]
     forgotten: u64,
-    unit: Option<()>,
+    amount: Option<Amount>,
+}
+
+/// Serde decodes each of these as the first variant.
+#[derive(Serialize, Deserialize)]
+#[serde(untagged)]
+enum Amount {
+    Small(u8),
+    Large(u64),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -32,7 +40,7 @@ enum Command {
     Fire { number: u64, due: Duration },
     UseGlobal,
     UseForgotten,
-    Nest,
+    Widen,
     Panic,
 }
 
@@ -69,7 +77,7 @@ impl App for Queue {
                 self.forgotten += 1;
                 self.jobs = [self.forgotten].into();
             }
-            Command::Nest => self.unit = Some(()),
+            Command::Widen => self.amount = Some(Amount::Large(5)),
             Command::Panic => assert!(self.jobs.len() < 3, "too many jobs"),
         }
         // No simulated fault leaves the cluster without a leader for so long.
@@ -111,7 +119,7 @@ fn mistakes_are_named_with_their_seed_and_entry() {
         (|| Command::Push, "the invariant does not hold"),
         (|| Command::UseGlobal, "not deterministic: this member has another reply"),
         (|| Command::UseForgotten, "not deterministic: this member has another state"),
-        (|| Command::Nest, "the state cannot be stored: it contains Some(None)"),
+        (|| Command::Widen, "Queue` cannot be stored"),
         (|| Command::Panic, "has panicked on its command (too many jobs)"),
     ];
     for (mistake, expected) in mistakes {
@@ -122,4 +130,46 @@ fn mistakes_are_named_with_their_seed_and_entry() {
         let text = error.to_string();
         assert!(text.contains(expected) && text.contains(" at entry "), "{text}");
     }
+}
+
+/// Version 1 has the command `true`. `IS_DECODED`: whether callers get the replies as they are.
+#[derive(Default, Serialize, Deserialize)]
+struct Upgraded<const IS_DECODED: bool> {
+    new_commands: u64,
+    came_early: bool,
+}
+
+impl<const IS_DECODED: bool> App for Upgraded<IS_DECODED> {
+    type Command = bool;
+    type Reply = Amount;
+    const VERSION: u32 = 1;
+
+    fn since(is_new: &bool) -> u32 {
+        u32::from(*is_new)
+    }
+
+    fn apply(&mut self, is_new: bool, context: &mut Context<Self>) -> Amount {
+        self.new_commands += u64::from(is_new);
+        self.came_early |= is_new && context.version() < 1;
+        if IS_DECODED { Amount::Small(5) } else { Amount::Large(5) }
+    }
+}
+
+#[test]
+fn commands_are_admitted_and_replies_are_decoded_as_in_a_real_member() {
+    static NEW_COMMANDS: AtomicU64 = AtomicU64::new(0);
+    let holds = |state: &Upgraded<true>| {
+        NEW_COMMANDS.fetch_max(state.new_commands, Relaxed);
+        !state.came_early
+    };
+    simulate(0..20, |random| random.chance(1, 2), holds).unwrap();
+    assert!(NEW_COMMANDS.load(Relaxed) > 50);
+    let error = simulate(0..1, |_| false, |_: &Upgraded<false>| true).unwrap_err();
+    assert!(error.to_string().contains("its reply does not reach the caller"), "{error}");
+}
+
+#[test]
+#[ignore = "long: .ci/run runs it"]
+fn clients_get_the_truth_about_each_call_in_many_runs() {
+    simulate(100..700, |random| random.chance(1, 2), |_: &Upgraded<true>| true).unwrap();
 }

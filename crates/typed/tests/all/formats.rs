@@ -1,6 +1,6 @@
 //! The bytes in logs and snapshots, and programs of different versions that read them.
 
-use crate::support::{apply, digest, entry, read, tick};
+use crate::support::{admitted, apply, digest, entry, read, tick};
 use bytes::Bytes;
 use driftless_machine::StateMachine;
 use driftless_typed::internal::{ClientAddress, Entry, Origin, decode_tolerantly};
@@ -49,11 +49,11 @@ fn entries_and_snapshots_have_their_format() {
     let mut member = Typed::<One>::new();
     member.use_version(1);
     member.use_tick(tick(3));
-    let open = Entry::Open { timeout_us: 1_000_000, sessions_max: 2 }.encode();
+    let open = Entry::Open { timeout_us: 1_000_000, sessions_max: 2, makes_room: false }.encode();
     let opened = apply(&mut member, std::slice::from_ref(&open)).remove(0);
     let session = decode_tolerantly(&value_in(&opened).unwrap()).unwrap();
     let origin = Origin { session, sequence: 2, done_below: 1 };
-    let request = Typed::<One>::admit(b"\x81\xa2by\x05", Some(origin), 1).unwrap();
+    let request = admitted::<One>(b"\x81\xa2by\x05", Some(origin)).unwrap();
     let address = ClientAddress { member: 1, peer_address: "p".into(), address: "c".into() };
     let entries =
         [open, request, entry::<One>(&AddOne { by: 1 }), Entry::Announce(address).encode()];
@@ -61,6 +61,10 @@ fn entries_and_snapshots_have_their_format() {
     let mut lines: Vec<String> =
         entries.iter().chain(&replies).map(|bytes| escaped(bytes)).collect();
     lines.extend([escaped(&read(member.snapshot()).unwrap()), escaped(&digest(&mut member))]);
+    let replacing = Entry::Open { timeout_us: 1_000_000, sessions_max: 2, makes_room: true };
+    let mut new = Typed::<One>::new();
+    let (begin, empty) = (new.initial_command().unwrap(), read(new.snapshot()).unwrap());
+    lines.extend([escaped(&replacing.encode()), escaped(&begin), escaped(&empty)]);
     assert_eq!(lines.join("\n") + "\n", include_str!("formats.txt"));
 }
 
@@ -136,17 +140,17 @@ fn a_request_arrives_as_it_was_sent_or_is_refused() {
         assert_eq!(decode_tolerantly(&value_in(&reply).unwrap()), Ok(tree));
     }
 
-    assert!(Typed::<One>::admit(b"\x91\x05", None, 1).is_err(), "a field by its position");
+    assert!(admitted::<One>(b"\x91\x05", None).is_err(), "a field by its position");
 
     let nested = |depth| [b"\x81\xa2In".repeat(depth), b"\x81\xa5Maybe\xc0".to_vec()].concat();
-    assert!(Typed::<Trees>::admit(&nested(99), None, 0).is_ok());
+    assert!(admitted::<Trees>(&nested(99), None).is_ok());
     for (bytes, why) in [
         (nested(100), "nested too deeply"),
         (b"\x81\x01\xc0".to_vec(), "expected a borrowed string"),
         (nested(400_000), "nested too deeply"),
         (b"\xa3\x1b[m".to_vec(), "unknown variant `\\u{1b}[m`"),
     ] {
-        let error = Typed::<Trees>::admit(&bytes, None, 0).unwrap_err();
+        let error = admitted::<Trees>(&bytes, None).unwrap_err();
         assert!(matches!(&error, CallError::Invalid(text) if text.contains(why)), "{error}");
     }
 }
@@ -158,15 +162,28 @@ fn no_damaged_request_that_is_admitted_stops_a_member() {
     let mut valid = Vec::new();
     let leaf = Tree::Leaf(serde_json::json!({ "key": [1, "text", { "a": 2.5 }] }));
     encode_request(&Tree::In(Box::new(leaf)), &mut valid).unwrap();
-    let mut admitted: Vec<Bytes> = Vec::new();
+    let mut entries: Vec<Bytes> = Vec::new();
     for _ in 0..20_000 {
         let mut bytes = valid.clone();
         for _ in 0..random.usize(1..4) {
             bytes[random.usize(..valid.len())] = random.u8(..);
         }
         bytes.truncate(random.usize(..valid.len() * 8));
-        admitted.extend(Typed::<Trees>::admit(&bytes, None, 0));
+        entries.extend(admitted::<Trees>(&bytes, None));
     }
-    assert!((100..10_000).contains(&admitted.len()), "{}", admitted.len());
-    assert_eq!(apply(&mut Typed::<Trees>::new(), &admitted).len(), admitted.len());
+    assert!((100..10_000).contains(&entries.len()), "{}", entries.len());
+    assert_eq!(apply(&mut Typed::<Trees>::new(), &entries).len(), entries.len());
+}
+
+#[test]
+fn a_value_that_the_previous_release_cannot_decode_waits_for_the_agreement() {
+    use driftless_node::codec::{Version, Versions};
+    let previous = Versions { protocol: Version::COMPARISON, machine: 0 };
+    for (tree, is_accepted) in [(Tree::Maybe(None), true), (Tree::Maybe(Some(())), false)] {
+        let mut encoded = Vec::new();
+        encode_request(&tree, &mut encoded).unwrap();
+        let command = driftless_typed::internal::admit::<Trees>(&encoded, None).unwrap();
+        assert_eq!(command.entry(previous).is_ok(), is_accepted);
+        assert!(command.entry(Versions { protocol: Version::NEWEST, ..previous }).is_ok());
+    }
 }

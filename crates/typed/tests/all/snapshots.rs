@@ -1,11 +1,12 @@
-//! Snapshots from the second copy, and the comparison of states.
+//! Snapshots of the copy that has answered, and the comparison of states.
 #![expect(clippy::disallowed_types, reason = "applications have hash maps")]
 
 use crate::support::{apply, digest, entry, read, tick};
 use driftless_machine::StateMachine;
+use driftless_typed::internal::{reply_in, value_in};
 use driftless_typed::{App, Context, Typed};
 use serde::{Deserialize, Serialize};
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::time::Duration;
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -14,14 +15,16 @@ struct Sets {
     history: Vec<u64>,
     #[serde(deserialize_with = "zero")]
     lossy: u8,
+    ballast: String,
 }
 
 #[derive(Serialize, Deserialize)]
 enum Command {
-    Add(u8, String),
+    Add(u8),
     Clear(u8),
     First,
     Lose,
+    Weigh(usize),
 }
 
 fn zero<'de, D: serde::Deserializer<'de>>(decoder: D) -> Result<u8, D::Error> {
@@ -34,7 +37,7 @@ impl App for Sets {
 
     fn apply(&mut self, command: Command, context: &mut Context<Self>) -> Vec<u8> {
         match command {
-            Command::Add(key, _) => {
+            Command::Add(key) => {
                 self.by_key.entry(key).or_default().insert(context.random());
                 context.after(Duration::from_millis(key.into()), Command::Clear(key));
             }
@@ -43,6 +46,7 @@ impl App for Sets {
                 self.history.push(context.elapsed().as_millis() as u64);
             }
             Command::First => return self.by_key.keys().copied().collect(),
+            Command::Weigh(bytes) => self.ballast = "x".repeat(bytes),
             Command::Lose => self.lossy = 1,
         }
         Vec::new()
@@ -63,9 +67,10 @@ fn a_snapshot_has_the_state_at_which_it_was_frozen() {
         let mut frozen = Vec::new();
         for _ in 0..60 {
             let tick = tick(random.u64(0..30));
-            let padding = "x".repeat(if random.u8(..) < 8 { 100_000 } else { 0 });
-            let add = |_| entry::<Sets>(&Command::Add(random.u8(..), padding.clone()));
-            let commands: Vec<_> = (0..seed % 7).map(add).collect();
+            // A large state is set aside while it is encoded.
+            let weigh = Command::Weigh(if random.bool() { 300_000 } else { 0 });
+            let add = |_| entry::<Sets>(&Command::Add(random.u8(..)));
+            let commands: Vec<_> = (0..seed % 7).map(add).chain([entry::<Sets>(&weigh)]).collect();
             member.use_tick(tick);
             apply(&mut member, &commands);
             other.use_tick(tick);
@@ -87,23 +92,17 @@ fn a_snapshot_has_the_state_at_which_it_was_frozen() {
             }
         }
         assert_eq!(state(&member), state(&other), "seed {seed}");
+        assert_eq!([member.snapshot_doubt(), other.snapshot_doubt()], [None; 2], "seed {seed}");
     }
 }
 
 #[test]
-fn replies_in_hash_order_make_members_differ_although_their_states_agree() {
-    let [first, second] = [(); 2].map(|()| {
-        let mut member = Typed::<Sets>::new();
-        let add = |key| entry::<Sets>(&Command::Add(key, String::new()));
-        apply(&mut member, &(0..50).map(add).collect::<Vec<_>>());
-        let before = digest(&mut member);
-        apply(&mut member, &[entry::<Sets>(&Command::First)]);
-        // A snapshot finds it, and the next comparison must still know.
-        read(member.snapshot()).unwrap();
-        (before, digest(&mut member))
-    });
-    assert_eq!(first.0, second.0);
-    assert_ne!(first.1, second.1);
+fn replies_in_hash_order_put_snapshots_in_doubt() {
+    let mut member = Typed::<Sets>::new();
+    apply(&mut member, &(0..50).map(|key| entry::<Sets>(&Command::Add(key))).collect::<Vec<_>>());
+    assert_eq!(member.snapshot_doubt(), None);
+    apply(&mut member, &[entry::<Sets>(&Command::First)]);
+    assert!(member.snapshot_doubt().unwrap().contains("gives other replies"));
 }
 
 #[test]
@@ -111,5 +110,167 @@ fn a_snapshot_that_would_lose_something_is_refused() {
     let mut member = Typed::<Sets>::new();
     apply(&mut member, &[entry::<Sets>(&Command::Lose)]);
     let error = read(member.snapshot()).unwrap_err().to_string();
-    assert!(error.starts_with("the state cannot be stored"), "{error}");
+    assert!(error.contains("Sets` cannot be stored"), "{error}");
+}
+
+/// Accounts with an index that is not serialized. `REBUILDS`: whether it is rebuilt after a restore.
+#[derive(Default, Serialize, Deserialize)]
+struct Bank<const REBUILDS: bool> {
+    balances: BTreeMap<u32, u64>,
+    #[serde(skip)]
+    open: HashSet<u32>,
+}
+
+#[derive(Clone, Copy, Serialize, Deserialize)]
+enum Order {
+    Open(u32, u32),
+    Deposit(u32),
+    DepositQuietly(u32),
+}
+
+impl<const REBUILDS: bool> App for Bank<REBUILDS> {
+    type Command = Order;
+    type Reply = Option<u64>;
+
+    fn apply(&mut self, order: Order, _: &mut Context<Self>) -> Option<u64> {
+        let account = match order {
+            Order::Open(from, until) => {
+                self.open.extend(from..until);
+                (from..until).for_each(|account| _ = self.balances.entry(account).or_default());
+                return None;
+            }
+            Order::Deposit(account) | Order::DepositQuietly(account) => account,
+        };
+        let balance = self.balances.get_mut(self.open.get(&account)?)?;
+        *balance += 1;
+        matches!(order, Order::Deposit(_)).then_some(*balance)
+    }
+
+    fn after_restore(&mut self) {
+        self.open.extend(self.balances.keys().filter(|_| REBUILDS));
+    }
+}
+
+const LARGE: u32 = 80_000;
+
+fn order<const REBUILDS: bool>(member: &mut Typed<Bank<REBUILDS>>, order: Order) {
+    apply(member, &[entry::<Bank<REBUILDS>>(&order)]);
+}
+
+fn total(snapshot: &[u8]) -> u64 {
+    let mut restored = Typed::<Bank<true>>::new();
+    restored.restore(&mut &*snapshot).unwrap();
+    restored.reader().read(|bank| bank.balances.values().sum()).unwrap()
+}
+
+/// Whatever the order of deposits and snapshots: a snapshot that succeeds has every deposit, and a
+/// deposit that a restart would lose is reported by the next comparison at the latest.
+#[test]
+fn a_field_that_is_not_rebuilt_is_reported_and_costs_no_snapshot_a_command() {
+    let mut seen = BTreeSet::new();
+    for seed in 0..200 {
+        let mut random = fastrand::Rng::with_seed(seed);
+        let (mut member, mut corrected) = (Typed::<Bank<false>>::new(), Typed::<Bank<true>>::new());
+        let (mut accounts, mut deposits, mut stored, mut is_at_risk) = (0, 0, 0, false);
+        for _ in 0..random.u32(2..12) {
+            let account = random.u32(..accounts.max(1));
+            let next = match random.u8(0..6) {
+                kind if kind < 2 || accounts == 0 => Order::Open(accounts, accounts + 1),
+                2 => Order::Deposit(account),
+                3 => Order::DepositQuietly(account),
+                _ => {
+                    assert_eq!(total(&read(member.snapshot()).unwrap()), deposits, "seed {seed}");
+                    read(corrected.snapshot()).unwrap();
+                    stored = accounts;
+                    continue;
+                }
+            };
+            order(&mut member, next);
+            order(&mut corrected, next);
+            if let Order::Open(..) = next {
+                accounts += 1;
+            } else {
+                (deposits, is_at_risk) = (deposits + 1, is_at_risk || account < stored);
+            }
+        }
+        assert_eq!(digest(&mut member), digest(&mut corrected), "seed {seed}");
+        assert_eq!(member.snapshot_doubt().is_some(), is_at_risk, "seed {seed}");
+        assert_eq!(corrected.snapshot_doubt(), None, "seed {seed}");
+        seen.insert(is_at_risk);
+    }
+    assert_eq!(seen.len(), 2);
+}
+
+#[test]
+fn a_first_snapshot_that_replays_wrongly_never_replaces_the_log() {
+    for accounts in [1, LARGE] {
+        let mut member = Typed::<Bank<false>>::new();
+        order(&mut member, Order::Open(0, accounts));
+        let frozen = member.snapshot();
+        order(&mut member, Order::Deposit(0));
+        for snapshot in [frozen, member.snapshot()] {
+            assert!(read(snapshot).unwrap_err().to_string().contains("after_restore"));
+        }
+        assert_eq!(member.reader().read(|bank| bank.balances[&0]), Ok(1));
+    }
+}
+
+#[test]
+fn commands_continue_while_another_thread_reads_large_states() {
+    let mut member = Typed::<Bank<true>>::new();
+    order(&mut member, Order::Open(0, LARGE));
+    let (mut deposits, mut random) = (0, fastrand::Rng::with_seed(1));
+    for _ in 0..4 {
+        let frozen =
+            [member.state_to_compare().unwrap(), member.snapshot()].map(|it| (it, deposits));
+        let reader = std::thread::spawn(move || frozen.map(|(it, sum)| (read(it).unwrap(), sum)));
+        let mut later = None;
+        while !reader.is_finished() {
+            deposits += 1;
+            let reply = apply(&mut member, &[entry::<Bank<true>>(&Order::Deposit(7))]).remove(0);
+            assert_eq!(reply_in(&value_in(&reply).unwrap()), Ok(Some(deposits)));
+            if later.is_none() && random.u8(..) == 0 {
+                later = member.state_to_compare();
+            }
+        }
+        let [_, (snapshot, expected)] = reader.join().unwrap();
+        assert_eq!(total(&snapshot), expected);
+        assert!(later.is_none_or(|later| read(later).is_ok()));
+    }
+    assert_eq!(member.snapshot_doubt(), None);
+}
+
+#[derive(Serialize, Deserialize)]
+struct Stock<const LEFT: u64>(u64);
+
+impl<const LEFT: u64> Default for Stock<LEFT> {
+    fn default() -> Self {
+        Self(LEFT)
+    }
+}
+
+impl<const LEFT: u64> App for Stock<LEFT> {
+    type Command = ();
+    type Reply = ();
+
+    fn apply(&mut self, (): (), _: &mut Context<Self>) {
+        self.0 -= 1;
+    }
+}
+
+#[test]
+fn only_the_first_initial_state_counts_also_after_a_snapshot() {
+    let (mut two, mut hundred) = (Typed::<Stock<2>>::new(), Typed::<Stock<100>>::new());
+    assert_eq!(digest(&mut two), digest(&mut hundred), "neither has the state of a cluster yet");
+    let log = [two.initial_command().unwrap(), hundred.initial_command().unwrap()];
+    let log = [&log[..], &[entry::<Stock<2>>(&())]].concat();
+    for restored_at in 0..log.len() {
+        let (mut before, mut after) = (Typed::<Stock<100>>::new(), Typed::<Stock<7>>::new());
+        apply(&mut before, &log[..restored_at]);
+        after.restore(&mut &*read(before.snapshot()).unwrap()).unwrap();
+        assert_eq!(after.initial_command().is_some(), restored_at == 0);
+        apply(&mut after, &log[restored_at..]);
+        assert_eq!(after.reader().read(|stock| stock.0), Ok(1));
+        assert_eq!(after.snapshot_doubt(), None);
+    }
 }

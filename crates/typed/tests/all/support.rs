@@ -2,15 +2,21 @@
 
 use bytes::Bytes;
 use driftless_machine::{AppliedPosition, Batch, Snapshot, StateMachine, Tick};
-use driftless_typed::internal::encode_request;
-use driftless_typed::{App, Typed};
+use driftless_node::codec::{Version, Versions};
+use driftless_typed::internal::{Origin, admit, encode_request};
+use driftless_typed::{App, CallError};
 use std::io;
 use std::time::Duration;
 
 pub(crate) fn entry<A: App>(command: &A::Command) -> Bytes {
     let mut encoded = Vec::new();
     encode_request(command, &mut encoded).unwrap();
-    Typed::<A>::admit(&encoded, None, A::VERSION).unwrap()
+    admitted::<A>(&encoded, None).unwrap()
+}
+
+/// The entry for an encoded command, when all members run this program.
+pub(crate) fn admitted<A: App>(command: &[u8], origin: Option<Origin>) -> Result<Bytes, CallError> {
+    admit::<A>(command, origin)?.entry(Versions { protocol: Version::NEWEST, machine: A::VERSION })
 }
 
 pub(crate) fn apply(machine: &mut impl StateMachine, commands: &[Bytes]) -> Vec<Bytes> {
@@ -26,7 +32,7 @@ pub(crate) fn read(mut frozen: Box<dyn Snapshot>) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     loop {
         let before = bytes.len();
-        frozen.read_chunk(50, &mut bytes)?;
+        frozen.read_chunk(50 + before, &mut bytes)?;
         if bytes.len() == before {
             return Ok(bytes);
         }

@@ -1,8 +1,10 @@
 //! Typed state machines in real members.
 
+mod bursts;
 mod clients;
 mod mistakes;
 mod proxy;
+mod restarts;
 
 use crate::support::{Cluster, fast_elections, reserve_port};
 use driftless::{App, Builder, Client, ClientPort, Context, NodeId, Queries, Running, Typed};

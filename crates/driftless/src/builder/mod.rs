@@ -1,5 +1,9 @@
 //! Starting a member.
 
+mod join;
+mod options;
+mod start_from;
+
 use crate::assembly::{Assembled, Assembly, COMPARE_EVERY};
 use crate::cluster_id::ClusterId;
 use crate::consensus::report_logger::{Hints, ReportLogger};
@@ -8,7 +12,7 @@ use crate::links::{Dialler, HttpHandler, LinkContext, LinkLimits};
 use crate::net::address;
 use crate::net::listen::{Binder, PeerListener};
 use crate::net::security::Security;
-use crate::operations::join;
+use crate::operations::join as joining;
 use crate::running::{Running, run};
 use crate::storage::log_thread::LogThread;
 use crate::storage::release::LockRelease;
@@ -355,7 +359,7 @@ impl<M: StateMachine> Builder<M> {
             );
         }
 
-        let found = join::recorded(&self.directory)
+        let found = joining::recorded(&self.directory)
             .map_err(|error| StartError::Directory { directory: self.directory.clone(), error })?;
         let is_joining = found.is_some();
         self.options.addresses = found.into_iter().flatten().chain(self.members).collect();
@@ -385,15 +389,15 @@ impl<M: StateMachine> Builder<M> {
             assembly.finish(node, self.machine, log, snapshots, dialler);
         let consensus = consensus.log_reports_with(ReportLogger::new(self.hints));
         let members = handle.watch_members();
-        let joining = async move {
+        let joined = async move {
             if is_joining {
-                join::complete(self.directory, node_id, members).await;
+                joining::complete(self.directory, node_id, members).await;
             }
         };
         let client_address = client_port.as_mut().map(|port| port.serve(&handle));
         let running = Running { handle, node_id, peer_address, client_address, runtime };
         let node = async move {
-            let (outcome, ()) = tokio::join!(run(consensus, links, listener, release), joining);
+            let (outcome, ()) = tokio::join!(run(consensus, links, listener, release), joined);
             if let Some(port) = client_port {
                 port.finish().await;
             }

@@ -1,7 +1,10 @@
 //! Setters for the options that applications change most often.
 
 use crate::builder::Builder;
+use crate::typed::options::ClientPort;
+use crate::typed::port::PortPlan;
 use driftless_node::machine::StateMachine;
+use driftless_typed::{App, Typed};
 use std::time::Duration;
 
 /// Each of these sets a part of the [`options`](Self::options), so call that method first.
@@ -70,6 +73,15 @@ impl<M: StateMachine> Builder<M> {
     #[must_use]
     pub fn snapshot_every_bytes(mut self, bytes: u64) -> Self {
         self.options.snapshot_every_bytes = bytes;
+        self
+    }
+}
+
+impl<A: App> Builder<Typed<A>> {
+    /// Serves [`Client`](crate::Client)s in other processes, on an address or a [`ClientPort`].
+    #[must_use]
+    pub fn listen_for_clients(mut self, port: impl Into<ClientPort>) -> Self {
+        self.client_port = Some(PortPlan::new::<A>(port.into()));
         self
     }
 }

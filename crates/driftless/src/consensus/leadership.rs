@@ -1,0 +1,24 @@
+//! What a member publishes while it leads.
+
+use driftless_node::raft::{Index, NodeId, Term};
+
+/// Another member, as its leader knows it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Follower {
+    /// Its ID.
+    pub id: NodeId,
+    /// The last entry that it has stored durably. 0 until it has answered this leader.
+    pub match_index: Index,
+    /// The number of entries in the leader's log after `match_index`.
+    pub lag: u64,
+    /// Whether the leader has a connection to it.
+    pub is_connected: bool,
+}
+
+/// The state of a member while it leads.
+#[derive(Debug)]
+pub(crate) struct Leadership {
+    pub(crate) term: Term,
+    pub(crate) followers: Vec<Follower>,
+}

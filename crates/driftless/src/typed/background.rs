@@ -1,0 +1,32 @@
+//! The thread for the connections and timers of typed calls, so that callers may use any executor.
+
+use driftless_typed::CallError;
+use driftless_typed::internal::unavailable;
+use parking_lot::Mutex;
+use std::io;
+use tokio::runtime;
+
+/// The runtime of that thread. It starts with the first call, and lasts as long as the process.
+pub(super) fn runtime() -> Result<runtime::Handle, CallError> {
+    static RUNTIME: Mutex<Option<runtime::Handle>> = Mutex::new(None);
+    let mut started = RUNTIME.lock();
+    let handle = started.clone().map_or_else(start, Ok);
+    let handle =
+        handle.map_err(|error| unavailable(format!("no thread starts: {error}"), false))?;
+    Ok(started.insert(handle).clone())
+}
+
+fn start() -> io::Result<runtime::Handle> {
+    let (sender, started) = std::sync::mpsc::channel();
+    // A runtime must not be dropped within another one, so only the new thread has it.
+    std::thread::Builder::new().name("driftless-calls".into()).spawn(move || {
+        match runtime::Builder::new_current_thread().enable_all().build() {
+            Ok(runtime) => {
+                let _ = sender.send(Ok(runtime.handle().clone()));
+                runtime.block_on(std::future::pending::<()>());
+            }
+            Err(error) => drop(sender.send(Err(error))),
+        }
+    })?;
+    started.recv().map_err(io::Error::other)?
+}

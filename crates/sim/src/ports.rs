@@ -1,0 +1,240 @@
+//! The client ports of typed members, and the connections to them.
+//!
+//! A connection carries bytes in order, in pieces of any size. While faults occur, it may break, or
+//! fall silent without either side being told.
+
+use crate::clock::WorldTime;
+use crate::network::Process;
+use crate::property::Breach;
+use crate::remote_clients::{RemoteApp, RemoteEvent};
+use crate::workload::Workload;
+use crate::world::{Phase, SimEvent, ToNode, World};
+use bytes::Bytes;
+use driftless_node::codec::Versions;
+use driftless_node::machine::StateMachine;
+use driftless_node::raft::{NodeId, Time};
+use driftless_node::{Answer, ClientRequest, Event, Members, Node, RequestError, RequestToken};
+use driftless_typed::CallError;
+use driftless_typed::internal::{Admitted, ClientAddress, Origin};
+use driftless_typed::internal::{Host, Port, Stage, TICK_INTERVAL, Ticket};
+use std::collections::BTreeMap;
+
+/// The port of one process.
+pub(crate) struct SimPort {
+    port: Port,
+    /// The client of each connection of the port, with that client's number for it.
+    connections: BTreeMap<u64, Pipe>,
+    tickets: BTreeMap<RequestToken, Ticket>,
+}
+
+/// One direction of a connection.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Pipe {
+    pub(crate) client: usize,
+    /// Identifies the connection among all.
+    pub(crate) number: u64,
+    /// When the last bytes arrive. `None`: none do any more.
+    pub(crate) busy_until: Option<WorldTime>,
+}
+
+/// An event for the port of a process.
+#[derive(Debug)]
+pub(crate) enum PortEvent {
+    Tick,
+    /// Bytes of a client; none if it has closed the connection. The first ones open it.
+    Arrives(Pipe, Bytes),
+    Answered(Ticket, Result<Bytes, RequestError>),
+}
+
+struct SimHost<'a, M: StateMachine> {
+    id: NodeId,
+    node: &'a Node,
+    reader: M::Reader,
+    app: &'a dyn RemoteApp<M>,
+    requests: Vec<(Ticket, Option<Bytes>, Time)>,
+    woken: Vec<u64>,
+}
+
+impl<M: StateMachine> Host for SimHost<'_, M> {
+    fn ids(&self) -> (NodeId, Option<NodeId>) {
+        (self.id, self.node.status().leader)
+    }
+
+    fn members(&self) -> Members {
+        self.node.members()
+    }
+
+    fn agreed(&self) -> Versions {
+        self.node.agreed_versions()
+    }
+
+    fn announced(&self, member: NodeId) -> Option<ClientAddress> {
+        self.app.announced(&self.reader, member)
+    }
+
+    fn client_address(&self, _: &str) -> String {
+        self.id.to_string()
+    }
+
+    fn admit(&self, command: Bytes, origin: Origin) -> Result<Admitted, CallError> {
+        self.app.admit(&command, origin)
+    }
+
+    fn answer(&self, _: Bytes) -> Result<Bytes, CallError> {
+        self.app.count_steps(&self.reader)
+    }
+
+    fn request(&mut self, ticket: Ticket, entry: Option<Bytes>, deadline: Time) {
+        self.requests.push((ticket, entry, deadline));
+    }
+
+    fn wake(&mut self, connection: u64) {
+        self.woken.push(connection);
+    }
+}
+
+impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
+    /// Opens the port of a process that has started.
+    pub(crate) fn open_port(&mut self, process: Process) {
+        if let Some(remote) = &mut self.remote {
+            let (port, (connections, tickets)) = (Port::new(remote.limits), Default::default());
+            remote.ports.insert(process, SimPort { port, connections, tickets });
+            self.after(0, SimEvent::Node(process, ToNode::Port(PortEvent::Tick)));
+        }
+    }
+
+    /// A process has ended. Its clients learn of it, unless its machine has lost power.
+    pub(crate) fn close_port(&mut self, process: Process) {
+        let Some(port) = self.remote.as_mut().and_then(|it| it.ports.remove(&process)) else {
+            return;
+        };
+        for mut pipe in port.connections.into_values() {
+            self.send_to_client(&mut pipe, Bytes::new());
+        }
+    }
+
+    pub(crate) fn on_port_event(
+        &mut self,
+        process: Process,
+        event: PortEvent,
+    ) -> Result<(), Breach> {
+        if matches!(event, PortEvent::Tick) {
+            let tick = SimEvent::Node(process, ToNode::Port(PortEvent::Tick));
+            self.after(TICK_INTERVAL.as_micros() as u64, tick);
+        }
+        let member = &self.members[&process.member];
+        let (now, running) = (member.clock.at(self.now), member.running.as_ref());
+        let (Some(remote), Some(running)) = (&mut self.remote, running) else { return Ok(()) };
+        let Some(mut sim) = remote.ports.remove(&process) else { return Ok(()) };
+        remote.app.observe_agreement(running.node.agreed_versions());
+        let mut host = SimHost {
+            id: process.member,
+            node: &running.node,
+            reader: running.machine.reader(),
+            app: &*remote.app,
+            requests: Vec::new(),
+            woken: Vec::new(),
+        };
+        match event {
+            PortEvent::Tick => sim.port.tick(now, &mut host),
+            PortEvent::Answered(ticket, answer) => {
+                sim.port.answered(now, ticket, answer, &mut host)
+            }
+            PortEvent::Arrives(pipe, bytes) => {
+                let known = sim.connections.iter().find(|(_, it)| it.number == pipe.number);
+                let id = known.map_or_else(|| sim.port.open(), |(id, _)| *id);
+                sim.connections.entry(id).or_insert(Pipe { busy_until: Some(0), ..pipe });
+                sim.port.received(now, id, &bytes, &mut host);
+                if bytes.is_empty() {
+                    sim.port.close(id);
+                    sim.connections.remove(&id);
+                }
+            }
+        }
+        let mut outputs = Vec::new();
+        while let Some(id) = host.woken.pop() {
+            let output = sim.port.take_output(now, id, &mut host);
+            if !output.is_empty() {
+                host.woken.push(id);
+                outputs.push((id, Bytes::from(output)));
+                if matches!(sim.port.stage(id), Stage::Refused(_)) {
+                    outputs.push((id, Bytes::new()));
+                }
+            }
+        }
+        let requests = host.requests;
+        for (id, output) in outputs {
+            let pipe = sim.connections.get_mut(&id).expect("only open connections have output");
+            self.send_to_client(pipe, output);
+        }
+        for (ticket, entry, deadline) in requests {
+            let token = self.clients.new_token();
+            sim.tickets.insert(token, ticket);
+            entry.iter().for_each(|command| self.invariants.command_requested(command));
+            let request = entry.map_or(ClientRequest::Read { token, deadline }, |command| {
+                ClientRequest::Propose { token, command, deadline }
+            });
+            self.after(1, SimEvent::Node(process, ToNode::Event(Event::Client(request))));
+        }
+        self.remote().ports.insert(process, sim);
+        Ok(())
+    }
+
+    /// Whether a request belongs to a port.
+    pub(crate) fn is_of_port(&self, token: RequestToken) -> bool {
+        let mut ports = self.remote.iter().flat_map(|remote| remote.ports.values());
+        ports.any(|port| port.tickets.contains_key(&token))
+    }
+
+    /// Passes the answer of a node to its port, if the port has asked.
+    pub(crate) fn on_port_answer(
+        &mut self,
+        process: Process,
+        token: RequestToken,
+        answer: &Answer,
+    ) -> bool {
+        let port = self.remote.as_mut().and_then(|remote| remote.ports.get_mut(&process));
+        let Some(ticket) = port.and_then(|port| port.tickets.remove(&token)) else { return false };
+        let answer = match answer {
+            Answer::Applied { reply, .. } => Ok(reply.clone()),
+            Answer::Refused(error) => Err(*error),
+            _ => Ok(Bytes::new()),
+        };
+        self.after(1, SimEvent::Node(process, ToNode::Port(PortEvent::Answered(ticket, answer))));
+        true
+    }
+
+    fn send_to_client(&mut self, pipe: &mut Pipe, bytes: Bytes) {
+        for (at, piece) in self.carry(pipe, bytes) {
+            self.at(at, SimEvent::Remote(RemoteEvent::Arrives(*pipe, piece)));
+        }
+    }
+
+    /// The pieces in which bytes arrive, with their times. An empty one closes the connection.
+    pub(crate) fn carry(&mut self, pipe: &mut Pipe, mut bytes: Bytes) -> Vec<(WorldTime, Bytes)> {
+        let (now, has_faults) = (self.now, self.phase == Phase::Faults);
+        let random = &mut self.remote().random;
+        let mut pieces = Vec::new();
+        while let Some(busy_until) = pipe.busy_until {
+            let delay_us = if has_faults && random.chance(1, 100) { 3_000_000 } else { 500 };
+            let at = now.max(busy_until + 1) + random.below(delay_us);
+            let piece = match random.below(100) {
+                0 if has_faults => {
+                    pipe.busy_until = None;
+                    break;
+                }
+                1..3 if has_faults => Bytes::new(),
+                3..20 if bytes.len() > 1 => {
+                    bytes.split_to(1 + random.below(bytes.len() as u64) as usize)
+                }
+                _ => std::mem::take(&mut bytes),
+            };
+            pipe.busy_until = (!piece.is_empty()).then_some(at);
+            pieces.push((at, piece));
+            if bytes.is_empty() {
+                break;
+            }
+        }
+        pieces
+    }
+}

@@ -1,0 +1,51 @@
+//! Which commands may enter the log: those that every member can apply.
+
+use crate::app::App;
+use crate::encoding::decode_request_marked;
+use crate::entry::{Entry, Origin};
+use crate::error::CallError;
+use crate::panics::refusing_panics;
+use bytes::Bytes;
+use driftless_node::codec::{Version, Versions};
+use std::time::Duration;
+
+/// How long a command waits for the members to agree on the versions that it needs.
+pub const AGREEMENT_WAIT: Duration = Duration::from_secs(1);
+
+/// A command that is not invalid.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Admitted {
+    entry: Bytes,
+    needs: Versions,
+}
+
+/// Checks an encoded command with the code of the application.
+pub fn admit<A: App>(command: &[u8], origin: Option<Origin>) -> Result<Admitted, CallError> {
+    let needs = refusing_panics(|| {
+        let (decoded, has_marker) = decode_request_marked(command)?;
+        A::check(&decoded).map_err(CallError::Invalid)?;
+        // The leader calls it when its disk is full, and cannot refuse a command for a panic then.
+        A::frees_space(&decoded);
+        let protocol = if has_marker { Version::EXACT_VALUES } else { Version::FIRST };
+        Ok(Versions { protocol, machine: A::since(&decoded) })
+    })?;
+    Ok(Admitted { entry: Entry::Command { writer: A::VERSION, origin, command }.encode(), needs })
+}
+
+impl Admitted {
+    /// Its entry, if the members have agreed on the versions that know it. After an error, the caller
+    /// catches up with a read, and tries again for [`AGREEMENT_WAIT`].
+    pub fn entry(&self, agreed: Versions) -> Result<Bytes, CallError> {
+        if self.needs.machine > agreed.machine {
+            Err(CallError::NotAgreed { needed: self.needs.machine, agreed: agreed.machine })
+        } else if self.needs.protocol > agreed.protocol {
+            Err(CallError::Invalid(
+                "it contains a value such as Some(None), which members of Driftless 0.1.2 cannot \
+                 decode: upgrade and start all members"
+                    .into(),
+            ))
+        } else {
+            Ok(self.entry.clone())
+        }
+    }
+}

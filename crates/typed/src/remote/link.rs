@@ -1,0 +1,261 @@
+//! The connection of a client to one member at a time: when it is opened, and when it is left.
+//!
+//! The failure of one request is no reason to leave a member that serves others.
+
+use super::route::Route;
+use super::window::Window;
+use super::wire::{self, Frame, Request, WELCOME, Welcome};
+use crate::encoding::decode_tolerantly;
+use crate::entry::value_in;
+use crate::error::{CallError, unavailable};
+use bytes::{BufMut, Bytes, BytesMut};
+use driftless_node::raft::Time;
+use slab::Slab;
+use std::time::Duration;
+
+/// How long a member may wait for the cluster. It doubles whenever a member is left after that time.
+const WAIT_US: u64 = 1_500_000;
+/// A member that serves nothing for this much longer is considered hung or cut off.
+const GRACE_US: u64 = 500_000;
+/// The longest pause between two attempts.
+pub(super) const PAUSE_MAX_US: u64 = 200_000;
+const WELCOME_BYTES_MAX: usize = 1 << 20;
+const PORT_HINT: &str = "is it the port for clients, and do both sides use TLS or neither?";
+
+/// The way of a client to its cluster.
+pub(super) struct Link {
+    cluster: u64,
+    route: Route,
+    connection: Option<Connection>,
+    /// The number of connections so far.
+    dialled: u64,
+    /// No member is dialled before this time.
+    paused_until: Time,
+    wait_us: u64,
+}
+
+struct Connection {
+    address: String,
+    /// `None` until the member has answered the hello.
+    welcome: Option<Welcome>,
+    input: BytesMut,
+    output: Vec<u8>,
+    /// The requests without a result, by their numbers.
+    attempts: Slab<Attempt>,
+    window: Window,
+    /// The connection is left at this time, if it has no welcome or has attempts.
+    expires_at: Time,
+}
+
+struct Attempt {
+    call: u64,
+    bytes: usize,
+    sent_at: Time,
+    wait_us: u64,
+}
+
+/// What has become of requests.
+pub(super) enum Outcome {
+    /// The value or the error of one attempt.
+    Attempt(u64, Result<Bytes, CallError>),
+    /// No address can work.
+    Refused(CallError),
+}
+
+impl Link {
+    pub(super) fn new(cluster: u64, addresses: Vec<String>) -> Self {
+        let route = Route::new(addresses);
+        Self {
+            cluster,
+            route,
+            connection: None,
+            dialled: 0,
+            paused_until: Time(0),
+            wait_us: WAIT_US,
+        }
+    }
+
+    /// The number and the address of the connection that should exist.
+    pub(super) fn wanted(&self) -> Option<(u64, &str)> {
+        Some((self.dialled, &self.connection.as_ref()?.address))
+    }
+
+    /// The first welcome on the connection, if it takes requests.
+    pub(super) fn welcome(&self) -> Option<&Welcome> {
+        self.connection.as_ref()?.welcome.as_ref()
+    }
+
+    pub(super) fn has_room(&self) -> bool {
+        self.connection.as_ref().is_some_and(|it| it.window.has_room(0))
+    }
+
+    /// Why there is no connection that takes requests.
+    pub(super) fn why_closed(&self) -> CallError {
+        unavailable(self.route.describe("no member answers"), false)
+    }
+
+    pub(super) fn take_output(&mut self) -> Vec<u8> {
+        self.connection.as_mut().map(|it| std::mem::take(&mut it.output)).unwrap_or_default()
+    }
+
+    /// When to call [`Link::advance`].
+    pub(super) fn deadline(&self, is_needed: bool) -> Option<Time> {
+        let Some(it) = &self.connection else { return is_needed.then_some(self.paused_until) };
+        (it.welcome.is_none() || !it.attempts.is_empty()).then_some(it.expires_at)
+    }
+
+    /// Leaves a silent member, and dials the next one if requests wait.
+    pub(super) fn advance(&mut self, now: Time, is_needed: bool, outcomes: &mut Vec<Outcome>) {
+        if self.connection.is_some() && self.deadline(false).is_some_and(|at| at <= now) {
+            let why = if self.welcome().is_some() { "no answer in time" } else { "it is silent" };
+            self.wait_us = self.wait_us.saturating_mul(1 + u64::from(self.welcome().is_some()));
+            self.leave(now, unavailable(why, false), outcomes);
+        }
+        if self.connection.is_some() || !is_needed || now < self.paused_until {
+            return;
+        }
+        let Some((address, is_optional)) = self.route.next() else {
+            return outcomes.extend(self.route.take_refusal().map(Outcome::Refused));
+        };
+        let wait_us = WAIT_US + self.route.failed_rounds().min(25) * PAUSE_MAX_US;
+        let expires_at = now.after(if is_optional { GRACE_US } else { wait_us });
+        let (welcome, input, mut output, attempts, window) = Default::default();
+        Frame::put(&mut output, WELCOME, |out| out.put_slice(&wire::hello(self.cluster)));
+        self.dialled += 1;
+        self.connection =
+            Some(Connection { address, welcome, input, output, attempts, window, expires_at });
+    }
+
+    /// Sends a request, after the welcome. Returns whether `deadline` limits the member's wait.
+    pub(super) fn send(
+        &mut self,
+        now: Time,
+        call: u64,
+        request: Request<'_>,
+        deadline: Time,
+    ) -> bool {
+        let it = self.connection.as_mut().expect("a member has sent its welcome");
+        if it.attempts.is_empty() {
+            it.expires_at = now.after(self.wait_us.saturating_add(GRACE_US));
+        }
+        // The member says why it has no result, if its wait ends before the deadline.
+        let (wait_us, bytes) =
+            (self.wait_us.min(deadline.since(now) / 10 * 9), request.value().len());
+        it.window.add(bytes);
+        let number = it.attempts.insert(Attempt { call, bytes, sent_at: now, wait_us }) as u32;
+        Frame::put(&mut it.output, number, |out| request.put(Duration::from_micros(wait_us), out));
+        wait_us < self.wait_us
+    }
+
+    /// Bytes have arrived on the connection.
+    pub(super) fn received(&mut self, now: Time, bytes: &[u8], outcomes: &mut Vec<Outcome>) {
+        self.connection.iter_mut().for_each(|it| it.input.extend_from_slice(bytes));
+        while let Some(it) = &mut self.connection {
+            let is_open = it.welcome.is_some();
+            let bytes_max = if is_open { wire::RESULT_BYTES_MAX } else { WELCOME_BYTES_MAX };
+            let handled = match Frame::take(&mut it.input, bytes_max) {
+                None => {
+                    // A large result may take long to arrive.
+                    if is_open && !it.input.is_empty() {
+                        it.expires_at = it.expires_at.max(now.after(WAIT_US));
+                    }
+                    return;
+                }
+                Some(Frame::Whole(WELCOME, result)) => self.welcomed(&result),
+                Some(Frame::Whole(number, result)) if is_open => {
+                    self.answered(now, number, &result, outcomes)
+                }
+                Some(_) if is_open => {
+                    Err(unavailable("it has sent a result that is too large", false))
+                }
+                Some(_) => {
+                    Err(CallError::Refused(format!("the answer is no welcome: {PORT_HINT}")))
+                }
+            };
+            if let Err(error) = handled {
+                self.leave(now, error, outcomes);
+            }
+        }
+    }
+
+    /// The connection could not be opened, or has ended.
+    pub(super) fn disconnected(
+        &mut self,
+        now: Time,
+        error: CallError,
+        outcomes: &mut Vec<Outcome>,
+    ) {
+        let is_greeting = |it: &Connection| it.welcome.is_none() && it.output.is_empty();
+        let error = match error {
+            CallError::Unavailable { why, .. }
+                if self.connection.as_ref().is_some_and(is_greeting) =>
+            {
+                unavailable(format!("{why} before a welcome: {PORT_HINT}"), false)
+            }
+            error => error,
+        };
+        self.leave(now, error, outcomes);
+    }
+
+    fn welcomed(&mut self, result: &Bytes) -> Result<(), CallError> {
+        let welcome: Welcome = decode_tolerantly(&value_in(result)?)
+            .map_err(|why| CallError::Refused(format!("its welcome cannot be decoded: {why}")))?;
+        self.route.learn(&welcome);
+        if let Some(it) = self.connection.as_mut().filter(|it| it.welcome.is_none()) {
+            if self.route.accepts(&welcome) {
+                it.welcome = Some(welcome);
+            } else {
+                self.connection = None;
+            }
+        }
+        Ok(())
+    }
+
+    /// Handles a result. Fails if it shows that the member cannot serve.
+    fn answered(
+        &mut self,
+        now: Time,
+        number: u32,
+        result: &Bytes,
+        outcomes: &mut Vec<Outcome>,
+    ) -> Result<(), CallError> {
+        let it = self.connection.as_mut().expect("the result has arrived on it");
+        let Some(attempt) = it.attempts.try_remove(number as usize) else { return Ok(()) };
+        it.window.remove(attempt.bytes, result.len());
+        match value_in(result) {
+            Err(CallError::Unavailable { why, may_be_done }) => {
+                let error = unavailable(format!("{}: {why}", it.address), may_be_done);
+                outcomes.push(Outcome::Attempt(attempt.call, Err(error)));
+                let has_waited = now.since(attempt.sent_at) >= attempt.wait_us / 2;
+                if has_waited && !it.attempts.is_empty() {
+                    return Ok(());
+                }
+                if has_waited && attempt.wait_us == self.wait_us {
+                    self.wait_us = self.wait_us.saturating_mul(2);
+                }
+                Err(unavailable(why, false))
+            }
+            result => {
+                self.wait_us = WAIT_US;
+                it.expires_at = it.expires_at.max(now.after(WAIT_US + GRACE_US));
+                outcomes.push(Outcome::Attempt(attempt.call, result));
+                Ok(())
+            }
+        }
+    }
+
+    fn leave(&mut self, now: Time, error: CallError, outcomes: &mut Vec<Outcome>) {
+        let Some(mut left) = self.connection.take() else { return };
+        self.wait_us = self.wait_us.min(40 * WAIT_US);
+        if left.welcome.is_some() {
+            let error = unavailable(format!("{}: {error}", left.address), true);
+            let lost = |attempt: Attempt| Outcome::Attempt(attempt.call, Err(error.clone()));
+            outcomes.extend(left.attempts.drain().map(lost));
+        } else if self.route.failed(error) {
+            match self.route.take_refusal() {
+                Some(refusal) => outcomes.push(Outcome::Refused(refusal)),
+                None => self.paused_until = now.after(PAUSE_MAX_US),
+            }
+        }
+    }
+}

@@ -1,0 +1,112 @@
+//! The addresses of a cluster, and the order in which a client tries them.
+
+use super::wire::Welcome;
+use crate::error::CallError;
+use std::collections::VecDeque;
+
+/// The addresses that a client knows, and how far it is in choosing a member.
+#[derive(Default)]
+pub(super) struct Route {
+    given: Vec<String>,
+    /// The addresses in the last welcome of any member.
+    learnt: Vec<(u64, String)>,
+    /// The address that was tried last.
+    last: Option<String>,
+    /// The member of the previous connection. Followers may not know yet that it has failed.
+    left: Option<u64>,
+    /// The addresses that remain in this round.
+    round: VecDeque<String>,
+    rounds: u64,
+    /// The leader that a follower has named during this choice.
+    leader: Option<String>,
+    /// The last error of each address during this choice.
+    errors: Vec<(String, CallError)>,
+}
+
+impl Route {
+    pub(super) fn new(given: Vec<String>) -> Self {
+        Self { given, ..Self::default() }
+    }
+
+    /// The next address to try, and whether it is only preferred to one that works.
+    pub(super) fn next(&mut self) -> Option<(String, bool)> {
+        if self.round.is_empty() {
+            let mut addresses = self.given.clone();
+            for (_, address) in &self.learnt {
+                if !addresses.iter().any(|known| host(known) == host(address)) {
+                    addresses.push(address.clone());
+                }
+            }
+            let last = self.last.as_deref().map(host);
+            let position = addresses.iter().position(|address| Some(host(address)) == last);
+            addresses.rotate_left(position.map_or(0, |position| position + 1));
+            self.round = addresses.into();
+        }
+        self.last = self.round.pop_front();
+        Some((self.last.clone()?, self.last == self.leader && !self.round.is_empty()))
+    }
+
+    /// The number of rounds in this choice in which no member has answered.
+    pub(super) fn failed_rounds(&self) -> u64 {
+        self.rounds
+    }
+
+    /// The last address does not work. Returns whether that ends a round.
+    pub(super) fn failed(&mut self, error: CallError) -> bool {
+        if let Some(address) = &self.last {
+            self.errors.retain(|(other, _)| other != address);
+            self.errors.push((address.clone(), error));
+        }
+        self.rounds += u64::from(self.round.is_empty());
+        self.round.is_empty()
+    }
+
+    /// After a round: the error if another one cannot help.
+    pub(super) fn take_refusal(&mut self) -> Option<CallError> {
+        self.errors.iter().all(|(_, error)| matches!(error, CallError::Refused(_))).then(|| {
+            let what =
+                if self.errors.is_empty() { "no address was given" } else { "cannot connect" };
+            let refusal = CallError::Refused(self.describe(what));
+            self.end_choice();
+            refusal
+        })
+    }
+
+    /// The member at the last address has answered. Returns whether to use it. A follower would forward
+    /// every request, so its leader is tried first.
+    pub(super) fn accepts(&mut self, welcome: &Welcome) -> bool {
+        let leader = welcome.leader.filter(|id| *id != welcome.member && Some(*id) != self.left);
+        if let Some((_, address)) = welcome.members.iter().find(|(id, _)| Some(*id) == leader)
+            && self.leader.is_none()
+        {
+            self.leader = Some(address.clone());
+            self.round = std::iter::once(address.clone()).chain(self.last.clone()).collect();
+            return false;
+        }
+        self.left = Some(welcome.member);
+        self.end_choice();
+        true
+    }
+
+    pub(super) fn learn(&mut self, welcome: &Welcome) {
+        // A member that has just started may not know any yet.
+        if !welcome.members.is_empty() {
+            self.learnt.clone_from(&welcome.members);
+        }
+    }
+
+    /// `what`, with the error of each address.
+    pub(super) fn describe(&self, what: &str) -> String {
+        let causes = self.errors.iter().map(|(address, error)| format!("; {address}: {error}"));
+        std::iter::once(what.to_owned()).chain(causes).collect()
+    }
+
+    fn end_choice(&mut self) {
+        (self.round, self.rounds, self.leader, self.errors) = Default::default();
+    }
+}
+
+/// An address without its scheme.
+fn host(address: &str) -> &str {
+    address.split_once("://").map_or(address, |(_, rest)| rest).trim_end_matches('/')
+}

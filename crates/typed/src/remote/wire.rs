@@ -1,0 +1,125 @@
+//! The protocol between a client and a member (`docs/contributors/typed-format.md`).
+//!
+//! A frame has its length, the number of a request, and a body. The first request is a hello. Answers
+//! come in any order, and their body is a result of the typed state machine.
+
+use crate::entry::Origin;
+use bytes::{Buf, BufMut, Bytes, BytesMut};
+use serde::{Deserialize, Serialize};
+use std::time::Duration;
+
+/// The length of the body, and the number of the request.
+const HEADER_BYTES: usize = 8;
+/// The most bytes that a request adds to a command: its kind, its time limit and its origin.
+pub(super) const REQUEST_HEADER_BYTES: usize = 5 + Origin::BYTES;
+/// The largest reply or answer.
+pub(super) const RESULT_BYTES_MAX: usize = 64 << 20;
+/// The number of a hello and of each [`Welcome`].
+pub(super) const WELCOME: u32 = u32::MAX;
+
+/// A hello begins with these bytes, which name the protocol and its version.
+const MAGIC: &[u8; 8] = b"DRIFTCL1";
+const OPEN: u8 = 1;
+const CALL: u8 = 2;
+const QUERY: u8 = 3;
+
+/// The body of the first frame.
+pub fn hello(cluster: u64) -> Vec<u8> {
+    [*MAGIC, cluster.to_le_bytes()].concat()
+}
+
+/// The cluster in a hello.
+pub fn cluster_in(hello: &[u8]) -> Option<u64> {
+    Some(u64::from_le_bytes(hello.strip_prefix(MAGIC)?.try_into().ok()?))
+}
+
+/// The answer to a hello. The member sends it again when it changes.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Welcome {
+    pub(super) member: u64,
+    pub(super) leader: Option<u64>,
+    /// The members that listen for clients, with their addresses.
+    pub(super) members: Vec<(u64, String)>,
+    pub(super) request_bytes_max: usize,
+    pub(super) session_timeout: Duration,
+}
+
+/// A request after the hello.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Request<'a> {
+    /// Opens a session.
+    Open,
+    /// An encoded command.
+    Call(Origin, &'a [u8]),
+    /// An encoded query.
+    Query(&'a [u8]),
+}
+
+impl<'a> Request<'a> {
+    /// Appends the body. `wait` is how long the member may wait for the cluster.
+    pub fn put(self, wait: Duration, out: &mut Vec<u8>) {
+        out.put_u32_le(wait.as_millis().try_into().unwrap_or(u32::MAX));
+        match self {
+            Self::Open => out.put_u8(OPEN),
+            Self::Call(origin, _) => {
+                out.put_u8(CALL);
+                origin.put(out);
+            }
+            Self::Query(_) => out.put_u8(QUERY),
+        }
+        out.put_slice(self.value());
+    }
+
+    /// The request in a body, and how long the member may wait.
+    pub fn decode(mut body: &'a [u8]) -> Option<(Self, Duration)> {
+        let wait = Duration::from_millis(body.try_get_u32_le().ok()?.into());
+        let request = match body.try_get_u8().ok()? {
+            OPEN if body.is_empty() => Self::Open,
+            CALL => Self::Call(Origin::take(&mut body)?, body),
+            QUERY => Self::Query(body),
+            _ => return None,
+        };
+        Some((request, wait))
+    }
+
+    /// The encoded command or query.
+    pub fn value(self) -> &'a [u8] {
+        match self {
+            Self::Open => &[],
+            Self::Call(_, value) | Self::Query(value) => value,
+        }
+    }
+}
+
+/// A received frame.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Frame {
+    Whole(u32, Bytes),
+    /// Only the header was read, with this length.
+    TooLarge(u32, usize),
+}
+
+impl Frame {
+    /// Takes the first frame from received bytes, once it is complete.
+    pub(super) fn take(input: &mut BytesMut, bytes_max: usize) -> Option<Self> {
+        let mut header = input.get(..HEADER_BYTES)?;
+        let (bytes, number) = (header.get_u32_le() as usize, header.get_u32_le());
+        if bytes > bytes_max {
+            return Some(Self::TooLarge(number, bytes));
+        }
+        (input.len() >= HEADER_BYTES + bytes).then(|| {
+            input.advance(HEADER_BYTES);
+            Self::Whole(number, input.split_to(bytes).freeze())
+        })
+    }
+
+    /// Appends a frame, whose body `put` appends.
+    pub(super) fn put(out: &mut Vec<u8>, number: u32, put: impl FnOnce(&mut Vec<u8>)) {
+        let start = out.len();
+        out.put_u32_le(0);
+        out.put_u32_le(number);
+        put(out);
+        let bytes = (out.len() - start - HEADER_BYTES) as u32;
+        out[start..start + 4].copy_from_slice(&bytes.to_le_bytes());
+    }
+}
