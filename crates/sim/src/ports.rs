@@ -5,7 +5,6 @@
 
 use crate::clock::WorldTime;
 use crate::network::Process;
-use crate::property::Breach;
 use crate::remote_clients::{RemoteApp, RemoteEvent};
 use crate::workload::Workload;
 use crate::world::{Phase, SimEvent, ToNode, World};
@@ -113,19 +112,15 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
         }
     }
 
-    pub(crate) fn on_port_event(
-        &mut self,
-        process: Process,
-        event: PortEvent,
-    ) -> Result<(), Breach> {
+    pub(crate) fn on_port_event(&mut self, process: Process, event: PortEvent) {
         if matches!(event, PortEvent::Tick) {
             let tick = SimEvent::Node(process, ToNode::Port(PortEvent::Tick));
             self.after(TICK_INTERVAL.as_micros() as u64, tick);
         }
         let member = &self.members[&process.member];
         let (now, running) = (member.clock.at(self.now), member.running.as_ref());
-        let (Some(remote), Some(running)) = (&mut self.remote, running) else { return Ok(()) };
-        let Some(mut sim) = remote.ports.remove(&process) else { return Ok(()) };
+        let (Some(remote), Some(running)) = (&mut self.remote, running) else { return };
+        let Some(mut sim) = remote.ports.remove(&process) else { return };
         remote.app.observe_agreement(running.node.agreed_versions());
         let mut host = SimHost {
             id: process.member,
@@ -138,7 +133,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
         match event {
             PortEvent::Tick => sim.port.tick(now, &mut host),
             PortEvent::Answered(ticket, answer) => {
-                sim.port.answered(now, ticket, answer, &mut host)
+                sim.port.answered(now, ticket, answer, &mut host);
             }
             PortEvent::Arrives(pipe, bytes) => {
                 let known = sim.connections.iter().find(|(_, it)| it.number == pipe.number);
@@ -170,14 +165,15 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
         for (ticket, entry, deadline) in requests {
             let token = self.clients.new_token();
             sim.tickets.insert(token, ticket);
-            entry.iter().for_each(|command| self.invariants.command_requested(command));
+            if let Some(command) = &entry {
+                self.invariants.command_requested(command);
+            }
             let request = entry.map_or(ClientRequest::Read { token, deadline }, |command| {
                 ClientRequest::Propose { token, command, deadline }
             });
             self.after(1, SimEvent::Node(process, ToNode::Event(Event::Client(request))));
         }
         self.remote().ports.insert(process, sim);
-        Ok(())
     }
 
     /// Whether a request belongs to a port.

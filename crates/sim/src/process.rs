@@ -72,7 +72,10 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
             ToNode::LogIdle => self.log_idle(process),
             ToNode::Apply => self.apply(process),
             ToNode::Application => self.run_application(process),
-            ToNode::Port(event) => self.on_port_event(process, event),
+            ToNode::Port(event) => {
+                self.on_port_event(process, event);
+                Ok(())
+            }
             ToNode::SnapshotWork => self.snapshot_work(process),
             ToNode::Compare => self.compare(process),
         }

@@ -52,7 +52,6 @@ pub struct Outcome {
 
 /// An event in the queue.
 #[derive(Debug)]
-#[expect(clippy::large_enum_variant, reason = "most are events, which are as large as that")]
 pub(crate) enum SimEvent {
     /// For a member's process.
     Node(Process, ToNode),

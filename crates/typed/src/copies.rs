@@ -168,7 +168,9 @@ impl<A: App> Copies<A> {
             }
             _ => {}
         }
-        waiting.iter().for_each(|freeze| fill(freeze, original));
+        for freeze in waiting {
+            fill(freeze, original);
+        }
     }
 
     /// Gives each frozen state its content, and lets the original serve.

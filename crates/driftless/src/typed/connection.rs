@@ -27,6 +27,7 @@ const READ_BYTES: usize = 64 << 10;
 /// The most calls that are submitted before the socket gets its turn.
 const ORDERS_MAX: usize = 1_024;
 
+type SocketWork = fn(&mut Driver, &mut Context<'_>, Time) -> Poll<io::Result<()>>;
 type Reply = oneshot::Sender<Result<Bytes, CallError>>;
 
 /// The task of one client. Dropping this value ends it.
@@ -150,12 +151,7 @@ impl Driver {
     }
 
     /// Lets `work` use the socket that the caller wants. Is ready if the caller has news.
-    fn poll_socket(
-        &mut self,
-        context: &mut Context<'_>,
-        now: Time,
-        work: fn(&mut Self, &mut Context<'_>, Time) -> Poll<io::Result<()>>,
-    ) -> Poll<()> {
+    fn poll_socket(&mut self, context: &mut Context<'_>, now: Time, work: SocketWork) -> Poll<()> {
         let wanted = self.caller.connection();
         if wanted.map(|(number, _)| number) != self.socket.as_ref().map(|(number, _)| *number) {
             let opening = |address: &str| Box::pin(open(address.to_owned(), self.security.clone()));

@@ -37,8 +37,8 @@ impl Node {
     /// The entry with a command of the batch that is being applied; without a command, its first entry.
     #[doc(hidden)]
     pub fn entries_of_batch(&self) -> impl Fn(Option<usize>) -> Index + Send + use<> {
-        let (first, commands) =
-            (self.applier.entry_of(None), Vec::from_iter(self.applier.entries()));
+        let first = self.applier.entry_of(None);
+        let commands: Vec<Index> = self.applier.entries().collect();
         move |command| command.and_then(|command| commands.get(command).copied()).unwrap_or(first)
     }
 
