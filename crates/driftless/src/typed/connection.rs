@@ -28,6 +28,7 @@ const READ_BYTES: usize = 64 << 10;
 const ORDERS_MAX: usize = 1_024;
 
 type SocketWork = fn(&mut Driver, &mut Context<'_>, Time) -> Poll<io::Result<()>>;
+type Opened = io::Result<Box<dyn Stream>>;
 type Reply = oneshot::Sender<Result<Bytes, CallError>>;
 
 /// The task of one client. Dropping this value ends it.
@@ -97,7 +98,7 @@ struct Driver {
 }
 
 enum Socket {
-    Opening(Pin<Box<dyn Future<Output = io::Result<Box<dyn Stream>>> + Send>>),
+    Opening(Pin<Box<dyn Future<Output = Opened> + Send>>),
     /// With the bytes that are not written yet.
     Open(Box<dyn Stream>, Bytes),
 }
@@ -201,7 +202,7 @@ impl Driver {
     }
 }
 
-async fn open(address: String, security: Option<Arc<dyn Security>>) -> io::Result<Box<dyn Stream>> {
+async fn open(address: String, security: Option<Arc<dyn Security>>) -> Opened {
     let invalid = || io::Error::new(io::ErrorKind::InvalidInput, "this is no address");
     let address = address::parse(&address).next().ok_or_else(invalid)?;
     let stream = connect(address.host).await?;
