@@ -82,6 +82,7 @@ fn assert_keys(client: &Client, revision: &[&str], expected: &[Value]) {
 fn data_of_each_release_can_be_opened() {
     check_release("117c33d", &[]);
     check_release("b9ccd0d", &["--user", "root:root-password"]);
+    check_release("c6999dd3", &["--user", "root:root-password"]);
 }
 
 fn check_release(release: &str, user: &[&str]) {

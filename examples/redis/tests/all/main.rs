@@ -7,6 +7,7 @@ mod differential;
 mod failover;
 mod generator;
 mod processes;
+mod released;
 mod scripts;
 mod simulation;
 mod support;

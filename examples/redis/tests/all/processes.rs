@@ -9,7 +9,7 @@ use std::process::{Command, Stdio};
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-fn program(directory: &Path, arguments: &str) -> Command {
+pub(crate) fn program(directory: &Path, arguments: &str) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_driftless-redis"));
     command
         .current_dir(directory)
@@ -27,7 +27,7 @@ fn free_ports(from: u16) -> u16 {
         .unwrap()
 }
 
-fn ask(port: u16, request: &str) -> String {
+pub(crate) fn ask(port: u16, request: &str) -> String {
     eventually(request, || {
         Some(Client::connect(port)?.ask(request))
             .filter(|it| it != "closed" && !it.starts_with("-TRYAGAIN"))

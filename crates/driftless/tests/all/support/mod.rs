@@ -1,7 +1,7 @@
 //! The members of a cluster in one process, each with its own thread and directory, and with
 //! real sockets.
 
-mod ports;
+pub(crate) mod ports;
 pub(crate) mod recorder;
 
 use driftless::{Builder, NodeId, NodeOptions, Running, StartError};

@@ -4,6 +4,7 @@ mod bursts;
 mod clients;
 mod mistakes;
 mod proxy;
+mod released;
 mod restarts;
 
 use crate::support::{Cluster, fast_elections, reserve_port};
