@@ -21,6 +21,7 @@ mod source;
 mod tidy;
 mod upgrade;
 mod upgrade_library;
+mod upgrade_typed;
 mod workspace;
 
 use std::process::ExitCode;
@@ -56,7 +57,7 @@ Development commands of this workspace.
   cargo xtask upgrade [ROUNDS] [COMMIT]
                                     builds an earlier release (by default each one), and
                                     upgrades its members to this version under load, in 20 ROUNDS;
-                                    then the same once for an application on the library
+                                    then the same once for applications on the library
 ";
 
 /// The problems that a command has found. Empty if there are none.

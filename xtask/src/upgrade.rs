@@ -2,12 +2,13 @@
 //!
 //! The release is built from the history of this repository. `driftless torture` then begins with
 //! its members, replaces them one by one under load, back and forth, and checks every
-//! acknowledged write. It fails if a format has changed without a new version. Then an application
-//! on the library is upgraded: see [`upgrade_library`].
+//! acknowledged write. It fails if a format has changed without a new version. Then applications
+//! on the library are upgraded: see [`upgrade_library`] and [`upgrade_typed`].
 
 use crate::workspace::Workspace;
-use crate::{Failure, Findings, upgrade_library};
+use crate::{Failure, Findings, upgrade_library, upgrade_typed};
 use std::fs;
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
@@ -15,6 +16,8 @@ use std::process::{Command, Stdio};
 const RELEASES: &str = "released";
 /// The programs of a release that are upgraded.
 const PROGRAMS: [&str; 2] = ["driftless", "counter"];
+/// An example of this version, which is also built with each release that has typed data.
+const TYPED_EXAMPLE: &str = "typed_tickets";
 
 /// Upgrades from `release`, by default from each one, in this number of rounds.
 pub(crate) fn run(
@@ -35,9 +38,10 @@ pub(crate) fn run(
 
 fn upgrade(workspace: &Workspace, release: &str, rounds: &str) -> Result<Findings, Failure> {
     let [server, counter] = PROGRAMS.map(|name| program_of(workspace, name, release));
-    if !server.exists() || !counter.exists() {
+    let typed = typed_program_of(workspace, release)?;
+    if [&server, &counter].into_iter().chain(&typed).any(|program| !program.exists()) {
         println!("building {release}");
-        build(workspace, release)?;
+        build(workspace, release, typed.as_deref())?;
     }
     let mut findings = vec![];
     let mut torture = Command::new(workspace.build_program()?);
@@ -50,11 +54,29 @@ fn upgrade(workspace: &Workspace, release: &str, rounds: &str) -> Result<Finding
     if let Err(why) = upgrade_library::run(&counter, &timed_counter, &folder) {
         findings.push(format!("the upgrade of the library from {release} failed: {why}"));
     }
+    let current = workspace.target().join("debug/examples").join(TYPED_EXAMPLE);
+    if let Some(Err(why)) = typed.map(|typed| upgrade_typed::run(&typed, &current, &folder)) {
+        findings.push(format!("the upgrade of a typed cluster from {release} failed: {why}"));
+    }
     Ok(findings)
 }
 
 fn program_of(workspace: &Workspace, name: &str, release: &str) -> PathBuf {
     workspace.target().join(format!("upgrade/{name}-{release}"))
+}
+
+/// Where the typed example is kept for `release`, if that has typed data. The name depends on the
+/// source of the example, so that a changed example is built again.
+fn typed_program_of(workspace: &Workspace, release: &str) -> Result<Option<PathBuf>, Failure> {
+    let mut hasher = DefaultHasher::new();
+    workspace.read(&typed_source())?.hash(&mut hasher);
+    let name = format!("{TYPED_EXAMPLE}-{:x}", hasher.finish());
+    let has_typed_data = workspace.path(&format!("{RELEASES}/typed/{release}.tar.gz")).exists();
+    Ok(has_typed_data.then(|| program_of(workspace, &name, release)))
+}
+
+fn typed_source() -> String {
+    format!("crates/driftless/examples/{TYPED_EXAMPLE}.rs")
 }
 
 fn releases(workspace: &Workspace) -> Result<Vec<String>, Failure> {
@@ -63,9 +85,9 @@ fn releases(workspace: &Workspace) -> Result<Vec<String>, Failure> {
     Ok(names.filter_map(|name| Some(name.strip_suffix(".tar.gz")?.to_owned())).collect())
 }
 
-/// Builds the programs of `release`. It uses the target folder and the settings
-/// for dependencies of this version, so that those are not compiled again.
-fn build(workspace: &Workspace, release: &str) -> Result<(), Failure> {
+/// Builds the programs of `release`, and the typed example as `typed`. It uses the target folder and
+/// the settings for dependencies of this version, so that those are not compiled again.
+fn build(workspace: &Workspace, release: &str, typed: Option<&Path>) -> Result<(), Failure> {
     let sources = workspace.target().join("upgrade/source");
     unpack(workspace, release, &sources)?;
     let mut profile = workspace.manifest("Cargo.toml")?["profile"].clone();
@@ -78,6 +100,11 @@ fn build(workspace: &Workspace, release: &str) -> Result<(), Failure> {
 
     let mut cargo = Command::new(env!("CARGO"));
     cargo.args(["build", "--locked", "--package", "driftless-cli", "--package", "counter"]);
+    if typed.is_some() {
+        // One call builds the library once for all programs.
+        fs::copy(workspace.path(&typed_source()), sources.join(typed_source()))?;
+        cargo.args(["--package", "driftless", "--bins", "--example", TYPED_EXAMPLE]);
+    }
     cargo.current_dir(&sources);
     if !cargo.env("CARGO_TARGET_DIR", workspace.target()).status()?.success() {
         return Err(format!("{} does not build", sources.display()).into());
@@ -87,6 +114,9 @@ fn build(workspace: &Workspace, release: &str) -> Result<(), Failure> {
             workspace.target().join("debug").join(name),
             program_of(workspace, name, release),
         )?;
+    }
+    if let Some(typed) = typed {
+        fs::copy(workspace.target().join("debug/examples").join(TYPED_EXAMPLE), typed)?;
     }
     Ok(())
 }
