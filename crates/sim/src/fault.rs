@@ -276,7 +276,8 @@ impl Fault {
 pub enum RequestedChange {
     /// Add a learner.
     AddLearner,
-    /// Add a voter with an empty disk.
+    /// Add a voter with an empty disk. If the `pick` of the fault is odd, the new member adds and
+    /// promotes itself, and up to three further faults hit it or the leader meanwhile.
     AddVoter,
     /// Add a witness.
     AddWitness,

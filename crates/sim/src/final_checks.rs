@@ -20,6 +20,7 @@ const CONVERGENCE_CHECK_US: u64 = 50_000;
 impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
     /// Moves the run to its next phase once all members agree.
     pub(crate) fn check_convergence(&mut self) -> Result<(), Breach> {
+        self.redirect_stranded_members();
         let has_converged = self.has_converged() && self.has_settled_comparisons();
         match self.phase {
             Phase::Converging if has_converged => {
@@ -60,8 +61,8 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
     }
 
     /// Whether all members are running, agree on one leader, log and membership, have applied
-    /// all entries and are idle. Processes that are not members (removed, or never added) may
-    /// be running, but must not lead.
+    /// all entries and are idle. Members that add themselves must have become voters. Processes
+    /// that are not members (removed, or never added) may be running, but must not lead.
     fn has_converged(&self) -> bool {
         let Some(leader) = self.leader() else { return false };
         let Some(running) = &self.members[&leader].running else { return false };
@@ -75,6 +76,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
             && self.are_remote_clients_done()
             && self.operator.requests.is_empty()
             && self.operator.address_changes.is_empty()
+            && self.joining_members().next().is_none()
             && *membership == self.cluster.committed
             && !membership.is_joint()
             && self.members.values().filter(|member| !is_member(member)).all(|other| !leads(other))
@@ -101,6 +103,10 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
     /// The state of each member, for a failure report.
     fn describe_members(&self) -> String {
         let mut text = String::new();
+        for id in self.joining_members() {
+            write!(text, "member {id} has not completed its join; ")
+                .expect("a string accepts all text");
+        }
         for (id, member) in &self.members {
             let written = match &member.running {
                 None if member.is_removed => write!(text, "member {id} was removed for good; "),

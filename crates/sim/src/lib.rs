@@ -62,6 +62,7 @@ mod final_checks;
 mod former_names;
 pub mod history;
 mod invariants;
+mod joining;
 mod leader_requests;
 pub mod linearizable;
 mod links;

@@ -178,7 +178,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
         member.disk = SimDisk::new(false);
         let durable = std::mem::take(&mut member.durable);
         member.wiped.push((member.incarnation, durable.log_terms().clone()));
-        member.copy = None;
+        (member.copy, member.join) = (None, None);
         member.damage = DiskDamage::None;
         if !hide {
             member.start_mode = start_mode;

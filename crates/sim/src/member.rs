@@ -6,6 +6,7 @@ use crate::clock::{Clock, WorldTime};
 use crate::disk::SimDisk;
 use crate::event_text::describe_start;
 use crate::expected_log::ExpectedLog;
+use crate::joining::Join;
 use crate::network::{ConnectionId, PeerAddress, Process};
 use crate::observer::EventKind;
 use crate::plan::{Plan, Sabotage, zone};
@@ -58,6 +59,8 @@ pub(crate) struct SimMember<M: StateMachine> {
     pub(crate) known_addresses: BTreeMap<NodeId, String>,
     /// How a process starts on an empty disk.
     pub(crate) start_mode: StartMode,
+    /// Set while it adds itself to the cluster.
+    pub(crate) join: Option<Join>,
     /// Number of times that the disk was opened.
     pub(crate) boots: u64,
     /// The identity of this member that each peer has on disk.
@@ -172,6 +175,7 @@ impl<M: StateMachine> SimMember<M> {
             address: PeerAddress { member: id, moves: 0 },
             known_addresses: BTreeMap::new(),
             start_mode,
+            join: None,
             boots: 0,
             known_by: BTreeMap::new(),
             copy: None,
@@ -236,10 +240,11 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
 
     /// Starts a process of `id` from its disk, unless one runs.
     pub(crate) fn start(&mut self, id: NodeId) -> Result<(), Breach> {
-        let member = self.members.get_mut(&id).expect("a member of this world");
-        if member.running.is_some() || member.is_removed {
+        let member = &self.members[&id];
+        if member.running.is_some() || member.is_removed || !self.look_up_members(id) {
             return Ok(());
         }
+        let member = self.members.get_mut(&id).expect("a member of this world");
         member.runs += 1;
         let process = Process { member: id, run: member.runs };
         let failed_before = member.disk.memory.counters().failed_syncs;
@@ -305,6 +310,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
         // cannot report it.
         let is_known = |id| identity.cluster.addresses.contains_key(&id);
         let is_enough = process.run > 1
+            && member.join.is_none()
             && self.operator.address_changes.is_empty()
             && recovered.membership.contains(id)
             && recovered.membership.iter().all(is_known);
@@ -371,6 +377,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
             dials: BTreeMap::new(),
             results: Vec::new(),
         });
+        self.continue_join(process);
         self.schedule_application(process);
         self.open_port(process);
         let is_restart = process.run > 1;

@@ -114,6 +114,10 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
             return self.change_address(target, &mut random);
         }
         let membership = self.newest_membership();
+        let has_room = membership.voters.len() + self.joining_members().count() < VOTERS_MAX;
+        if requested == RequestedChange::AddVoter && pick % 2 == 1 && has_room {
+            return self.create_joining_member(random);
+        }
         let Some(changes) = self.changes_for(requested, &membership, &mut random) else {
             self.log(|| "no such change is possible".into());
             return;

@@ -282,7 +282,11 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
                 self.on_hang_up(process, peer);
                 Ok(())
             }
-            Action::MembersChanged | Action::ReachedChanged => Ok(()),
+            Action::MembersChanged => {
+                self.complete_join_if_voter(process);
+                Ok(())
+            }
+            Action::ReachedChanged => Ok(()),
             Action::StatusChanged => {
                 self.log_status(process);
                 Ok(())

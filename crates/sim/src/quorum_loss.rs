@@ -129,6 +129,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
         }
         let waits = |member: &&SimMember<M>| {
             member.start_mode == StartMode::Join
+                && member.join.is_none()
                 && !member.is_removed
                 && !self.quorum_loss.excluded_members.contains(&member.id)
                 && !self.cluster.witnesses.contains(&member.id)

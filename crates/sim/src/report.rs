@@ -2,6 +2,7 @@
 //! because the situation that it checks never occurred.
 
 use crate::distance::DISTANT_SITUATIONS;
+use crate::joining::JOINING_SITUATIONS;
 use std::fmt;
 
 macro_rules! situations {
@@ -149,6 +150,7 @@ situations! {
 pub struct Report {
     counts: Vec<u64>,
     pub(crate) distant_counts: [u64; DISTANT_SITUATIONS.len()],
+    pub(crate) joining_counts: [u64; JOINING_SITUATIONS.len()],
     /// Number of simulations.
     pub worlds: u64,
     /// Number of events in them.
@@ -165,6 +167,7 @@ impl Default for Report {
         Self {
             counts,
             distant_counts: Default::default(),
+            joining_counts: Default::default(),
             worlds: 0,
             events: 0,
             virtual_us: 0,
@@ -194,12 +197,20 @@ impl Report {
         DISTANT_SITUATIONS.into_iter().zip(self.distant_counts)
     }
 
+    /// The situations of new members that add themselves, and the number of occurrences of each.
+    pub fn of_joining(&self) -> impl Iterator<Item = (&'static str, u64)> {
+        JOINING_SITUATIONS.into_iter().zip(self.joining_counts)
+    }
+
     /// Adds the counts of another report.
     pub fn add(&mut self, other: &Self) {
         for (mine, theirs) in self.counts.iter_mut().zip(&other.counts) {
             *mine += theirs;
         }
         for (mine, theirs) in self.distant_counts.iter_mut().zip(other.distant_counts) {
+            *mine += theirs;
+        }
+        for (mine, theirs) in self.joining_counts.iter_mut().zip(other.joining_counts) {
             *mine += theirs;
         }
         self.worlds += other.worlds;
@@ -231,7 +242,9 @@ impl fmt::Display for Report {
         for situation in Situation::ALL.iter().filter(is_shown) {
             writeln!(f, "{:>12}  {}", self.of(*situation), situation.text())?;
         }
-        for (text, count) in self.of_distance().filter(|(_, count)| *count > 0) {
+        for (text, count) in
+            self.of_joining().chain(self.of_distance()).filter(|(_, count)| *count > 0)
+        {
             writeln!(f, "{count:>12}  {text}")?;
         }
         Ok(())

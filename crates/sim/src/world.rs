@@ -12,6 +12,7 @@ use crate::distance::Distance;
 use crate::divergence::Divergence;
 use crate::history::History;
 use crate::invariants::InvariantChecker;
+use crate::joining::JoinEvent;
 use crate::leader_requests::LeaderRequests;
 use crate::linearizable::Model;
 use crate::member::SimMember;
@@ -85,6 +86,8 @@ pub(crate) enum SimEvent {
     AddMissingVoters,
     /// The operator repeats the new address of a member.
     AnnounceAddress(NodeId),
+    /// Something happens to a member that adds itself.
+    Join(JoinEvent),
     /// The planned fault with this number begins.
     Fault(usize),
     /// A fault ends.
@@ -356,6 +359,7 @@ impl<'a, M: StateMachine, W: Workload<M>> World<'a, M, W> {
             SimEvent::Remote(event) => return self.on_remote_event(event),
             SimEvent::FaultEnd(end) => return self.end_fault(end),
             SimEvent::Fault(number) => return self.inject(self.plan.faults[number].fault),
+            SimEvent::Join(event) => return self.on_join_event(&event),
             SimEvent::EndFaults => return self.end_all_faults(),
             SimEvent::CheckConvergence => return self.check_convergence(),
             SimEvent::Dial(call) => self.dial(call),

@@ -17,6 +17,7 @@ fn two_hundred_simulations_succeed() {
     assert!(verdict.report.of(Situation::SnapshotInstalled) > 0, "{}", verdict.report);
     assert!(verdict.report.of(Situation::FollowerTruncated) > 0, "{}", verdict.report);
     assert!(verdict.report.of(Situation::SpaceReserved) > 0, "{}", verdict.report);
+    assert!(verdict.report.of_joining().any(|(_, count)| count > 0), "{}", verdict.report);
 }
 
 #[test]
