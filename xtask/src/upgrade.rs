@@ -93,6 +93,12 @@ fn build(workspace: &Workspace, release: &str, typed: Option<&Path>) -> Result<(
     let mut profile = workspace.manifest("Cargo.toml")?["profile"].clone();
     let packages = profile["dev"]["package"].as_table_mut().ok_or("the profile has no packages")?;
     packages.retain(|name, _| !name.starts_with("driftless") && name != "redb");
+    // Cargo names its results by the version, the relative path and the profile of a package. Without
+    // a profile of their own, the packages of a release with this version number would replace ours.
+    for name in own_packages(&sources)? {
+        let settings = toml::Table::from_iter([("codegen-units".to_owned(), 3.into())]);
+        packages.insert(name, settings.into());
+    }
     let path = sources.join("Cargo.toml");
     let mut manifest: toml::Table = fs::read_to_string(&path)?.parse()?;
     manifest.insert("profile".to_owned(), profile);
@@ -119,6 +125,14 @@ fn build(workspace: &Workspace, release: &str, typed: Option<&Path>) -> Result<(
         fs::copy(workspace.target().join("debug/examples").join(TYPED_EXAMPLE), typed)?;
     }
     Ok(())
+}
+
+/// The names of the packages whose code is in `sources`.
+fn own_packages(sources: &Path) -> Result<Vec<String>, Failure> {
+    let lock: toml::Table = fs::read_to_string(sources.join("Cargo.lock"))?.parse()?;
+    let packages = lock["package"].as_array().ok_or("Cargo.lock has no packages")?;
+    let own = packages.iter().filter(|package| package.get("source").is_none());
+    Ok(own.filter_map(|package| Some(package["name"].as_str()?.to_owned())).collect())
 }
 
 fn unpack(workspace: &Workspace, release: &str, into: &Path) -> Result<(), Failure> {
