@@ -112,7 +112,7 @@ pub fn parser_seeds() -> Vec<Vec<u8>> {
     let mut request = Vec::new();
     Request::Call(origin, &later).put(Duration::from_secs(1), &mut request);
     let entry = admitted(&later).expect("the command is valid");
-    let open = Entry::Open { timeout_us: 1_000_000, sessions_max: 1, makes_room: true }.encode();
+    let open = Entry::Open { timeout_us: 1_000_000, sessions_max: 1, makes_room: true, is_plain: false }.encode();
     let mut machine = Typed::<Keeper>::new();
     apply(&mut machine, &[open, entry.clone()]);
     let result = failed(&CallError::TooLarge { bytes: 2, bytes_max: 1 });

@@ -1,55 +1,58 @@
-//! The two copies of the state, which give snapshots without a pause (ADR 10).
+//! The copies of the state, which give snapshots without a pause (ADR 10).
 //!
-//! The *original* answers clients, and only it is encoded or compared. The *check copy* is what a restart
-//! would produce: it is decoded from the last snapshot, and applies each batch after the original. If the
-//! two disagree, snapshots are in doubt. While a large original is encoded, the check copy serves in its
-//! place. The original then catches up, and serves again.
+//! One copy serves, and its *twin* applies each batch after it. Neither is decoded, except when the member
+//! loads a snapshot. To freeze the state, the two change places, and the one that has answered is encoded.
+//! A *check copy* is what a restart would produce: it is decoded from the last snapshot, and accompanies
+//! the twin. If any of them disagree, snapshots are in doubt.
 
 use crate::app::App;
-use crate::encoding::{Summary, is_small};
-use crate::journal::{Content, Freeze, Journal, Purpose, Recorded};
+use crate::journal::{Freeze, Journal, Purpose, Recorded};
 use crate::panics::catching;
 use crate::replica::{Inspect, Output, Replica, unstorable};
 use bytes::Bytes;
 use driftless_machine::{Failure, Snapshot};
 use parking_lot::{Mutex, MutexGuard, RwLock};
 use std::io;
-use std::mem::{replace, take};
+use std::mem::{replace, swap};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
 
-/// Commands wait while a state of this size is encoded, and both copies are compared.
-const SMALL_BYTES: usize = 256 << 10;
-/// Commands wait while a copy applies the last so many of them.
-const NEAR_COMMANDS: usize = 1_000;
+/// The check copy of a larger snapshot applies only the commands that arrive while it is taken.
+const CHECKED_BYTES_MAX: usize = 16 << 20;
+/// With each batch, a twin that is behind applies this many.
+const CATCH_UP_BATCHES: u64 = 3;
 
 /// The copies of one member. Locks are taken in the order of the fields.
 pub(crate) struct Copies<A: App> {
-    /// Held while a frozen state is computed.
+    /// Held while frozen states are computed.
     reading: Mutex<()>,
     /// Held while a batch is applied.
-    second: Mutex<Second<A>>,
+    place: Mutex<Place<A>>,
     /// `None` after a failure has left the state half changed.
     pub(crate) serving: RwLock<Option<Replica<A>>>,
     /// The consensus thread takes only this lock, which is never held for long.
     journal: Mutex<Journal>,
-    /// Whether the check copy of a large state is being replaced, so that none could serve.
-    is_checking: AtomicBool,
     /// Whether a restart would begin at a snapshot.
     has_snapshot: AtomicBool,
     doubt: OnceLock<Doubt>,
 }
 
-/// The copy that does not serve.
-#[derive(Default)]
-enum Second<A: App> {
-    /// The check copy is being decoded, or has disagreed.
-    #[default]
-    None,
-    /// At the same position as the original.
-    CheckCopy(Replica<A>),
-    /// At the position of a frozen state. `None` while a reader has it.
-    Original(Option<Replica<A>>),
+/// Where the twin is.
+enum Place<A: App> {
+    Here(Box<Twin<A>>),
+    /// The reader of a frozen state has it.
+    Away,
+    /// It has disagreed with the copy that serves, which is then encoded while commands wait.
+    Lost,
+}
+
+struct Twin<A: App> {
+    replica: Replica<A>,
+    check: Option<Replica<A>>,
+    /// The position of both.
+    at: u64,
+    /// Whether it has served up to that position.
+    has_answered: bool,
 }
 
 struct Doubt {
@@ -60,13 +63,13 @@ struct Doubt {
 }
 
 impl<A: App> Copies<A> {
-    pub(crate) fn new(original: Replica<A>) -> Self {
+    pub(crate) fn new(serving: Replica<A>) -> Self {
+        let twin = Twin { replica: Replica::default(), check: None, at: 0, has_answered: false };
         Self {
             reading: Mutex::new(()),
-            second: Mutex::new(Second::CheckCopy(Replica::default())),
-            serving: RwLock::new(Some(original)),
+            place: Mutex::new(Place::Here(twin.into())),
+            serving: RwLock::new(Some(serving)),
             journal: Mutex::default(),
-            is_checking: AtomicBool::new(false),
             has_snapshot: AtomicBool::new(false),
             doubt: OnceLock::new(),
         }
@@ -83,8 +86,8 @@ impl<A: App> Copies<A> {
         mut batch: Recorded,
         inspect: Option<&Inspect<A>>,
     ) -> Result<Vec<Bytes>, Failure> {
-        let mut second = self.second.lock();
-        self.hold_frozen_states(&mut second);
+        let mut place = self.place.lock();
+        self.hold_frozen_states(&mut place);
         let mut serving = self.serving.write();
         let Some(replica) = serving.as_mut() else { return Ok(Vec::new()) };
         let mut output = Output::new(batch.commands.len(), inspect);
@@ -92,245 +95,199 @@ impl<A: App> Copies<A> {
         applied.inspect_err(|_| *serving = None)?;
         drop(serving);
         batch.reply_hash = output.hash;
-        if let Second::CheckCopy(copy) = &mut *second
-            && let Err(mismatch) = check(&batch, copy)
-        {
-            self.note_doubt(&mismatch.what, false);
-            *second = Second::None;
-        }
         self.journal.lock().record(batch);
+        if let Place::Here(twin) = &mut *place {
+            let frozen_at = self.journal.lock().waiting().first().map_or(u64::MAX, |it| it.at);
+            if !self.advance(twin, frozen_at.min(twin.at + CATCH_UP_BATCHES)) {
+                *place = Place::Lost;
+            }
+        }
+        if matches!(*place, Place::Lost) {
+            self.journal.lock().forget_before(u64::MAX);
+        }
         Ok(output.replies)
     }
 
-    /// Replaces both copies with a snapshot.
+    /// Replaces all copies with a snapshot.
     pub(crate) fn restore(&self, snapshot: &[u8]) -> Result<(), String> {
         let _reading = self.reading.lock();
-        let mut second = self.settle();
-        *second = Second::None;
-        let original = Replica::decode(snapshot)?;
+        self.fill_frozen_states();
+        let mut place = self.place.lock();
+        *place = Place::Lost;
+        let replica = Replica::decode(snapshot)?;
         // The old state is freed without the lock.
-        let old = self.serving.write().replace(original);
+        let old = self.serving.write().replace(replica);
         drop(old);
-        // An older snapshot that is read later must not become the check copy.
-        self.journal.lock().forget_batches();
         self.has_snapshot.store(true, Relaxed);
-        *second = Second::CheckCopy(Replica::decode(snapshot)?);
+        let at = self.journal.lock().end();
+        // Both are what a restart would produce.
+        let twin =
+            Twin { replica: Replica::decode(snapshot)?, check: None, at, has_answered: false };
+        *place = Place::Here(twin.into());
         Ok(())
     }
 
-    /// The current state, which is computed when it is read or before it changes.
+    /// The current state, which is computed when it is read.
     pub(crate) fn freeze(self: &Arc<Self>, purpose: Purpose) -> Box<dyn Snapshot> {
         let freeze = Some(self.journal.lock().freeze(purpose));
         Box::new(Frozen { copies: self.clone(), freeze, unread: Ok(Bytes::new()) })
     }
 
-    /// Whether commands would wait for a state that is frozen now.
-    pub(crate) fn is_checking(&self) -> bool {
-        self.is_checking.load(Relaxed)
+    /// Lets the copy that serves step aside, if its state is frozen. A twin that is away or behind will
+    /// stop at that position instead.
+    fn hold_frozen_states(&self, place: &mut Place<A>) {
+        let journal = self.journal.lock();
+        let (end, waiting) = (journal.end(), journal.waiting());
+        drop(journal);
+        match place {
+            Place::Here(twin) if twin.at == end && !twin.has_answered && !waiting.is_empty() => {
+                if let Some(serving) = self.serving.write().as_mut() {
+                    swap(serving, &mut twin.replica);
+                    twin.has_answered = true;
+                }
+            }
+            Place::Lost => {
+                for freeze in waiting {
+                    let serving = self.serving.read();
+                    let content = match serving.as_ref().filter(|_| freeze.at == end) {
+                        Some(replica) => self.content(freeze.purpose, replica, &mut None),
+                        None => Err(self.doubt().unwrap_or("the state machine has failed").into()),
+                    };
+                    *freeze.content.lock() = Some(content);
+                }
+            }
+            Place::Here(_) | Place::Away => {}
+        }
     }
 
-    /// Makes sure that the next batch does not change a state that is frozen.
-    fn hold_frozen_states(&self, second: &mut Second<A>) {
+    /// Gives each frozen state its content. Commands do not wait meanwhile.
+    fn fill_frozen_states(&self) {
+        let mut place = self.place.lock();
+        self.hold_frozen_states(&mut place);
+        let Place::Here(mut twin) = replace(&mut *place, Place::Away) else {
+            return *place = Place::Lost;
+        };
+        let is_usable = MutexGuard::unlocked(&mut place, || self.work_with(&mut twin));
+        *place = if is_usable { Place::Here(twin) } else { Place::Lost };
+        if !is_usable {
+            self.hold_frozen_states(&mut place);
+        }
+    }
+
+    /// Returns false if the twin has disagreed.
+    fn work_with(&self, twin: &mut Twin<A>) -> bool {
+        let mut is_large = false;
         let waiting = self.journal.lock().waiting();
-        match second {
-            // The frozen state for which it was set aside was dropped unread.
-            Second::Original(aside) if waiting.is_empty() => {
-                if let Some(mut original) = aside.take() {
-                    let at = self.journal.lock().original_at.expect("it is set aside");
-                    let agrees = self.replay(&mut original, at, u64::MAX);
-                    self.serve_again(second, original, agrees);
-                }
-            }
-            Second::Original(_) => {}
-            _ if waiting.is_empty() => {}
-            _ => self.encode_or_set_aside(second, &waiting),
-        }
-    }
-
-    fn encode_or_set_aside(&self, second: &mut Second<A>, waiting: &[Arc<Freeze>]) {
-        let serving = self.serving.read();
-        let Some(original) = serving.as_ref() else { return };
-        match take(second) {
-            Second::CheckCopy(copy)
-                if catching(|| is_small(original, SMALL_BYTES)) == Ok(false) =>
-            {
-                drop(serving);
-                *second = Second::Original(self.serving.write().replace(copy));
-                self.journal.lock().original_at = Some(waiting[0].at);
-                return;
-            }
-            Second::CheckCopy(copy) => {
-                if catching(|| copy.fingerprint() != original.fingerprint()) == Ok(true) {
-                    self.note_doubt("has reached another state", false);
-                } else {
-                    *second = Second::CheckCopy(copy);
-                }
-            }
-            _ => {}
-        }
         for freeze in waiting {
-            fill(freeze, original);
+            if !self.advance(twin, freeze.at) {
+                return false;
+            }
+            self.compare(twin);
+            let content = self.content(freeze.purpose, &twin.replica, &mut twin.check);
+            is_large |= content.as_ref().is_ok_and(|it| it.len() > CHECKED_BYTES_MAX);
+            *freeze.content.lock() = Some(content);
         }
+        if !self.catch_up(twin) {
+            return false;
+        }
+        if is_large {
+            self.compare(twin);
+            twin.check = None;
+            return self.catch_up(twin);
+        }
+        true
     }
 
-    /// Gives each frozen state its content, and lets the original serve.
-    fn settle(&self) -> MutexGuard<'_, Second<A>> {
-        let mut second = self.second.lock();
+    /// Brings the twin forward while it gains on the copy that serves. The next batches do the rest.
+    fn catch_up(&self, twin: &mut Twin<A>) -> bool {
+        let mut behind_before = u64::MAX;
         loop {
-            self.hold_frozen_states(&mut second);
-            let Second::Original(aside) = &mut *second else { return second };
-            let mut original = aside.take().expect("there is one reader at a time");
-            drop(second);
-            let at = self.journal.lock().original_at.expect("it is set aside");
-            let agrees;
-            (second, agrees) = self.catch_up(&mut original, at, true);
-            self.serve_again(&mut second, original, agrees);
-        }
-    }
-
-    /// Brings a copy to the position of the one that serves. Commands wait only for the last part, or
-    /// if they arrive as fast as the copy applies them.
-    fn catch_up(
-        &self,
-        copy: &mut Replica<A>,
-        mut at: u64,
-        is_original: bool,
-    ) -> (MutexGuard<'_, Second<A>>, Result<(), Mismatch>) {
-        let (mut agrees, mut behind_before) = (Ok(()), usize::MAX);
-        loop {
-            let second = self.second.lock();
             let journal = self.journal.lock();
-            let frozen = journal.waiting().into_iter().next().filter(|_| is_original);
-            let behind = journal.since(at).iter().map(|it| it.commands.len()).sum();
-            let until = frozen.as_ref().map_or(journal.end(), |frozen| frozen.at);
+            let until = journal.waiting().first().map_or(journal.end(), |frozen| frozen.at);
             drop(journal);
-            if frozen.is_none() && (behind <= NEAR_COMMANDS || behind >= behind_before) {
-                return (second, agrees.and(self.replay(copy, at, until)));
+            let behind = until - twin.at;
+            if behind == 0 || behind >= replace(&mut behind_before, behind) {
+                return true;
             }
-            drop(second);
-            let replayed = self.replay(copy, at, until);
-            if replayed.as_ref().is_err_and(|mismatch| mismatch.is_half_changed) {
-                return (self.second.lock(), replayed);
+            if !self.advance(twin, until) {
+                return false;
             }
-            (agrees, at) = (agrees.and(replayed), until);
-            behind_before = if frozen.is_some() { usize::MAX } else { behind };
-            frozen.inspect(|frozen| fill(frozen, copy));
         }
     }
 
-    /// Applies the batches between two positions, also after one that has given other replies.
-    fn replay(&self, copy: &mut Replica<A>, from: u64, until: u64) -> Result<(), Mismatch> {
-        let (batches, mut agrees) = (self.journal.lock().since(from), Ok(()));
-        for (batch, _) in batches.iter().zip(from..until) {
-            match check(batch, copy) {
-                Err(mismatch) if mismatch.is_half_changed => return Err(mismatch),
-                checked => agrees = agrees.and(checked),
+    /// Applies the batches up to a position. Returns false if the twin disagrees.
+    fn advance(&self, twin: &mut Twin<A>, until: u64) -> bool {
+        let batches = self.journal.lock().between(twin.at, until);
+        for batch in &batches {
+            let replies =
+                || format!("other replies to the commands up to entry {}", batch.last_entry);
+            if !batch.gives_same_replies(&mut twin.replica) {
+                self.note_doubt(&format!("a second copy gives {}", replies()), false);
+                return false;
             }
+            if twin.check.take_if(|check| !batch.gives_same_replies(check)).is_some() {
+                self.note_doubt(&format!("a restart would give {}", replies()), true);
+            }
+            (twin.at, twin.has_answered) = (twin.at + 1, false);
         }
-        agrees
+        let needed_no_more = self.journal.lock().forget_before(twin.at);
+        drop((batches, needed_no_more));
+        true
     }
 
-    fn serve_again(
+    fn compare(&self, twin: &mut Twin<A>) {
+        let differs = |check: &mut Replica<A>| {
+            catching(|| check.fingerprint() != twin.replica.fingerprint()) == Ok(true)
+        };
+        if twin.check.take_if(differs).is_some() {
+            self.note_doubt("a restart would reach another state", true);
+        }
+    }
+
+    /// A snapshot is decoded before it replaces entries of the log, and becomes the next check copy.
+    fn content(
         &self,
-        second: &mut Second<A>,
-        original: Replica<A>,
-        agrees: Result<(), Mismatch>,
-    ) {
-        let mut serving = self.serving.write();
-        let is_usable = !agrees.as_ref().is_err_and(|mismatch| mismatch.is_half_changed);
-        let copy = serving.as_mut().filter(|_| is_usable).map(|copy| replace(copy, original));
-        drop(serving);
-        *second = copy.filter(|_| agrees.is_ok()).map_or(Second::None, Second::CheckCopy);
-        let mut journal = self.journal.lock();
-        journal.original_at = None;
-        if let Err(mismatch) = agrees {
-            self.note_doubt(&mismatch.what, false);
-            // Only an original that has failed leaves any, and their position is past.
-            for freeze in journal.waiting() {
-                *freeze.content.lock() = Some(Err(mismatch.what.clone()));
+        purpose: Purpose,
+        replica: &Replica<A>,
+        check: &mut Option<Replica<A>>,
+    ) -> Result<Bytes, String> {
+        let content = catching(|| {
+            if purpose == Purpose::Comparison {
+                return Ok(replica.fingerprint()?.to_le_bytes().to_vec().into());
             }
-        }
+            // It is freed first, so that there are never four copies.
+            *check = None;
+            let (snapshot, summary) = replica.encode()?;
+            let decoded = Replica::decode_again(&snapshot, summary)?;
+            *check = self.doubt().is_none().then_some(decoded);
+            Ok(snapshot)
+        });
+        content.and_then(|it| it).map_err(|why: String| unstorable::<A>(&why))
     }
 
     fn read(&self, freeze: &Freeze) -> Result<Bytes, String> {
         let _reading = self.reading.lock();
-        let is_snapshot = freeze.purpose == Purpose::Snapshot;
-        if let Some(doubt) = self.doubt.get().filter(|it| it.refuses_snapshots && is_snapshot) {
+        self.fill_frozen_states();
+        if freeze.purpose == Purpose::Snapshot
+            && let Some(doubt) = self.doubt.get().filter(|doubt| doubt.refuses_snapshots)
+        {
             return Err(doubt.why.clone());
         }
-        let mut second = self.settle();
-        let content = freeze.content.lock().clone();
-        match content.unwrap_or_else(|| Err("the state machine has failed".into()))? {
-            Content::Fingerprint(fingerprint) => Ok(fingerprint.to_le_bytes().to_vec().into()),
-            Content::Snapshot(snapshot, summary) => {
-                self.is_checking.store(snapshot.len() > SMALL_BYTES, Relaxed);
-                let is_current = self.journal.lock().has_batches_since(freeze.at);
-                // It is freed first, so that there are never three copies.
-                let outdated = is_current.then(|| take(&mut *second));
-                drop((second, outdated));
-                let checked =
-                    self.check_snapshot(&snapshot, summary, is_current.then_some(freeze.at));
-                self.is_checking.store(false, Relaxed);
-                checked.map(|()| snapshot)
-            }
-        }
+        let content = freeze.content.lock().clone().expect("all frozen states have one now")?;
+        self.has_snapshot.fetch_or(freeze.purpose == Purpose::Snapshot, Relaxed);
+        Ok(content)
     }
 
-    /// Decodes a snapshot, before it replaces entries of the log. The result is the next check copy.
-    fn check_snapshot(
-        &self,
-        snapshot: &[u8],
-        summary: Summary,
-        at: Option<u64>,
-    ) -> Result<(), String> {
-        let decoded = catching(|| Replica::decode_again(snapshot, summary)).and_then(|it| it);
-        let mut copy = decoded.map_err(|why| unstorable::<A>(&why))?;
-        if let Some(at) = at.filter(|_| self.doubt().is_none()) {
-            let (mut second, agrees) = self.catch_up(&mut copy, at, false);
-            if let Err(mismatch) = agrees {
-                drop(second);
-                return Err(self.note_doubt(&mismatch.what, !self.has_snapshot.load(Relaxed)));
-            }
-            *second = Second::CheckCopy(copy);
-        }
-        self.has_snapshot.store(true, Relaxed);
-        Ok(())
-    }
-
-    fn note_doubt(&self, what: &str, refuses_snapshots: bool) -> String {
+    fn note_doubt(&self, what: &str, is_of_snapshot: bool) {
         let why = format!(
-            "a second copy of `{}`, which is what a restart would produce, {what}. Correct the program \
-             before you restart it: rebuild the fields that are not serialized in \
-             `App::after_restore`, and let `apply` use no clock, no other random numbers and not the \
-             order of a HashMap",
+            "the copies of `{}` disagree: {what}. Correct the program before you restart it: rebuild \
+             the fields that are not serialized in `App::after_restore`, and let `apply` use no clock, \
+             no other random numbers and not the order of a HashMap",
             std::any::type_name::<A>()
         );
-        self.doubt.get_or_init(|| Doubt { why, refuses_snapshots }).why.clone()
+        let refuses_snapshots = is_of_snapshot && !self.has_snapshot.load(Relaxed);
+        self.doubt.get_or_init(|| Doubt { why, refuses_snapshots });
     }
-}
-
-/// How a copy has applied a batch differently.
-struct Mismatch {
-    what: String,
-    is_half_changed: bool,
-}
-
-fn check<A: App>(batch: &Recorded, copy: &mut Replica<A>) -> Result<(), Mismatch> {
-    let (what, is_half_changed) = match batch.replay(copy) {
-        Ok(true) => return Ok(()),
-        Ok(false) => ("gives other replies to", false),
-        Err(_) => ("disagrees on a panic in", true),
-    };
-    let what = format!("{what} the commands up to entry {}", batch.last_entry);
-    Err(Mismatch { what, is_half_changed })
-}
-
-fn fill<A: App>(freeze: &Freeze, original: &Replica<A>) {
-    let content = catching(|| match freeze.purpose {
-        Purpose::Snapshot => original.encode().map(|(bytes, it)| Content::Snapshot(bytes, it)),
-        Purpose::Comparison => original.fingerprint().map(Content::Fingerprint),
-    });
-    *freeze.content.lock() = Some(content.and_then(|it| it).map_err(|why| unstorable::<A>(&why)));
 }
 
 struct Frozen<A: App> {

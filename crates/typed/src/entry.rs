@@ -17,6 +17,7 @@ const ANNOUNCE: u8 = 3;
 /// What may follow the limits in an entry of kind `OPEN`. Members of protocol 3 ignore it.
 const MAKES_ROOM: u8 = 1;
 const INITIAL_STATE: u8 = 2;
+const PLAIN: u8 = 3;
 
 /// The request of a client that a command belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -79,6 +80,8 @@ pub enum Entry<'a> {
         sessions_max: u64,
         /// Whether an idle session ends instead. All members must know this.
         makes_room: bool,
+        /// Whether it is for plain calls, and may itself make room. Only with `makes_room`.
+        is_plain: bool,
     },
     /// The state with which the cluster begins. Only the first of these entries has an effect.
     Begin {
@@ -107,11 +110,11 @@ impl<'a> Entry<'a> {
                 origin.inspect(|origin| origin.put(&mut out));
                 out.put_slice(command);
             }
-            Self::Open { timeout_us, sessions_max, makes_room } => {
+            Self::Open { timeout_us, sessions_max, makes_room, is_plain } => {
                 out.put_slice(&[FORMAT, OPEN]);
                 out.put_u64_le(*timeout_us);
                 out.put_u64_le(*sessions_max);
-                out.extend(makes_room.then_some(MAKES_ROOM));
+                out.extend(makes_room.then_some(if *is_plain { PLAIN } else { MAKES_ROOM }));
             }
             // For members of protocol 3, this opens a session with a limit of 0, and so has no effect.
             Self::Begin { writer, state } => {
@@ -146,8 +149,9 @@ impl<'a> Entry<'a> {
                         Self::Begin { writer: rest.try_get_u32_le().ok()?, state: rest }
                     }
                     more => {
-                        let makes_room = more == Some(MAKES_ROOM);
-                        Self::Open { timeout_us, sessions_max, makes_room }
+                        let is_plain = more == Some(PLAIN);
+                        let makes_room = is_plain || more == Some(MAKES_ROOM);
+                        Self::Open { timeout_us, sessions_max, makes_room, is_plain }
                     }
                 })
             }

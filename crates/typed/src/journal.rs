@@ -1,10 +1,9 @@
-//! The frozen states that wait for their content, and the batches that a copy has yet to apply.
+//! The frozen states that wait for their content, and the batches that the twin has yet to apply.
 
 use crate::app::App;
-use crate::encoding::Summary;
 use crate::replica::{Output, Replica};
 use bytes::Bytes;
-use driftless_machine::{Failure, Tick};
+use driftless_machine::Tick;
 use parking_lot::Mutex;
 use std::collections::VecDeque;
 use std::sync::{Arc, Weak};
@@ -12,14 +11,11 @@ use std::sync::{Arc, Weak};
 /// A *position* is the number of batches that a copy has applied.
 #[derive(Default)]
 pub(crate) struct Journal {
-    /// The position of the copy that serves.
-    end: u64,
-    /// The batches before `end`.
+    /// The position before the first of `batches`.
+    begin: u64,
     batches: VecDeque<Arc<Recorded>>,
     /// Oldest first. One that is dropped needs nothing any more.
     freezes: Vec<Weak<Freeze>>,
-    /// The position of the original while it is set aside.
-    pub(crate) original_at: Option<u64>,
 }
 
 /// A batch, as the copy that serves has applied it.
@@ -35,8 +31,8 @@ pub(crate) struct Recorded {
 pub(crate) struct Freeze {
     pub(crate) at: u64,
     pub(crate) purpose: Purpose,
-    /// `None` until the original has been at this position.
-    pub(crate) content: Mutex<Option<Result<Content, String>>>,
+    /// `None` until it is computed.
+    pub(crate) content: Mutex<Option<Result<Bytes, String>>>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -45,19 +41,15 @@ pub(crate) enum Purpose {
     Comparison,
 }
 
-#[derive(Clone)]
-pub(crate) enum Content {
-    Snapshot(Bytes, Summary),
-    Fingerprint(u64),
-}
-
 impl Journal {
+    /// The position of the copy that serves.
     pub(crate) fn end(&self) -> u64 {
-        self.end
+        self.begin + self.batches.len() as u64
     }
 
     pub(crate) fn freeze(&mut self, purpose: Purpose) -> Arc<Freeze> {
-        let freeze = Arc::new(Freeze { at: self.end, purpose, content: Mutex::new(None) });
+        let freeze = Arc::new(Freeze { at: self.end(), purpose, content: Mutex::new(None) });
+        self.freezes.retain(|freeze| freeze.strong_count() > 0);
         self.freezes.push(Arc::downgrade(&freeze));
         freeze
     }
@@ -68,39 +60,29 @@ impl Journal {
         freezes.filter(|freeze| freeze.content.lock().is_none()).collect()
     }
 
-    /// Adds a batch, and removes those that no copy will need.
     pub(crate) fn record(&mut self, batch: Recorded) {
-        self.freezes.retain(|freeze| freeze.strong_count() > 0);
         self.batches.push_back(Arc::new(batch));
-        self.end += 1;
-        let first_freeze = self.freezes.iter().find_map(Weak::upgrade).map(|freeze| freeze.at);
-        let needed = first_freeze.into_iter().chain(self.original_at).min().unwrap_or(self.end);
-        let unneeded = self.batches.len().saturating_sub((self.end - needed) as usize);
-        self.batches.drain(..unneeded);
     }
 
-    /// The state was replaced, so no earlier position leads to the current one.
-    pub(crate) fn forget_batches(&mut self) {
-        self.batches.clear();
-        self.end += 1;
+    /// Removes the batches before a position, and returns them to be freed without the lock.
+    pub(crate) fn forget_before(&mut self, position: u64) -> Vec<Arc<Recorded>> {
+        let count = position.min(self.end()) - self.begin;
+        self.begin += count;
+        self.batches.drain(..count as usize).collect()
     }
 
-    pub(crate) fn has_batches_since(&self, position: u64) -> bool {
-        self.end - position <= self.batches.len() as u64
-    }
-
-    /// The batches after a position at which a state was frozen.
-    pub(crate) fn since(&self, position: u64) -> Vec<Arc<Recorded>> {
-        let first = self.batches.len() - (self.end - position) as usize;
-        self.batches.range(first..).cloned().collect()
+    /// The batches that lead from one position to another one, or to the end.
+    pub(crate) fn between(&self, from: u64, until: u64) -> Vec<Arc<Recorded>> {
+        let [from, until] = [from, until].map(|it| (it.min(self.end()) - self.begin) as usize);
+        self.batches.range(from..until).cloned().collect()
     }
 }
 
 impl Recorded {
-    /// Applies it to another copy. Returns whether that gives the same replies.
-    pub(crate) fn replay<A: App>(&self, replica: &mut Replica<A>) -> Result<bool, Failure> {
+    /// Applies it to another copy. That copy is of no use if the result is false.
+    pub(crate) fn gives_same_replies<A: App>(&self, replica: &mut Replica<A>) -> bool {
         let mut output = Output::new(self.commands.len(), None);
-        replica.apply(self.version, self.tick, &self.commands, &mut output)?;
-        Ok(output.hash == self.reply_hash)
+        replica.apply(self.version, self.tick, &self.commands, &mut output).is_ok()
+            && output.hash == self.reply_hash
     }
 }

@@ -34,7 +34,7 @@ pub mod internal {
     pub use crate::admission::{AGREEMENT_WAIT, Admitted, admit};
     pub use crate::encoding::{
         Summary, decode_request, decode_request_marked, decode_strictly, decode_tolerantly, encode,
-        encode_checked, encode_request, encode_summarized, fingerprint, is_small, summarize,
+        encode_checked, encode_request, encode_summarized, fingerprint, summarize,
     };
     pub use crate::entry::{ClientAddress, Entry, Origin, failed, reply_in, succeeded, value_in};
     pub use crate::error::{command_error, read_error, unavailable};

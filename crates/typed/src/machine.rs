@@ -124,10 +124,8 @@ impl<A: App> StateMachine for Typed<A> {
         self.reader.copies.freeze(Purpose::Snapshot)
     }
 
-    /// The member skips a comparison for which commands would wait.
     fn state_to_compare(&mut self) -> Option<Box<dyn Snapshot>> {
-        let copies = &self.reader.copies;
-        (!copies.is_checking()).then(|| copies.freeze(Purpose::Comparison))
+        Some(self.reader.copies.freeze(Purpose::Comparison))
     }
 
     fn frees_space(entry: &Bytes) -> bool {

@@ -126,7 +126,7 @@ impl<A: App> Replica<A> {
                 origin.inspect(|origin| self.sessions.record(*origin, result.clone()));
                 Ok(result)
             }
-            Entry::Open { timeout_us, sessions_max, makes_room } => {
+            Entry::Open { timeout_us, sessions_max, makes_room, is_plain } => {
                 if makes_room && self.sessions.count() >= sessions_max {
                     self.sessions.make_room(now_us);
                 }
@@ -136,7 +136,7 @@ impl<A: App> Replica<A> {
                 loop {
                     // Random, so that a request for another cluster finds no session here.
                     let id = self.agenda.random();
-                    if self.sessions.open(id, now_us, timeout_us) {
+                    if self.sessions.open(id, now_us, timeout_us, is_plain) {
                         return succeeded(&id, &mut output.buffer);
                     }
                 }

@@ -83,10 +83,13 @@ impl Sessions {
     }
 
     /// Opens a session. Returns false if there is one with this ID.
-    pub(crate) fn open(&mut self, id: u64, now_us: u64, timeout_us: u64) -> bool {
+    pub(crate) fn open(&mut self, id: u64, now_us: u64, timeout_us: u64, is_plain: bool) -> bool {
         let is_new = !self.open.contains_key(&id);
         if is_new {
-            let session = Session { timeout_us, used_us: now_us, floor: 0, requests: [].into() };
+            // Sequence numbers begin at 1.
+            let floor = is_plain.into();
+            let session = Session { timeout_us, used_us: now_us, floor, requests: [].into() };
+            self.replaceable.extend(is_plain.then_some((now_us, id)));
             self.open.insert(id, session);
             self.expiries.insert((now_us.saturating_add(timeout_us), id));
         }
@@ -182,7 +185,12 @@ mod tests {
                 now_us += random.u64(0..10);
                 sessions.expire(now_us);
                 if used_us.is_empty() || random.u8(..) < 8 {
-                    assert!(sessions.open(used_us.len() as u64, now_us, 100));
+                    assert!(sessions.open(
+                        used_us.len() as u64,
+                        now_us,
+                        100,
+                        used_us.len() % 4 == 1
+                    ));
                     used_us.push(now_us);
                 }
                 if random.u8(..) < 8 {

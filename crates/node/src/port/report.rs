@@ -345,8 +345,8 @@ impl fmt::Display for Report {
             }
             Self::InitialStateNotLogged { bytes, bytes_max } => write!(
                 f,
-                "the initial state has {bytes} bytes, and a command at most {bytes_max}, so only a \
-                 snapshot stores it: take one before you change `Default`"
+                "the initial state has {bytes} bytes, and a command at most {bytes_max}, so it is not \
+                 in the log: `Default` must be the same on all members, and until each has a snapshot"
             ),
             Self::SnapshotSent { to, for_leader: None } => {
                 write!(f, "sent a snapshot to member {to}")

@@ -16,8 +16,6 @@ pub(super) struct Encoder<'a> {
     /// The sum of the hashes of all types that serde has shown.
     types: u64,
     levels_left: u32,
-    /// Beyond this length of the encoding, the next element fails.
-    bytes_max: usize,
 }
 
 /// The types of serde's data model that share their tokens with another type.
@@ -40,8 +38,8 @@ enum Type {
 }
 
 impl<'a> Encoder<'a> {
-    pub(super) fn new(writer: Writer<'a>, levels: u32, bytes_max: usize) -> Self {
-        Self { writer, types: 0, levels_left: levels, bytes_max }
+    pub(super) fn new(writer: Writer<'a>, levels: u32) -> Self {
+        Self { writer, types: 0, levels_left: levels }
     }
 
     pub(super) fn summary(&self) -> Summary {
@@ -68,9 +66,6 @@ impl<'a> Encoder<'a> {
     /// Encodes a part of a value.
     #[inline]
     fn part<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
-        if self.writer.bytes > self.bytes_max {
-            return Err(Error::new("it is too large"));
-        }
         value.serialize(self).map_err(|error| error.within_type(type_name::<T>()))
     }
 
@@ -119,7 +114,7 @@ impl<'a> Encoder<'a> {
     #[cold]
     fn extension<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
         let mut tuple = Vec::new();
-        Encoder::new(Writer::new(Some(&mut tuple)), self.levels_left, usize::MAX).wrapped(value)?;
+        Encoder::new(Writer::new(Some(&mut tuple)), self.levels_left).wrapped(value)?;
         let decoded = Decoder::new(&tuple, Mode::Strict, 2).decode::<(i8, Bytes)>();
         let (tag, bytes) = decoded.map_err(Error::new)?;
         self.writer.extension(tag, &bytes)

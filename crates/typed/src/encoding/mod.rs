@@ -50,7 +50,8 @@ pub fn encode_summarized(value: &impl Serialize, out: &mut Vec<u8>) -> Result<Su
     run(value, Writer::new(Some(out)), STORED_LEVELS_MAX)
 }
 
-/// Appends `value` to `out`, unless it would be decoded as another value or not at all.
+/// Appends `value` to `out`, unless it would be decoded as another value or not at all. The order of
+/// its parts may change.
 pub fn encode_checked<T: Serialize + DeserializeOwned>(
     value: &T,
     out: &mut Vec<u8>,
@@ -75,15 +76,6 @@ pub fn summarize(value: &impl Serialize) -> Result<Summary, String> {
 /// Fails if the value cannot be encoded.
 pub fn fingerprint<T: Serialize + ?Sized>(value: &T) -> Result<u64, String> {
     run(value, Writer::new(None), STORED_LEVELS_MAX).map(|summary| summary.fingerprint)
-}
-
-/// Whether the encoding of `value` has at most `bytes_max` bytes. The encoder stops after that many. A
-/// value whose encoding fails earlier counts as small.
-pub fn is_small(value: &impl Serialize, bytes_max: usize) -> bool {
-    let writer = Writer::new(None).without_fingerprint();
-    let mut encoder = Encoder::new(writer, STORED_LEVELS_MAX, bytes_max);
-    let _ = value.serialize(&mut encoder);
-    encoder.writer.bytes <= bytes_max
 }
 
 /// Decodes a value, and skips the fields that its type does not have. Ignores trailing bytes.
@@ -127,7 +119,7 @@ pub(crate) fn printable(message: &str) -> String {
 }
 
 fn run<T: Serialize + ?Sized>(value: &T, writer: Writer, levels: u32) -> Result<Summary, String> {
-    let mut encoder = Encoder::new(writer, levels, usize::MAX);
+    let mut encoder = Encoder::new(writer, levels);
     match value.serialize(&mut encoder) {
         Ok(()) => Ok(encoder.summary()),
         Err(error) => {
@@ -145,8 +137,19 @@ fn encode_checked_within<T: Serialize + DeserializeOwned>(
     let from = out.len();
     let written = run(value, Writer::new(Some(out)), levels)?;
     let decoded = Decoder::new(&out[from..], Mode::Request, levels).decode::<T>();
-    let problem = match decoded.and_then(|decoded| summarize(&decoded)) {
-        Ok(read) if read == written => return Ok(()),
+    // A collection in hash order may be written as a list, which then has another order.
+    let is_reordered = |decoded: &T| {
+        let [mut first, mut second] = [out[from..].to_vec(), Vec::new()];
+        let _ = encode(decoded, &mut second);
+        first.sort_unstable();
+        second.sort_unstable();
+        first == second
+    };
+    let problem = match decoded.and_then(|decoded| Ok((summarize(&decoded)?, decoded))) {
+        Ok((read, _)) if read == written => return Ok(()),
+        Ok((read, decoded)) if read.types == written.types && is_reordered(&decoded) => {
+            return Ok(());
+        }
         Ok(_) => "would be decoded as another value".to_owned(),
         Err(why) => format!("cannot be decoded from its own encoding ({why})"),
     };

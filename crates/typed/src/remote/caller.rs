@@ -229,6 +229,9 @@ impl Caller {
         }
         let [calls, ids] = &mut self.sessions;
         let request = match &call.wish {
+            None if key == OPENING_KEYS + SessionKind::Calls as u64 && welcome.opens_plain => {
+                Request::OpenPlain
+            }
             None => Request::Open,
             Some(Wish::Connection) => return self.finish(key, Ok(Bytes::new())),
             Some(Wish::Query(query)) => Request::Query(query),

@@ -294,6 +294,7 @@ impl Port {
             members: addresses(host),
             request_bytes_max: self.request_bytes_max(),
             session_timeout: self.limits.session_timeout,
+            opens_plain: true,
         };
         succeeded(&welcome, &mut Vec::new()).expect("it has numbers and texts")
     }
@@ -343,11 +344,13 @@ impl Port {
                     Err(_) => (None, Next::Propose(command), wait),
                 }
             }
-            Request::Open => {
+            Request::Open | Request::OpenPlain => {
+                let makes_room = host.agreed().protocol >= Version::EXACT_VALUES;
                 let open = Entry::Open {
                     timeout_us: micros(self.limits.session_timeout),
                     sessions_max: self.limits.sessions_max,
-                    makes_room: host.agreed().protocol >= Version::EXACT_VALUES,
+                    makes_room,
+                    is_plain: makes_room && request == Request::OpenPlain,
                 };
                 (Some(open.encode()), Next::Reply, wait)
             }

@@ -22,6 +22,7 @@ const MAGIC: &[u8; 8] = b"DRIFTCL1";
 const OPEN: u8 = 1;
 const CALL: u8 = 2;
 const QUERY: u8 = 3;
+const OPEN_PLAIN: u8 = 4;
 
 /// The body of the first frame.
 pub fn hello(cluster: u64) -> Vec<u8> {
@@ -42,6 +43,9 @@ pub(super) struct Welcome {
     pub(super) members: Vec<(u64, String)>,
     pub(super) request_bytes_max: usize,
     pub(super) session_timeout: Duration,
+    /// Whether the member knows [`Request::OpenPlain`].
+    #[serde(default)]
+    pub(super) opens_plain: bool,
 }
 
 /// A request after the hello.
@@ -49,6 +53,8 @@ pub(super) struct Welcome {
 pub enum Request<'a> {
     /// Opens a session.
     Open,
+    /// Opens a session that is not used for request IDs.
+    OpenPlain,
     /// An encoded command.
     Call(Origin, &'a [u8]),
     /// An encoded query.
@@ -61,6 +67,7 @@ impl<'a> Request<'a> {
         out.put_u32_le(wait.as_millis().try_into().unwrap_or(u32::MAX));
         match self {
             Self::Open => out.put_u8(OPEN),
+            Self::OpenPlain => out.put_u8(OPEN_PLAIN),
             Self::Call(origin, _) => {
                 out.put_u8(CALL);
                 origin.put(out);
@@ -75,6 +82,7 @@ impl<'a> Request<'a> {
         let wait = Duration::from_millis(body.try_get_u32_le().ok()?.into());
         let request = match body.try_get_u8().ok()? {
             OPEN if body.is_empty() => Self::Open,
+            OPEN_PLAIN if body.is_empty() => Self::OpenPlain,
             CALL => Self::Call(Origin::take(&mut body)?, body),
             QUERY => Self::Query(body),
             _ => return None,
@@ -85,7 +93,7 @@ impl<'a> Request<'a> {
     /// The encoded command or query.
     pub fn value(self) -> &'a [u8] {
         match self {
-            Self::Open => &[],
+            Self::Open | Self::OpenPlain => &[],
             Self::Call(_, value) | Self::Query(value) => value,
         }
     }

@@ -49,7 +49,9 @@ fn entries_and_snapshots_have_their_format() {
     let mut member = Typed::<One>::new();
     member.use_version(1);
     member.use_tick(tick(3));
-    let open = Entry::Open { timeout_us: 1_000_000, sessions_max: 2, makes_room: false }.encode();
+    let open =
+        Entry::Open { timeout_us: 1_000_000, sessions_max: 2, makes_room: false, is_plain: false }
+            .encode();
     let opened = apply(&mut member, std::slice::from_ref(&open)).remove(0);
     let session = decode_tolerantly(&value_in(&opened).unwrap()).unwrap();
     let origin = Origin { session, sequence: 2, done_below: 1 };
@@ -61,7 +63,8 @@ fn entries_and_snapshots_have_their_format() {
     let mut lines: Vec<String> =
         entries.iter().chain(&replies).map(|bytes| escaped(bytes)).collect();
     lines.extend([escaped(&read(member.snapshot()).unwrap()), escaped(&digest(&mut member))]);
-    let replacing = Entry::Open { timeout_us: 1_000_000, sessions_max: 2, makes_room: true };
+    let replacing =
+        Entry::Open { timeout_us: 1_000_000, sessions_max: 2, makes_room: true, is_plain: false };
     let mut new = Typed::<One>::new();
     let (begin, empty) = (new.initial_command().unwrap(), read(new.snapshot()).unwrap());
     lines.extend([escaped(&replacing.encode()), escaped(&begin), escaped(&empty)]);

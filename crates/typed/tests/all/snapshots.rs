@@ -15,7 +15,6 @@ struct Sets {
     history: Vec<u64>,
     #[serde(deserialize_with = "zero")]
     lossy: u8,
-    ballast: String,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -24,7 +23,6 @@ enum Command {
     Clear(u8),
     First,
     Lose,
-    Weigh(usize),
 }
 
 fn zero<'de, D: serde::Deserializer<'de>>(decoder: D) -> Result<u8, D::Error> {
@@ -46,7 +44,6 @@ impl App for Sets {
                 self.history.push(context.elapsed().as_millis() as u64);
             }
             Command::First => return self.by_key.keys().copied().collect(),
-            Command::Weigh(bytes) => self.ballast = "x".repeat(bytes),
             Command::Lose => self.lossy = 1,
         }
         Vec::new()
@@ -67,10 +64,8 @@ fn a_snapshot_has_the_state_at_which_it_was_frozen() {
         let mut frozen = Vec::new();
         for _ in 0..60 {
             let tick = tick(random.u64(0..30));
-            // A large state is set aside while it is encoded.
-            let weigh = Command::Weigh(if random.bool() { 300_000 } else { 0 });
             let add = |_| entry::<Sets>(&Command::Add(random.u8(..)));
-            let commands: Vec<_> = (0..seed % 7).map(add).chain([entry::<Sets>(&weigh)]).collect();
+            let commands: Vec<_> = (0..seed % 7).map(add).collect();
             member.use_tick(tick);
             apply(&mut member, &commands);
             other.use_tick(tick);
@@ -151,7 +146,7 @@ impl<const REBUILDS: bool> App for Bank<REBUILDS> {
     }
 }
 
-const LARGE: u32 = 80_000;
+const LARGE: u32 = 20_000;
 
 fn order<const REBUILDS: bool>(member: &mut Typed<Bank<REBUILDS>>, order: Order) {
     apply(member, &[entry::<Bank<REBUILDS>>(&order)]);
@@ -203,22 +198,26 @@ fn a_field_that_is_not_rebuilt_is_reported_and_costs_no_snapshot_a_command() {
 
 #[test]
 fn a_first_snapshot_that_replays_wrongly_never_replaces_the_log() {
-    for accounts in [1, LARGE] {
-        let mut member = Typed::<Bank<false>>::new();
-        order(&mut member, Order::Open(0, accounts));
-        let frozen = member.snapshot();
-        order(&mut member, Order::Deposit(0));
-        for snapshot in [frozen, member.snapshot()] {
-            assert!(read(snapshot).unwrap_err().to_string().contains("after_restore"));
-        }
-        assert_eq!(member.reader().read(|bank| bank.balances[&0]), Ok(1));
+    let mut member = Typed::<Bank<false>>::new();
+    order(&mut member, Order::Open(0, 1));
+    let frozen = member.snapshot();
+    order(&mut member, Order::Deposit(0));
+    for snapshot in [frozen, member.snapshot()] {
+        assert!(read(snapshot).unwrap_err().to_string().contains("after_restore"));
     }
+    assert_eq!(member.reader().read(|bank| bank.balances[&0]), Ok(1));
 }
 
 #[test]
-fn commands_continue_while_another_thread_reads_large_states() {
-    let mut member = Typed::<Bank<true>>::new();
+fn commands_get_right_replies_while_another_thread_reads_states_even_without_a_rebuild() {
+    deposit_during_snapshots::<true>();
+    deposit_during_snapshots::<false>();
+}
+
+fn deposit_during_snapshots<const REBUILDS: bool>() {
+    let mut member = Typed::<Bank<REBUILDS>>::new();
     order(&mut member, Order::Open(0, LARGE));
+    read(member.snapshot()).unwrap();
     let (mut deposits, mut random) = (0, fastrand::Rng::with_seed(1));
     for _ in 0..4 {
         let frozen =
@@ -227,7 +226,8 @@ fn commands_continue_while_another_thread_reads_large_states() {
         let mut later = None;
         while !reader.is_finished() {
             deposits += 1;
-            let reply = apply(&mut member, &[entry::<Bank<true>>(&Order::Deposit(7))]).remove(0);
+            let reply =
+                apply(&mut member, &[entry::<Bank<REBUILDS>>(&Order::Deposit(7))]).remove(0);
             assert_eq!(reply_in(&value_in(&reply).unwrap()), Ok(Some(deposits)));
             if later.is_none() && random.u8(..) == 0 {
                 later = member.state_to_compare();
@@ -237,7 +237,7 @@ fn commands_continue_while_another_thread_reads_large_states() {
         assert_eq!(total(&snapshot), expected);
         assert!(later.is_none_or(|later| read(later).is_ok()));
     }
-    assert_eq!(member.snapshot_doubt(), None);
+    assert_eq!(member.snapshot_doubt().is_none(), REBUILDS);
 }
 
 #[derive(Serialize, Deserialize)]

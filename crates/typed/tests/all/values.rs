@@ -7,7 +7,7 @@ mod model;
 use bytes::Bytes;
 use driftless_typed::internal::{
     decode_request, decode_request_marked, decode_strictly, decode_tolerantly, encode,
-    encode_checked, encode_request, encode_summarized, fingerprint, is_small, summarize,
+    encode_checked, encode_request, encode_summarized, fingerprint, summarize,
 };
 use fastrand::Rng;
 use model::{
@@ -18,7 +18,6 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize, Serializer};
 use serde_json::json;
 use std::borrow::Cow;
-use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::fmt::Debug;
 use std::time::Duration;
@@ -154,7 +153,6 @@ fn different_encodings_have_different_fingerprints() {
         let mut bytes = vec![7];
         let summary = encode_summarized(&value, &mut bytes).unwrap();
         assert_eq!(Ok(summary), summarize(&value));
-        assert!(is_small(&value, bytes.len() - 1) && !is_small(&value, bytes.len() - 2));
         let earlier = by_fingerprint.insert(summary.fingerprint, bytes.clone());
         assert!(earlier.is_none_or(|earlier| earlier == bytes), "{value:?}");
     }
@@ -280,12 +278,22 @@ fn only_requests_refuse_trailing_bytes_and_numbered_fields() {
 }
 
 #[test]
-fn is_small_stops_at_its_limit() {
-    let visited = Cell::new(0);
-    let endless = Iterated(|| (0_u64..).inspect(|_| visited.set(visited.get() + 1)));
-    assert!(!is_small(&endless, 100));
-    assert!(visited.get() <= 102, "{}", visited.get());
-    assert!(is_small(&(std::time::UNIX_EPOCH - Duration::from_secs(1)), 100));
+fn a_map_that_is_written_as_a_list_is_accepted_in_any_order() {
+    #[derive(Clone, Serialize, Deserialize)]
+    #[serde(from = "Vec<(u8, u8)>", into = "Vec<(u8, u8)>")]
+    struct Pairs(HashMap<u8, u8>);
+    impl From<Vec<(u8, u8)>> for Pairs {
+        fn from(pairs: Vec<(u8, u8)>) -> Self {
+            Self(pairs.into_iter().collect())
+        }
+    }
+    impl From<Pairs> for Vec<(u8, u8)> {
+        fn from(pairs: Pairs) -> Self {
+            pairs.0.into_iter().collect()
+        }
+    }
+    let pairs = Pairs((0..200).map(|key| (key, key / 2)).collect());
+    assert_eq!(encode_request(&pairs, &mut Vec::new()), Ok(()));
 }
 
 #[test]
@@ -370,7 +378,7 @@ fn no_depth_overflows_the_stack() {
     on_small_stack(|| {
         let link = |next: Link, _| Link { tags: vec![], next: Some(next.into()) };
         let mut chain = (0..100_000).fold(Link::default(), link);
-        assert!(fingerprint(&chain).is_err() && is_small(&chain, usize::MAX));
+        assert!(fingerprint(&chain).is_err());
         while let Some(next) = chain.next.take() {
             chain = *next;
         }

@@ -48,6 +48,10 @@ async fn each_call_of_a_burst_gets_its_reply_or_has_no_effect() {
         members.builder::<Pages>(1).listen_for_clients(&members.clients[0]).start().unwrap();
     let client = Client::<Pages>::connect("test", &members.clients[0]).await.unwrap();
     let (client, mut replies) = (client.with_timeout(Duration::from_secs(60)), 0);
+    // Small results must not open the window for large ones.
+    for _ in 0..1_100 {
+        client.query(()).await.unwrap();
+    }
     for (calls, request, reply) in [(4_000, 0, 32 << 10), (20_000, 0, 0), (200, 1 << 20, 1 << 20)] {
         let command = (reply, Bytes::from(vec![1; request]));
         let call = |(client, command): (Client<Pages>, _)| async move {
@@ -98,6 +102,9 @@ async fn clients_that_have_gone_make_room_and_request_ids_stay() {
     let id = first.request_id().await.unwrap();
     assert_eq!(first.call_once(id, Command::Add(1)).await, Ok(1));
     assert_eq!(first.call(Command::Add(1)).await, Ok(2));
+    for _ in 0..5 {
+        connect(&members.clients[0]).await.call(Command::Add(0)).await.unwrap_err();
+    }
     for count in 3..10 {
         let client = connect(&members.clients[0]).await;
         until("there is room", async || match client.call(Command::Add(1)).await {
