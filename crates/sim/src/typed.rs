@@ -9,7 +9,7 @@ use crate::campaign::Campaign;
 use crate::fault::Fault;
 use crate::linearizable::Model;
 use crate::plan::Plan;
-use crate::property::Failure;
+use crate::property::{Failure, Property};
 use crate::random::{Random, hash_bytes};
 use crate::remote_clients::RemoteApp;
 use crate::workload::{Ask, Request, Workload};
@@ -82,6 +82,8 @@ fn plan(seed: u64) -> Plan {
     plan.faults.retain(|planned| !matches!(planned.fault, Fault::LoseQuorum { .. }));
     // The whole state is checked after each command, so the time grows with the square of their number.
     plan.think_us_max = plan.think_us_max.max(2 * plan.active_us * plan.clients / COMMANDS);
+    // It limits the time until the next write, which depends on the callers and their commands here.
+    plan.unchecked.extend([Property::SurvivesOneLoss]);
     // Commands of any size must fit.
     plan.pending_bytes_max = plan.pending_bytes_max.max(64 << 20);
     plan
