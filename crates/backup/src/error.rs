@@ -63,6 +63,9 @@ pub enum BackupError {
         /// Its index.
         index: u64,
     },
+    /// The files of etcd cannot be taken over without a loss. The text has the remedy.
+    #[error("{0}")]
+    Unsupported(String),
     /// The write-ahead log adds a further learner, which etcd may have refused.
     #[error(
         "the write-ahead log adds a further learner, and does not say whether etcd has accepted it: \

@@ -8,17 +8,24 @@ use crate::{Backup, BackupError};
 use driftless_etcd_files::schema::{self, Member, Meta};
 use driftless_etcd_files::wal::{self, Wal};
 use driftless_kv::StoreBuilder;
+use driftless_member::Url;
 use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
 use std::fs::File;
 use std::path::Path;
 
+const KNOWN_STORAGE_VERSIONS: [&str; 3] = ["3.5.", "3.6.", "3.7."];
+
 /// The files of a stopped etcd. While this exists, etcd cannot start on them.
 #[doc(hidden)]
 pub struct EtcdMember {
-    /// Holds etcd's lock.
-    _locked: File,
+    /// Holds etcd's lock, unless etcd does.
+    file: File,
+    is_in_use: bool,
     database: DatabaseFile,
+    meta: Meta,
+    /// The revision of the database, which has only committed entries.
+    pub revision: i64,
     /// With the entries that the database does not contain.
     pub log: Wal,
     /// The term and the index of the last entry.
@@ -32,14 +39,24 @@ pub struct EtcdMember {
 impl EtcdMember {
     /// Reads the log and the members, but not the keys. `snap` is the folder of the database.
     pub fn open(snap: &Path, log: &Path) -> Result<Self, BackupError> {
+        Self::read(snap, log, false)
+    }
+
+    /// The same while etcd may run. Its writes can then make any read fail.
+    pub fn open_beside_etcd(snap: &Path, log: &Path) -> Result<Self, BackupError> {
+        Self::read(snap, log, true)
+    }
+
+    fn read(snap: &Path, log: &Path, etcd_may_run: bool) -> Result<Self, BackupError> {
         let path = snap.join("db");
         let failed = |error| BackupError::Io { path: path.clone(), error };
-        let locked = File::open(&path).map_err(failed)?;
-        match flock(&locked, FlockOperation::NonBlockingLockShared) {
-            Ok(()) => {}
+        let file = File::open(&path).map_err(failed)?;
+        let is_in_use = match flock(&file, FlockOperation::NonBlockingLockShared) {
+            Ok(()) => false,
+            Err(Errno::WOULDBLOCK) if etcd_may_run => true,
             Err(Errno::WOULDBLOCK) => return Err(BackupError::InUse(path)),
             Err(error) => return Err(failed(error.into())),
-        }
+        };
         let read = |path: &Path| {
             let database = DatabaseFile::unverified(path)?;
             let meta = database.read(Meta::read)?;
@@ -77,7 +94,65 @@ impl EtcdMember {
         }
         let last = log.entries.last().map(|entry| (entry.term, entry.index));
         let last = last.unwrap_or((meta.term, meta.consistent_index));
-        Ok(Self { _locked: locked, database, log, last, members, voters })
+        let revision = database.read(schema::revision)?;
+        Ok(Self { file, is_in_use, database, meta, revision, log, last, members, voters })
+    }
+
+    /// Whether etcd was running when the files were opened.
+    pub fn is_in_use(&self) -> bool {
+        self.is_in_use
+    }
+
+    /// The size of the database, and of the entries that it does not contain.
+    pub fn database_bytes(&self) -> u64 {
+        let entries: usize = self.log.entries.iter().map(|entry| entry.data.len()).sum();
+        self.file.metadata().map_or(0, |file| file.len()) + entries as u64
+    }
+
+    /// The last entry that this member knows to be committed.
+    pub fn committed(&self) -> u64 {
+        self.log.hard_state.commit.max(self.meta.consistent_index)
+    }
+
+    /// Fails if a takeover could lose data of etcd, or could not create the cluster.
+    pub fn check_takeover(&self, snap: &Path, log: &Path) -> Result<(), BackupError> {
+        let refused = |why: String| Err(BackupError::Unsupported(why));
+        // Without the term, the most up-to-date log cannot be told from the others.
+        if self.meta.term == 0 {
+            return refused(
+                "etcd 3.4 or older has written it: upgrade all members to etcd 3.5 first".into(),
+            );
+        }
+        if let Some(version) = self.database.read(schema::storage_version)?
+            && !KNOWN_STORAGE_VERSIONS.iter().any(|known| version.starts_with(known))
+        {
+            return refused(format!(
+                "etcd {} has written it, and this program knows etcd 3.5 to 3.7: use a newer \
+                 Driftless, or downgrade etcd",
+                version.escape_debug()
+            ));
+        }
+        for member in &self.members {
+            let mut urls = member.peer_urls.iter();
+            if let Some(url) = urls.find(|url| Url::parse("initial-cluster", url).is_err()) {
+                return refused(format!(
+                    "member {0:x} has the invalid peer URL {url:?}: correct it with `etcdctl member \
+                     update {0:x} --peer-urls …`",
+                    member.id
+                ));
+            }
+        }
+        // Later versions do not start with such keys.
+        if self.database.read(schema::storage_version)?.is_none()
+            && let keys @ [first, ..] = &wal::v2::keys(snap, log)?[..]
+        {
+            return refused(format!(
+                "it has {} keys of the v2 API, such as {first:?}, which Driftless would drop: move their \
+                 clients to the v3 API, and delete them (`ETCDCTL_API=2 etcdctl rm --recursive`)",
+                keys.len()
+            ));
+        }
+        Ok(())
     }
 
     /// The state after the last entry. Most values go to a temporary file in `values_directory`. With

@@ -143,6 +143,12 @@ impl Backup {
         self.store.reader().key_count()
     }
 
+    /// The approximate size of a snapshot of Driftless with this content.
+    #[doc(hidden)]
+    pub fn snapshot_bytes(&self) -> u64 {
+        self.store.snapshot_bytes()
+    }
+
     /// The number of leases.
     pub fn lease_count(&self) -> usize {
         self.store.reader().history().leases().0.len()

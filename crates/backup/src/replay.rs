@@ -43,6 +43,9 @@ pub(crate) mod request {
     pub(crate) const ROLE_DELETE: u32 = 1201;
     pub(crate) const ROLE_GRANT_PERMISSION: u32 = 1203;
     pub(crate) const ROLE_REVOKE_PERMISSION: u32 = 1204;
+    /// Reads, logins, the remaining time of leases, and data about members and versions.
+    pub(crate) const WITHOUT_EFFECT: [u32; 13] =
+        [3, 11, HEADER, 1012, 1013, 1102, 1106, 1107, 1202, 1300, 1301, 1302, 9900];
 }
 
 /// `etcdserverpb.RequestHeader`.
@@ -228,8 +231,7 @@ fn auth_command(number: u32, message: Bytes) -> Option<Option<AuthCommand>> {
             let pb::AuthRoleRevokePermissionRequest { role, key, range_end } = decode(message)?;
             AuthCommand::RevokePermission { role, key, range_end }
         }
-        // Reads, the remaining time of leases, and data about members.
-        _ => return Some(None),
+        _ => return request::WITHOUT_EFFECT.contains(&number).then_some(None),
     }))
 }
 

@@ -92,6 +92,20 @@ enum Command {
     #[command(subcommand)]
     Snapshot(snapshot::SnapshotCommand),
     Import(snapshot::ImportArguments),
+    /// Check beside a running etcd whether Driftless can replace it; this changes nothing
+    #[command(after_help = "\
+Run it on each member, as etcd's user and with etcd's options, environment or configuration file.
+The exit code is 0 for go, and 1 for no-go.
+
+Examples:
+  driftless preflight --data-dir /var/lib/etcd --name n1 ...
+  driftless preflight --config-file /etc/etcd/etcd.conf.yml
+  (set -a; . /etc/default/etcd; driftless preflight)")]
+    Preflight {
+        /// The options of etcd. The name of its program may come first
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        options: Vec<String>,
+    },
     HandBack(hand_back::HandBackArguments),
     /// Print a script that completes commands and options in a shell
     #[command(after_help = "\
@@ -129,6 +143,12 @@ fn main() -> ExitCode {
         Command::Backup(command) => backup::run(command),
         Command::Snapshot(command) => snapshot::run(command),
         Command::Import(arguments) => snapshot::import(&arguments),
+        Command::Preflight { options } => {
+            let has_program = options.first().is_some_and(|first| !first.starts_with('-'));
+            return driftless_server::preflight_command(
+                options.into_iter().skip(has_program.into()),
+            );
+        }
         Command::HandBack(arguments) => hand_back::run(&arguments),
         Command::Completion { shell } => print_completion(shell),
     };

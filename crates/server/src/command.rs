@@ -3,6 +3,7 @@
 use crate::config::{self, CommandLine};
 use crate::error::ServeError;
 use crate::logger;
+use crate::serve::preflight::{Findings, preflight};
 use crate::serve::run;
 use crate::service::ETCD_VERSION;
 use std::io::{BufRead, Write};
@@ -21,9 +22,7 @@ pub const WRONG_CONFIGURATION: u8 = 2;
 /// Runs `serve` with these arguments (those after `serve`) and the environment of this
 /// process. Messages go to standard error, or to `--log-outputs`.
 pub fn serve_command(arguments: impl IntoIterator<Item = String>) -> ExitCode {
-    let environment = std::env::vars_os()
-        .filter_map(|(key, value)| Some((key.into_string().ok()?, value.into_string().ok()?)));
-    let config = match CommandLine::read(arguments, environment) {
+    let config = match CommandLine::read(arguments, environment()) {
         Ok(CommandLine::Serve(config)) => config,
         Ok(CommandLine::Version) => {
             let version = env!("CARGO_PKG_VERSION");
@@ -79,6 +78,27 @@ pub fn serve_command(arguments: impl IntoIterator<Item = String>) -> ExitCode {
             }
         }
     }
+}
+
+/// Runs `driftless preflight` with these options of etcd and the environment of this process.
+#[doc(hidden)]
+pub fn preflight_command(arguments: impl IntoIterator<Item = String>) -> ExitCode {
+    let findings = match CommandLine::read(arguments, environment()) {
+        Ok(CommandLine::Serve(config)) => preflight(&config),
+        Ok(CommandLine::Version | CommandLine::Help) => return print(&config::help()),
+        Err(error) => {
+            let mut findings = Findings::default();
+            findings.obstacles.push(error.to_string());
+            findings
+        }
+    };
+    print(&findings.report());
+    if findings.obstacles.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+}
+
+fn environment() -> impl Iterator<Item = (String, String)> {
+    std::env::vars_os()
+        .filter_map(|(key, value)| Some((key.into_string().ok()?, value.into_string().ok()?)))
 }
 
 /// Prints to standard output. The reader, such as `head`, may have closed it.

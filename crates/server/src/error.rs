@@ -228,6 +228,16 @@ pub enum OriginError {
         /// The cluster.
         cluster_id: u64,
     },
+    /// This member has no data, and the options describe a new cluster, but another member has etcd's.
+    #[error(
+        "the data directory is empty, but the cluster exists: the member at {peer_urls} runs etcd, or \
+         has its data. Use the same --data-dir and the same volume as etcd. If the data of this member \
+         is lost, replace the member while it runs etcd, and exchange it then"
+    )]
+    EtcdExists {
+        /// The peer URLs of that member.
+        peer_urls: String,
+    },
     /// The data of etcd cannot be taken over.
     #[error(fmt = takeover_error)]
     Takeover {

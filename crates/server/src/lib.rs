@@ -33,7 +33,7 @@ mod takeover;
 mod version;
 mod yielding;
 
-pub use command::{DATA_LOST, WRONG_CONFIGURATION, serve_command};
+pub use command::{DATA_LOST, WRONG_CONFIGURATION, preflight_command, serve_command};
 pub use driftless::{RecoverError, Recovered, recover};
 pub use error::{OriginError, ServeError};
 pub use former_names::*;

@@ -4,7 +4,7 @@
 use crate::config::{Bootstrap, InitialCluster, InitialMember, MemberConfig, Url};
 use crate::error::{OriginError, ServeError};
 use crate::service::{Identity, urls_of};
-use crate::takeover::Joiner;
+use crate::takeover::{Joiner, Peer, probe};
 use driftless::StartMode;
 use driftless::{
     ClusterId, Found, LookupError, MemberKind, NodeId, Tls, lookup_with_tls, owner_of,
@@ -13,6 +13,7 @@ use driftless_api as pb;
 use driftless_member::data_dir::DataDir;
 use std::collections::BTreeMap;
 use std::time::Duration;
+use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 /// The identity of this member.
@@ -109,10 +110,15 @@ pub(crate) fn advertised_peer_urls(config: &MemberConfig) -> Option<String> {
 /// For an initial member, unless the other members already run and report that it was added to
 /// their cluster.
 async fn bootstrapping(config: &Options<'_>) -> Result<Origin, OriginError> {
-    let start_mode =
-        if config.replace_lost_disk { StartMode::ReplaceDisk } else { StartMode::Bootstrap };
+    let (has_run, running) = tokio::join!(has_run_before(config), find_running_cluster(config));
+    let start_mode = match has_run? {
+        _ if config.replace_lost_disk => StartMode::ReplaceDisk,
+        // The others decide whether it may take part. Members without data must not elect each other.
+        true => StartMode::Join,
+        false => StartMode::Bootstrap,
+    };
     let origin = initial_member(config, start_mode);
-    match find_running_cluster(config).await {
+    match running {
         Some(Found { cluster_id, member: Some(member), .. })
             if cluster_id.0 != origin.identity.cluster_id =>
         {
@@ -121,6 +127,32 @@ async fn bootstrapping(config: &Options<'_>) -> Result<Origin, OriginError> {
         }
         _ => Ok(origin),
     }
+}
+
+/// Whether another member knows the client URLs of this one, which has then lost its data. Fails if
+/// one has the data of etcd.
+async fn has_run_before(config: &Options<'_>) -> Result<bool, OriginError> {
+    let (own, mut probes) = (own_urls(config), JoinSet::new());
+    for other in config.initial_cluster.members.iter().filter(|other| other.name != config.name) {
+        let (urls, tls) = (strings(&other.peer_urls), config.tls.clone());
+        probes.spawn(async move { (probe(&urls, &tls).await, urls) });
+    }
+    let mut has_run = false;
+    for (peer, urls) in probes.join_all().await {
+        match peer {
+            // The replacement of a lost disk neither votes nor founds a cluster.
+            Peer::Etcd if !config.replace_lost_disk => {
+                return Err(OriginError::EtcdExists { peer_urls: urls.join(",") });
+            }
+            Peer::Running(members) => {
+                let mut served = members.iter().filter(|member| !member.client_urls.is_empty());
+                has_run |=
+                    served.any(|member| member.peer_urls.iter().any(|url| own.contains(url)));
+            }
+            Peer::Etcd | Peer::Silent(_) => {}
+        }
+    }
+    Ok(has_run)
 }
 
 /// An initial member, from `--initial-cluster`.

@@ -11,6 +11,7 @@ mod listen;
 mod moved;
 mod node;
 mod peer_pages;
+pub(crate) mod preflight;
 mod publish;
 mod start;
 mod storage;
@@ -117,6 +118,12 @@ pub async fn serve(
             () = stopped => log::info!("stopping"),
         }
     });
+    // Whatever can fail comes before a takeover locks etcd out.
+    let access_log = config.access_log.as_deref().map(|path| {
+        let failed = |error| ServeError::AccessLog { path: path.to_owned(), error };
+        AccessLog::open(path).map_err(failed)
+    });
+    let access_log = access_log.transpose()?;
     let mut joiner = None;
     if let Some(directory) = directory_of_etcd {
         let ports = (&clients[..], &operators[..]);
@@ -147,14 +154,12 @@ pub async fn serve(
              drifts by more than {ppm} millionths"
         );
     }
-    let access_log = config.access_log.as_deref().map(|path| {
-        let failed = |error| ServeError::AccessLog { path: path.to_owned(), error };
-        AccessLog::open(path).map_err(failed)
-    });
-    let access_log = access_log.transpose()?;
     let (cluster_id, node_id) = (ClusterId(identity.cluster_id), NodeId(identity.member_id));
     let options = NodeOptions { witness: is_witness, ..node_options(&config, node_id) };
     data_dir.claim().map_err(unusable)?;
+    if start_mode.is_some() {
+        data_dir.forget_origin().map_err(ServeError::System)?;
+    }
     storage::prepare_log(&config, &data_dir)?;
     let (mut store, files) = (Store::new(), data_dir.files());
     let metrics = Metrics::with_access_log(access_log.as_ref().map(AccessLog::sender));
@@ -164,7 +169,7 @@ pub async fn serve(
     let _evictor = evictor.transpose().map_err(ServeError::System)?;
     let builder =
         Builder::new(node_id, cluster_id, files, store).tls(tls.peers.clone()).options(options);
-    let peer_pages = PeerPages::new(identity.cluster_id);
+    let peer_pages = PeerPages::new(identity.cluster_id, data_dir.origin());
     let builder = peer_pages.serve_on(builder);
     let builder = builder.unassigned_addresses(unassigned);
     let node = start_node(&config, builder, start_mode, addresses).map_err(ServeError::Start)?;

@@ -35,6 +35,7 @@ mod restores;
 mod slow_requests;
 mod supervisor;
 mod takeover;
+mod takeover_checks;
 mod torture;
 mod up;
 mod verdicts;

@@ -15,6 +15,7 @@ use std::thread;
 use std::time::Duration;
 
 const NAMES: [&str; 3] = ["n1", "n2", "n3"];
+pub(crate) const ALL_NAMES: [&str; 6] = ["n1", "n2", "n3", "n4", "n5", "n6"];
 const READY: &str = "ready to serve client requests";
 const RUNS: &str = "serving clients on";
 
@@ -27,27 +28,27 @@ const STEPS: [&[&str]; 5] = [
     &["creates the state", "receives the state"],
 ];
 
-struct Exchange {
-    cluster: Cluster,
-    size: usize,
-    has_wal_dir: bool,
+pub(crate) struct Exchange {
+    pub(crate) cluster: Cluster,
+    pub(crate) size: usize,
+    pub(crate) has_wal_dir: bool,
 }
 
 impl Exchange {
-    fn of_etcd(size: usize, has_wal_dir: bool) -> Self {
-        let mut this = Self { cluster: Cluster::of(size), size, has_wal_dir };
-        NAMES[..size].iter().for_each(|name| this.start("etcd", name, &[]));
-        NAMES[..size].iter().for_each(|name| this.cluster.expect_ready(name));
+    pub(crate) fn of_etcd(size: usize, has_wal_dir: bool) -> Self {
+        let mut this = Self { cluster: Cluster::of(size + 1), size, has_wal_dir };
+        ALL_NAMES[..size].iter().for_each(|name| this.start("etcd", name, &[]));
+        ALL_NAMES[..size].iter().for_each(|name| this.cluster.expect_ready(name));
         this
     }
 
-    fn wal_option(&self, name: &str) -> Option<String> {
+    pub(crate) fn wal_option(&self, name: &str) -> Option<String> {
         let directory = self.cluster.home.path().join(format!("{name}-wal"));
         self.has_wal_dir.then(|| format!("--wal-dir={}", directory.display()))
     }
 
     /// Both programs get the same options.
-    fn start(&mut self, program: &str, name: &str, more: &[&str]) {
+    pub(crate) fn start(&mut self, program: &str, name: &str, more: &[&str]) {
         let all = self.cluster.initial_cluster(self.size);
         let mut serve = self.cluster.command(name, "new", &all, more);
         serve.args(self.wal_option(name));
@@ -59,7 +60,7 @@ impl Exchange {
         self.cluster.running.push((name.to_owned(), LoggedProcess::spawn(serve)));
     }
 
-    fn exchange(&mut self, name: &str, more: &[&str]) {
+    pub(crate) fn exchange(&mut self, name: &str, more: &[&str]) {
         self.cluster.kill(name);
         self.start("driftless", name, more);
     }
@@ -74,7 +75,7 @@ impl Exchange {
         }
     }
 
-    fn etcdctl(&self, name: &str, arguments: &[&str]) -> Value {
+    pub(crate) fn etcdctl(&self, name: &str, arguments: &[&str]) -> Value {
         eventually("etcdctl gets an answer", || {
             // Its commands for leases have no timeout.
             let mut etcdctl = command("timeout");
@@ -84,7 +85,7 @@ impl Exchange {
         })
     }
 
-    fn members(&self, name: &str) -> (Value, Vec<Value>) {
+    pub(crate) fn members(&self, name: &str) -> (Value, Vec<Value>) {
         let list = self.etcdctl(name, &["member", "list"]);
         let mut members = list["members"].as_array().unwrap().clone();
         members.sort_by_key(|member| member["ID"].as_u64());
@@ -92,7 +93,7 @@ impl Exchange {
     }
 
     /// The revision of each key.
-    fn revisions(&self, name: &str) -> BTreeMap<String, i64> {
+    pub(crate) fn revisions(&self, name: &str) -> BTreeMap<String, i64> {
         let all = self.etcdctl(name, &["get", "", "--prefix"]);
         let text = |value: &Value| {
             let bytes = base64::Engine::decode(&base64::prelude::BASE64_STANDARD, value.as_str()?);
@@ -105,7 +106,7 @@ impl Exchange {
 }
 
 /// Writes through one member. Returns the revisions of the acknowledged writes.
-fn write_until(stop: &AtomicBool, endpoint: &str) -> Vec<(String, i64)> {
+pub(crate) fn write_until(stop: &AtomicBool, endpoint: &str) -> Vec<(String, i64)> {
     let keys = (0..2000).take_while(|_| !stop.load(Ordering::Relaxed));
     let put = |n| {
         let key = format!("{endpoint}/{n}");
@@ -120,7 +121,7 @@ fn write_until(stop: &AtomicBool, endpoint: &str) -> Vec<(String, i64)> {
 }
 
 /// Ends the writers, also after a panic.
-struct Stop<'a>(&'a AtomicBool);
+pub(crate) struct Stop<'a>(pub(crate) &'a AtomicBool);
 
 impl Drop for Stop<'_> {
     fn drop(&mut self) {
@@ -204,7 +205,9 @@ fn exchange_with_faults(exchange: &mut Exchange, random: &mut Rng) {
     exchange.etcdctl(third, &["put", "three members", "v"]);
 }
 
-fn files_in(directory: &Path) -> BTreeMap<std::path::PathBuf, (u64, std::time::SystemTime)> {
+pub(crate) fn files_in(
+    directory: &Path,
+) -> BTreeMap<std::path::PathBuf, (u64, std::time::SystemTime)> {
     let mut files = BTreeMap::new();
     for path in std::fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path()) {
         let metadata = path.metadata().unwrap();

@@ -11,6 +11,8 @@
 #[cfg(test)]
 mod tests;
 #[doc(hidden)]
+pub mod v2;
+#[doc(hidden)]
 pub mod writer;
 
 use crate::bbolt::ReadAt;
@@ -172,8 +174,17 @@ pub struct Wal {
 
 /// Reads the log in `directory`. Only the entries after the index `after` are returned.
 pub fn read(directory: &Path, after: u64) -> Result<Wal, WalError> {
+    read_with(directory, after, |_| true)
+}
+
+/// The same, with the data only of the entries that `needs_data` selects.
+fn read_with(
+    directory: &Path,
+    after: u64,
+    needs_data: fn(&LogEntry) -> bool,
+) -> Result<Wal, WalError> {
     let files = files(directory, after)?;
-    let mut reading = Reading { after, ..Reading::default() };
+    let mut reading = Reading { after, needs_data: Some(needs_data), ..Reading::default() };
     let last = files.len() - 1;
     for (n, file) in files.iter().enumerate() {
         let read = File::open(file).and_then(|opened| reading.read_file(&opened, n == last));
@@ -230,6 +241,7 @@ type Damage = (usize, &'static str);
 #[derive(Default)]
 struct Reading {
     after: u64,
+    needs_data: Option<fn(&LogEntry) -> bool>,
     /// The number of records that were read from the current file.
     records: u64,
     checksum: u32,
@@ -313,7 +325,7 @@ impl Reading {
     }
 
     /// Adds an entry. It replaces those from its index on, which a new leader has truncated.
-    fn add(&mut self, entry: LogEntry) -> Result<(), &'static str> {
+    fn add(&mut self, mut entry: LogEntry) -> Result<(), &'static str> {
         // etcd writes requests, and changes of members with their content.
         if entry.kind != 0 && (entry.kind != 1 || entry.data.is_empty()) {
             return Err("an entry has the wrong type");
@@ -321,6 +333,9 @@ impl Reading {
         if entry.index <= self.after {
             self.wal.entries.clear();
             return Ok(());
+        }
+        if self.needs_data.is_some_and(|needs_data| !needs_data(&entry)) {
+            entry.data = Bytes::new();
         }
         let entries = &mut self.wal.entries;
         if let Some(first) = entries.first().map(|first| first.index) {

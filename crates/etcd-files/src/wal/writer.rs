@@ -115,6 +115,14 @@ fn v2_directory(path: &str, children: impl IntoIterator<Item = Value>) -> Value 
     json!({ "Path": path, "Children": children.into_iter().map(named).collect::<Map<_, _>>() })
 }
 
+/// The last entry that a `.snap` file covers, and its v2 store. `None` if the file is damaged.
+pub(super) fn v2_store_in(file: &[u8]) -> Option<(u64, Value)> {
+    let file =
+        SnapshotFile::decode(file).ok().filter(|it| crc32c::crc32c(&it.data) == it.checksum)?;
+    let snapshot = RaftSnapshot::decode(&*file.data).ok()?;
+    Some((snapshot.metadata?.index, serde_json::from_str(&snapshot.v2_store).ok()?))
+}
+
 /// `raftpb.ConfState`.
 #[derive(Clone, PartialEq, Eq, Message)]
 struct ConfState {

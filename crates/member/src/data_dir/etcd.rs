@@ -4,6 +4,7 @@
 //! member/snap/, member/wal/       etcd can start
 //! member/takeover/{snap,wal}/     fenced: `member/snap` is a file, so etcd refuses to start
 //! member/takeover/vote            the member whose log this one has chosen
+//! member/origin                   the end of etcd's log, which the cluster of this member continues
 //! member/etcd/                    the same folder, once the member has a state of Driftless
 //! ```
 
@@ -12,7 +13,7 @@ use super::{
     create_directory, file_options, sync,
 };
 use driftless::{RestoreMemberError, Restoring, owner_of};
-use rustix::fs::{CWD, FlockOperation, RenameFlags, flock, renameat_with};
+use rustix::fs::{Access, CWD, FlockOperation, RenameFlags, access, flock, renameat_with};
 use rustix::io::Errno;
 use std::fs;
 use std::io::{self, Write as _};
@@ -24,6 +25,8 @@ const FENCED_DATABASE: &str = "member/takeover/snap";
 const FENCED_LOG: &str = "member/takeover/wal";
 const VOTE: &str = "member/takeover/vote";
 const NEW_VOTE: &str = "member/takeover/vote.new";
+const ORIGIN: &str = "member/origin";
+const NEW_ORIGIN: &str = "member/takeover/origin.new";
 const KEPT: &str = "member/etcd";
 
 /// A data directory whose state is in the files of etcd.
@@ -44,6 +47,12 @@ impl EtcdDir {
         }
         this.fence().map_err(|error| DataDirError::Open(error.into()))?;
         Ok(Some(this))
+    }
+
+    /// A directory in which etcd can start. Nothing is changed.
+    pub fn unchanged(root: &Path) -> io::Result<Self> {
+        fs::File::open(root.join(GUARD).join("db"))?;
+        Ok(Self(DataDir { root: root.to_owned(), has_released_layout: false }))
     }
 
     /// Whether etcd cannot start here any more.
@@ -70,8 +79,8 @@ impl EtcdDir {
         self.0.at(MEMBER)
     }
 
-    /// Syncs the log, and checks that the fence can move etcd's folders.
-    pub fn prepare(&self, log: &Path) -> io::Result<()> {
+    /// Checks that the fence can move etcd's folders.
+    pub fn check_movable(&self) -> io::Result<()> {
         for folder in [GUARD, ETCD_LOG].map(|name| self.0.at(name)).iter().filter(|it| it.is_dir())
         {
             let is_mount_point =
@@ -83,7 +92,18 @@ impl EtcdDir {
                     folder.display()
                 )));
             }
+            for folder in [folder, &self.member()] {
+                access(folder, Access::WRITE_OK).map_err(|error| {
+                    let text = format!("{}: {error}. Run Driftless as its owner", folder.display());
+                    io::Error::new(error.kind(), text)
+                })?;
+            }
         }
+        Ok(())
+    }
+
+    /// Makes the log durable, although etcd may have been killed.
+    pub fn sync_log(log: &Path) -> io::Result<()> {
         log_files(log)?.iter().try_for_each(|file| sync(&log.join(file)))?;
         sync(log)
     }
@@ -141,10 +161,24 @@ impl EtcdDir {
     /// Stores the vote durably.
     pub fn set_vote(&self, member: u64) -> io::Result<()> {
         assert!(self.is_fenced(), "only a member that cannot run as etcd may vote");
-        let mut file = file_options().create(true).truncate(true).open(self.0.at(NEW_VOTE))?;
-        file.write_all(format!("{member:x}\n").as_bytes())?;
+        self.replace(VOTE, NEW_VOTE, &format!("{member:x}\n"))
+    }
+
+    /// Stores durably what the cluster of this member continues.
+    pub fn set_origin(&self, origin: &str) -> io::Result<()> {
+        self.replace(ORIGIN, NEW_ORIGIN, origin)
+    }
+
+    /// The same as [`DataDir::origin`].
+    pub fn origin(&self) -> Option<String> {
+        self.0.origin()
+    }
+
+    fn replace(&self, name: &str, new_name: &str, text: &str) -> io::Result<()> {
+        let mut file = file_options().create(true).truncate(true).open(self.0.at(new_name))?;
+        file.write_all(text.as_bytes())?;
         file.sync_all()?;
-        fs::rename(self.0.at(NEW_VOTE), self.0.at(VOTE))?;
+        fs::rename(self.0.at(new_name), self.0.at(name))?;
         self.sync()
     }
 
@@ -162,6 +196,20 @@ impl EtcdDir {
 }
 
 impl DataDir {
+    /// What [`EtcdDir::set_origin`] has stored, if the member has taken part in a takeover.
+    pub fn origin(&self) -> Option<String> {
+        fs::read_to_string(self.at(ORIGIN)).ok()
+    }
+
+    /// To be called for a member without data, whose cluster may be another one.
+    pub fn forget_origin(&self) -> io::Result<()> {
+        if self.at(ORIGIN).exists() {
+            fs::remove_file(self.at(ORIGIN))?;
+            sync(&self.at(MEMBER))?;
+        }
+        Ok(())
+    }
+
     /// To be called when the member has the state. Ends a takeover, so that the member never returns to
     /// etcd's files. Returns the folders in which they still exist.
     pub fn keep_files_of_etcd(&self, wal_dir: Option<&Path>) -> io::Result<Vec<PathBuf>> {
@@ -263,10 +311,10 @@ mod tests {
     fn a_log_that_cannot_be_moved_is_refused_before_the_fence() {
         let home = tempfile::tempdir().unwrap();
         let directory = etcd(home.path());
-        directory.prepare(&directory.log(None)).unwrap();
+        directory.check_movable().unwrap();
         fs::rename(directory.log(None), home.path().join("log")).unwrap();
         std::os::unix::fs::symlink("../log", directory.log(None)).unwrap();
-        assert!(directory.prepare(&directory.log(None)).is_err());
+        assert!(directory.check_movable().is_err());
     }
 
     #[test]

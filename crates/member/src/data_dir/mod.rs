@@ -22,12 +22,14 @@ use std::path::{Path, PathBuf};
 mod etcd;
 mod hand_back;
 mod log_dir;
+mod room;
 #[cfg(test)]
 mod tests;
 
 pub use etcd::EtcdDir;
 pub use hand_back::HandBack;
 pub use log_dir::{LogDirError, check_unused};
+pub use room::{Reserved, Room};
 
 const MEMBER: &str = "member";
 const FILES: &str = RealDisk::SERVER_FILES;

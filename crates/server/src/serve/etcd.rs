@@ -2,12 +2,12 @@
 
 use super::listen::{connections_possible, listen};
 use super::supervisor::Supervisor;
-use crate::config::{ConfigError, Endpoint, MemberConfig};
+use crate::config::{Endpoint, MemberConfig};
 use crate::edge::ClientPort;
 use crate::error::ServeError;
 use crate::takeover::{self, Joiner, Ports};
 use driftless::{Binder, Tls};
-use driftless_member::data_dir::{DataDir, EtcdDir, check_unused};
+use driftless_member::data_dir::{DataDir, EtcdDir};
 
 /// Returns when the cluster is taken over; `None` if the directory has a state of Driftless then.
 pub(super) async fn take_over(
@@ -18,9 +18,6 @@ pub(super) async fn take_over(
     supervisor: &Supervisor,
 ) -> Result<Option<Joiner>, ServeError> {
     const OPTION: &str = "listen-peer-urls";
-    // This must not fail when etcd cannot start any more.
-    let unused = config.wal_dir.as_deref().map_or(Ok(()), check_unused);
-    unused.map_err(|error| ServeError::Config(ConfigError::Contradiction(error.to_string())))?;
     let urls = config.listen_peer_urls.iter().map(|url| Endpoint::parse(OPTION, &url.to_string()));
     let urls: Vec<_> = urls.collect::<Result<_, _>>().map_err(ServeError::Config)?;
     let peers =

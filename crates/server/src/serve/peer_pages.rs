@@ -1,5 +1,7 @@
-//! etcd's pages on the peer port: `/version` and `/members`.
+//! etcd's pages on the peer port: `/version` and `/members`. Another one tells a member with the data of
+//! etcd whether this cluster continues its log.
 
+use crate::takeover::ORIGIN_PATH;
 use crate::version::version_page;
 use driftless::Builder;
 use driftless_api as pb;
@@ -16,13 +18,14 @@ type ListMembers = Box<dyn Fn() -> Vec<pb::Member> + Send + Sync>;
 #[derive(Clone)]
 pub(super) struct PeerPages {
     cluster_id: u64,
+    origin: Option<String>,
     /// Set after the start of the node, because the services need the node.
     members: Arc<OnceLock<ListMembers>>,
 }
 
 impl PeerPages {
-    pub(super) fn new(cluster_id: u64) -> Self {
-        Self { cluster_id, members: Arc::default() }
+    pub(super) fn new(cluster_id: u64, origin: Option<String>) -> Self {
+        Self { cluster_id, origin, members: Arc::default() }
     }
 
     pub(super) fn serve_on(&self, builder: Builder<Store>) -> Builder<Store> {
@@ -42,6 +45,9 @@ impl PeerPages {
         let (method, path) = (words.next().unwrap_or(""), words.next().unwrap_or(""));
         let (status, headers, body) = match (method, path) {
             ("GET", "/version") => ("200 OK", JSON.to_owned(), version_page()),
+            ("GET", ORIGIN_PATH) if self.origin.is_some() => {
+                ("200 OK", JSON.to_owned(), self.origin.unwrap_or_default())
+            }
             ("GET", "/members") => {
                 let headers = format!("{JSON}X-Etcd-Cluster-Id: {:x}\r\n", self.cluster_id);
                 // The store may be locked, and this is the consensus thread.

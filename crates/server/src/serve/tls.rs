@@ -21,6 +21,13 @@ pub(super) struct MemberTls {
 }
 
 impl MemberTls {
+    /// The same as [`MemberTls::load`]. `None` if that could create a self-signed certificate.
+    pub(super) fn load_existing(config: &MemberConfig) -> Result<Option<Self>, ServeError> {
+        let creates =
+            [&config.client_tls, &config.peer_tls].map(|it| it.self_signed_years.is_some());
+        (creates == [false; 2]).then(|| Self::load(config)).transpose()
+    }
+
     pub(super) fn load(config: &MemberConfig) -> Result<Self, ServeError> {
         let client_urls = || config.listen_client_urls.iter().chain(&config.listen_metrics_urls);
         let clients = if client_urls().any(Endpoint::is_tls) {

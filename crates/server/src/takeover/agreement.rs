@@ -16,6 +16,21 @@ pub(super) struct Standing {
     pub(super) last: (u64, u64),
     /// The voters of each membership that may be in force according to its log. The last is the newest.
     pub(super) voters: Vec<Vec<u64>>,
+    /// The last entry that it knows to be committed, and the revision of its database.
+    #[serde(default)]
+    pub(super) committed: (u64, i64),
+    /// Set when it has voted for itself.
+    #[serde(default)]
+    pub(super) origin: Option<Origin>,
+}
+
+/// The end of etcd's log, which a cluster of Driftless continues.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Origin {
+    /// No member of the founder's majority was in a later term, so etcd had no leader in one.
+    pub(super) term: u64,
+    pub(super) index: u64,
+    pub(super) revision: i64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,8 +49,8 @@ pub(super) enum Seen {
     Nothing,
     Etcd,
     Exchanged(Standing),
-    /// A node of Driftless with the same cluster ID.
-    Running,
+    /// A node of Driftless with the same cluster ID, and its origin if it has taken over from etcd.
+    Running(Option<Origin>),
 }
 
 /// What a member does next.
@@ -47,7 +62,7 @@ pub(super) enum Step {
     /// It creates the state of the cluster from its log.
     Found,
     /// It starts without a state, and receives the founder's.
-    Join,
+    Join(Origin),
 }
 
 /// All members as one of them knows them, including itself.
@@ -63,9 +78,11 @@ impl View {
         let supports = |id| {
             self.root(id) == self.own && self.standing(id).is_some_and(|it| it.last <= own.last)
         };
+        if let Some(origin) = self.successor().filter(|_| own.stage != Stage::Voted(self.own)) {
+            return Step::Join(origin);
+        }
         match own.stage {
             Stage::Voted(id) if id == self.own => Step::Found,
-            _ if self.is_founded() => Step::Join,
             Stage::Waiting if self.best(is_loaded).is_some() => Step::Fence,
             Stage::Fenced if own.may_found(self.own) && own.is_majority(supports) => {
                 Step::Vote(self.own)
@@ -84,16 +101,26 @@ impl View {
         self.best_log().is_some_and(|log| log.is_majority(is_etcd))
     }
 
-    /// Whether the cluster has a founder, whose state this member can receive.
-    fn is_founded(&self) -> bool {
-        let has_founder = |id: u64| match self.members.get(&id) {
-            Some(Seen::Exchanged(standing)) => standing.stage == Stage::Voted(id),
-            seen => seen == Some(&Seen::Running),
-        };
-        // A minority that runs may be left from an earlier cluster with the same IDs: from before a
-        // restore, or before a return to etcd.
-        has_founder(self.root(self.own))
-            || self.best_log().is_some_and(|log| log.is_majority(|id| has_founder(self.root(id))))
+    /// Whether clients are served only after a further member of etcd is exchanged.
+    pub(super) fn needs_next_exchange(&self) -> bool {
+        let is_exchanged = |id| self.standing(id).is_some();
+        self.members.values().any(|seen| *seen == Seen::Etcd)
+            && !self.etcd_has_majority()
+            && !self.best_log().is_some_and(|log| log.is_majority(is_exchanged))
+    }
+
+    /// The origin of a cluster that has everything that this member knows to be committed. Another one
+    /// with the same IDs may be left from before a restore or a return to etcd, or have begun empty.
+    fn successor(&self) -> Option<Origin> {
+        let (own, root) = (self.standing(self.own)?, self.root(self.own));
+        self.members.iter().find_map(|(id, seen)| {
+            let origin = match seen {
+                Seen::Exchanged(standing) => standing.origin,
+                Seen::Running(origin) => *origin,
+                Seen::Nothing | Seen::Etcd => None,
+            };
+            origin.filter(|origin| *id == root || own.is_continued_by(*origin))
+        })
     }
 
     fn best_log(&self) -> Option<&Standing> {
@@ -136,6 +163,16 @@ impl View {
 }
 
 impl Standing {
+    fn is_continued_by(&self, origin: Origin) -> bool {
+        // A restored log has had no leader, so its position says nothing about its data.
+        if self.last.0 <= 1 && (self.last.1, self.committed.1) != (origin.index, origin.revision) {
+            return origin.term > 1 && self.committed.1 <= 1;
+        }
+        self.last.0 <= origin.term
+            && self.committed.0 <= origin.index
+            && self.committed.1 <= origin.revision
+    }
+
     /// Only a voter can be elected, and send its state to the others.
     fn may_found(&self, id: u64) -> bool {
         self.voters.last().is_some_and(|voters| voters.contains(&id))

@@ -3,17 +3,21 @@
 //! `agreement.rs` decides, `peers.rs` asks the other members, and `sockets.rs` serves clients meanwhile.
 
 mod agreement;
+pub(crate) mod checks;
 mod peers;
 mod sockets;
 
+pub(crate) use peers::{ORIGIN_PATH, Peer, probe};
+
 use crate::config::{Endpoint, MemberConfig};
 use crate::edge::{ClientPort, Encryption};
-use crate::error::{OriginError, ServeError};
-use agreement::{Seen, Stage, Standing, Step, View};
+use crate::error::ServeError;
+use agreement::{Origin, Seen, Stage, Standing, Step, View};
+use checks::{cannot_write, check_files, check_folders, failed, room};
 use driftless::{ClusterId, NodeId, Tls};
 use driftless_backup::{Backup, BackupError, EtcdMember};
 use driftless_etcd_files::schema::Member;
-use driftless_member::data_dir::EtcdDir;
+use driftless_member::data_dir::{EtcdDir, Reserved};
 use peers::{News, Report};
 use std::collections::BTreeMap;
 use std::io;
@@ -63,21 +67,22 @@ pub(crate) async fn take_over(
         takeover.tasks.spawn(peers::answer(port, own, news));
     }
     let targets = takeover.targets.subscribe();
-    let (own, connections_max) = (takeover.own.subscribe(), ports.connections_max / 2);
-    let is_ready = {
-        let targets = targets.clone();
-        move || is_ready(&own.borrow(), &targets.borrow())
-    };
+    let (is_ready, connections_max) = (takeover.is_ready.subscribe(), ports.connections_max / 2);
+    let page = move |path: &str, _: &[u8]| health(path, *is_ready.borrow());
     // Probes with TLS may choose HTTP/2. etcd has the same pages at its client port.
     let is_plain = |port: &&ClientPort| matches!(port.encryption, Encryption::None);
     let (probes, encrypted): (Vec<_>, Vec<_>) = ports.operators.iter().partition(is_plain);
     let mut served: Vec<Pin<Box<dyn Future<Output = ()> + Send + '_>>> = Vec::new();
     for port in probes {
-        let is_ready = is_ready.clone();
-        served.push(Box::pin(sockets::serve_pages(port, move |path, _| health(path, is_ready()))));
+        served.push(Box::pin(sockets::serve_pages(port, page.clone())));
     }
     for port in ports.clients.iter().chain(encrypted) {
-        served.push(Box::pin(sockets::forward(port, targets.clone(), connections_max)));
+        served.push(Box::pin(sockets::forward(
+            port,
+            targets.clone(),
+            connections_max,
+            page.clone(),
+        )));
     }
     let served = std::future::poll_fn(|context| {
         served.retain_mut(|port| port.as_mut().poll(context).is_pending());
@@ -107,6 +112,10 @@ struct Takeover<'a> {
     term: u64,
     /// The client URLs of etcd's members, while they are a majority.
     targets: watch::Sender<Vec<Endpoint>>,
+    /// Whether the next member can be exchanged.
+    is_ready: watch::Sender<bool>,
+    /// The space for the state and the log, once the member has it.
+    reserved: Option<Reserved>,
     news: mpsc::Sender<News>,
     tasks: JoinSet<()>,
 }
@@ -122,7 +131,8 @@ impl<'a> Takeover<'a> {
         let files = EtcdMember::open(&directory.database(), &log);
         let mut files = files.map_err(|error| failed(config, error))?;
         // What this member reports must survive a power failure, although etcd may have been killed.
-        directory.prepare(&log).map_err(|error| cannot_write(config, error))?;
+        EtcdDir::sync_log(&log).map_err(|error| cannot_write(config, error))?;
+        check_folders(config, &directory)?;
         let (cluster_id, id) = (files.log.metadata.cluster_id, files.log.metadata.node_id);
         let mut stage = match directory.vote().map_err(|error| cannot_write(config, error))? {
             Some(member) => Stage::Voted(member),
@@ -137,8 +147,9 @@ impl<'a> Takeover<'a> {
                 stage = Stage::Fenced;
             }
         }
-        if files.members.is_empty() {
-            return Err(OriginError::EtcdNotJoined { directory: config.data_dir.clone() }.into());
+        // After the fence, a refusal would leave neither program.
+        if !directory.is_fenced() {
+            check_files(config, &directory, &files)?;
         }
         log::info!(
             "{} has the data of etcd: member {id:x} of cluster {cluster_id:x}, whose log ends with \
@@ -147,8 +158,15 @@ impl<'a> Takeover<'a> {
             files.last.1,
             files.last.0
         );
-        let standing = Standing { stage, last: files.last, voters: files.voters.clone() };
         let term = files.log.hard_state.term.max(files.last.0);
+        let origin = directory.origin().and_then(|origin| serde_json::from_str(&origin).ok());
+        let standing = Standing {
+            stage,
+            last: files.last,
+            voters: files.voters.clone(),
+            committed: (files.committed(), files.revision),
+            origin: origin.filter(|_| stage == Stage::Voted(id)),
+        };
         let report = Report { cluster_id, id, term, standing, members: files.members.clone() };
         let mut this = Self {
             config,
@@ -161,6 +179,8 @@ impl<'a> Takeover<'a> {
             silent: BTreeMap::new(),
             term,
             targets: watch::Sender::default(),
+            is_ready: watch::Sender::default(),
+            reserved: None,
             news,
             tasks: JoinSet::new(),
         };
@@ -178,9 +198,10 @@ impl<'a> Takeover<'a> {
         let load_at = Instant::now() + LOAD_DELAY;
         let (mut remind_at, mut was_ready) = (load_at + Duration::from_secs(1), false);
         loop {
-            let step = self.view.next_step();
-            match step {
-                Step::Fence | Step::Join if !self.directory.is_fenced() => {
+            match self.view.next_step() {
+                // Without room for all that etcd's database could contain, its keys are read first.
+                Step::Join(_) if !self.has_room(2 * self.files.database_bytes()) => {}
+                Step::Fence | Step::Join(_) if !self.directory.is_fenced() => {
                     self.on_disk(EtcdDir::fence).await?;
                     log::info!(
                         "a majority is exchanged: etcd cannot start in this directory any more"
@@ -188,24 +209,33 @@ impl<'a> Takeover<'a> {
                     self.set_stage(Stage::Fenced);
                     continue;
                 }
-                Step::Vote(member) => {
-                    self.on_disk(move |directory| directory.set_vote(member)).await?;
-                    log::info!("voted for the log of {}", self.name(member));
-                    self.set_stage(Stage::Voted(member));
+                Step::Vote(member) if member != self.view.own => {
+                    self.vote(member).await?;
                     continue;
                 }
-                Step::Found if state.is_some() => {
+                Step::Vote(_) | Step::Found if state.is_some() => {
                     self.targets.send_replace(Vec::new());
-                    let state = state.expect("the condition");
-                    return self.found(state).await.map(|()| None);
+                    return self.found(state.expect("the condition")).await.map(|()| None);
                 }
-                Step::Join => return Ok(Some(self.joiner())),
-                Step::Wait | Step::Fence | Step::Found => {}
+                Step::Join(origin) => {
+                    self.set_origin(origin).await?;
+                    return Ok(Some(self.joiner()));
+                }
+                Step::Wait | Step::Fence | Step::Vote(_) | Step::Found => {}
             }
             self.update_targets();
-            if !was_ready && is_ready(&self.own.borrow(), &self.targets.borrow()) {
+            let is_forwarding = !self.targets.borrow().is_empty();
+            let is_loaded = self.own.borrow().standing.stage != Stage::Loading;
+            let is_ready = is_loaded && (is_forwarding || self.view.needs_next_exchange());
+            self.is_ready.send_replace(is_ready);
+            if !was_ready && is_ready {
                 was_ready = true;
-                log::info!("ready to serve client requests: they are forwarded to etcd");
+                let how = if is_forwarding {
+                    "they are forwarded to etcd"
+                } else {
+                    "they wait until the next member is exchanged, because neither side has a majority"
+                };
+                log::info!("ready to serve client requests: {how}");
                 waits();
             }
             tokio::select! {
@@ -218,10 +248,12 @@ impl<'a> Takeover<'a> {
                     let loaded = loaded.expect("loading does not panic");
                     let loaded = loaded.map_err(|error| failed(config, error))?;
                     log::info!("read {} keys at revision {}", loaded.key_count(), loaded.revision());
-                    (loading, state) = (None, Some(loaded));
                     if !self.directory.is_fenced() {
+                        self.reserved = None;
+                        self.reserve(loaded.snapshot_bytes()).map_err(|error| cannot_write(config, error))?;
                         self.set_stage(Stage::Waiting);
                     }
+                    (loading, state) = (None, Some(loaded));
                 }
                 () = sleep_until(remind_at), if state.is_some() => {
                     log::info!("{}", self.reason_to_wait());
@@ -232,9 +264,38 @@ impl<'a> Takeover<'a> {
         }
     }
 
-    async fn found(&self, state: Backup) -> Result<(), ServeError> {
+    fn reserve(&mut self, state_bytes: u64) -> io::Result<()> {
+        self.reserved = Some(room(self.config, &self.directory, state_bytes)?.reserve()?);
+        Ok(())
+    }
+
+    fn has_room(&mut self, state_bytes: u64) -> bool {
+        self.directory.is_fenced() || self.reserved.is_some() || self.reserve(state_bytes).is_ok()
+    }
+
+    async fn vote(&mut self, member: u64) -> Result<(), ServeError> {
+        self.on_disk(move |directory| directory.set_vote(member)).await?;
+        log::info!("voted for the log of {}", self.name(member));
+        self.set_stage(Stage::Voted(member));
+        Ok(())
+    }
+
+    async fn set_origin(&mut self, origin: Origin) -> Result<(), ServeError> {
+        self.reserved = None;
+        let text = serde_json::to_string(&origin).expect("it has only numbers");
+        self.on_disk(move |directory| directory.set_origin(&text)).await
+    }
+
+    async fn found(&mut self, state: Backup) -> Result<(), ServeError> {
+        // After a restart, the terms of the others may not be known again.
+        let stored = self.own.borrow().standing.origin;
+        let (term, index, revision) = (self.term, self.files.last.1, state.revision());
+        let origin = stored.unwrap_or(Origin { term, index, revision });
+        self.set_origin(origin).await?;
+        self.vote(self.view.own).await?;
+        self.own.send_modify(|own| own.standing.origin = Some(origin));
         log::info!("this member has the most up-to-date log of a majority, and creates the state");
-        let (directory, id, term) = (Arc::clone(&self.directory), self.view.own, self.term);
+        let (directory, id, term) = (Arc::clone(&self.directory), self.view.own, origin.term);
         let mut secret = [0; 32];
         getrandom::fill(&mut secret).map_err(|error| ServeError::System(error.into()))?;
         let created = spawn_blocking(move || {
@@ -278,7 +339,7 @@ impl<'a> Takeover<'a> {
         match news {
             News::Report(report) if report.id == self.view.own => {}
             News::Report(report) => self.learn_report(report),
-            News::Running(id) => drop(self.view.members.insert(id, Seen::Running)),
+            News::Running(id, origin) => drop(self.view.members.insert(id, Seen::Running(origin))),
             News::Etcd(id, client_urls) => {
                 self.view.members.insert(id, Seen::Etcd);
                 self.members.entry(id).and_modify(|member| member.client_urls = client_urls);
@@ -340,7 +401,11 @@ impl<'a> Takeover<'a> {
             let what = match seen {
                 Seen::Etcd => "runs etcd".to_owned(),
                 Seen::Exchanged(_) => "is exchanged".to_owned(),
-                Seen::Running => "runs Driftless".to_owned(),
+                Seen::Running(_) => {
+                    "runs Driftless in a cluster that is not known to continue the log of this \
+                                     member (if it should, replace this member)"
+                        .to_owned()
+                }
                 Seen::Nothing => {
                     let why = self.silent.get(id).map(|why| format!(" ({why})"));
                     format!("does not answer{}", why.unwrap_or_default())
@@ -375,11 +440,6 @@ impl<'a> Takeover<'a> {
     }
 }
 
-/// Whether clients are served, and the next member can be exchanged.
-fn is_ready(own: &Report, targets: &[Endpoint]) -> bool {
-    own.standing.stage != Stage::Loading && !targets.is_empty()
-}
-
 /// The pages for probes. A member that waits is alive: a restart would not help.
 fn health(path_and_query: &str, is_ready: bool) -> (u16, String) {
     let (path, query) = path_and_query.split_once('?').unwrap_or((path_and_query, ""));
@@ -392,13 +452,4 @@ fn health(path_and_query: &str, is_ready: bool) -> (u16, String) {
         _ => (503, "this member waits to take over from etcd\n"),
     };
     (status, text.to_owned())
-}
-
-fn failed(config: &MemberConfig, error: BackupError) -> ServeError {
-    OriginError::Takeover { directory: config.data_dir.clone(), error: Box::new(error) }.into()
-}
-
-fn cannot_write(config: &MemberConfig, error: io::Error) -> ServeError {
-    let path = config.data_dir.join("member");
-    failed(config, BackupError::Write { path, error })
 }

@@ -3,7 +3,7 @@
 //! The question is etcd's own probe, with a [`Report`] as its body. etcd ignores the body, and an
 //! exchanged member answers with its report.
 
-use super::agreement::Standing;
+use super::agreement::{Origin, Standing};
 use super::sockets::{connect, serve_pages};
 use crate::config::Url;
 use crate::edge::ClientPort;
@@ -17,6 +17,9 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
 
 const PATH: &str = "/raft/probing";
+/// A running member has its [`Origin`] at this path.
+pub(crate) const ORIGIN_PATH: &str = "/driftless/origin";
+const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 const ASK_INTERVAL: Duration = Duration::from_millis(500);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
 const ANSWER_BYTES_MAX: u64 = 1 << 20;
@@ -38,9 +41,39 @@ pub(super) enum News {
     Report(Report),
     /// It runs etcd, with these client URLs. The own log may lack them.
     Etcd(u64, Vec<String>),
-    Running(u64),
+    Running(u64, Option<Origin>),
     /// It does not answer, for this reason.
     Silent(u64, String),
+}
+
+/// What runs at the peer URLs of a member.
+pub(crate) enum Peer {
+    /// etcd, or a member that waits with the data of etcd.
+    Etcd,
+    /// A node of Driftless, which knows these members.
+    Running(Vec<Member>),
+    /// It does not answer, for this reason.
+    Silent(String),
+}
+
+/// Asks a member once, with a short timeout, because all members may be starting.
+pub(crate) async fn probe(peer_urls: &[String], tls: &Tls) -> Peer {
+    let mut why = "it has no peer URL".to_owned();
+    for url in peer_urls {
+        let asked = timeout(PROBE_TIMEOUT, async {
+            if request(url, tls, &format!("GET {PATH}"), "").await?.is_some() {
+                return Ok(Peer::Etcd);
+            }
+            let members = request(url, tls, "GET /members", "").await?;
+            let members = members.ok_or_else(|| io::Error::other("it refuses the request"))?;
+            io::Result::Ok(Peer::Running(serde_json::from_str(&members)?))
+        });
+        match asked.await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {
+            Ok(peer) => return peer,
+            Err(error) => why = format!("{url}: {error}"),
+        }
+    }
+    Peer::Silent(why)
 }
 
 /// Answers the questions of other members.
@@ -57,6 +90,8 @@ pub(super) async fn answer(
                 let _ = news.try_send(News::Report(other));
                 (200, encode(&own))
             }
+            // As etcd does, for a member without data that asks whether the cluster exists.
+            Err(_) if path == PATH && body.is_empty() => (200, r#"{"OK":true}"#.to_owned()),
             _ => (503, "this member waits to take over from etcd\n".to_owned()),
         }
     })
@@ -106,7 +141,10 @@ async fn ask_once(id: u64, url: &str, tls: &Tls, own: &Report) -> io::Result<New
         };
     }
     match lookup_with_tls(&[url.to_owned()], "", tls).await {
-        Ok(found) if found.cluster_id.0 == own.cluster_id => Ok(News::Running(id)),
+        Ok(found) if found.cluster_id.0 == own.cluster_id => {
+            let origin = request(url, tls, &format!("GET {ORIGIN_PATH}"), "").await?;
+            Ok(News::Running(id, origin.and_then(|origin| serde_json::from_str(&origin).ok())))
+        }
         Ok(_) => Err(io::Error::other("a member of another cluster answers there")),
         Err(_) => {
             Err(io::Error::other("it answers neither as etcd nor as a member of this cluster"))

@@ -10,6 +10,7 @@ use hyper::service::service_fn;
 use hyper::{Request, Response};
 use hyper_util::rt::TokioIo;
 use std::io;
+use std::sync::{Arc, Once};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, copy_bidirectional};
 use tokio::net::{TcpStream, UnixStream};
@@ -45,13 +46,15 @@ pub(super) async fn connect(url: &str) -> io::Result<(Connection, String)> {
 }
 
 /// Forwards the bytes of clients to one of the `targets`, as long as it is among them. Without targets,
-/// new connections wait in the queue of the port.
+/// new connections wait in the queue of the port. A connection that no target would understand, because
+/// only one side uses TLS, gets a `page` instead.
 pub(super) async fn forward(
     port: &ClientPort,
     mut targets: watch::Receiver<Vec<Endpoint>>,
     connections_max: usize,
+    page: impl Fn(&str, &[u8]) -> (u16, String) + Clone + Send + Sync + 'static,
 ) {
-    let mut connections = JoinSet::new();
+    let (mut connections, has_warned) = (JoinSet::new(), Arc::new(Once::new()));
     loop {
         let is_open = !targets.borrow_and_update().is_empty();
         let socket = tokio::select! {
@@ -60,10 +63,22 @@ pub(super) async fn forward(
             else => return,
         };
         let (encryption, mut targets) = (port.encryption.clone(), targets.clone());
+        let (page, has_warned) = (page.clone(), has_warned.clone());
         connections.spawn(async move {
             let mut socket = socket;
             let is_tls = uses_tls(&socket, &encryption).await;
             let candidates = targets.borrow().clone();
+            if !candidates.is_empty() && candidates.iter().all(|it| it.is_tls() != is_tls) {
+                has_warned.call_once(|| {
+                    log::warn!(
+                        "a client {} TLS cannot be forwarded, because etcd advertises no such URL. Until \
+                         a majority is exchanged, it gets only the pages for probes here",
+                        if is_tls { "with" } else { "without" }
+                    );
+                });
+                let _ = timeout(PAGE_TIMEOUT, serve_page(socket, &encryption, page)).await;
+                return;
+            }
             for target in candidates.iter().filter(|target| target.is_tls() == is_tls) {
                 let connected = timeout(CONNECT_TIMEOUT, connect(&target.to_string())).await;
                 let Ok(Ok((mut etcd, _))) = connected else { continue };

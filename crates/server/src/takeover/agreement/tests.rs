@@ -6,6 +6,7 @@ use fastrand::Rng;
 
 struct Machine {
     last: (u64, u64),
+    committed: u64,
     /// What its directory says: `Waiting` without a fence.
     stored: Stage,
     has_joined: bool,
@@ -23,6 +24,7 @@ struct World {
     term: u64,
     committed: (u64, u64),
     founder: Option<u64>,
+    origin: Option<Origin>,
 }
 
 impl World {
@@ -31,7 +33,7 @@ impl World {
         match &machine.program {
             Program::None => Seen::Nothing,
             Program::Etcd => Seen::Etcd,
-            Program::Driftless(_) if machine.has_joined => Seen::Running,
+            Program::Driftless(_) if machine.has_joined => Seen::Running(self.origin),
             Program::Driftless(view) => view.members[&id].clone(),
         }
     }
@@ -40,7 +42,9 @@ impl World {
         let voters: Vec<u64> = (0..self.machines.len() as u64).collect();
         let machine = &mut self.machines[id as usize];
         let mut members: BTreeMap<_, _> = voters.iter().map(|id| (*id, Seen::Nothing)).collect();
-        let own = Standing { stage: machine.stored, last: machine.last, voters: vec![voters] };
+        let (stage, last, voters) = (machine.stored, machine.last, vec![voters]);
+        let origin = self.origin.filter(|_| stage == Stage::Voted(id));
+        let own = Standing { stage, last, voters, committed: (machine.committed, 1), origin };
         members.insert(id, Seen::Exchanged(own));
         machine.program = Program::Driftless(View { own: id, members });
     }
@@ -63,6 +67,9 @@ impl World {
         }
         for machine in etcd {
             machine.last = entry;
+            if self.committed == entry && random.bool() {
+                machine.committed = entry.1;
+            }
         }
     }
 
@@ -83,15 +90,19 @@ impl World {
                 if voted == id {
                     assert_eq!(self.founder.replace(id), None, "two founders");
                     assert!(machine.last >= self.committed, "a committed entry is lost");
+                    // Elections in this model reach a majority, whose terms the founder knows.
+                    self.origin =
+                        Some(Origin { term: self.term, index: machine.last.1, revision: 1 });
                 }
             }
-            Step::Found | Step::Join => {
+            Step::Found | Step::Join(_) => {
                 assert!(self.founder.is_some());
                 machine.has_joined = true;
             }
         }
         if let Some(Seen::Exchanged(own)) = view.members.get_mut(&id) {
             own.stage = machine.stored;
+            own.origin = self.origin.filter(|_| own.stage == Stage::Voted(id));
         }
     }
 }
@@ -103,13 +114,14 @@ fn one_founder_has_all_committed_entries() {
         let mut random = Rng::with_seed(seed);
         let count = random.u64(1..=5);
         let machine = |_| Machine {
-            last: (0, 0),
+            last: (2, 0),
+            committed: 0,
             stored: Stage::Waiting,
             has_joined: false,
             program: Program::Etcd,
         };
         let machines = (0..count).map(machine).collect();
-        let mut world = World { machines, term: 0, committed: (0, 0), founder: None };
+        let mut world = World { machines, term: 2, committed: (0, 0), founder: None, origin: None };
         for _ in 0..random.usize(..300) {
             let id = random.u64(..count);
             let machine = &mut world.machines[id as usize];
@@ -138,7 +150,13 @@ fn view(own: u64, members: &[Seen]) -> View {
 
 fn exchanged(stage: Stage, index: u64, voters: &[&[u64]]) -> Seen {
     let voters = voters.iter().map(|voters| voters.to_vec()).collect();
-    Seen::Exchanged(Standing { stage, last: (1, index), voters })
+    Seen::Exchanged(Standing {
+        stage,
+        last: (2, index),
+        voters,
+        committed: (index - 1, 3),
+        origin: None,
+    })
 }
 
 #[test]
@@ -154,13 +172,48 @@ fn the_membership_of_the_best_log_counts() {
 }
 
 #[test]
-fn a_member_that_is_left_from_an_earlier_cluster_is_not_joined() {
+fn one_member_of_a_cluster_that_continues_the_log_is_joined_and_no_other_cluster() {
     let waiting = exchanged(Stage::Waiting, 5, &[&[1, 2, 3]]);
-    let with = |other: &Seen| view(1, &[waiting.clone(), other.clone(), Seen::Running]).next_step();
-    assert_eq!([with(&Seen::Etcd), with(&Seen::Nothing)], [Step::Wait; 2]);
-    assert_eq!(with(&waiting), Step::Fence);
-    assert_eq!(with(&Seen::Running), Step::Join);
-    let at = |stage| exchanged(stage, 5, &[&[1, 2, 3]]);
-    let members = [at(Stage::Voted(2)), at(Stage::Fenced), Seen::Running];
-    assert_eq!([1, 2].map(|own| view(own, &members).next_step()), [Step::Wait, Step::Vote(2)]);
+    let origin = Origin { term: 2, index: 4, revision: 3 };
+    let step = |own: &Seen, other: &Seen, origin| {
+        view(1, &[own.clone(), other.clone(), Seen::Running(origin)]).next_step()
+    };
+    assert_eq!(step(&waiting, &Seen::Nothing, Some(origin)), Step::Join(origin));
+    let earlier = [
+        Origin { term: 1, ..origin },
+        Origin { index: 3, ..origin },
+        Origin { revision: 2, ..origin },
+    ];
+    for foreign in earlier.map(Some).into_iter().chain([None]) {
+        assert_eq!(step(&waiting, &Seen::Running(foreign), foreign), Step::Wait);
+        assert_eq!(step(&waiting, &waiting, foreign), Step::Fence);
+    }
+    let Seen::Exchanged(standing) = waiting else { unreachable!() };
+    let restored = Seen::Exchanged(Standing { last: (1, 3), committed: (3, 2), ..standing });
+    assert_eq!(step(&restored, &Seen::Nothing, Some(origin)), Step::Wait);
+    let own = Origin { term: 1, index: 3, revision: 2 };
+    assert_eq!(step(&restored, &Seen::Nothing, Some(own)), Step::Join(own));
+}
+
+/// After each exchange, the member is ready: etcd serves, Driftless is about to, or neither can.
+#[test]
+fn a_rollout_always_has_a_next_step() {
+    for (count, down) in (1..=7).flat_map(|count| (0..=(count - 1) / 2).map(move |it| (count, it)))
+    {
+        let voters: Vec<u64> = (1..=count).collect();
+        for done in 1..=count - down {
+            let seen = |id: &u64| match () {
+                () if *id <= done => exchanged(Stage::Waiting, 5, &[&voters]),
+                () if *id <= count - down => Seen::Etcd,
+                () => Seen::Nothing,
+            };
+            let view = view(done, &voters.iter().map(seen).collect::<Vec<_>>());
+            let ways = [
+                view.etcd_has_majority(),
+                view.needs_next_exchange(),
+                view.next_step() == Step::Fence,
+            ];
+            assert_eq!(ways.iter().filter(|it| **it).count(), 1, "{done} of {count}, {down} down");
+        }
+    }
 }
