@@ -95,7 +95,7 @@ impl ServeError {
             Self::Origin(OriginError::NoAnswer { error }) => {
                 matches!(error, LookupError::NoAddress)
             }
-            Self::Origin(OriginError::NotInDns { .. }) => false,
+            Self::Origin(OriginError::NotInDns { .. } | OriginError::DnsLookup { .. }) => false,
             Self::Origin(OriginError::Takeover { error, .. }) => !matches!(
                 **error,
                 BackupError::InUse(_) | BackupError::Write { .. } | BackupError::Create(_)
@@ -211,6 +211,18 @@ pub enum OriginError {
         peer_urls: String,
         /// The results of the lookups.
         details: String,
+    },
+    /// A lookup for `--discovery-srv` failed, so the list of members may be incomplete.
+    #[error(
+        "--discovery-srv: cannot look up {name}: {error}. A part of the members would bootstrap a \
+         second cluster: start this member again when DNS has all records, or remove the SRV record \
+         of a host that does not exist"
+    )]
+    DnsLookup {
+        /// The service or the host.
+        name: String,
+        /// Why the lookup failed.
+        error: io::Error,
     },
     /// The options describe a new cluster, but this member belongs to a running one.
     #[error(

@@ -2,6 +2,7 @@
 //! does for peers (`client/pkg/transport/listener_tls.go`).
 
 use crate::certificate::{Certificate, Hosts};
+use crate::dns::Resolver;
 use crate::failure::TlsFailure;
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
@@ -63,5 +64,5 @@ fn has_name(address: IpAddr, names: &[String]) -> bool {
     // The C library also knows other sources than the hosts file and name servers.
     dns_lookup::lookup_addr(&address).is_ok_and(|own| is_listed(&own))
         || names.iter().filter(|name| !name.starts_with('*')).any(leads_to_address)
-        || crate::reverse::names(address).iter().any(is_listed)
+        || Resolver::of_system().names(address).is_ok_and(|own| own.iter().any(is_listed))
 }

@@ -18,6 +18,8 @@ mod address;
 mod certificate;
 mod cipher;
 mod config;
+#[doc(hidden)]
+pub mod dns;
 mod error;
 mod failure;
 mod handshake;
@@ -26,7 +28,6 @@ mod path;
 mod pem;
 mod refusal;
 mod reload;
-mod reverse;
 #[cfg(feature = "self-signed")]
 mod self_signed;
 mod stream;

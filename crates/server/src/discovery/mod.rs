@@ -1,15 +1,17 @@
 //! `--discovery-srv`: the initial cluster from SRV records, by etcd's rules (`GetCluster` in its
 //! `client/pkg/srv`, and `PeerURLsMapAndToken` in `server/embed`).
+//!
+//! Unlike etcd, a member never bootstraps a cluster from a part of the list: the other members would
+//! bootstrap a second cluster from the whole list.
 
-mod dns;
 #[cfg(test)]
 mod tests;
 
 use crate::config::{MemberConfig, SrvDiscovery, Url};
 use crate::error::{OriginError, ServeError};
-use dns::Resolver;
 use driftless::owner_of;
 use driftless_member::data_dir::DataDir;
+use driftless_tls::dns::Resolver;
 use std::collections::BTreeSet;
 use std::io;
 use std::net::{SocketAddr, ToSocketAddrs as _};
@@ -36,22 +38,28 @@ fn discover_with(
     };
     let own = config.initial.peer_urls_to_discover().map_err(ServeError::Config)?;
     let (mut members, mut problems, mut is_listed) = (Vec::new(), Vec::new(), false);
-    for (scheme, service) in [("https", "etcd-server-ssl"), ("http", "etcd-server")] {
-        let service = format!("_{service}{suffix}._tcp.{domain}");
-        let targets = resolver.srv(&service).unwrap_or_else(|error| {
-            problems.push(format!("{service}: {error}"));
-            BTreeSet::new()
-        });
+    let joins = config.initial.state.as_ref().is_some_and(|it| it.eq_ignore_ascii_case("existing"));
+    let services = services(resolver, &domain, &suffix)?;
+    if services.is_empty() {
+        problems.push(format!("{domain}: no SRV records"));
+    }
+    for (scheme, targets) in services {
         // The other members publish their names when they have started.
         let mut names = (0_u32..).map(|it| it.to_string()).filter(|it| *it != config.name);
-        for target in targets {
-            let (url, found) = (format!("{scheme}://{target}"), addresses(&target));
+        for (host, port) in targets {
+            let url = format!("{scheme}://{host}:{port}");
+            let found = match addresses_of_target(resolver, &host, port) {
+                Ok(found) => found,
+                // The running cluster has the list.
+                Err(error) if joins => {
+                    log::warn!("--discovery-srv: {url} is left out: {error}");
+                    problems.push(format!("{url}: {error}"));
+                    continue;
+                }
+                Err(error) => return Err(OriginError::DnsLookup { name: host, error }.into()),
+            };
             let is_own = |own: &&Url| !addresses(&own.address()).is_disjoint(&found);
             match own.iter().find(is_own) {
-                _ if found.is_empty() => {
-                    log::warn!("--discovery-srv: {url} is left out: its host has no address");
-                    problems.push(format!("the host of {url} has no address"));
-                }
                 Some(own) if own.is_tls() != (scheme == "https") => {
                     problems.push(format!("{url} has another scheme than {own}"));
                 }
@@ -77,6 +85,43 @@ fn discover_with(
     }
     config.initial.cluster = Some(members);
     Ok(config)
+}
+
+/// The hosts and ports of one service.
+type Targets = BTreeSet<(String, u16)>;
+
+/// The targets for each scheme, from the first domain of the search list that has any.
+fn services(
+    resolver: &Resolver,
+    domain: &str,
+    suffix: &str,
+) -> Result<Vec<(&'static str, Targets)>, OriginError> {
+    let mut services = Vec::new();
+    for domain in resolver.domains(domain) {
+        for (scheme, service) in [("https", "etcd-server-ssl"), ("http", "etcd-server")] {
+            let name = format!("_{service}{suffix}._tcp.{domain}");
+            let targets =
+                resolver.targets(&name).map_err(|error| OriginError::DnsLookup { name, error })?;
+            services.extend((!targets.is_empty()).then_some((scheme, targets)));
+        }
+        if !services.is_empty() {
+            break;
+        }
+    }
+    Ok(services)
+}
+
+fn addresses_of_target(
+    resolver: &Resolver,
+    host: &str,
+    port: u16,
+) -> io::Result<BTreeSet<SocketAddr>> {
+    // Some zones have an address in the place of a host name.
+    let found = host.parse().map_or_else(|_| resolver.addresses(host), |ip| Ok(vec![ip]))?;
+    if found.is_empty() {
+        return Err(io::Error::other("the host has no address"));
+    }
+    Ok(found.into_iter().map(|ip| SocketAddr::new(ip, port)).collect())
 }
 
 fn addresses(host_and_port: &str) -> BTreeSet<SocketAddr> {

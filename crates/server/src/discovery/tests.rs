@@ -2,40 +2,56 @@
 
 use super::*;
 use crate::config::{CommandLine, InitialCluster};
-use simple_dns::rdata::{RData, SRV};
-use simple_dns::{CLASS, Name, Packet, PacketFlag, RCODE, ResourceRecord};
+use hickory_resolver::proto::op::{Message, ResponseCode};
+use hickory_resolver::proto::rr::rdata::{PTR, SRV};
+use hickory_resolver::proto::rr::{Name, RData, Record};
 use std::io::{Read as _, Write as _};
 use std::net::{TcpListener, UdpSocket};
 
-/// The ports on `localhost` of each name.
-fn ports(name: &str) -> std::ops::Range<u16> {
-    match name {
-        "_etcd-server._tcp.plain.test" | "_etcd-server-ssl-blue._tcp.secure.test" => 1..4,
-        "_etcd-server._tcp.large.test" => 1..40,
-        _ => 0..0,
-    }
+/// The records of each name.
+fn records(name: &str) -> Result<Vec<RData>, ResponseCode> {
+    let host = |host: &str| Name::from_ascii(host).unwrap();
+    let srv = |target, port| RData::SRV(SRV::new(0, 0, port, host(target)));
+    let local = |count| (1..=count).rev().map(|port| srv("localhost.", port)).collect();
+    Ok(match name.trim_end_matches('.') {
+        "_etcd-server._tcp.plain.test" | "_etcd-server-ssl-blue._tcp.secure.test" => local(3),
+        "_etcd-server._tcp.large.test" => local(39),
+        "_etcd-server._tcp.half.test" => local(1),
+        "_etcd-server._tcp.failing.test" => vec![srv("localhost.", 1), srv("fails.test.", 2)],
+        "_etcd-server._tcp.early.test" => vec![srv("localhost.", 1), srv("absent.test.", 2)],
+        "_etcd-server._tcp.short.test" => vec![srv("localhost.", 1), srv("searched.", 2)],
+        "searched.test" => vec![RData::A(std::net::Ipv4Addr::LOCALHOST.into())],
+        "7.2.0.192.in-addr.arpa" => {
+            (0..60).map(|n| RData::PTR(PTR(host(&format!("m.service-{n}.test."))))).collect()
+        }
+        "_etcd-server-ssl._tcp.half.test" | "fails.test" => return Err(ResponseCode::ServFail),
+        _ => return Err(ResponseCode::NXDomain),
+    })
 }
 
 fn reply(query: &[u8], bytes_max: usize) -> Vec<u8> {
-    let mut reply = Packet::parse(query).unwrap().into_reply();
-    let name = reply.questions[0].qname.clone();
-    for port in ports(&name.to_string()).rev() {
-        let srv = SRV { priority: 0, weight: 0, port, target: Name::new("localhost").unwrap() };
-        reply.answers.push(ResourceRecord::new(name.clone(), CLASS::IN, 60, RData::SRV(srv)));
+    let mut reply = Message::from_vec(query).unwrap().into_response();
+    let (name, kind) = (reply.queries[0].name().clone(), reply.queries[0].query_type());
+    match records(&name.to_ascii()) {
+        Ok(records) => {
+            let records = records.into_iter().filter(|data| data.record_type() == kind);
+            reply.add_answers(records.map(|data| Record::from_rdata(name.clone(), 60, data)));
+        }
+        Err(code) => reply.metadata.response_code = code,
     }
-    if reply.answers.is_empty() {
-        *reply.rcode_mut() = RCODE::NameError;
+    reply.metadata.truncation = reply.to_vec().unwrap().len() > bytes_max;
+    // Most name servers drop whole records. With another limit, this one cuts the reply anywhere.
+    while bytes_max == 512 && reply.to_vec().unwrap().len() > bytes_max {
+        reply.answers.pop();
     }
-    if reply.build_bytes_vec().unwrap().len() > bytes_max {
-        reply.set_flags(PacketFlag::TRUNCATION);
-    }
-    let mut bytes = reply.build_bytes_vec().unwrap();
+    let mut bytes = reply.to_vec().unwrap();
     bytes.truncate(bytes_max);
     bytes
 }
 
-/// The first of its two name servers sends garbage.
-fn resolver() -> Resolver {
+/// The first of its two name servers has no TCP, and refuses each query. The second one sends at most
+/// `udp_bytes_max` over UDP.
+fn resolver(resolv_conf: &str, udp_bytes_max: usize) -> Resolver {
     let bind = |_| {
         let tcp = TcpListener::bind("127.0.0.1:0").ok()?;
         Some((UdpSocket::bind(tcp.local_addr().ok()?).ok()?, tcp))
@@ -43,11 +59,15 @@ fn resolver() -> Resolver {
     let (udp, tcp) = (0..100).find_map(bind).unwrap();
     let broken = UdpSocket::bind("127.0.0.1:0").unwrap();
     let servers = vec![broken.local_addr().unwrap(), udp.local_addr().unwrap()];
-    for (socket, bytes_max) in [(broken, 3), (udp, 512)] {
+    for (socket, refuses) in [(broken, true), (udp, false)] {
         std::thread::spawn(move || {
             let mut query = [0; 512];
             while let Ok((length, from)) = socket.recv_from(&mut query) {
-                socket.send_to(&reply(&query[..length], bytes_max), from).unwrap();
+                let mut refusal = Message::from_vec(&query[..length]).unwrap().into_response();
+                refusal.metadata.response_code = ResponseCode::Refused;
+                let answer = reply(&query[..length], udp_bytes_max);
+                let answer = if refuses { refusal.to_vec().unwrap() } else { answer };
+                socket.send_to(&answer, from).unwrap();
             }
         });
     }
@@ -61,7 +81,7 @@ fn resolver() -> Resolver {
             stream.write_all(&[&(reply.len() as u16).to_be_bytes(), &reply[..]].concat()).unwrap();
         }
     });
-    Resolver { servers, config: resolv_conf::Config::parse("search test").unwrap() }
+    Resolver::new(resolv_conf.as_bytes(), servers)
 }
 
 fn discovered(own: &str, more: &str) -> Result<MemberConfig, ServeError> {
@@ -70,7 +90,7 @@ fn discovered(own: &str, more: &str) -> Result<MemberConfig, ServeError> {
     else {
         panic!("the options are valid")
     };
-    discover_with(*config, &resolver())
+    discover_with(*config, &resolver("search test", 512))
 }
 
 #[test]
@@ -92,6 +112,36 @@ fn members_find_the_cluster_that_a_static_list_gives() {
 fn a_truncated_reply_is_requested_again_over_tcp() {
     let config = discovered("http://localhost:1", "--discovery-srv=large.test").unwrap();
     assert_eq!(config.initial.bootstrap("me").unwrap().cluster.members.len(), 39);
+    for udp_bytes_max in [512, 500] {
+        let names = resolver("options timeout:2", udp_bytes_max).names([192, 0, 2, 7].into());
+        assert_eq!(names.unwrap().len(), 60);
+    }
+}
+
+#[test]
+fn the_options_of_resolv_conf_apply() {
+    let service = "_etcd-server._tcp.plain.test";
+    let started = std::time::Instant::now();
+    assert_eq!(resolver("options use-vc timeout:30", 3).targets(service).unwrap().len(), 3);
+    assert!(started.elapsed().as_secs() < 30, "it has waited for UDP");
+    assert_eq!(resolver("search a\noptions ndots:5", 3).domains("b.c"), ["b.c.a", "b.c"]);
+}
+
+#[test]
+fn a_part_of_the_list_bootstraps_no_cluster() {
+    for (domain, cause) in [
+        ("failing.test", "cannot look up fails.test: name server"),
+        ("half.test", "cannot look up _etcd-server-ssl._tcp.half.test: name server"),
+        ("early.test", "cannot look up absent.test: the host has no address"),
+        // The search list does not apply to a target.
+        ("short.test", "cannot look up searched: the host has no address"),
+    ] {
+        let error = discovered("http://localhost:1", &format!("--discovery-srv={domain}"));
+        let error = error.unwrap_err();
+        assert!(error.to_string().contains(cause) && !error.is_wrong_configuration(), "{error}");
+    }
+    let joins = "--discovery-srv=early.test --initial-cluster-state=existing";
+    discovered("http://localhost:1", joins).unwrap();
 }
 
 #[test]
