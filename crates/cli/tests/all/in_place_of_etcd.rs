@@ -95,6 +95,9 @@ fn the_log_is_json_with_the_messages_of_etcd() {
     let refused = machine.etcd().arg("--log-format=xml").output().unwrap();
     let line: serde_json::Value = serde_json::from_slice(&refused.stderr).unwrap();
     assert_eq!(line["level"], "fatal");
+    let unusable = format!("--log-outputs={}", machine.path("absent/log").display());
+    let refused = crate::common::driftless(["serve", "--log-format=json", &unusable]);
+    serde_json::from_slice::<serde_json::Value>(&refused.stderr).unwrap();
 }
 
 #[test]

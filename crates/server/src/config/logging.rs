@@ -8,7 +8,7 @@ use std::path::PathBuf;
 /// The options of the log, except its level.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct LogConfig {
-    /// `None`: the logger chooses for each output.
+    /// `None`: the logger chooses by the name of the program.
     pub(crate) format: Option<LogFormat>,
     pub(crate) outputs: Vec<LogOutput>,
     pub(crate) rotation: Option<Rotation>,
@@ -80,11 +80,19 @@ impl LogConfig {
 }
 
 impl Rotation {
-    /// Like Go's decoder, ignores unknown keys and the case of keys.
+    /// Like Go's decoder, ignores unknown keys, the case of keys, and `null`. A negative number is like 0.
     fn parse(text: &str) -> Option<Self> {
-        let object: serde_json::Map<String, Value> = serde_json::from_str(text).ok()?;
-        let field = |name| object.iter().find(|(key, _)| key.eq_ignore_ascii_case(name));
-        let number = |name| field(name).map_or(Some(0), |(_, it)| u32::try_from(it.as_u64()?).ok());
+        let object: Option<serde_json::Map<String, Value>> = serde_json::from_str(text).ok()?;
+        let field = |name| {
+            object
+                .iter()
+                .flatten()
+                .find(|(key, it)| key.eq_ignore_ascii_case(name) && !it.is_null())
+        };
+        let number = |name| {
+            let number = field(name).map_or(Some(0), |(_, it)| it.as_i64())?;
+            Some(number.clamp(0, u32::MAX.into()) as u32)
+        };
         let megabytes = Some(number("maxsize")?).filter(|size| *size > 0).unwrap_or(100);
         Some(Self {
             size_bytes: (megabytes as usize).saturating_mul(1 << 20),
@@ -92,5 +100,20 @@ impl Rotation {
             backups: number("maxbackups")?,
             compress: field("compress").map_or(Some(false), |(_, it)| it.as_bool())?,
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Rotation;
+
+    #[test]
+    fn null_and_negative_numbers_mean_the_defaults() {
+        for text in
+            ["null", r#"{"maxsize": null, "MaxAge": -1, "maxbackups": -1, "compress": null}"#]
+        {
+            assert_eq!(Rotation::parse(text).unwrap(), Rotation::parse("{}").unwrap());
+        }
+        assert_eq!(Rotation::parse(r#"{"maxsize": "1"}"#), None);
     }
 }

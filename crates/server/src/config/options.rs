@@ -248,14 +248,13 @@ options! {
             expected "a number of bytes";
         /// debug, info, warn or error
         LOG_LEVEL: LevelFilter = "log-level", value "LEVEL", default "info";
-        /// json, or console for lines of text [json if the program is named etcd and the output
-        /// is no terminal]
+        /// json, or console for lines of text [json if the program is named etcd]
         LOG_FORMAT: Option<String> = "log-format", value "FORMAT";
         /// where the log goes: stderr, stdout, systemd/journal, or files
         LOG_OUTPUTS: Vec<String> = "log-outputs", value "OUTPUT,...", default "stderr";
         /// rotate the files of --log-outputs
         ENABLE_LOG_ROTATION: bool = "enable-log-rotation";
-        /// maxsize in MiB, maxbackups or else maxage in days, and compress [100 MiB, keep all]
+        /// maxsize in MiB, maxbackups, maxage in days, and compress [100 MiB, keep all]
         LOG_ROTATION_CONFIG_JSON: Option<String> = "log-rotation-config-json", value "JSON";
         /// log requests that take longer, with where their time went; about one in a second
         WARNING_UNARY_REQUEST_DURATION: ZeroIsDefault<Duration> = "warning-unary-request-duration",

@@ -2,6 +2,7 @@
 
 mod json;
 mod output;
+mod rotation;
 
 use crate::config::{LogConfig, LogFormat};
 use driftless::LEADERSHIP_LOG_TARGET;
@@ -11,24 +12,31 @@ use log::{Level, LevelFilter, Log, Metadata, Record};
 use output::Output;
 pub(crate) use output::append_to;
 use parking_lot::Mutex;
+use std::backtrace::{Backtrace, BacktraceStatus};
 use std::io;
 use std::path::PathBuf;
+use std::sync::OnceLock;
 
-static OUTPUTS: Mutex<Vec<(Output, LogFormat)>> = Mutex::new(Vec::new());
+static OUTPUTS: Mutex<Vec<Output>> = Mutex::new(Vec::new());
+
+/// The format that the options name.
+static FORMAT: OnceLock<LogFormat> = OnceLock::new();
 
 struct Logger;
 
 /// Logs messages of at least this level. Does not replace a logger that the process already has.
 pub(crate) fn start(level: LevelFilter, config: &LogConfig) -> io::Result<()> {
-    let outputs = config.outputs.iter().map(|output| {
-        let output = Output::open(output, config.rotation)?;
-        let format = config.format.unwrap_or_else(|| default_format(&output));
-        Ok((output, format))
-    });
+    if let Some(format) = config.format {
+        let _ = FORMAT.set(format);
+    }
+    let outputs = config.outputs.iter().map(|output| Output::open(output, config.rotation));
     let outputs = outputs.collect::<io::Result<_>>()?;
     if log::set_logger(&Logger).is_ok() {
         *OUTPUTS.lock() = outputs;
         log::set_max_level(level);
+        if format() == LogFormat::Json {
+            std::panic::set_hook(Box::new(report_panic));
+        }
     }
     Ok(())
 }
@@ -36,27 +44,50 @@ pub(crate) fn start(level: LevelFilter, config: &LogConfig) -> io::Result<()> {
 /// Reports options that the member cannot start with: in the log if that is open, and always on
 /// standard error.
 pub(crate) fn refuse_start(error: &dyn std::fmt::Display) {
-    let mut stderr_format = default_format(&Output::Stderr);
-    let line = |format| match format {
+    let line = match format() {
         LogFormat::Json => json::line("fatal", "server/src/command.rs", &error.to_string()),
         LogFormat::Text => format!("error: {error}\n"),
     };
-    for (output, format) in OUTPUTS.lock().iter_mut() {
-        match output {
-            Output::Stderr => stderr_format = *format,
-            _ => drop(output.write(Level::Error, &line(*format))),
-        }
-    }
-    let _ = Output::Stderr.write(Level::Error, &line(stderr_format));
+    write_everywhere(Level::Error, &line);
 }
 
-/// In the place of etcd, log shippers read the log. Elsewhere, scripts expect text.
-fn default_format(output: &Output) -> LogFormat {
-    if program_name() == "etcd" && !output.is_terminal() {
-        LogFormat::Json
-    } else {
-        LogFormat::Text
+/// Reports a problem of a log file, which may be the only output.
+fn warn_everywhere(message: &str) {
+    write_everywhere(Level::Warn, &line(Level::Warn, "server/src/logger/rotation.rs", message));
+}
+
+fn write_everywhere(level: Level, line: &str) {
+    let mut outputs = OUTPUTS.lock();
+    let others = outputs.iter_mut().filter(|output| !matches!(output, Output::Stderr));
+    for output in others.chain([&mut Output::Stderr]) {
+        let _ = output.write(level, line);
     }
+}
+
+/// Writes only to standard error, because the thread may hold the lock of the outputs.
+fn report_panic(panic: &std::panic::PanicHookInfo<'_>) {
+    let (thread, backtrace) = (std::thread::current(), Backtrace::capture());
+    let mut message = format!("thread '{}' {panic}", thread.name().unwrap_or_default());
+    if backtrace.status() == BacktraceStatus::Captured {
+        message = format!("{message}\n{backtrace}");
+    }
+    let caller = panic.location().map(ToString::to_string).unwrap_or_default();
+    let _ = Output::Stderr.write(Level::Error, &json::line("panic", &caller, &message));
+}
+
+fn line(level: Level, caller: &str, message: &str) -> String {
+    let level = level.as_str().to_ascii_lowercase();
+    match format() {
+        LogFormat::Json => json::line(&level, caller, message),
+        LogFormat::Text => {
+            format!("{:.3} {level:5} {}\n", Timestamp::now(), escape_controls(message))
+        }
+    }
+}
+
+/// In the place of etcd, programs expect JSON, also through a terminal. Elsewhere, scripts expect text.
+fn format() -> LogFormat {
+    *FORMAT.get_or_init(|| if program_name() == "etcd" { LogFormat::Json } else { LogFormat::Text })
 }
 
 fn program_name() -> &'static str {
@@ -79,19 +110,13 @@ impl Log for Logger {
         if !self.enabled(record.metadata()) {
             return;
         }
-        let level = record.level().as_str().to_ascii_lowercase();
+        let file = record.file().unwrap_or_default().trim_start_matches("crates/");
+        let caller = format!("{file}:{}", record.line().unwrap_or(0));
         let message = record.args().to_string();
+        let mut outputs = OUTPUTS.lock();
+        let line = line(record.level(), &caller, &message);
         // Each line is a single write. Errors cannot be reported.
-        for (output, format) in OUTPUTS.lock().iter_mut() {
-            let line = match format {
-                LogFormat::Json => {
-                    let file = record.file().unwrap_or_default().trim_start_matches("crates/");
-                    json::line(&level, &format!("{file}:{}", record.line().unwrap_or(0)), &message)
-                }
-                LogFormat::Text => {
-                    format!("{:.3} {level:5} {}\n", Timestamp::now(), escape_controls(&message))
-                }
-            };
+        for output in outputs.iter_mut() {
             let _ = output.write(record.level(), &line);
         }
     }
