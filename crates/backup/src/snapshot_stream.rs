@@ -58,8 +58,12 @@ impl SnapshotPlan {
     }
 
     /// The database in the data directory of an etcd member. It has no entries of Driftless.
-    pub(crate) fn for_etcd_member(history: History, at: &Snapshot) -> Result<Self, StreamError> {
-        let small_buckets = buckets_with(&history, at, Vec::new(), &[]);
+    pub(crate) fn for_etcd_member(
+        history: History,
+        at: &Snapshot,
+        cluster_version: Entry,
+    ) -> Result<Self, StreamError> {
+        let small_buckets = buckets_with(&history, at, vec![cluster_version], &[]);
         Self::with_buckets(history, small_buckets)
     }
 

@@ -3,7 +3,9 @@
 use crate::failure::Failure;
 use crate::output::print;
 use clap::Args;
-use driftless_backup::hand_back::{HandBackError, HandedBack, Written, hand_back};
+use driftless_backup::hand_back::{
+    ClusterVersion, HandBackError, HandBackOptions, HandedBack, Written, hand_back_with,
+};
 use std::path::PathBuf;
 
 /// Turn the data directory of a stopped member into that of an etcd member
@@ -21,6 +23,13 @@ pub(crate) struct HandBackArguments {
     /// The directory for the write-ahead log; the default is the member's last --wal-dir
     #[arg(long, value_name = "DIR")]
     wal_dir: Option<PathBuf>,
+    /// The cluster version; an older etcd does not start [default: the version before the
+    /// takeover if member/etcd still exists, otherwise 3.5]
+    #[arg(long, value_name = "VERSION")]
+    cluster_version: Option<ClusterVersion>,
+    /// etcd's option of this name [default: the number of members added as learners, or 1]
+    #[arg(long, value_name = "COUNT")]
+    max_learners: Option<usize>,
 }
 
 /// Runs it.
@@ -30,8 +39,11 @@ pub(crate) fn run(arguments: &HandBackArguments) -> Result<(), Failure> {
         HandBackError::Interrupted(_) => Failure::new(format!("{shown}: {error}")),
         error => Failure::new(format!("{shown} was not handed back: {error}")),
     };
-    let HandedBack { written, kept } =
-        hand_back(&arguments.dir, arguments.wal_dir.as_deref()).map_err(failed)?;
+    let mut options = HandBackOptions::default();
+    options.wal_directory.clone_from(&arguments.wal_dir);
+    options.cluster_version = arguments.cluster_version;
+    options.learners_max = arguments.max_learners;
+    let HandedBack { written, kept } = hand_back_with(&arguments.dir, &options).map_err(failed)?;
     let content = written.map(|Written { owner, revision, committed, last }| {
         format!(
             "Member {:x} of cluster {:x} has revision {revision}. Later entries, which etcd's leader \

@@ -9,6 +9,9 @@
 //! replaces. The effect depends only on the log up to the entry, so all members translate it alike.
 
 mod translate;
+mod version;
+
+pub use version::ClusterVersion;
 
 use crate::snapshot_stream::{SnapshotPlan, StreamError};
 use driftless::raft::Position;
@@ -25,6 +28,18 @@ use std::io::{self, BufWriter, Write as _};
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
+
+/// How etcd will be started.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct HandBackOptions {
+    /// etcd's `--wal-dir`; by default, that of the member.
+    pub wal_directory: Option<PathBuf>,
+    /// By default, the version before the takeover if etcd's old files still exist, and otherwise 3.5.
+    pub cluster_version: Option<ClusterVersion>,
+    /// etcd's `--max-learners`; by default, the number of members that were added as learners, or 1.
+    pub learners_max: Option<usize>,
+}
 
 /// The result of [`hand_back`].
 #[derive(Debug)]
@@ -84,7 +99,13 @@ impl From<StoppedError> for HandBackError {
 /// Replaces the files in the data directory `root` by those of etcd, or completes an interrupted call.
 /// `wal_directory` is etcd's `--wal-dir`.
 pub fn hand_back(root: &Path, wal_directory: Option<&Path>) -> Result<HandedBack, HandBackError> {
-    let change = HandBack::new(root, wal_directory)?;
+    let wal_directory = wal_directory.map(Path::to_owned);
+    hand_back_with(root, &HandBackOptions { wal_directory, ..HandBackOptions::default() })
+}
+
+/// The same as [`hand_back`], with all options.
+pub fn hand_back_with(root: &Path, options: &HandBackOptions) -> Result<HandedBack, HandBackError> {
+    let change = HandBack::new(root, options.wal_directory.as_deref())?;
     if let Ok(Some(directory)) = EtcdDir::find(root)
         && !directory.remove_fence()?
     {
@@ -120,8 +141,11 @@ pub fn hand_back(root: &Path, wal_directory: Option<&Path>) -> Result<HandedBack
     check_log(&member)?;
     member.apply_committed()?;
     check_state(&member)?;
+    check_learners(&member, options.learners_max)?;
+    let version = options.cluster_version;
+    let version = version.unwrap_or_else(|| ClusterVersion::of_takeover(&change.old_database()));
     change.begin()?;
-    let written = write(&mut member, &change)?;
+    let written = write(&mut member, &change, version)?;
     // A leader may serve reads by a lease that this member has granted. etcd would vote at once.
     let promise = Duration::from_micros(member.identity().lease_promise_us);
     std::thread::sleep(promise.saturating_sub(stopped_at.elapsed()));
@@ -170,11 +194,31 @@ fn check_state(member: &StoppedMember) -> Result<(), HandBackError> {
     Ok(())
 }
 
+/// A member that does not vote yet becomes a learner: as a voter, it would change the majority.
+fn check_learners(member: &StoppedMember, limit: Option<usize>) -> Result<(), HandBackError> {
+    let (members, declared) = (member.members().members, member.reader().declared_learners());
+    let learners = || members.iter().filter(|(_, it)| it.kind == MemberKind::Learner);
+    let allowed = learners().filter(|(id, _)| declared.contains(&id.0)).count().max(1);
+    if learners().count() > limit.unwrap_or(allowed) {
+        return Err(HandBackError::Unsupported(
+            "etcd would not start with more learners than its --max-learners, and each member that \
+             has not caught up counts as one. Start this member with Driftless, and let those members \
+             catch up or remove them (`driftless member list`). If etcd has a higher --max-learners, \
+             give this command the same option",
+        ));
+    }
+    Ok(())
+}
+
 fn unsettled(why: &str) -> HandBackError {
     HandBackError::Unsettled(why.to_owned())
 }
 
-fn write(member: &mut StoppedMember, change: &HandBack) -> Result<Written, HandBackError> {
+fn write(
+    member: &mut StoppedMember,
+    change: &HandBack,
+    version: ClusterVersion,
+) -> Result<Written, HandBackError> {
     let (committed, last, identity) = (member.applied(), member.last(), member.identity());
     let owner = Metadata { node_id: identity.node_id.0, cluster_id: identity.cluster_id };
     // It stays at the committed state while the later entries are applied.
@@ -195,9 +239,10 @@ fn write(member: &mut StoppedMember, change: &HandBack) -> Result<Written, HandB
     let state = member.hard_state();
     let vote = state.voted_for.map_or(0, |id| id.0);
     log.finish(HardState { term: state.current_term.0, vote, commit: committed.index.0 })?;
-    change.create_snap_file(&snapshot.file_name())?.write_all(&snapshot.file())?;
+    let file = snapshot.file_with_version(Some(version.text()));
+    change.create_snap_file(&snapshot.file_name())?.write_all(&file)?;
     let revision = history.revision();
-    write_database(history, &snapshot, change.create_snap_file("db")?)?;
+    write_database(history, &snapshot, version, change.create_snap_file("db")?)?;
     Ok(Written { owner, revision, committed, last })
 }
 
@@ -228,9 +273,15 @@ fn snapshot(member: &StoppedMember, history: &History) -> Result<Snapshot, HandB
     })
 }
 
-fn write_database(history: History, snapshot: &Snapshot, mut file: File) -> io::Result<()> {
+fn write_database(
+    history: History,
+    snapshot: &Snapshot,
+    version: ClusterVersion,
+    mut file: File,
+) -> io::Result<()> {
     let failed = |error: StreamError| io::Error::other(error);
-    let mut plan = SnapshotPlan::for_etcd_member(history, snapshot).map_err(failed)?;
+    let mut plan =
+        SnapshotPlan::for_etcd_member(history, snapshot, version.entry()).map_err(failed)?;
     let mut stream = loop {
         match plan.step().map_err(failed)? {
             ControlFlow::Continue(next) => plan = next,

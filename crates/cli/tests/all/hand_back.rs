@@ -1,8 +1,11 @@
 //! `driftless hand-back`: real etcd continues a cluster whose members have different logs.
 
 use crate::common::cluster::Cluster;
-use crate::common::{LoggedProcess, command, driftless, eventually, failed, has_etcd, succeeded};
+use crate::common::{
+    LoggedProcess, command, driftless, eventually, failed, has_etcd, signal, succeeded,
+};
 use fastrand::Rng;
+use rustix::process::Signal;
 use serde_json::Value;
 use std::fs;
 use std::process::{Command, Output, Stdio};
@@ -141,6 +144,66 @@ fn members_are_handed_back_in_any_order_under_load() {
     }
     assert_equal_hashes(&cluster, &NAMES);
     assert!(!etcdctl(&first, "get leased").output().unwrap().status.success());
+}
+
+fn cluster_version(cluster: &Cluster, name: &str) -> Value {
+    eventually("etcd has a cluster version", || {
+        let page = crate::common::get(&cluster.endpoint(name), "/version").ok()?;
+        let page: Value = serde_json::from_str(page.split_once("\r\n\r\n")?.1).ok()?;
+        Some(page["etcdcluster"].clone()).filter(|version| version != "not_decided")
+    })
+}
+
+#[test]
+fn the_cluster_version_does_not_fall_while_a_member_is_down() {
+    if !has_etcd() {
+        return;
+    }
+    let mut cluster = Cluster::of(3);
+    for name in NAMES {
+        start_etcd(&mut cluster, name, &[]);
+    }
+    let before = eventually("all members have the version of etcd", || {
+        let versions = NAMES.map(|name| cluster_version(&cluster, name));
+        versions.iter().all(|it| it != "3.0.0").then(|| versions[0].clone())
+    });
+    for name in NAMES {
+        signal(cluster.process(name).pid(), Signal::TERM);
+        cluster.process(name).ended();
+    }
+    cluster.running.clear();
+    start(&mut cluster, &NAMES);
+    for _ in 0..3 {
+        cluster.exec(&["put", "k", "v"]);
+    }
+    for name in NAMES {
+        cluster.stop(name);
+    }
+    fs::remove_dir_all(cluster.data_dir("n2").join("member/etcd")).unwrap();
+    for name in ["n1", "n2"] {
+        succeeded(&hand_back(&cluster, name, &[]));
+        start_etcd(&mut cluster, name, &[]);
+    }
+    let put = || etcdctl(&cluster.endpoint("n2"), "put k w").output().unwrap().status.success();
+    eventually("etcd serves", || put().then_some(()));
+    assert_eq!(cluster_version(&cluster, "n1"), before);
+    assert_eq!(cluster_version(&cluster, "n2"), "3.5.0");
+}
+
+#[test]
+fn more_learners_than_etcd_starts_with_are_refused() {
+    let mut cluster = Cluster::of_one();
+    for (name, more) in [("n2", &["--learner"][..]), ("n3", &[])] {
+        let add = ["member", "add", name, "--peer-urls", &cluster.peer_url(name)];
+        cluster.changes(&[&add, more].concat());
+    }
+    cluster.stop("n1");
+    assert!(failed(&hand_back(&cluster, "n1", &[]), 1).contains("--max-learners"));
+    succeeded(&hand_back(&cluster, "n1", &["--max-learners=2", "--cluster-version=3.6"]));
+    if has_etcd() {
+        start_etcd(&mut cluster, "n1", &["--max-learners=2"]);
+        assert_eq!(cluster_version(&cluster, "n1"), "3.6.0");
+    }
 }
 
 /// A copy of the leader shows what its entries do in Driftless.

@@ -72,11 +72,18 @@ impl Snapshot {
         format!("{:016x}-{:016x}.snap", self.term, self.index)
     }
 
-    /// The content of that file.
+    /// The content of that file, without a cluster version.
     pub fn file(&self) -> Vec<u8> {
+        self.file_with_version(None)
+    }
+
+    /// The same with a cluster version, such as `3.5.0`. Without one, etcd's leader chooses 3.0.0 if a
+    /// member does not answer.
+    pub fn file_with_version(&self, cluster_version: Option<&str>) -> Vec<u8> {
+        let v2_store = self.v2_store(cluster_version).to_string();
         let (members, index, term) = (Some(self.conf_state()), self.index, self.term);
         let metadata = Some(SnapshotMetadata { members, index, term });
-        let data = RaftSnapshot { v2_store: self.v2_store().to_string(), metadata }.encode_to_vec();
+        let data = RaftSnapshot { v2_store, metadata }.encode_to_vec();
         SnapshotFile { checksum: crc32c::crc32c(&data), data }.encode_to_vec()
     }
 
@@ -88,8 +95,7 @@ impl Snapshot {
         ConfState { voters: ids(false), learners: ids(true) }
     }
 
-    /// It has no cluster version, like the database: etcd's leader sets the version of its members.
-    fn v2_store(&self) -> Value {
+    fn v2_store(&self, cluster_version: Option<&str>) -> Value {
         let member = |member: &Member| {
             let path = format!("/0/members/{:x}", member.id);
             let raft = json!({ "peerURLs": member.peer_urls, "isLearner": member.is_learner });
@@ -102,7 +108,9 @@ impl Snapshot {
         let removed = |id| json!({ "Path": format!("/0/removed_members/{id:x}") });
         let members = v2_directory("/0/members", self.members.iter().map(member));
         let removed = v2_directory("/0/removed_members", self.removed.iter().map(removed));
-        let namespaces = [v2_directory("/0", [members, removed]), v2_directory("/1", [])];
+        let version = cluster_version.map(|it| json!({ "Path": "/0/version", "Value": it }));
+        let cluster = [members, removed].into_iter().chain(version);
+        let namespaces = [v2_directory("/0", cluster), v2_directory("/1", [])];
         json!({ "Root": v2_directory("/", namespaces) })
     }
 }

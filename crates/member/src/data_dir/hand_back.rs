@@ -63,6 +63,11 @@ impl HandBack {
         Ok(this)
     }
 
+    /// etcd's database as the last takeover has kept it. It may have been deleted.
+    pub fn old_database(&self) -> PathBuf {
+        self.directory.at("member/etcd/snap/db")
+    }
+
     /// Creates the empty folders for etcd's files.
     pub fn begin(&self) -> io::Result<()> {
         for name in [INCOMPLETE, COMPLETE] {
