@@ -2,6 +2,7 @@
 
 use crate::failure::Failure;
 use crate::output::print;
+use crate::owner::KeepOwner;
 use clap::Args;
 use driftless_backup::hand_back::{
     ClusterVersion, HandBackError, HandBackOptions, HandedBack, Written, hand_back_with,
@@ -39,6 +40,7 @@ pub(crate) fn run(arguments: &HandBackArguments) -> Result<(), Failure> {
         HandBackError::Interrupted(_) => Failure::new(format!("{shown}: {error}")),
         error => Failure::new(format!("{shown} was not handed back: {error}")),
     };
+    let _owner = KeepOwner::of(&arguments.dir, arguments.wal_dir.as_deref());
     let mut options = HandBackOptions::default();
     options.wal_directory.clone_from(&arguments.wal_dir);
     options.cluster_version = arguments.cluster_version;

@@ -10,6 +10,7 @@ mod duration;
 mod failure;
 mod hand_back;
 mod output;
+mod owner;
 mod play;
 mod recover;
 mod sim_command;

@@ -2,6 +2,7 @@
 
 use crate::failure::Failure;
 use crate::output::{print, print_json};
+use crate::owner::KeepOwner;
 use clap::Args;
 use driftless_server::{RecoverError, Recovered, recover};
 use serde_json::json;
@@ -33,6 +34,7 @@ pub(crate) struct RecoverArguments {
 /// Runs it.
 pub(crate) fn run(arguments: &RecoverArguments) -> Result<(), Failure> {
     let shown = arguments.dir.display();
+    let _owner = KeepOwner::of(&arguments.dir, None);
     let recovered = recover(&arguments.dir).map_err(|error| match error {
         RecoverError::Open { .. } => Failure::new(format!("nothing was changed: {error}")),
         RecoverError::Write(_) => Failure::new(format!("{shown}: {error}")),

@@ -6,6 +6,7 @@ use crate::logger;
 use crate::serve::preflight::{Findings, preflight};
 use crate::serve::run;
 use crate::service::ETCD_VERSION;
+use driftless_member::data_dir::Owner;
 use std::io::{BufRead, Write};
 use std::process::ExitCode;
 use tokio::sync::oneshot;
@@ -61,7 +62,13 @@ pub fn serve_command(arguments: impl IntoIterator<Item = String>) -> ExitCode {
             None => std::future::pending().await,
         }
     };
-    match run(*config, stopped) {
+    // Operators start a member by hand as root, for example with `--force-new-cluster`.
+    let owner = Owner::of_member(&config.data_dir, config.wal_dir.as_deref());
+    let result = run(*config, stopped);
+    if let Some(Err(error)) = owner.as_ref().map(Owner::restore) {
+        log::warn!("{error}");
+    }
+    match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(ServeError::Config(error)) => {
             logger::refuse_start(&error);

@@ -3,6 +3,7 @@
 
 use crate::failure::Failure;
 use crate::output::{print, print_json};
+use crate::owner::KeepOwner;
 use clap::Args;
 use driftless_backup::RestoreTarget;
 use driftless_backup::{Backup, BackupError, LoadOptions, NewCluster};
@@ -211,6 +212,7 @@ impl RestoreOptions {
         let cluster = self.member.cluster(&self.name)?;
         let refused = |error: LogDirError| Failure::new(error.to_string());
         self.wal_dir.as_deref().map_or(Ok(()), check_unused).map_err(refused)?;
+        let _owner = KeepOwner::of(&self.member.directory(&self.name), self.wal_dir.as_deref());
         let target = self.member.reserve(&self.name)?;
         let backup = load(self.bump_revision, target.directory())?;
         self.member.create(backup, &self.name, &cluster, target)?;
@@ -241,6 +243,8 @@ pub(crate) fn import(arguments: &ImportArguments) -> Result<(), Failure> {
     };
     // The default directory depends on the name, which may be known only from the backup.
     let is_known = member.data_dir.is_some() || name.is_some();
+    let keep_owner = |name: &str| KeepOwner::of(&member.directory(name), None);
+    let mut owner = is_known.then(|| keep_owner(name.as_deref().unwrap_or_default()));
     let target = is_known.then(|| member.reserve(name.as_deref().unwrap_or_default()));
     let target = target.transpose()?;
     let values_directory = target.as_ref().map_or(Path::new("."), RestoreTarget::directory);
@@ -275,6 +279,7 @@ pub(crate) fn import(arguments: &ImportArguments) -> Result<(), Failure> {
     } else {
         known
     };
+    owner.get_or_insert_with(|| keep_owner(&name));
     let target = target.map_or_else(|| member.reserve(&name), Ok)?;
     member.create(backup, &name, &cluster, target)
 }

@@ -23,6 +23,7 @@ mod leases;
 mod locks;
 mod maintenance;
 mod members;
+mod owner;
 mod phases;
 #[path = "../../../driftless/tests/all/support/ports.rs"]
 mod ports;

@@ -12,11 +12,11 @@ use super::{
     DataDir, ETCD_LOG, FILES, GUARD, GUARD_TEXT, MEMBER, create_directory, file_options, sync,
 };
 use driftless::RealDisk;
-use rustix::fs::{CWD, FlockOperation, RenameFlags, flock, renameat_with};
+use rustix::fs::{CWD, FlockOperation, Mode, OFlags, RenameFlags, flock, open, renameat_with};
 use rustix::io::Errno;
 use std::fs::{self, File};
 use std::io;
-use std::os::unix::fs::{MetadataExt as _, chown};
+use std::os::unix::fs::{MetadataExt as _, fchown};
 use std::path::{Path, PathBuf};
 
 const INCOMPLETE: &str = "member/hand-back.new";
@@ -113,7 +113,11 @@ impl HandBack {
         self.create_wal_directory()?;
         for file in fs::read_dir(complete.join(WAL))? {
             let (file, copy) = (file?, self.wal_directory.join("hand-back.tmp"));
-            fs::copy(file.path(), &copy)?;
+            let _ = fs::remove_file(&copy);
+            io::copy(
+                &mut File::open(file.path())?,
+                &mut file_options().create_new(true).open(&copy)?,
+            )?;
             self.persist(&copy)?;
             fs::rename(copy, self.wal_directory.join(file.file_name()))?;
         }
@@ -198,8 +202,10 @@ impl HandBack {
     /// Syncs a file or folder, and gives it the owner of `member`, because root may run the command.
     fn persist(&self, path: &Path) -> io::Result<()> {
         let owner = self.directory.at(MEMBER).metadata()?;
-        let _ = chown(path, Some(owner.uid()), Some(owner.gid()));
-        File::open(path)?.sync_all()
+        let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
+        let file = File::from(open(path, flags, Mode::empty())?);
+        let _ = fchown(&file, Some(owner.uid()), Some(owner.gid()));
+        file.sync_all()
     }
 
     fn incomplete(&self, name: &str) -> PathBuf {

@@ -14,7 +14,7 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
 /// The folder in `--wal-dir`, which may also contain files of etcd.
-const FOLDER: &str = "driftless";
+pub(super) const FOLDER: &str = "driftless";
 
 /// Why the log cannot be in the directory that `--wal-dir` names.
 #[derive(Debug, thiserror::Error)]

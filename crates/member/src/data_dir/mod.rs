@@ -22,6 +22,7 @@ use std::path::{Path, PathBuf};
 mod etcd;
 mod hand_back;
 mod log_dir;
+mod owner;
 mod room;
 #[cfg(test)]
 mod tests;
@@ -29,6 +30,7 @@ mod tests;
 pub use etcd::EtcdDir;
 pub use hand_back::HandBack;
 pub use log_dir::{LogDirError, check_unused};
+pub use owner::Owner;
 pub use room::{Reserved, Room};
 
 const MEMBER: &str = "member";
