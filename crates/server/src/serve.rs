@@ -137,7 +137,7 @@ pub async fn serve(
         Some(joiner) => taken_over(&config, joiner),
         None => origin(&config, &data_dir, &tls.peers).await?,
     };
-    // A member with data keeps its name, which `--name` may contradict.
+    // A member with data keeps its name if it has no `--name`.
     let name = if start_mode.is_none() { "" } else { &config.name };
     log::info!(
         "driftless {} (etcd API {ETCD_VERSION}): this is {name}{}member {:x} of cluster {:x}, with \

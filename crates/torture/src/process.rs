@@ -230,13 +230,12 @@ impl Launcher {
             ]),
             InitialOptions::Missing => {}
             InitialOptions::Outdated => flags.extend([
-                ("--name", self.members[0].name.clone()),
+                ("--name", member.name.clone()),
                 ("--initial-advertise-peer-urls", self.members[0].peer_url()),
                 ("--initial-cluster", named(&self.members[0])),
                 ("--initial-cluster-token", "another".to_owned()),
             ]),
             InitialOptions::Contradictory => flags.extend([
-                ("--name", "unknown".to_owned()),
                 ("--initial-advertise-peer-urls", "no URL".to_owned()),
                 ("--initial-cluster", "no members".to_owned()),
                 ("--initial-cluster-state", "neither".to_owned()),

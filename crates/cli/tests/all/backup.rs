@@ -216,7 +216,7 @@ fn an_import_keeps_learners_and_witnesses() {
 }
 
 #[test]
-fn a_restored_member_takes_the_name_of_its_first_start() {
+fn a_restored_member_takes_the_name_of_each_start() {
     let mut cluster = filled();
     let (file, dir) = (cluster.home.path().join("backup.db"), cluster.data_dir("n2"));
     save(&cluster, &file);
@@ -225,7 +225,7 @@ fn a_restored_member_takes_the_name_of_its_first_start() {
     for name in ["first", "second"] {
         cluster.restart("n2", &["--name", name]);
         cluster.expect_ready("n2");
-        assert_eq!(cluster.listed("n2")[0]["name"], "first");
+        assert_eq!(cluster.listed("n2")[0]["name"], name);
         cluster.stop("n2");
     }
 }

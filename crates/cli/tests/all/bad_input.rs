@@ -177,10 +177,10 @@ fn cluster_options_are_ignored_once_there_is_data() {
     drop(running);
 
     // The settings of the first start are no longer relevant.
-    let mut running = Solo { name: "other", token: "another", ..solo }.ready();
-    if !running.output.iter().any(|line| line.contains("ignores --name other")) {
-        running.expect("ignores --name other");
-    }
+    let running = Solo { name: "other", token: "another", ..solo }.ready();
+    // Installers wait until the list has the new name.
+    let members = succeeded(&driftless(["member", "list", "--endpoints", &endpoint]));
+    assert_contains(&members, &["other"]);
     drop(running);
 
     let running = solo.ready();

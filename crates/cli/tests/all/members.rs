@@ -120,8 +120,12 @@ fn a_member_moves_to_another_address_and_whole_clusters_restart() {
     let (founders, other) = (cluster.initial_cluster(3), cluster.peer_url("n1"));
     let outdated = ["--initial-cluster", &founders, "--initial-advertise-peer-urls", &other];
     let contradictory = ["--initial-cluster", "n1=nonsense", "--initial-cluster-state", "perhaps"];
-    let initial: [&[&str]; 4] =
-        [&[], &outdated, &contradictory, &["--name", "n9", "--initial-cluster-token", "other"]];
+    let initial: [&[&str]; 4] = [
+        &[],
+        &outdated,
+        &contradictory,
+        &["--initial-cluster", "n9=http://n9:2380", "--initial-cluster-token", "other"],
+    ];
     let names = ["n1", "n2", "n3", "n4"];
     for (name, initial) in names.into_iter().zip(initial) {
         cluster.stop(name);

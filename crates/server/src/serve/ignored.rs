@@ -4,7 +4,7 @@ use crate::config::{MemberConfig, Url};
 use driftless_api as pb;
 use std::collections::BTreeSet;
 
-/// The log message about the name and the `--initial-*` options of member `own`, which has
+/// The log message about the `--initial-*` options of member `own`, which has
 /// data, if they differ from the current `members`.
 pub(super) fn ignored_options(
     config: &MemberConfig,
@@ -13,11 +13,6 @@ pub(super) fn ignored_options(
 ) -> Option<String> {
     let own = members.iter().find(|member| member.id == own)?;
     let mut ignored = Vec::new();
-    // Before its first start, a member has no client URLs, and takes the name.
-    let is_named = config.name != "default" && !own.name.is_empty() && !own.client_urls.is_empty();
-    if is_named && config.name != own.name {
-        ignored.push(format!("--name {}", config.name));
-    }
     let advertised = config.initial.advertise_peer_urls.as_deref();
     if let Some(text) = advertised
         && urls(text.split(',')) != Some(known_urls([own]))
@@ -87,7 +82,7 @@ mod tests {
         assert_eq!(ignored(&same), None);
         let outdated = ["--name=m3", "--initial-cluster=m3=nonsense"];
         let line = ignored(&outdated).expect("they differ");
-        assert!(line.contains("--name m3 and --initial-cluster m3=nonsense: it is m1"), "{line}");
+        assert!(line.contains("ignores --initial-cluster m3=nonsense: it is m1"), "{line}");
         assert!(line.contains("m1=http://m1:2380 m2=http://m2:2380"), "{line}");
     }
 }

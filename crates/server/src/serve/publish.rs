@@ -16,8 +16,7 @@ const RECHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Publishes this member's client URLs once there is a leader, unless they are published
 /// already. Then, as in etcd, the member is ready: it has applied all entries that were
-/// acknowledged before its start. A published name does not change, except at the first start after a
-/// restore.
+/// acknowledged before its start. Without `--name`, a published name stays.
 pub(super) async fn publish<B: Backend>(backend: B, mut attributes: MemberAttributes) {
     let mut is_ready = false;
     loop {
@@ -30,11 +29,10 @@ pub(super) async fn publish<B: Backend>(backend: B, mut attributes: MemberAttrib
         if barrier.is_ok() {
             let known = backend.reader().members();
             let own = known.iter().find(|known| known.id == attributes.id);
-            // A member has no client URLs before its first start. `default` means no `--name`.
-            let is_renamed = |own: &MemberAttributes| {
-                own.name.is_empty() || own.client_urls.is_empty() && attributes.name != "default"
-            };
-            if let Some(own) = own.filter(|own| !is_renamed(own)) {
+            // `default` means no `--name`.
+            if let Some(own) =
+                own.filter(|own| attributes.name == "default" && !own.name.is_empty())
+            {
                 attributes.name = own.name.clone();
             }
             if own == Some(&attributes) {
