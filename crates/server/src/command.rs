@@ -26,8 +26,13 @@ pub fn serve_command(arguments: impl IntoIterator<Item = String>) -> ExitCode {
     let config = match CommandLine::read(arguments, environment()) {
         Ok(CommandLine::Serve(config)) => config,
         Ok(CommandLine::Version) => {
-            let version = env!("CARGO_PKG_VERSION");
-            return print(&format!("driftless {version}\netcd Version: {ETCD_VERSION}\n"));
+            let own = concat!("driftless ", env!("CARGO_PKG_VERSION"), "\n");
+            let mut lines = [own.to_owned(), format!("etcd Version: {ETCD_VERSION}\n")];
+            // Installers read the first line.
+            if logger::program_name() == "etcd" {
+                lines.reverse();
+            }
+            return print(&lines.concat());
         }
         Ok(CommandLine::Help) => return print(&config::help()),
         Err(error) => {

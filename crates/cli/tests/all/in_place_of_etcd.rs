@@ -104,5 +104,19 @@ fn the_log_is_json_with_the_messages_of_etcd() {
 fn the_version_has_the_format_of_etcd() {
     let output = Machine::new().etcd().arg("--version").output().expect("member is running");
     let text = crate::common::succeeded(&output);
-    assert!(text.lines().any(|line| line.starts_with("etcd Version: 3.")), "{text}");
+    assert!(text.starts_with("etcd Version: 3.") && text.contains("\ndriftless 0."), "{text}");
+    let own = crate::common::succeeded(&crate::common::driftless(["serve", "--version"]));
+    assert!(own.starts_with("driftless 0."), "{own}");
+}
+
+#[test]
+fn a_restart_logs_the_lines_that_start_scripts_wait_for() {
+    let mut cluster = crate::common::cluster::Cluster::of_three();
+    cluster.stop("n3");
+    cluster.restart("n3", &[]);
+    cluster.process("n3").expect("established TCP streaming connection with remote peer");
+    cluster.stop("n3");
+    cluster.changes(&["member", "remove", "n3"]);
+    cluster.restart("n3", &[]);
+    cluster.process("n3").expect("the member has been permanently removed from the cluster");
 }

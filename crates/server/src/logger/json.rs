@@ -5,11 +5,14 @@ use driftless_api::escape::escape_controls;
 use jiff::Timestamp;
 use slog::{Drain, OwnedKVList, b, o, record};
 
+pub(super) const PEER_ACTIVE: &str = "peer became active";
+pub(super) const REMOVED: &str = "the member has been permanently removed from the cluster";
+
 /// How our message begins, and etcd's message for the same event.
 const ETCD_MESSAGES: [(&str, &str); 11] = [
-    ("connected to member ", "peer became active"),
+    ("connected to member ", PEER_ACTIVE),
     ("lost the connection to member ", "peer became inactive (message send to peer failed)"),
-    ("this member was removed ", "the member has been permanently removed from the cluster"),
+    ("this member was removed ", REMOVED),
     ("saved a snapshot ", "saved snapshot to disk"),
     ("loaded the snapshot ", "restored snapshot"),
     ("sent a snapshot ", "sent database snapshot"),
@@ -20,12 +23,16 @@ const ETCD_MESSAGES: [(&str, &str); 11] = [
     ("stopped", "closed etcd server"),
 ];
 
-/// One line. If `msg` is etcd's message, `detail` is ours.
-pub(super) fn line(level: &str, caller: &str, message: &str) -> String {
+/// etcd's message for the event that ours describes.
+pub(super) fn message_of_etcd(message: &str) -> Option<&'static str> {
     // The library's messages begin with "member ID: ".
     let event = message.strip_prefix("member ").and_then(|rest| rest.split_once(": "));
     let event = event.map_or(message, |(_, event)| event);
-    let of_etcd = ETCD_MESSAGES.iter().find(|(ours, _)| event.starts_with(ours));
+    ETCD_MESSAGES.iter().find(|(ours, _)| event.starts_with(ours)).map(|(_, of_etcd)| *of_etcd)
+}
+
+/// One line. If `msg` is etcd's message, `detail` is ours.
+pub(super) fn line(level: &str, caller: &str, message: &str) -> String {
     let time = format!("{:.6}", Timestamp::now());
     let mut bytes = Vec::new();
     let drain = slog_json::Json::new(&mut bytes).set_newlines(false).build();
@@ -37,9 +44,9 @@ pub(super) fn line(level: &str, caller: &str, message: &str) -> String {
         );
     };
     // slog writes the last field first.
-    match of_etcd {
-        Some((_, msg)) => write(b!(
-            "detail" => message, "msg" => *msg, "caller" => caller, "ts" => &time, "level" => level
+    match message_of_etcd(message) {
+        Some(msg) => write(b!(
+            "detail" => message, "msg" => msg, "caller" => caller, "ts" => &time, "level" => level
         )),
         None => write(b!("msg" => message, "caller" => caller, "ts" => &time, "level" => level)),
     }

@@ -90,7 +90,8 @@ fn format() -> LogFormat {
     *FORMAT.get_or_init(|| if program_name() == "etcd" { LogFormat::Json } else { LogFormat::Text })
 }
 
-fn program_name() -> &'static str {
+/// `etcd` if the program was started under that name.
+pub(crate) fn program_name() -> &'static str {
     let program = PathBuf::from(std::env::args_os().next().unwrap_or_default());
     if program.file_stem().is_some_and(|stem| stem == "etcd") { "etcd" } else { "driftless" }
 }
@@ -114,14 +115,26 @@ impl Log for Logger {
         let caller = format!("{file}:{}", record.line().unwrap_or(0));
         let message = record.args().to_string();
         let mut outputs = OUTPUTS.lock();
-        let line = line(record.level(), &caller, &message);
-        // Each line is a single write. Errors cannot be reported.
-        for output in outputs.iter_mut() {
-            let _ = output.write(record.level(), &line);
+        for message in std::iter::once(&*message).chain(awaited_by_scripts(&message)) {
+            let line = line(record.level(), &caller, message);
+            // Each line is a single write. Errors cannot be reported.
+            for output in outputs.iter_mut() {
+                let _ = output.write(record.level(), &line);
+            }
         }
     }
 
     fn flush(&self) {}
+}
+
+/// A further line for an event, with the words of etcd for which start scripts wait without a time limit.
+fn awaited_by_scripts(message: &str) -> Option<&'static str> {
+    match json::message_of_etcd(message)? {
+        json::PEER_ACTIVE => Some("established TCP streaming connection with remote peer"),
+        // JSON has these words in the first line.
+        json::REMOVED if format() == LogFormat::Text => Some(json::REMOVED),
+        _ => None,
+    }
 }
 
 /// Formats seconds since 1970 as RFC 3339, in UTC.
