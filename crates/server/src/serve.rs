@@ -235,7 +235,13 @@ pub async fn serve(
                     log::info!("{ignored}");
                 }
             };
-            tokio::join!(options, services.tidy(), publish(services.backend().clone(), attributes));
+            let used = storage::mark_as_used(services.backend(), &data_dir);
+            tokio::join!(
+                used,
+                options,
+                services.tidy(),
+                publish(services.backend().clone(), attributes)
+            );
         }
     });
     let handle = node.handle();

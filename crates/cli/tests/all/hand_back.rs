@@ -276,12 +276,13 @@ fn a_refused_hand_back_changes_nothing_and_an_interrupted_one_is_repeated() {
     cluster.start("n1", "new", &alone, &[&option]);
     cluster.expect_ready("n1");
     cluster.exec(&["put", "k", "v"]);
+    eventually("the directory is marked", || member.join("wal").exists().then_some(()));
     assert!(failed(&hand_back(&cluster, "n1", &[]), 1).contains("was not handed back"));
     cluster.stop("n1");
     fs::write(wal.join("other.wal"), "").unwrap();
     let refusal = failed(&hand_back(&cluster, "n1", &[&option]), 1);
     assert!(refusal.contains("contains a write-ahead log"), "{refusal}");
-    assert_eq!(fs::read_dir(&member).unwrap().count(), 2);
+    assert_eq!(fs::read_dir(&member).unwrap().count(), 3);
     fs::remove_file(wal.join("other.wal")).unwrap();
 
     // A folder in the place of the temporary file fails the first step after the commit.

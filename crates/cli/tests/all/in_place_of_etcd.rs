@@ -120,3 +120,22 @@ fn a_restart_logs_the_lines_that_start_scripts_wait_for() {
     cluster.restart("n3", &[]);
     cluster.process("n3").expect("the member has been permanently removed from the cluster");
 }
+
+#[test]
+fn a_used_directory_has_the_folder_that_installers_look_for_and_keeps_etcd_out() {
+    let mut cluster = crate::common::cluster::Cluster::of_one();
+    let wal = cluster.data_dir("n1").join("member/wal");
+    crate::common::eventually("the folder exists", || wal.is_dir().then_some(()));
+    cluster.exec(&["put", "k", "v"]);
+    cluster.stop("n1");
+    if crate::common::has_etcd() {
+        let mut etcd = command("etcd");
+        etcd.args(
+            cluster.command("n1", "new", &cluster.initial_cluster(1), &[]).get_args().skip(1),
+        );
+        assert!(!LoggedProcess::spawn(etcd).ended().success());
+    }
+    cluster.restart("n1", &[]);
+    cluster.expect_ready("n1");
+    assert_eq!(cluster.exec(&["get", "k", "--value-only"]), "v\n");
+}

@@ -6,6 +6,7 @@
 //! ```text
 //! member/snap          a file where etcd needs a folder, so that etcd refuses to start
 //! member/driftless/    the log and the snapshots
+//! member/wal/          empty: installers take a directory without it for unused
 //! ```
 //!
 //! Earlier releases have their files in the data directory itself. They stay there as long as the
@@ -85,7 +86,7 @@ impl DataDir {
             return Self::open(root);
         }
         this.has_released_layout = this.has_released_files();
-        let has_etcd = this.at(GUARD).is_dir() || this.at(ETCD_LOG).exists();
+        let has_etcd = this.at(GUARD).is_dir() || this.has_log_of_etcd();
         let is_ambiguous = if this.has_released_layout {
             has_etcd
                 || files.is_dir()
@@ -98,6 +99,16 @@ impl DataDir {
             () if has_etcd => Err(DataDirError::EtcdData),
             () => Ok(this),
         }
+    }
+
+    fn has_log_of_etcd(&self) -> bool {
+        let is_empty = fs::read_dir(self.at(ETCD_LOG)).is_ok_and(|mut it| it.next().is_none());
+        self.at(ETCD_LOG).exists() && !(is_empty && self.at(GUARD).is_file())
+    }
+
+    /// Creates the empty folder `member/wal`. Releases up to 0.1.2 refuse the directory afterwards.
+    pub fn mark_as_used(&self) -> io::Result<()> {
+        create_directory(&self.at(ETCD_LOG))
     }
 
     fn ambiguity(self) -> DataDirError {
@@ -250,7 +261,8 @@ impl RestoreTarget {
         };
         // `fixtures` has the certificates of --auto-tls, which outlive `member` as in etcd.
         if !has_only("", &[MEMBER, IDENTITY, "fixtures"])?
-            || !has_only(MEMBER, &["snap", "driftless"])?
+            || !has_only(MEMBER, &["snap", "driftless", "wal"])?
+            || directory.has_log_of_etcd()
             || directory.has_released_files()
             || directory.at(GUARD).is_dir()
         {

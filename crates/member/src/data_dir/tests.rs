@@ -43,6 +43,7 @@ fn write_as_etcd(root: &Path) {
         // etcd cannot replace the guard, but a copy of its folder can add the log.
         let _ = fs::create_dir_all(root.join(folder));
     }
+    fs::write(root.join(ETCD_LOG).join("0.wal"), "").unwrap();
 }
 
 #[test]

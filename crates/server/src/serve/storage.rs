@@ -1,11 +1,13 @@
-//! The options that change a member's files before its node starts: `--wal-dir` and
-//! `--force-new-cluster`.
+//! Changes of a member's files outside its node: `--wal-dir`, `--force-new-cluster`, and the folder
+//! `member/wal`.
 
+use crate::backend::Backend;
 use crate::config::{ConfigError, MemberConfig};
 use crate::error::ServeError;
-use driftless::{NoSurvivor, OpenError, RecoverError, Recovered, StartError, recover};
+use driftless::{NoSurvivor, OpenError, RecoverError, Recovered, StartError, Version, recover};
 use driftless_member::data_dir::{DataDir, LogDirError};
 use std::io;
+use std::time::Duration;
 
 pub(super) fn prepare_log(config: &MemberConfig, data_dir: &DataDir) -> Result<(), ServeError> {
     data_dir.place_log(config.wal_dir.as_deref()).map_err(|error| match &error {
@@ -13,6 +15,17 @@ pub(super) fn prepare_log(config: &MemberConfig, data_dir: &DataDir) -> Result<(
         _ => ServeError::Config(ConfigError::Contradiction(error.to_string())),
     })?;
     if config.force_new_cluster { force_new_cluster(config, data_dir) } else { Ok(()) }
+}
+
+/// K3s and RKE2 take a directory without `member/wal` for unused. Earlier releases take one with it for
+/// etcd's, so it is created when the member cannot go back to them.
+pub(super) async fn mark_as_used(backend: &impl Backend, data_dir: &DataDir) {
+    while backend.versions().agreed.protocol < Version::EXACT_VALUES {
+        tokio::time::sleep(Duration::from_millis(500)).await;
+    }
+    if let Err(error) = data_dir.mark_as_used() {
+        log::warn!("cannot create the folder member/wal, which installers look for: {error}");
+    }
 }
 
 /// The recovery is one record of the log, so a crash leaves the old members or the new one.
