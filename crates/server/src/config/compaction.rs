@@ -20,7 +20,10 @@ pub enum AutoCompaction {
 }
 
 impl AutoCompaction {
-    pub(super) fn from_given(given: &Given) -> Result<Self, ConfigError> {
+    pub(super) fn from_given(
+        given: &Given,
+        warnings: &mut Vec<String>,
+    ) -> Result<Self, ConfigError> {
         let (mode, retention) = (given.get(&MODE)?, given.get(&RETENTION)?);
         let by_revision = match mode.to_ascii_lowercase().as_str() {
             "periodic" => false,
@@ -33,7 +36,19 @@ impl AutoCompaction {
         Ok(match (by_revision, number) {
             (_, Some(0)) => Self::Off,
             (true, Some(revisions)) => Self::Revision(revisions),
-            (true, None) => return bad("a number of revisions, such as 1000"),
+            // etcd keeps one revision for each nanosecond.
+            (true, None) => match duration().map(|it| it.as_nanos().try_into().unwrap_or(i64::MAX))
+            {
+                Some(0) => Self::Off,
+                Some(revisions) => {
+                    warnings.push(format!(
+                        "--auto-compaction-retention {retention} keeps {revisions} revisions, as in \
+                         etcd: to keep a period, use --auto-compaction-mode periodic"
+                    ));
+                    Self::Revision(revisions)
+                }
+                None => return bad("a number of revisions, such as 1000"),
+            },
             (false, Some(hours)) => {
                 Self::Periodic(Duration::from_secs(hours.cast_unsigned().saturating_mul(3600)))
             }
@@ -54,7 +69,7 @@ mod tests {
         let mut given = Given::default();
         given.set(&MODE, mode);
         given.set(&RETENTION, retention);
-        AutoCompaction::from_given(&given)
+        AutoCompaction::from_given(&given, &mut Vec::new())
     }
 
     #[test]
@@ -71,12 +86,16 @@ mod tests {
             ("revision", "", Ok(AutoCompaction::Off)),
             ("revision", "0", Ok(AutoCompaction::Off)),
             ("revision", "1000", Ok(AutoCompaction::Revision(1000))),
+            ("revision", "5m", Ok(AutoCompaction::Revision(300_000_000_000))),
         ] {
             assert_eq!(parse(mode, retention), expected, "{mode} {retention}");
         }
-        assert_eq!(AutoCompaction::from_given(&Given::default()), Ok(AutoCompaction::Off));
+        assert_eq!(
+            AutoCompaction::from_given(&Given::default(), &mut Vec::new()),
+            Ok(AutoCompaction::Off)
+        );
         for (mode, retention, named) in
-            [("daily", "1", MODE), ("revision", "1h", RETENTION), ("periodic", "-1", RETENTION)]
+            [("daily", "1", MODE), ("revision", "1x", RETENTION), ("periodic", "-1", RETENTION)]
         {
             let refused = parse(mode, retention).expect_err(retention).to_string();
             assert!(refused.contains(&format!("for --{}: it must be", named.name)), "{refused}");

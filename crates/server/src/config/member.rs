@@ -227,7 +227,7 @@ impl MemberConfig {
             zone: zone.as_deref().map_or(0, driftless_member::zone),
             commit_zones,
             quota_backend_bytes,
-            auto_compaction: AutoCompaction::from_given(given)?,
+            auto_compaction: AutoCompaction::from_given(given, &mut warnings)?,
             corruption_check: CorruptionCheck::from_given(given, &mut warnings)?,
             snapshot_count: entries(&options::SNAPSHOT_COUNT)?,
             snapshot_catchup_entries: entries(&options::SNAPSHOT_CATCHUP_ENTRIES)?,
