@@ -125,6 +125,18 @@ impl Backup {
     ) -> Result<Self, BackupError> {
         let member = directory.join("member");
         let log = options.wal_directory.clone().unwrap_or_else(|| member.join("wal"));
+        let database = member.join("snap/db");
+        let no_database =
+            "name the --data-dir of a stopped etcd, which contains the folder `member`";
+        let no_log = "if etcd ran with --wal-dir, use the same option. If the log is lost, import the \
+                      file member/snap/db with --skip-hash-check; it may lack the last writes";
+        for (path, remedy) in [(database, no_database), (log.clone(), no_log)] {
+            if path.try_exists().is_ok_and(|exists| !exists) {
+                let text = format!("it does not exist: {remedy}");
+                let error = std::io::Error::new(std::io::ErrorKind::NotFound, text);
+                return Err(BackupError::Io { path, error });
+            }
+        }
         EtcdMember::open(&member.join("snap"), &log)?.load(values_directory, false)
     }
 

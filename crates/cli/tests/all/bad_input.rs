@@ -166,6 +166,16 @@ fn nothing_is_recovered_from_a_directory_without_data() {
     assert_eq!(std::fs::read_dir(home.path()).unwrap().count(), 0);
 }
 
+#[test]
+fn an_import_without_the_log_of_etcd_names_the_remedy() {
+    let home = tempfile::tempdir().unwrap();
+    let [source, target] = ["etcd", "new"].map(|name| home.path().join(name));
+    std::fs::create_dir_all(source.join("member/snap")).unwrap();
+    std::fs::write(source.join("member/snap/db"), "").unwrap();
+    let import = ["import", source.to_str().unwrap(), "--data-dir", target.to_str().unwrap()];
+    assert_contains(&failed(&driftless(import), 1), &["member/wal", "--wal-dir"]);
+}
+
 /// As in etcd, the `--initial-*` options are ignored once there is data.
 #[test]
 fn cluster_options_are_ignored_once_there_is_data() {
