@@ -23,6 +23,15 @@ pub(crate) enum Refusal {
          again with `openssl x509 -req -sha256`"
     )]
     Algorithm,
+    #[error(
+        "its names violate the nameConstraints of an issuer, or cannot be compared with them: below \
+         constraints, only valid host names and IP addresses are supported (docs/operators/tls.md)"
+    )]
+    NameConstraints,
+    #[error("it or an issuer has a date that is invalid or before 1970: issue it again")]
+    Time,
+    #[error("it or an issuer has a field that is not supported, such as a pathlen above 255")]
+    Encoding,
     /// A certificate of the path has a flaw. `issuer` is its subject; `None` for the leaf.
     #[error("{} {flaw}", .issuer.as_ref().map_or("it".to_owned(), |name| {
         format!("its issuer `{name}`")

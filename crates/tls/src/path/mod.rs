@@ -144,6 +144,11 @@ fn translate(error: webpki::Error) -> Error {
         | webpki::Error::UnsupportedSignatureAlgorithmForPublicKeyContext(_) => {
             return Refusal::Algorithm.into();
         }
+        webpki::Error::NameConstraintViolation
+        | webpki::Error::MalformedNameConstraint
+        | webpki::Error::MalformedDnsIdentifier => return Refusal::NameConstraints.into(),
+        webpki::Error::BadDerTime => return Refusal::Time.into(),
+        webpki::Error::BadDer => return Refusal::Encoding.into(),
         other => CertificateError::Other(OtherError(Arc::new(other))),
     })
 }

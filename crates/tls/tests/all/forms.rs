@@ -71,6 +71,44 @@ async fn the_extensions_of_a_leaf_are_judged_as_in_go() {
     }
 }
 
+#[tokio::test]
+async fn forms_that_only_go_accepts_are_refused_with_their_cause() {
+    const PATHLEN_1000: &[u8] = &[0x30, 7, 1, 1, 0xff, 2, 2, 3, 0xe8];
+    type Change = fn(&mut CertificateParams);
+    let cases: [(Change, &str); 3] = [
+        (|it| it.not_before = date_time_ymd(1960, 1, 1), "before 1970"),
+        (
+            |it| {
+                it.is_ca = IsCa::NoCa;
+                it.custom_extensions = critical(&[2, 5, 29, 19], PATHLEN_1000);
+            },
+            "pathlen above 255",
+        ),
+        (
+            |it| {
+                let name = parameters("localhost", false).distinguished_name;
+                it.name_constraints = Some(rcgen::NameConstraints {
+                    permitted_subtrees: vec![rcgen::GeneralSubtree::DirectoryName(name)],
+                    excluded_subtrees: Vec::new(),
+                });
+            },
+            "nameConstraints",
+        ),
+    ];
+    let directory = tempfile::tempdir().unwrap();
+    let root = CertifiedIssuer::self_signed(parameters("root", true), new_key()).unwrap();
+    for (change, cause) in cases {
+        let (mut ca, key) = (parameters("ca", true), new_key());
+        change(&mut ca);
+        let ca = CertifiedIssuer::signed_by(ca, new_key(), &root).unwrap();
+        let leaf = parameters("localhost", false).signed_by(&key, &ca).unwrap().pem();
+        let own = leaf + &ca.pem() + &key.serialize_pem();
+        let options = options(directory.path(), &own, &root.pem());
+        let refusal = connect(options.clone(), options).await.unwrap_err();
+        assert!(refusal.contains(cause), "{refusal}");
+    }
+}
+
 /// A key that gives every certificate the same signature.
 struct Copying<'a>(&'a KeyPair, Vec<u8>);
 
