@@ -5,7 +5,9 @@ use driftless_codec::{Version, Versions};
 use driftless_machine::{AppliedPosition, Batch, Snapshot, StateMachine, Tick};
 use driftless_raft::Time;
 use driftless_typed::internal::wire::{self, Request};
-use driftless_typed::internal::{Caller, Entry, Origin, Wish, admit, encode_request, failed, value_in};
+use driftless_typed::internal::{
+    Caller, Entry, Origin, Wish, admit, encode_request, failed, value_in,
+};
 use driftless_typed::{App, CallError, Context, Typed};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -112,7 +114,9 @@ pub fn parser_seeds() -> Vec<Vec<u8>> {
     let mut request = Vec::new();
     Request::Call(origin, &later).put(Duration::from_secs(1), &mut request);
     let entry = admitted(&later).expect("the command is valid");
-    let open = Entry::Open { timeout_us: 1_000_000, sessions_max: 1, makes_room: true, is_plain: false }.encode();
+    let open =
+        Entry::Open { timeout_us: 1_000_000, sessions_max: 1, makes_room: true, is_plain: false }
+            .encode();
     let mut machine = Typed::<Keeper>::new();
     apply(&mut machine, &[open, entry.clone()]);
     let result = failed(&CallError::TooLarge { bytes: 2, bytes_max: 1 });
