@@ -36,11 +36,13 @@ async fn main() -> Result<(), Box<dyn Error>> {
         }
         assert_eq!(client.call(4).await, Ok(25));
     }
+    // The member's own entries, for its address and for the first comparison, must come first.
     let comparison = handle.watch_comparison();
     while !comparison.borrow().is_confirmed || handle.reader().client_address(1).is_none() {
         tokio::time::sleep(std::time::Duration::from_millis(5)).await;
     }
-    tokio::time::sleep(std::time::Duration::from_millis(5)).await;
+    // The status is published at the end of a turn, and the read is answered in a later one.
+    handle.read(|_| ()).await?;
     // A tick precedes the command.
     println!("`apply` has panicked at entry {} (", handle.status().last.index.0 + 2);
     Ok(handle.call(0).await.map(drop)?)
