@@ -7,6 +7,7 @@
 #![forbid(unsafe_code)]
 
 use bytes::Bytes;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 /// The position of a log entry that a state machine has applied.
@@ -221,10 +222,10 @@ pub trait StateMachine: Send + 'static {
         None
     }
 
-    /// Evidence that the snapshots of this state machine may not restore its state. The member reports
-    /// it, and removes no entries from its log until it restarts.
+    /// Where the state machine, or the reader of a frozen state, puts evidence that snapshots may not
+    /// restore the state. The member reports it, and keeps its log until it restarts.
     #[doc(hidden)]
-    fn snapshot_doubt(&self) -> Option<&str> {
+    fn snapshot_doubt(&self) -> Option<Arc<OnceLock<String>>> {
         None
     }
 

@@ -183,7 +183,7 @@ impl<A: App> Workload<Typed<A>> for Callers<'_, A> {
         let mut bytes = Vec::new();
         let mut frozen = machine.state_to_compare().expect("a typed machine is compared");
         let error = frozen.read_chunk(usize::MAX, &mut bytes).err().map(|error| error.to_string());
-        if let Some(why) = error.as_deref().or(machine.snapshot_doubt()) {
+        if let Some(why) = error.or_else(|| machine.snapshot_doubt()?.get().cloned()) {
             panic!("{why}");
         }
         hash_bytes(&bytes)

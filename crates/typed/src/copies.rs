@@ -10,17 +10,20 @@ use crate::journal::{Freeze, Journal, Purpose, Recorded};
 use crate::panics::catching;
 use crate::replica::{Inspect, Output, Replica, unstorable};
 use bytes::Bytes;
-use driftless_machine::{Failure, Snapshot};
+use driftless_machine::{Batch, Failure, Snapshot, Tick};
 use parking_lot::{Mutex, MutexGuard, RwLock};
 use std::io;
-use std::mem::{replace, swap};
+use std::mem::{replace, swap, take};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
 
 /// The check copy of a larger snapshot applies only the commands that arrive while it is taken.
 const CHECKED_BYTES_MAX: usize = 16 << 20;
-/// With each batch, a twin that is behind applies this many.
-const CATCH_UP_BATCHES: u64 = 3;
+/// A larger batch is recorded as several, so that no command waits long for a twin that is behind.
+const PART_COMMANDS_MAX: usize = 64;
+/// For each batch that is recorded, a twin that is behind applies this many.
+const CATCH_UP_FACTOR: u64 = 3;
+const FAILED: &str = "the state machine has failed";
 
 /// The copies of one member. Locks are taken in the order of the fields.
 pub(crate) struct Copies<A: App> {
@@ -34,7 +37,10 @@ pub(crate) struct Copies<A: App> {
     journal: Mutex<Journal>,
     /// Whether a restart would begin at a snapshot.
     has_snapshot: AtomicBool,
-    doubt: OnceLock<Doubt>,
+    /// Whether a check copy has disagreed.
+    replays_wrongly: AtomicBool,
+    /// The first evidence that snapshots may be wrong.
+    pub(crate) doubt: Arc<OnceLock<String>>,
 }
 
 /// Where the twin is.
@@ -49,41 +55,29 @@ enum Place<A: App> {
 struct Twin<A: App> {
     replica: Replica<A>,
     check: Option<Replica<A>>,
-    /// The position of both.
-    at: u64,
-    /// Whether it has served up to that position.
+    /// Whether it has served up to its position.
     has_answered: bool,
-}
-
-struct Doubt {
-    why: String,
-    /// The first snapshot was wrong, and the log alone restores the state. Otherwise, a restart begins
-    /// at a snapshot anyway, and a newer one leaves fewer commands to be replayed wrongly.
-    refuses_snapshots: bool,
 }
 
 impl<A: App> Copies<A> {
     pub(crate) fn new(serving: Replica<A>) -> Self {
-        let twin = Twin { replica: Replica::default(), check: None, at: 0, has_answered: false };
+        let twin = Twin { replica: Replica::default(), check: None, has_answered: false };
         Self {
             reading: Mutex::new(()),
             place: Mutex::new(Place::Here(twin.into())),
             serving: RwLock::new(Some(serving)),
             journal: Mutex::default(),
             has_snapshot: AtomicBool::new(false),
-            doubt: OnceLock::new(),
+            replays_wrongly: AtomicBool::new(false),
+            doubt: Arc::default(),
         }
-    }
-
-    /// The evidence that snapshots may be wrong.
-    pub(crate) fn doubt(&self) -> Option<&str> {
-        self.doubt.get().map(|doubt| &*doubt.why)
     }
 
     /// Applies a batch, and returns its replies.
     pub(crate) fn apply(
         &self,
-        mut batch: Recorded,
+        (version, mut tick): (u32, Option<Tick>),
+        batch: &Batch<'_>,
         inspect: Option<&Inspect<A>>,
     ) -> Result<Vec<Bytes>, Failure> {
         let mut place = self.place.lock();
@@ -91,19 +85,27 @@ impl<A: App> Copies<A> {
         let mut serving = self.serving.write();
         let Some(replica) = serving.as_mut() else { return Ok(Vec::new()) };
         let mut output = Output::new(batch.commands.len(), inspect);
-        let applied = replica.apply(batch.version, batch.tick, &batch.commands, &mut output);
-        applied.inspect_err(|_| *serving = None)?;
-        drop(serving);
-        batch.reply_hash = output.hash;
-        self.journal.lock().record(batch);
-        if let Place::Here(twin) = &mut *place {
-            let frozen_at = self.journal.lock().waiting().first().map_or(u64::MAX, |it| it.at);
-            if !self.advance(twin, frozen_at.min(twin.at + CATCH_UP_BATCHES)) {
-                *place = Place::Lost;
+        let parts = batch.commands.chunks(PART_COMMANDS_MAX);
+        let count = parts.len().max(1);
+        for commands in parts.chain([&[][..]]).take(count) {
+            let tick = tick.take();
+            if let Err(failure) = replica.apply(version, tick, commands, &mut output) {
+                *serving = None;
+                return Err(failure);
             }
+            let (commands, reply_hash) = (commands.to_vec(), take(&mut output.hash));
+            let last_entry = batch.through.index;
+            let part = Recorded { version, tick, commands, last_entry, reply_hash };
+            self.journal.lock().record(part);
+        }
+        drop(serving);
+        if let Place::Here(twin) = &mut *place
+            && !self.advance(twin, CATCH_UP_FACTOR * count as u64)
+        {
+            *place = Place::Lost;
         }
         if matches!(*place, Place::Lost) {
-            self.journal.lock().forget_before(u64::MAX);
+            let _skipped = self.journal.lock().skip();
         }
         Ok(output.replies)
     }
@@ -119,10 +121,9 @@ impl<A: App> Copies<A> {
         let old = self.serving.write().replace(replica);
         drop(old);
         self.has_snapshot.store(true, Relaxed);
-        let at = self.journal.lock().end();
+        let _skipped = self.journal.lock().skip();
         // Both are what a restart would produce.
-        let twin =
-            Twin { replica: Replica::decode(snapshot)?, check: None, at, has_answered: false };
+        let twin = Twin { replica: Replica::decode(snapshot)?, check: None, has_answered: false };
         *place = Place::Here(twin.into());
         Ok(())
     }
@@ -130,28 +131,28 @@ impl<A: App> Copies<A> {
     /// The current state, which is computed when it is read.
     pub(crate) fn freeze(self: &Arc<Self>, purpose: Purpose) -> Box<dyn Snapshot> {
         let freeze = Some(self.journal.lock().freeze(purpose));
-        Box::new(Frozen { copies: self.clone(), freeze, unread: Ok(Bytes::new()) })
+        Box::new(Frozen { copies: self.clone(), purpose, freeze, unread: Ok(Bytes::new()) })
     }
 
     /// Lets the copy that serves step aside, if its state is frozen. A twin that is away or behind will
     /// stop at that position instead.
     fn hold_frozen_states(&self, place: &mut Place<A>) {
         let journal = self.journal.lock();
-        let (end, waiting) = (journal.end(), journal.waiting());
+        let (end, is_level) = (journal.end(), journal.is_empty());
         drop(journal);
         match place {
-            Place::Here(twin) if twin.at == end && !twin.has_answered && !waiting.is_empty() => {
+            Place::Here(twin) if is_level && !twin.has_answered && self.next_frozen().is_some() => {
                 if let Some(serving) = self.serving.write().as_mut() {
                     swap(serving, &mut twin.replica);
                     twin.has_answered = true;
                 }
             }
             Place::Lost => {
-                for freeze in waiting {
+                while let Some(freeze) = self.next_frozen() {
                     let serving = self.serving.read();
                     let content = match serving.as_ref().filter(|_| freeze.at == end) {
                         Some(replica) => self.content(freeze.purpose, replica, &mut None),
-                        None => Err(self.doubt().unwrap_or("the state machine has failed").into()),
+                        None => Err(self.doubt.get().map_or(FAILED, String::as_str).into()),
                     };
                     *freeze.content.lock() = Some(content);
                 }
@@ -160,9 +161,27 @@ impl<A: App> Copies<A> {
         }
     }
 
-    /// Gives each frozen state its content. Commands do not wait meanwhile.
+    fn next_frozen(&self) -> Option<Arc<Freeze>> {
+        self.journal.lock().next_frozen()
+    }
+
+    fn backlog(&self) -> u64 {
+        self.journal.lock().backlog()
+    }
+
+    /// Gives each frozen state its content. Commands continue meanwhile.
     fn fill_frozen_states(&self) {
         let mut place = self.place.lock();
+        // A twin that is still behind takes turns with the commands. If it left now, a busy member's
+        // backlog could grow with each snapshot.
+        while let Place::Here(twin) = &mut *place
+            && self.backlog() > 0
+        {
+            if !self.advance(twin, 1) {
+                *place = Place::Lost;
+            }
+            MutexGuard::bump(&mut place);
+        }
         self.hold_frozen_states(&mut place);
         let Place::Here(mut twin) = replace(&mut *place, Place::Away) else {
             return *place = Place::Lost;
@@ -177,9 +196,8 @@ impl<A: App> Copies<A> {
     /// Returns false if the twin has disagreed.
     fn work_with(&self, twin: &mut Twin<A>) -> bool {
         let mut is_large = false;
-        let waiting = self.journal.lock().waiting();
-        for freeze in waiting {
-            if !self.advance(twin, freeze.at) {
+        while let Some(freeze) = self.next_frozen() {
+            if !self.advance(twin, u64::MAX) {
                 return false;
             }
             self.compare(twin);
@@ -202,23 +220,19 @@ impl<A: App> Copies<A> {
     fn catch_up(&self, twin: &mut Twin<A>) -> bool {
         let mut behind_before = u64::MAX;
         loop {
-            let journal = self.journal.lock();
-            let until = journal.waiting().first().map_or(journal.end(), |frozen| frozen.at);
-            drop(journal);
-            let behind = until - twin.at;
+            let behind = self.backlog();
             if behind == 0 || behind >= replace(&mut behind_before, behind) {
                 return true;
             }
-            if !self.advance(twin, until) {
+            if !self.advance(twin, behind) {
                 return false;
             }
         }
     }
 
-    /// Applies the batches up to a position. Returns false if the twin disagrees.
-    fn advance(&self, twin: &mut Twin<A>, until: u64) -> bool {
-        let batches = self.journal.lock().between(twin.at, until);
-        for batch in &batches {
+    /// Applies up to `count` batches of the backlog. Returns false if the twin disagrees.
+    fn advance(&self, twin: &mut Twin<A>, count: u64) -> bool {
+        for batch in (0..count).map_while(|_| self.journal.lock().take()) {
             let replies =
                 || format!("other replies to the commands up to entry {}", batch.last_entry);
             if !batch.gives_same_replies(&mut twin.replica) {
@@ -228,10 +242,8 @@ impl<A: App> Copies<A> {
             if twin.check.take_if(|check| !batch.gives_same_replies(check)).is_some() {
                 self.note_doubt(&format!("a restart would give {}", replies()), true);
             }
-            (twin.at, twin.has_answered) = (twin.at + 1, false);
+            twin.has_answered = false;
         }
-        let needed_no_more = self.journal.lock().forget_before(twin.at);
-        drop((batches, needed_no_more));
         true
     }
 
@@ -259,7 +271,7 @@ impl<A: App> Copies<A> {
             *check = None;
             let (snapshot, summary) = replica.encode()?;
             let decoded = Replica::decode_again(&snapshot, summary)?;
-            *check = self.doubt().is_none().then_some(decoded);
+            *check = self.doubt.get().is_none().then_some(decoded);
             Ok(snapshot)
         });
         content.and_then(|it| it).map_err(|why: String| unstorable::<A>(&why))
@@ -268,14 +280,14 @@ impl<A: App> Copies<A> {
     fn read(&self, freeze: &Freeze) -> Result<Bytes, String> {
         let _reading = self.reading.lock();
         self.fill_frozen_states();
-        if freeze.purpose == Purpose::Snapshot
-            && let Some(doubt) = self.doubt.get().filter(|doubt| doubt.refuses_snapshots)
-        {
-            return Err(doubt.why.clone());
-        }
-        let content = freeze.content.lock().clone().expect("all frozen states have one now")?;
-        self.has_snapshot.fetch_or(freeze.purpose == Purpose::Snapshot, Relaxed);
-        Ok(content)
+        freeze.content.lock().clone().expect("all frozen states have one now")
+    }
+
+    /// Fails if the log alone restores the state, and a snapshot would not. Once a restart begins at a
+    /// snapshot anyway, a newer one leaves fewer commands to be replayed wrongly.
+    fn may_replace_log(&self) -> Result<(), String> {
+        let is_refused = self.replays_wrongly.load(Relaxed) && !self.has_snapshot.load(Relaxed);
+        self.doubt.get().filter(|_| is_refused).cloned().map_or(Ok(()), Err)
     }
 
     fn note_doubt(&self, what: &str, is_of_snapshot: bool) {
@@ -285,13 +297,14 @@ impl<A: App> Copies<A> {
              no other random numbers and not the order of a HashMap",
             std::any::type_name::<A>()
         );
-        let refuses_snapshots = is_of_snapshot && !self.has_snapshot.load(Relaxed);
-        self.doubt.get_or_init(|| Doubt { why, refuses_snapshots });
+        self.doubt.get_or_init(|| why);
+        self.replays_wrongly.fetch_or(is_of_snapshot, Relaxed);
     }
 }
 
 struct Frozen<A: App> {
     copies: Arc<Copies<A>>,
+    purpose: Purpose,
     /// `None` after the first read.
     freeze: Option<Arc<Freeze>>,
     unread: Result<Bytes, String>,
@@ -303,6 +316,11 @@ impl<A: App> Snapshot for Frozen<A> {
             self.unread = self.copies.read(&freeze);
         }
         let unread = self.unread.as_mut().map_err(|why| io::Error::other(why.clone()))?;
+        if self.purpose == Purpose::Snapshot {
+            // The evidence can arrive while the snapshot is written.
+            self.copies.may_replace_log().map_err(io::Error::other)?;
+            self.copies.has_snapshot.fetch_or(unread.is_empty(), Relaxed);
+        }
         out.extend_from_slice(&unread.split_to(bytes_max.min(unread.len())));
         Ok(())
     }

@@ -9,11 +9,14 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Weak};
 
 /// A *position* is the number of batches that a copy has applied.
+///
+/// The reader of a frozen state must not allocate while it has locked the journal. After it has freed a
+/// large state, the allocator can take 200 ms for the next request.
 #[derive(Default)]
 pub(crate) struct Journal {
-    /// The position before the first of `batches`.
+    /// The position of the twin.
     begin: u64,
-    batches: VecDeque<Arc<Recorded>>,
+    batches: VecDeque<Recorded>,
     /// Oldest first. One that is dropped needs nothing any more.
     freezes: Vec<Weak<Freeze>>,
 }
@@ -54,27 +57,36 @@ impl Journal {
         freeze
     }
 
-    /// The frozen states that have no content yet.
-    pub(crate) fn waiting(&self) -> Vec<Arc<Freeze>> {
-        let freezes = self.freezes.iter().filter_map(Weak::upgrade);
-        freezes.filter(|freeze| freeze.content.lock().is_none()).collect()
+    /// The oldest frozen state that has no content yet.
+    pub(crate) fn next_frozen(&self) -> Option<Arc<Freeze>> {
+        self.freezes.iter().filter_map(Weak::upgrade).find(|it| it.content.lock().is_none())
+    }
+
+    /// Whether the twin is at the position of the copy that serves.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.batches.is_empty()
+    }
+
+    /// The number of batches between the twin and the next frozen state, or else the end.
+    pub(crate) fn backlog(&self) -> u64 {
+        self.next_frozen().map_or(self.end(), |frozen| frozen.at) - self.begin
     }
 
     pub(crate) fn record(&mut self, batch: Recorded) {
-        self.batches.push_back(Arc::new(batch));
+        self.batches.push_back(batch);
     }
 
-    /// Removes the batches before a position, and returns them to be freed without the lock.
-    pub(crate) fn forget_before(&mut self, position: u64) -> Vec<Arc<Recorded>> {
-        let count = position.min(self.end()) - self.begin;
-        self.begin += count;
-        self.batches.drain(..count as usize).collect()
+    /// The next batch of the backlog.
+    pub(crate) fn take(&mut self) -> Option<Recorded> {
+        let batch = (self.backlog() > 0).then(|| self.batches.pop_front())??;
+        self.begin += 1;
+        Some(batch)
     }
 
-    /// The batches that lead from one position to another one, or to the end.
-    pub(crate) fn between(&self, from: u64, until: u64) -> Vec<Arc<Recorded>> {
-        let [from, until] = [from, until].map(|it| (it.min(self.end()) - self.begin) as usize);
-        self.batches.range(from..until).cloned().collect()
+    /// Moves the twin to the end. Returns the batches, to be freed without the lock.
+    pub(crate) fn skip(&mut self) -> VecDeque<Recorded> {
+        self.begin = self.end();
+        std::mem::take(&mut self.batches)
     }
 }
 

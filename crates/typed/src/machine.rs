@@ -5,13 +5,13 @@ use crate::copies::Copies;
 use crate::encoding::{decode_request, decode_tolerantly, encode_checked};
 use crate::entry::{ClientAddress, Entry, succeeded};
 use crate::error::CallError;
-use crate::journal::{Purpose, Recorded};
+use crate::journal::Purpose;
 use crate::panics::{catching, refusing_panics};
 use crate::replica::{Inspect, Replica, Step};
 use bytes::Bytes;
 use driftless_machine::{Batch, Durable, Failure, RestoreError, Snapshot, StateMachine, Tick};
 use std::io::{self, Read};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 type AnswerQuery<A> = fn(&Reader<A>, &[u8]) -> Result<Bytes, CallError>;
@@ -99,14 +99,8 @@ impl<A: App> StateMachine for Typed<A> {
     }
 
     fn apply(&mut self, batch: &Batch<'_>) -> Vec<Bytes> {
-        let batch = Recorded {
-            version: self.version,
-            tick: self.tick.take(),
-            commands: batch.commands.to_vec(),
-            last_entry: batch.through.index,
-            reply_hash: 0,
-        };
-        let applied = self.reader.copies.apply(batch, self.inspect.as_deref());
+        let agreed = (self.version, self.tick.take());
+        let applied = self.reader.copies.apply(agreed, batch, self.inspect.as_deref());
         self.note_state();
         applied.map_err(|failure| self.failure = Some(failure)).unwrap_or_default()
     }
@@ -158,8 +152,8 @@ impl<A: App> StateMachine for Typed<A> {
         self.failure.clone()
     }
 
-    fn snapshot_doubt(&self) -> Option<&str> {
-        self.reader.copies.doubt()
+    fn snapshot_doubt(&self) -> Option<Arc<OnceLock<String>>> {
+        Some(self.reader.copies.doubt.clone())
     }
 
     fn initial_command(&self) -> Option<Bytes> {

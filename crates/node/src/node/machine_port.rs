@@ -14,10 +14,7 @@ impl Node {
     pub fn observe_machine(&mut self, machine: &impl StateMachine, actions: &mut Vec<Action>) {
         self.timekeeper.observe(machine.time_since(), machine.next_timer());
         self.snapshots.set_state_bytes(machine.snapshot_bytes());
-        if let Some(why) = machine.snapshot_doubt().filter(|_| self.snapshots.doubt.is_none()) {
-            self.snapshots.doubt = Some(why.to_owned());
-            actions.push(Action::Report(Report::LogKept(why.to_owned())));
-        }
+        self.snapshots.watch_doubt(machine);
         match machine.initial_command() {
             None => self.requests.proposals.end_initial(),
             Some(_) if self.lifecycle.has_started() => {}

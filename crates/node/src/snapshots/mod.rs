@@ -4,8 +4,10 @@ pub(crate) mod snapshot_port;
 
 use crate::port::NodeOptions;
 use driftless_log::SnapshotMeta;
+use driftless_machine::StateMachine;
 use driftless_raft::{Index, NodeId, Position, Term, Time};
 use std::collections::BTreeMap;
+use std::sync::{Arc, OnceLock};
 
 /// A failed snapshot is retried after this time. It doubles with each further failure, up to six
 /// times.
@@ -103,8 +105,9 @@ pub(crate) struct Snapshots {
     entries_since: u64,
     /// The size of a snapshot, if the state machine reports it.
     state_bytes: u64,
-    /// The state machine's evidence that its snapshots may be wrong.
-    pub(crate) doubt: Option<String>,
+    /// Where the state machine puts evidence that its snapshots may be wrong.
+    doubt: Option<Arc<OnceLock<String>>>,
+    is_doubt_reported: bool,
 }
 
 impl Snapshots {
@@ -128,7 +131,24 @@ impl Snapshots {
             entries_since: 0,
             state_bytes: 0,
             doubt: None,
+            is_doubt_reported: false,
         }
+    }
+
+    pub(crate) fn watch_doubt(&mut self, machine: &impl StateMachine) {
+        self.doubt = self.doubt.take().or_else(|| machine.snapshot_doubt());
+    }
+
+    /// The evidence that snapshots may be wrong.
+    pub(crate) fn doubt(&self) -> Option<&String> {
+        self.doubt.as_ref()?.get()
+    }
+
+    /// The same, but only once.
+    pub(crate) fn new_doubt(&mut self) -> Option<String> {
+        let why = self.doubt().filter(|_| !self.is_doubt_reported)?.clone();
+        self.is_doubt_reported = true;
+        Some(why)
     }
 
     pub(crate) fn newest(&self) -> Option<&SnapshotMeta> {

@@ -50,6 +50,10 @@ impl App for Sets {
     }
 }
 
+fn doubt(machine: &impl StateMachine) -> Option<String> {
+    machine.snapshot_doubt()?.get().cloned()
+}
+
 fn state(machine: &Typed<Sets>) -> Sets {
     machine.reader().read(Sets::clone).unwrap()
 }
@@ -65,7 +69,8 @@ fn a_snapshot_has_the_state_at_which_it_was_frozen() {
         for _ in 0..60 {
             let tick = tick(random.u64(0..30));
             let add = |_| entry::<Sets>(&Command::Add(random.u8(..)));
-            let commands: Vec<_> = (0..seed % 7).map(add).collect();
+            let commands: Vec<_> =
+                (0..if seed < 28 { seed % 7 } else { 100 + seed }).map(add).collect();
             member.use_tick(tick);
             apply(&mut member, &commands);
             other.use_tick(tick);
@@ -87,7 +92,7 @@ fn a_snapshot_has_the_state_at_which_it_was_frozen() {
             }
         }
         assert_eq!(state(&member), state(&other), "seed {seed}");
-        assert_eq!([member.snapshot_doubt(), other.snapshot_doubt()], [None; 2], "seed {seed}");
+        assert_eq!([doubt(&member), doubt(&other)], [None, None], "seed {seed}");
     }
 }
 
@@ -95,9 +100,9 @@ fn a_snapshot_has_the_state_at_which_it_was_frozen() {
 fn replies_in_hash_order_put_snapshots_in_doubt() {
     let mut member = Typed::<Sets>::new();
     apply(&mut member, &(0..50).map(|key| entry::<Sets>(&Command::Add(key))).collect::<Vec<_>>());
-    assert_eq!(member.snapshot_doubt(), None);
+    assert_eq!(doubt(&member), None);
     apply(&mut member, &[entry::<Sets>(&Command::First)]);
-    assert!(member.snapshot_doubt().unwrap().contains("gives other replies"));
+    assert!(doubt(&member).unwrap().contains("gives other replies"));
 }
 
 #[test]
@@ -189,8 +194,8 @@ fn a_field_that_is_not_rebuilt_is_reported_and_costs_no_snapshot_a_command() {
             }
         }
         assert_eq!(digest(&mut member), digest(&mut corrected), "seed {seed}");
-        assert_eq!(member.snapshot_doubt().is_some(), is_at_risk, "seed {seed}");
-        assert_eq!(corrected.snapshot_doubt(), None, "seed {seed}");
+        assert_eq!(doubt(&member).is_some(), is_at_risk, "seed {seed}");
+        assert_eq!(doubt(&corrected), None, "seed {seed}");
         seen.insert(is_at_risk);
     }
     assert_eq!(seen.len(), 2);
@@ -198,14 +203,20 @@ fn a_field_that_is_not_rebuilt_is_reported_and_costs_no_snapshot_a_command() {
 
 #[test]
 fn a_first_snapshot_that_replays_wrongly_never_replaces_the_log() {
-    let mut member = Typed::<Bank<false>>::new();
-    order(&mut member, Order::Open(0, 1));
-    let frozen = member.snapshot();
-    order(&mut member, Order::Deposit(0));
-    for snapshot in [frozen, member.snapshot()] {
-        assert!(read(snapshot).unwrap_err().to_string().contains("after_restore"));
+    for chunks_before in 0..3 {
+        let mut member = Typed::<Bank<false>>::new();
+        order(&mut member, Order::Open(0, 1));
+        let mut frozen = member.snapshot();
+        (0..chunks_before).for_each(|_| frozen.read_chunk(10, &mut Vec::new()).unwrap());
+        order(&mut member, Order::Deposit(0));
+        for snapshot in [frozen, member.snapshot()] {
+            assert!(read(snapshot).unwrap_err().to_string().contains("after_restore"));
+        }
+        assert_eq!(member.reader().read(|bank| bank.balances[&0]), Ok(1));
+        // After a leader's snapshot, the log alone no longer restores the state.
+        member.restore(&mut &*read(Typed::<Bank<false>>::new().snapshot()).unwrap()).unwrap();
+        assert_eq!(total(&read(member.snapshot()).unwrap()), 0);
     }
-    assert_eq!(member.reader().read(|bank| bank.balances[&0]), Ok(1));
 }
 
 #[test]
@@ -237,7 +248,7 @@ fn deposit_during_snapshots<const REBUILDS: bool>() {
         assert_eq!(total(&snapshot), expected);
         assert!(later.is_none_or(|later| read(later).is_ok()));
     }
-    assert_eq!(member.snapshot_doubt().is_none(), REBUILDS);
+    assert_eq!(doubt(&member).is_none(), REBUILDS);
 }
 
 #[derive(Serialize, Deserialize)]
@@ -271,6 +282,6 @@ fn only_the_first_initial_state_counts_also_after_a_snapshot() {
         assert_eq!(after.initial_command().is_some(), restored_at == 0);
         apply(&mut after, &log[restored_at..]);
         assert_eq!(after.reader().read(|stock| stock.0), Ok(1));
-        assert_eq!(after.snapshot_doubt(), None);
+        assert_eq!(doubt(&after), None);
     }
 }

@@ -21,6 +21,7 @@ struct Link(Option<Box<Link>>);
 enum Order {
     Open,
     Sell,
+    SellQuietly,
     Chain(u32),
 }
 
@@ -39,6 +40,10 @@ impl<const VERSION: u32> App for Stock<VERSION> {
         match order {
             Order::Open => self.is_open = true,
             Order::Sell => self.left -= u64::from(self.is_open),
+            Order::SellQuietly => {
+                self.left -= u64::from(self.is_open);
+                return 0;
+            }
             Order::Chain(links) => {
                 while let Some(link) = self.chain.take() {
                     self.chain = link.0;
@@ -94,6 +99,12 @@ async fn a_restart_begins_at_the_first_snapshot() {
 
 #[tokio::test]
 async fn a_member_that_doubts_its_snapshots_keeps_its_log_and_a_corrected_program_loses_nothing() {
+    doubt_snapshots(false).await;
+    // No reply differs, so the evidence is found only while the next snapshot is taken.
+    doubt_snapshots(true).await;
+}
+
+async fn doubt_snapshots(is_quiet: bool) {
     let mut members = Members::new(1);
     members.cluster.options = |id| {
         let mut options = super::fast_elections(id);
@@ -107,7 +118,8 @@ async fn a_member_that_doubts_its_snapshots_keeps_its_log_and_a_corrected_progra
     until("the log is compacted", async || handle.status().first_index.0 > 1).await;
     let first_index = handle.status().first_index;
     for left in [99, 98, 97] {
-        assert_eq!(handle.call(Order::Sell).await, Ok(left));
+        let (order, reply) = if is_quiet { (Order::SellQuietly, 0) } else { (Order::Sell, left) };
+        assert_eq!(handle.call(order).await, Ok(reply));
         handle.snapshot().await.unwrap();
     }
     assert_eq!(handle.call(Order::Sell).await, Ok(96));
