@@ -9,6 +9,8 @@ use driftless_kv::{BuildError, Version};
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
+pub(crate) const CLUSTER_VERSION: &str = "clusterVersion";
+
 pub(crate) struct DatabaseFile {
     path: PathBuf,
     database: Database<File>,
@@ -50,6 +52,12 @@ impl DatabaseFile {
         read: impl FnOnce(&'a Database<File>) -> Result<T, SchemaError>,
     ) -> Result<T, BackupError> {
         read(&self.database).map_err(|error| self.damaged(error))
+    }
+
+    /// The version of etcd on which the members have agreed, such as `3.6.0`.
+    pub(crate) fn cluster_version(&self) -> Option<String> {
+        let value = self.database.bucket(schema::CLUSTER).ok()??.get(CLUSTER_VERSION.as_bytes());
+        Some(String::from_utf8_lossy(&value.ok()??).into_owned())
     }
 
     /// The users and roles.

@@ -47,7 +47,7 @@ impl EtcdMember {
         Self::read(snap, log, true)
     }
 
-    fn read(snap: &Path, log: &Path, etcd_may_run: bool) -> Result<Self, BackupError> {
+    fn read(snap: &Path, folder: &Path, etcd_may_run: bool) -> Result<Self, BackupError> {
         let path = snap.join("db");
         let failed = |error| BackupError::Io { path: path.clone(), error };
         let file = File::open(&path).map_err(failed)?;
@@ -60,7 +60,7 @@ impl EtcdMember {
         let read = |path: &Path| {
             let database = DatabaseFile::unverified(path)?;
             let meta = database.read(Meta::read)?;
-            Ok((wal::read(log, meta.consistent_index)?, database, meta))
+            Ok((wal::read(folder, meta.consistent_index)?, database, meta))
         };
         let (mut log, database, meta) = match read(&path) {
             // etcd has stopped before it replaced its database by a snapshot of the leader.
@@ -93,7 +93,14 @@ impl EtcdMember {
             voters.push(voters_of(&members));
         }
         let last = log.entries.last().map(|entry| (entry.term, entry.index));
-        let last = last.unwrap_or((meta.term, meta.consistent_index));
+        let term = match (meta.term, meta.consistent_index.checked_sub(1)) {
+            // etcd 3.4 has the term only in its log.
+            (0, Some(before)) => {
+                wal::read(folder, before).ok().and_then(|it| Some(it.entries.first()?.term))
+            }
+            _ => None,
+        };
+        let last = last.unwrap_or((term.unwrap_or(meta.term), meta.consistent_index));
         let revision = database.read(schema::revision)?;
         Ok(Self { file, is_in_use, database, meta, revision, log, last, members, voters })
     }
@@ -107,6 +114,11 @@ impl EtcdMember {
     pub fn database_bytes(&self) -> u64 {
         let entries: usize = self.log.entries.iter().map(|entry| entry.data.len()).sum();
         self.file.metadata().map_or(0, |file| file.len()) + entries as u64
+    }
+
+    /// The version of etcd on which the members have agreed, as far as the database shows.
+    pub fn cluster_version(&self) -> Option<String> {
+        self.database.cluster_version()
     }
 
     /// The last entry that this member knows to be committed.

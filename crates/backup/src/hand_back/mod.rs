@@ -21,7 +21,7 @@ use driftless_etcd_files::snapshot::CHECKSUM_BYTES;
 use driftless_etcd_files::wal::writer::{FIRST_FILE, Snapshot, Writer};
 use driftless_etcd_files::wal::{HardState, LogEntry, Metadata};
 use driftless_kv::History;
-use driftless_member::data_dir::{DataDir, DataDirError, EtcdDir, HandBack};
+use driftless_member::data_dir::{DataDirError, HandBack, ResumeError};
 use driftless_member::stopped::{StoppedError, StoppedMember};
 use std::fs::File;
 use std::io::{self, BufWriter, Write as _};
@@ -35,7 +35,7 @@ use std::time::{Duration, Instant};
 pub struct HandBackOptions {
     /// etcd's `--wal-dir`; by default, that of the member.
     pub wal_directory: Option<PathBuf>,
-    /// By default, the version before the takeover if etcd's old files still exist, and otherwise 3.5.
+    /// By default, the version before the takeover. For a member that was added later, 3.5.
     pub cluster_version: Option<ClusterVersion>,
     /// etcd's `--max-learners`; by default, the number of members that were added as learners, or 1.
     pub learners_max: Option<usize>,
@@ -87,6 +87,23 @@ pub enum HandBackError {
     Interrupted(io::Error),
 }
 
+impl From<ResumeError> for HandBackError {
+    fn from(error: ResumeError) -> Self {
+        match error {
+            ResumeError::Voted => Self::Unsupported(
+                "the other members rely on the vote of this one: complete the takeover, and hand the \
+                 member back then (docs/operators/moving.md)",
+            ),
+            ResumeError::Unusable(DataDirError::Open(error)) => Self::Open(error),
+            ResumeError::Unusable(_) => Self::Unsupported(
+                "Driftless does not start in this directory: `driftless serve` names the remedy",
+            ),
+            ResumeError::Io(error) => Self::Io(error),
+            ResumeError::Interrupted(error) => Self::Interrupted(error),
+        }
+    }
+}
+
 impl From<StoppedError> for HandBackError {
     fn from(error: StoppedError) -> Self {
         match error {
@@ -106,29 +123,8 @@ pub fn hand_back(root: &Path, wal_directory: Option<&Path>) -> Result<HandedBack
 /// The same as [`hand_back`], with all options.
 pub fn hand_back_with(root: &Path, options: &HandBackOptions) -> Result<HandedBack, HandBackError> {
     let change = HandBack::new(root, options.wal_directory.as_deref())?;
-    if let Ok(Some(directory)) = EtcdDir::find(root)
-        && !directory.remove_fence()?
-    {
-        return Err(HandBackError::Unsupported(
-            "the other members rely on the vote of this one: complete the takeover, and hand the \
-             member back then (docs/operators/moving.md)",
-        ));
-    }
-    let directory = match DataDir::open(root) {
-        Ok(directory) => directory,
-        Err(DataDirError::HandingBack) => {
-            change.finish().map_err(HandBackError::Interrupted)?;
-            return Ok(HandedBack { written: None, kept: change.kept() });
-        }
-        Err(DataDirError::EtcdData) => {
-            return Ok(HandedBack { written: None, kept: change.kept() });
-        }
-        Err(DataDirError::Open(error)) => return Err(HandBackError::Open(error)),
-        Err(_) => {
-            return Err(HandBackError::Unsupported(
-                "Driftless does not start in this directory: `driftless serve` names the remedy",
-            ));
-        }
+    let Some(directory) = change.resume()? else {
+        return Ok(HandedBack { written: None, kept: change.kept() });
     };
     if directory.has_released_layout() {
         return Err(HandBackError::Unsupported(
@@ -143,7 +139,8 @@ pub fn hand_back_with(root: &Path, options: &HandBackOptions) -> Result<HandedBa
     check_state(&member)?;
     check_learners(&member, options.learners_max)?;
     let version = options.cluster_version;
-    let version = version.unwrap_or_else(|| ClusterVersion::of_takeover(&change.old_database()));
+    let version =
+        version.unwrap_or_else(|| ClusterVersion::of_takeover(&directory, &change.old_database()));
     change.begin()?;
     let written = write(&mut member, &change, version)?;
     // A leader may serve reads by a lease that this member has granted. etcd would vote at once.

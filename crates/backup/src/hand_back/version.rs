@@ -1,12 +1,11 @@
 //! The cluster version in etcd's files. etcd refuses to start if it is older than this version, and its
 //! leader raises the version only while all members answer.
 
-use crate::database::DatabaseFile;
+use crate::database::{CLUSTER_VERSION, DatabaseFile};
 use driftless_etcd_files::bbolt::Entry;
-use driftless_etcd_files::schema::CLUSTER;
+use driftless_member::data_dir::DataDir;
+use serde_json::Value;
 use std::path::Path;
-
-const KEY: &str = "clusterVersion";
 
 /// A version of etcd that can continue a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -15,19 +14,14 @@ pub struct ClusterVersion(&'static str);
 impl ClusterVersion {
     const ALL: [Self; 3] = [Self("3.5.0"), Self("3.6.0"), Self("3.7.0")];
 
-    /// The version in the database that a takeover has kept. Without it, the version with which every
-    /// supported etcd starts.
-    pub(super) fn of_takeover(database: &Path) -> Self {
-        let stored = DatabaseFile::unverified(database).and_then(|file| {
-            file.read(|database| {
-                let bucket = database.bucket(CLUSTER)?.map(|it| it.entries()).transpose()?;
-                let mut entries = bucket.into_iter().flatten().map_while(Result::ok);
-                Ok(entries.find(|entry| *entry.key == *KEY.as_bytes()))
-            })
-        });
-        let stored = stored.ok().flatten();
-        let stored = stored.and_then(|entry| String::from_utf8_lossy(&entry.value).parse().ok());
-        stored.unwrap_or(Self::ALL[0])
+    /// The version that the takeover has recorded; after one by release 0.1.2, that in the database
+    /// which it has kept. Without either, the version with which every supported etcd starts.
+    pub(super) fn of_takeover(directory: &DataDir, database: &Path) -> Self {
+        let record = directory.origin().and_then(|text| serde_json::from_str::<Value>(&text).ok());
+        let recorded = record.and_then(|it| Some(it["cluster_version"].as_str()?.to_owned()));
+        let stored =
+            recorded.or_else(|| DatabaseFile::unverified(database).ok()?.cluster_version());
+        stored.and_then(|text| text.parse().ok()).unwrap_or(Self::ALL[0])
     }
 
     /// As etcd stores it, such as `3.6.0`.
@@ -36,7 +30,7 @@ impl ClusterVersion {
     }
 
     pub(super) fn entry(self) -> Entry {
-        Entry { key: KEY.into(), value: self.0.into() }
+        Entry { key: CLUSTER_VERSION.into(), value: self.0.into() }
     }
 }
 

@@ -187,7 +187,7 @@ fn the_cluster_version_does_not_fall_while_a_member_is_down() {
     let put = || etcdctl(&cluster.endpoint("n2"), "put k w").output().unwrap().status.success();
     eventually("etcd serves", || put().then_some(()));
     assert_eq!(cluster_version(&cluster, "n1"), before);
-    assert_eq!(cluster_version(&cluster, "n2"), "3.5.0");
+    assert_eq!(cluster_version(&cluster, "n2"), before);
 }
 
 #[test]

@@ -8,15 +8,12 @@
 //! member/etcd/                    the same folder, once the member has a state of Driftless
 //! ```
 
-use super::{
-    DataDir, DataDirError, ETCD_LOG, FILES, GUARD, GUARD_TEXT, MEMBER, RestoreTarget,
-    create_directory, file_options, sync,
-};
+use super::disk::{self, create_directory, exchange, remove, rename, sync};
+use super::{DataDir, DataDirError, ETCD_LOG, FILES, GUARD, GUARD_TEXT, MEMBER, RestoreTarget};
 use driftless::{RestoreMemberError, Restoring, owner_of};
-use rustix::fs::{Access, CWD, FlockOperation, RenameFlags, access, flock, renameat_with};
-use rustix::io::Errno;
+use rustix::fs::{Access, FlockOperation, access, flock};
 use std::fs;
-use std::io::{self, Write as _};
+use std::io;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
@@ -113,12 +110,14 @@ impl EtcdDir {
         let at = |name| self.0.at(name);
         if !self.is_fenced() {
             self.0.write(FENCED_DATABASE, GUARD_TEXT)?;
+            // An earlier call may have been killed before the folder was durable.
+            self.sync()?;
             exchange(&at(GUARD), &at(FENCED_DATABASE))?;
         }
         self.0.write(GUARD, GUARD_TEXT)?;
         self.sync()?;
         if at(ETCD_LOG).exists() {
-            fs::rename(at(ETCD_LOG), at(FENCED_LOG))?;
+            rename(&at(ETCD_LOG), &at(FENCED_LOG))?;
         }
         self.sync()
     }
@@ -135,16 +134,18 @@ impl EtcdDir {
         }
         if self.is_fenced() {
             if at(FENCED_LOG).exists() {
-                fs::rename(at(FENCED_LOG), at(ETCD_LOG))?;
+                rename(&at(FENCED_LOG), &at(ETCD_LOG))?;
                 self.sync()?;
             }
             exchange(&at(FENCED_DATABASE), &at(GUARD))?;
+        }
+        // Also after an earlier call that was killed here.
+        if at(TAKEOVER).exists() {
             self.sync()?;
         }
         // Left by a start that ended before the member had an identity.
-        for leftover in [at(FILES), at(TAKEOVER)].iter().filter(|path| path.exists()) {
-            fs::remove_dir_all(leftover)?;
-        }
+        remove(&at(FILES))?;
+        remove(&at(TAKEOVER))?;
         Ok(true)
     }
 
@@ -175,10 +176,7 @@ impl EtcdDir {
     }
 
     fn replace(&self, name: &str, new_name: &str, text: &str) -> io::Result<()> {
-        let mut file = file_options().create(true).truncate(true).open(self.0.at(new_name))?;
-        file.write_all(text.as_bytes())?;
-        file.sync_all()?;
-        fs::rename(self.0.at(new_name), self.0.at(name))?;
+        disk::replace(&self.0.at(name), &self.0.at(new_name), text.as_bytes())?;
         self.sync()
     }
 
@@ -201,10 +199,15 @@ impl DataDir {
         fs::read_to_string(self.at(ORIGIN)).ok()
     }
 
+    /// Whether a takeover has begun, and [`DataDir::keep_files_of_etcd`] has not ended it.
+    pub fn is_taking_over(&self) -> bool {
+        self.at(TAKEOVER).exists()
+    }
+
     /// To be called for a member without data, whose cluster may be another one.
     pub fn forget_origin(&self) -> io::Result<()> {
         if self.at(ORIGIN).exists() {
-            fs::remove_file(self.at(ORIGIN))?;
+            remove(&self.at(ORIGIN))?;
             sync(&self.at(MEMBER))?;
         }
         Ok(())
@@ -217,9 +220,9 @@ impl DataDir {
         if takeover.exists() {
             if kept.exists() {
                 // From an earlier takeover.
-                fs::rename(&kept, takeover.join("earlier"))?;
+                rename(&kept, &takeover.join("earlier"))?;
             }
-            fs::rename(takeover, &kept)?;
+            rename(&takeover, &kept)?;
             sync(&self.at(MEMBER))?;
         }
         let kept_log = wal_dir.map(|directory| directory.join("etcd"));
@@ -228,11 +231,14 @@ impl DataDir {
             && kept.exists()
             && directory.exists()
         {
-            for file in log_files(directory)? {
-                create_directory(kept_log)?;
-                fs::rename(directory.join(&file), kept_log.join(&file))?;
+            let files = log_files(directory)?;
+            if !files.is_empty() {
+                create_directory(kept_log).and_then(|()| sync(directory))?;
             }
-            sync(directory)?;
+            for file in files {
+                rename(&directory.join(&file), &kept_log.join(&file))?;
+            }
+            [kept_log, directory].into_iter().filter(|it| it.exists()).try_for_each(sync)?;
         }
         Ok([kept].into_iter().chain(kept_log).filter(|folder| folder.exists()).collect())
     }
@@ -251,17 +257,6 @@ fn has_owner(files: &Path) -> Result<bool, DataDirError> {
         return Ok(false);
     }
     owner_of(files).map(|owner| owner.is_some()).map_err(DataDirError::Open)
-}
-
-/// Exchanges a folder and a file. In between, etcd would start without its database, so this is one
-/// step if the file system can do that.
-fn exchange(folder: &Path, file: &Path) -> io::Result<()> {
-    match renameat_with(CWD, folder, CWD, file, RenameFlags::EXCHANGE) {
-        Err(Errno::INVAL | Errno::NOSYS | Errno::NOTSUP) => {
-            fs::remove_file(file).and_then(|()| fs::rename(folder, file))
-        }
-        exchanged => Ok(exchanged?),
-    }
 }
 
 #[cfg(test)]

@@ -8,12 +8,10 @@
 //! | `member/driftless`, and `driftless` in `--wal-dir`, are renamed to `driftless.old` | neither |
 //! | the file `member/snap` is exchanged with etcd's folder | etcd |
 
-use super::{
-    DataDir, ETCD_LOG, FILES, GUARD, GUARD_TEXT, MEMBER, create_directory, file_options, sync,
-};
+use super::disk::{self, create_directory, create_file, exchange, remove, rename, sync};
+use super::{DataDir, DataDirError, ETCD_LOG, EtcdDir, FILES, GUARD, GUARD_TEXT, MEMBER};
 use driftless::RealDisk;
-use rustix::fs::{CWD, FlockOperation, Mode, OFlags, RenameFlags, flock, open, renameat_with};
-use rustix::io::Errno;
+use rustix::fs::{FlockOperation, Mode, OFlags, flock, open};
 use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::{MetadataExt as _, fchown};
@@ -34,6 +32,25 @@ impl DataDir {
     /// Whether the files are where releases before 0.1.2 have them.
     pub fn has_released_layout(&self) -> bool {
         self.has_released_layout
+    }
+}
+
+/// Why [`HandBack::resume`] has failed. The caller has the messages.
+#[derive(Debug)]
+pub enum ResumeError {
+    /// Other members rely on the fence.
+    Voted,
+    /// Neither program can use the directory.
+    Unusable(DataDirError),
+    /// The fence cannot be removed.
+    Io(io::Error),
+    /// etcd's files are written, but not in their place.
+    Interrupted(io::Error),
+}
+
+impl From<io::Error> for ResumeError {
+    fn from(error: io::Error) -> Self {
+        Self::Io(error)
     }
 }
 
@@ -68,10 +85,25 @@ impl HandBack {
         self.directory.at("member/etcd/snap/db")
     }
 
+    /// Undoes a takeover that has not ended, or completes an interrupted hand-back. Returns the
+    /// directory if Driftless has its state there, and `None` if etcd can start.
+    pub fn resume(&self) -> Result<Option<DataDir>, ResumeError> {
+        let root = &self.directory.root;
+        match EtcdDir::find(root) {
+            Ok(None) => return DataDir::open(root).map(Some).map_err(ResumeError::Unusable),
+            Ok(Some(directory)) if !directory.remove_fence()? => return Err(ResumeError::Voted),
+            // An earlier call may have been killed before its last syncs.
+            Ok(Some(_)) => self.clean_up()?,
+            Err(DataDirError::HandingBack) => self.finish().map_err(ResumeError::Interrupted)?,
+            Err(error) => return Err(ResumeError::Unusable(error)),
+        }
+        Ok(None)
+    }
+
     /// Creates the empty folders for etcd's files.
     pub fn begin(&self) -> io::Result<()> {
         for name in [INCOMPLETE, COMPLETE] {
-            remove_folder(&self.directory.at(name))?;
+            remove(&self.directory.at(name))?;
         }
         self.check_wal_directory()?;
         [SNAP, WAL].iter().try_for_each(|name| create_directory(&self.incomplete(name)))
@@ -79,12 +111,12 @@ impl HandBack {
 
     /// Creates a file for the folder `snap`.
     pub fn create_snap_file(&self, name: &str) -> io::Result<File> {
-        file_options().create_new(true).open(self.incomplete(SNAP).join(name))
+        create_file(&self.incomplete(SNAP).join(name))
     }
 
     /// Creates a file of the write-ahead log.
     pub fn create_wal_file(&self, name: &str) -> io::Result<File> {
-        file_options().create_new(true).open(self.incomplete(WAL).join(name))
+        create_file(&self.incomplete(WAL).join(name))
     }
 
     /// Makes etcd's files durable. Driftless does not start afterwards.
@@ -102,24 +134,23 @@ impl HandBack {
         }
         self.directory.write(GUARD, GUARD_TEXT)?;
         self.persist(&self.directory.at(INCOMPLETE))?;
-        fs::rename(self.directory.at(INCOMPLETE), self.directory.at(COMPLETE))?;
+        rename(&self.directory.at(INCOMPLETE), &self.directory.at(COMPLETE))?;
         sync(&self.directory.at(MEMBER))
     }
 
     /// Does the steps after [`HandBack::commit`].
     pub fn finish(&self) -> io::Result<()> {
         let (member, complete) = (self.directory.at(MEMBER), self.directory.at(COMPLETE));
+        // The commit may have been killed before its sync.
+        sync(&member)?;
         self.check_wal_directory()?;
         self.create_wal_directory()?;
         for file in fs::read_dir(complete.join(WAL))? {
             let (file, copy) = (file?, self.wal_directory.join("hand-back.tmp"));
             let _ = fs::remove_file(&copy);
-            io::copy(
-                &mut File::open(file.path())?,
-                &mut file_options().create_new(true).open(&copy)?,
-            )?;
+            disk::copy(&mut File::open(file.path())?, &mut create_file(&copy)?)?;
             self.persist(&copy)?;
-            fs::rename(copy, self.wal_directory.join(file.file_name()))?;
+            rename(&copy, &self.wal_directory.join(file.file_name()))?;
         }
         sync(&self.wal_directory)?;
         if self.directory.at(FILES).exists() {
@@ -127,28 +158,27 @@ impl HandBack {
             let (files, kept) = (self.directory.at(FILES), self.kept_folder(number));
             // A later takeover refuses a `--wal-dir` that has a log of Driftless.
             if let Some(segments) = RealDisk::log_folder(&files)?.filter(|it| it.exists()) {
-                fs::rename(&segments, kept_segments(&segments, &kept))?;
+                rename(&segments, &kept_segments(&segments, &kept))?;
                 segments.parent().map_or(Ok(()), sync)?;
             }
-            fs::rename(files, kept)?;
+            rename(&files, &kept)?;
         }
         sync(&member)?;
-        let (snap, guard) = (complete.join(SNAP), self.directory.at(GUARD));
-        match renameat_with(CWD, &snap, CWD, &guard, RenameFlags::EXCHANGE) {
-            // Some file systems cannot exchange. If etcd starts in between, it finds no database.
-            Err(Errno::INVAL | Errno::NOSYS | Errno::NOTSUP | Errno::NOENT) => {
-                fs::remove_file(&guard).or_else(|_| remove_folder(&guard))?;
-                fs::rename(snap, guard)?;
-            }
-            exchanged => exchanged?,
-        }
+        exchange(&complete.join(SNAP), &self.directory.at(GUARD))?;
         // The repeated command has exchanged two folders if etcd has created one meanwhile.
         if complete.join(SNAP).is_dir() {
-            fs::rename(complete.join(SNAP), complete.join("replaced"))?;
+            rename(&complete.join(SNAP), &complete.join("replaced"))?;
         }
-        sync(&complete)?;
-        sync(&member)?;
-        remove_folder(&complete)
+        self.clean_up()
+    }
+
+    fn clean_up(&self) -> io::Result<()> {
+        let complete = self.directory.at(COMPLETE);
+        if complete.exists() {
+            sync(&complete)?;
+        }
+        sync(&self.directory.at(MEMBER))?;
+        remove(&complete)
     }
 
     /// Where the last hand-back has put the files of Driftless, if they still exist.
@@ -205,7 +235,7 @@ impl HandBack {
         let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
         let file = File::from(open(path, flags, Mode::empty())?);
         let _ = fchown(&file, Some(owner.uid()), Some(owner.gid()));
-        file.sync_all()
+        disk::sync_open(&file, path)
     }
 
     fn incomplete(&self, name: &str) -> PathBuf {
@@ -215,15 +245,11 @@ impl HandBack {
 
 impl Drop for HandBack {
     fn drop(&mut self) {
-        let _ = remove_folder(&self.directory.at(INCOMPLETE));
+        let _ = remove(&self.directory.at(INCOMPLETE));
     }
 }
 
 /// The folder of the segments gets the same name as that of the other files.
 fn kept_segments(segments: &Path, kept: &Path) -> PathBuf {
     segments.with_file_name(kept.file_name().expect("the folder has a name"))
-}
-
-fn remove_folder(path: &Path) -> io::Result<()> {
-    if path.exists() { fs::remove_dir_all(path) } else { Ok(()) }
 }

@@ -4,12 +4,13 @@
 //! notices a wrong option or a missing volume. The identity and the file `reached` stay in the data
 //! directory. With them, the log refuses segments of another member and outdated ones.
 
-use super::{DataDir, IDENTITY, LOCK, MEMBER, create_directory, file_options, sync};
+use super::disk::{create_directory, file_options, replace, sync};
+use super::{DataDir, IDENTITY, LOCK, MEMBER};
 use crate::read_only::problem_of_log_in;
 use driftless::RealDisk;
 use rustix::fs::{FlockOperation, flock};
 use std::fs::{self, File};
-use std::io::{self, Write as _};
+use std::io;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
@@ -159,10 +160,6 @@ fn copy_segments(from: &Path, to: &Path) -> io::Result<()> {
 
 fn record(files: &Path, folder: &Path) -> io::Result<()> {
     let path = files.join(RealDisk::LOG_FOLDER);
-    let new = path.with_extension("new");
-    let mut file = file_options().create(true).truncate(true).open(&new)?;
-    file.write_all(folder.as_os_str().as_bytes())?;
-    file.sync_all()?;
-    fs::rename(new, path)?;
+    replace(&path, &path.with_extension("new"), folder.as_os_str().as_bytes())?;
     sync(files)
 }

@@ -14,22 +14,27 @@
 //! the file `upgraded` says that there must be a folder `member`. Both count the starts and stops, so
 //! that an older copy of that folder, which contains no data, is not taken for a restore.
 
+use disk::{create_directory, file_options, sync};
 use driftless::{OpenError, RealDisk, RestoreMemberError, Restoring};
-use std::fs::{self, DirBuilder, File, OpenOptions};
+use std::fs::{self, File};
 use std::io::{self, Write as _};
-use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
+mod disk;
 mod etcd;
+#[cfg(test)]
+mod fault_tests;
 mod hand_back;
 mod log_dir;
 mod owner;
 mod room;
 #[cfg(test)]
+mod simulated;
+#[cfg(test)]
 mod tests;
 
 pub use etcd::EtcdDir;
-pub use hand_back::HandBack;
+pub use hand_back::{HandBack, ResumeError};
 pub use log_dir::{LogDirError, check_unused};
 pub use owner::Owner;
 pub use room::{Reserved, Room};
@@ -223,7 +228,7 @@ impl DataDir {
         let parent = path.parent().expect("the name is not empty");
         create_directory(parent)?;
         // Only the name matters.
-        let _ = file_options().create_new(true).open(&path)?.write_all(text.as_bytes());
+        let _ = disk::copy(&mut text.as_bytes(), &mut disk::create_file(&path)?);
         sync(parent)
     }
 
@@ -310,22 +315,4 @@ fn identity_of_newer_format() -> Vec<u8> {
     let checksum = crc32c::crc32c_append(crc32c::crc32c(IDENTITY.as_bytes()), &bytes);
     bytes.extend(checksum.to_le_bytes());
     bytes
-}
-
-fn file_options() -> OpenOptions {
-    let mut options = OpenOptions::new();
-    options.write(true).mode(0o600);
-    options
-}
-
-/// Creates a directory and its parents durably.
-fn create_directory(path: &Path) -> io::Result<()> {
-    let path = std::path::absolute(path)?;
-    let missing = path.ancestors().take_while(|path| !path.is_dir()).count();
-    DirBuilder::new().recursive(true).mode(0o700).create(&path)?;
-    path.ancestors().skip(1).take(missing).try_for_each(sync)
-}
-
-fn sync(directory: &Path) -> io::Result<()> {
-    File::open(directory)?.sync_all()
 }

@@ -1,0 +1,95 @@
+//! The operations with which a takeover and a hand-back change a data directory. Tests run them on a
+//! [simulated disk](super::simulated).
+
+use rustix::fs::{CWD, RenameFlags, renameat_with};
+use rustix::io::Errno;
+use std::fs::{self, DirBuilder, File, OpenOptions};
+use std::io;
+use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
+use std::path::Path;
+
+#[cfg(test)]
+use super::simulated::perform;
+
+/// What an operation does to the disk.
+#[derive(Clone, Copy)]
+#[cfg_attr(not(test), expect(dead_code, reason = "only the simulated disk reads it"))]
+pub(super) enum Effect<'a> {
+    Allocates,
+    Renames,
+    Syncs(&'a Path),
+}
+
+#[cfg(not(test))]
+fn perform<T>(_: Effect<'_>, operation: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
+    operation()
+}
+
+pub(super) fn file_options() -> OpenOptions {
+    let mut options = OpenOptions::new();
+    options.write(true).mode(0o600);
+    options
+}
+
+/// Creates a file that does not exist.
+pub(super) fn create_file(path: &Path) -> io::Result<File> {
+    perform(Effect::Allocates, || file_options().create_new(true).open(path))
+}
+
+pub(super) fn copy(from: &mut impl io::Read, to: &mut File) -> io::Result<()> {
+    perform(Effect::Allocates, || io::copy(from, to).map(drop))
+}
+
+/// Replaces the content of a file in one step, by way of the file `new`. Its folder is not synced.
+pub(super) fn replace(path: &Path, new: &Path, mut content: &[u8]) -> io::Result<()> {
+    let create = || file_options().create(true).truncate(true).open(new);
+    copy(&mut content, &mut perform(Effect::Allocates, create)?)?;
+    sync(new)?;
+    rename(new, path)
+}
+
+/// Creates a directory and its parents durably.
+pub(super) fn create_directory(path: &Path) -> io::Result<()> {
+    let path = std::path::absolute(path)?;
+    let missing = path.ancestors().take_while(|path| !path.is_dir()).count();
+    if missing > 0 {
+        perform(Effect::Allocates, || DirBuilder::new().recursive(true).mode(0o700).create(&path))?;
+    }
+    path.ancestors().skip(1).take(missing).try_for_each(sync)
+}
+
+pub(super) fn rename(from: &Path, to: &Path) -> io::Result<()> {
+    perform(Effect::Renames, || fs::rename(from, to))
+}
+
+/// Exchanges a folder and a file, which may be missing. In between, etcd would start without its
+/// database, so this is one step if the file system can do that.
+pub(super) fn exchange(folder: &Path, file: &Path) -> io::Result<()> {
+    let at_once = || Ok(renameat_with(CWD, folder, CWD, file, RenameFlags::EXCHANGE));
+    match perform(Effect::Renames, at_once)? {
+        Err(Errno::INVAL | Errno::NOSYS | Errno::NOTSUP | Errno::NOENT) if folder.exists() => {
+            remove(file).and_then(|()| rename(folder, file))
+        }
+        exchanged => Ok(exchanged?),
+    }
+}
+
+/// Removes a file or a folder, if it exists.
+pub(super) fn remove(path: &Path) -> io::Result<()> {
+    match path.symlink_metadata() {
+        Ok(found) if found.is_dir() => perform(Effect::Renames, || fs::remove_dir_all(path)),
+        Ok(_) => perform(Effect::Renames, || fs::remove_file(path)),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        Err(error) => Err(error),
+    }
+}
+
+/// Makes the content of a file durable, or the names in a folder.
+pub(super) fn sync(path: &Path) -> io::Result<()> {
+    sync_open(&File::open(path)?, path)
+}
+
+/// The same for one that is open.
+pub(super) fn sync_open(file: &File, path: &Path) -> io::Result<()> {
+    perform(Effect::Syncs(path), || file.sync_all())
+}
