@@ -144,13 +144,13 @@ impl Backup {
     /// member `id`. Terms continue after `term`, because clients take a lower one for an outdated member.
     #[doc(hidden)]
     pub fn continue_cluster(
-        mut self,
+        &mut self,
         id: u64,
         term: u64,
         secret: [u8; 32],
         mut target: RestoreTarget,
     ) -> Result<(), BackupError> {
-        let cluster = NewCluster::of_backup(&self, None)?;
+        let cluster = NewCluster::of_backup(self, None)?;
         self.token_seed = secret.to_vec().into();
         self.prepare(&cluster)?;
         let last = Position { term: Term(term), index: Index(self.last_entry) };
@@ -184,7 +184,7 @@ impl Backup {
     }
 
     fn write(
-        self,
+        &mut self,
         id: u64,
         cluster: &NewCluster,
         mut target: RestoreTarget,
@@ -197,9 +197,9 @@ impl Backup {
         };
         let addresses: BTreeMap<_, _> = members.iter().map(address).collect();
         let (id, membership) = (NodeId(id), cluster.membership());
-        let mut store = if membership.is_witness(id) { Store::new() } else { self.store };
+        let store = if membership.is_witness(id) { &mut Store::new() } else { &mut self.store };
         (target.restoring)
-            .complete((*cluster_id).into(), id, membership, &addresses, &mut store, checksum)
+            .complete((*cluster_id).into(), id, membership, &addresses, store, checksum)
             .map_err(BackupError::Create)
     }
 

@@ -3,10 +3,10 @@
 use crate::cluster_id::{ClusterId, GROUP};
 use crate::storage::disk::{LOCK, RESTORING, RealDisk, SNAPSHOTS};
 use driftless_node::codec::{Version, Versions};
-use driftless_node::log::{Disk as _, Identity, Log, OpenError, Opened, Options, SnapshotStore};
+use driftless_node::log::{Disk, Identity, Log, OpenError, Opened, Options, SnapshotStore};
 use driftless_node::machine::{Snapshot, StateMachine};
 use driftless_node::raft::{Membership, NodeId, Position};
-use driftless_node::{RestoredState, SnapshotDone, SnapshotPort, restored_state_of};
+use driftless_node::{RestoredState, SnapshotPort, restored_state_of};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
@@ -138,11 +138,9 @@ impl Restoring {
         if !state.cluster.addresses.contains_key(&node_id) {
             return Err(RestoreMemberError::NotAMember(node_id));
         }
-        let directory = || self.path().to_owned();
-        create(self.disk.clone(), cluster, node_id, state, frozen)
-            .map_err(|error| RestoreMemberError::Open { directory: directory(), error })?;
-        let unmarked = self.disk.remove(RESTORING).and_then(|()| self.disk.sync_directory(""));
-        unmarked.map_err(|error| RestoreMemberError::Write { directory: directory(), error })?;
+        create(&self.disk, cluster, node_id, state, frozen).map_err(|error| {
+            RestoreMemberError::Open { directory: self.path().to_owned(), error }
+        })?;
         self.is_complete = true;
         Ok(())
     }
@@ -182,8 +180,9 @@ fn files_in(directory: &Path) -> io::Result<Vec<PathBuf>> {
     Ok(files)
 }
 
+/// Writes the files of a member, and then removes the mark.
 fn create(
-    disk: RealDisk,
+    disk: &(impl Disk + Clone),
     cluster: ClusterId,
     node_id: NodeId,
     state: RestoredState,
@@ -194,13 +193,56 @@ fn create(
     let options = Options { drawn: random()?, ..Options::default() };
     let groups = [(GROUP, state.meta.membership.clone())];
     let Opened { mut log, .. } = Log::create(disk.clone(), &identity, &groups, options)?;
-    let mut snapshots = SnapshotPort::new(SnapshotStore::open(disk)?, GROUP);
-    let saved = snapshots.save(&state.meta, &state.sidecar, identity.incarnation, frozen);
-    if let SnapshotDone::Saved { result: Err(error) } = saved {
-        return Err(io::Error::other(error).into());
-    }
+    let snapshots = SnapshotPort::new(SnapshotStore::open(disk.clone())?, GROUP);
+    let saved = snapshots.save_first(&state.meta, &state.sidecar, identity.incarnation, frozen);
+    saved.map_err(|error| io::Error::other(error.to_string()))?;
     log.append(&[state.record]).map_err(io::Error::other)?;
     log.know_cluster(state.cluster)?;
     log.idle().map_err(io::Error::other)?;
-    Ok(())
+    drop(log);
+    disk.remove(RESTORING)?;
+    Ok(disk.sync_directory("")?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use driftless_node::log::memory::MemoryDisk;
+
+    const STATE: [u8; 200_000] = [7; 200_000];
+
+    /// Creates a member on a disk with a fault. Returns whether that has succeeded.
+    fn create_with(fault: impl Fn(&MemoryDisk)) -> bool {
+        let disk = MemoryDisk::new();
+        disk.put(RESTORING, b"");
+        fault(&disk);
+        let (id, agreed) = (NodeId(1), Versions::default());
+        let addresses = [(id, "127.0.0.1:1".to_owned())].into();
+        let state =
+            restored_state_of(Position::ZERO, agreed, GROUP, Membership::of([id]), &addresses, 0);
+        let last = state.meta.last;
+        let created = create(&disk, ClusterId(1), id, state, &mut io::Cursor::new(STATE.to_vec()));
+        for seed in 0..2 {
+            let disk = disk.fork();
+            disk.crash(seed);
+            if disk.contents(RESTORING).is_some() {
+                assert!(created.is_err());
+                continue;
+            }
+            let opened = Log::open(disk.clone(), None, Options::default()).unwrap();
+            assert_eq!(opened.groups[0].snapshot.as_ref().unwrap().last, last);
+            let mut snapshot = SnapshotStore::open(disk).unwrap().read(GROUP, last).unwrap();
+            assert!(snapshot.read_chunk_at(0, usize::MAX).unwrap().ends_with(&STATE));
+        }
+        created.is_ok()
+    }
+
+    #[test]
+    fn after_a_power_failure_or_a_full_disk_the_member_is_whole_or_marked_as_incomplete() {
+        let calls = (0..).find(|calls| create_with(|disk| disk.power_cut_after(*calls)));
+        let sizes = (0..).map(|step| step * step * 500);
+        let writes =
+            sizes.take_while(|it| !create_with(|disk| disk.limit_bytes(Some(*it)))).count();
+        assert!(calls > Some(20) && writes > 20, "{calls:?} {writes}");
+    }
 }

@@ -10,6 +10,8 @@ use std::io;
 /// Sync after this many blocks (1 MiB). With a single sync at the end, the disk would get a
 /// gigabyte at once, and the log's next sync would wait behind it for half a second.
 const BLOCKS_PER_SYNC: u64 = (1 << 20) / BLOCK as u64;
+/// The same while no request waits for the log (32 MiB).
+const BLOCKS_PER_RARE_SYNC: u64 = 32 * BLOCKS_PER_SYNC;
 
 /// A snapshot that is being written. If it is dropped before [`finish`](Self::finish), the
 /// incomplete file stays and can be resumed.
@@ -20,6 +22,7 @@ pub struct SnapshotWriter<D: Disk> {
     header: Header,
     /// The number of complete blocks written.
     blocks: u64,
+    blocks_per_sync: u64,
     /// The current block, including its head.
     block: Vec<u8>,
 }
@@ -34,7 +37,19 @@ impl<D: Disk> SnapshotWriter<D> {
         let mut file = disk.create(&name.name())?;
         let (header, bytes) = Header::encode(name.group, meta, maker);
         file.write_at(&bytes, 0)?;
-        Ok(Self { disk, file, name, header, blocks: 0, block: empty_block() })
+        Ok(Self::new(disk, file, name, header))
+    }
+
+    fn new(disk: D, file: D::File, name: FileName, header: Header) -> Self {
+        let blocks_per_sync = BLOCKS_PER_SYNC;
+        Self { disk, file, name, header, blocks: 0, blocks_per_sync, block: empty_block() }
+    }
+
+    /// Writes faster, at the cost of other users of the disk. For a member that cannot serve before
+    /// the snapshot is complete.
+    #[doc(hidden)]
+    pub fn sync_rarely(&mut self) {
+        self.blocks_per_sync = BLOCKS_PER_RARE_SYNC;
     }
 
     pub(super) fn resume(
@@ -56,7 +71,7 @@ impl<D: Disk> SnapshotWriter<D> {
         if found != bytes {
             return Ok(None);
         }
-        let mut writer = Self { disk, file, name, header, blocks: 0, block: empty_block() };
+        let mut writer = Self::new(disk, file, name, header);
         while writer.holds_whole_block()? {
             writer.blocks += 1;
         }
@@ -97,7 +112,7 @@ impl<D: Disk> SnapshotWriter<D> {
                 self.write_block()?;
                 self.blocks += 1;
                 self.block.truncate(BLOCK_HEAD);
-                if self.blocks.is_multiple_of(BLOCKS_PER_SYNC) {
+                if self.blocks.is_multiple_of(self.blocks_per_sync) {
                     self.sync()?;
                 }
             }

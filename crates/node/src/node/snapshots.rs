@@ -72,7 +72,7 @@ impl Node {
         }
     }
 
-    /// Reads the next chunk for a follower.
+    /// Reads the first chunk for a follower.
     fn read_chunk(&self, to: NodeId, snapshot: Position, offset: u64, actions: &mut Vec<Action>) {
         let bytes_max = self.options.snapshot_chunk_bytes;
         actions.push(Action::Snapshot(SnapshotJob::ReadChunk { to, snapshot, offset, bytes_max }));
@@ -109,6 +109,7 @@ impl Node {
         // While a transfer waits for its snapshot, acknowledgements belong to an earlier one.
         let Some(sending) = self.snapshots.sending_chunks_to(from) else { return };
         let (ours, leader) = (sending.term, sending.leader);
+        let bytes_max = self.snapshots.next_chunk_bytes(moment.now, from, received, &self.options);
         let is_crossed = self.snapshots.acknowledged(moment.now, from, received);
         if term > ours {
             let why = format!("the follower is already in term {term}");
@@ -123,7 +124,9 @@ impl Node {
             let outcome = SnapshotOutcome::Delivered;
             self.step(moment, Input::SnapshotSent { to: from, term: ours, outcome }, actions);
         } else {
-            self.read_chunk(from, last, received, actions);
+            let job =
+                SnapshotJob::ReadChunk { to: from, snapshot: last, offset: received, bytes_max };
+            actions.push(Action::Snapshot(job));
             let input = Input::SnapshotProgress { to: from, term: ours, snapshot: last, received };
             self.step(moment, input, actions);
         }

@@ -201,7 +201,7 @@ pub struct NodeOptions {
     /// 10,000 (but no more than `raft.catch_up_entries_max`). While the disk has space, the entries that
     /// are written while a follower receives a snapshot are kept too.
     pub retained_entries: u64,
-    /// The size of a snapshot chunk, in bytes.
+    /// The size of a snapshot chunk, in bytes. On a fast link, the chunks of a large snapshot grow up to 4 MiB.
     pub snapshot_chunk_bytes: usize,
 }
 

@@ -24,6 +24,18 @@ const SMALL_STATE_BYTES: u64 = 16 << 20;
 /// What an entry counts besides its payload. It limits the entries that a restart applies.
 const ENTRY_BYTES: u64 = 128;
 
+/// Chunks grow only after this much of a snapshot, because a link may allow a short burst.
+const STEADY_BYTES: u64 = 8 << 20;
+const GROWN_CHUNK_BYTES_MAX: u64 = 4 << 20;
+
+/// One chunk is sent at a time, so a fast link needs large ones. But heartbeats wait behind a chunk: it
+/// grows only as far as it is acknowledged within a quarter of their interval.
+fn chunk_bytes_after(bytes: u64, took_us: u64, options: &NodeOptions) -> usize {
+    let in_time = bytes.saturating_mul(options.raft.heartbeat_interval_us / 4) / took_us.max(1);
+    let grown = in_time.min(bytes.saturating_mul(2)).min(GROWN_CHUNK_BYTES_MAX);
+    options.snapshot_chunk_bytes.max(grown as usize)
+}
+
 /// A request to send a snapshot.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct SnapshotRequest {
@@ -384,6 +396,20 @@ impl Snapshots {
         is_crossed
     }
 
+    /// The size of the next chunk for a receiver that now has `received` bytes.
+    pub(crate) fn next_chunk_bytes(
+        &self,
+        now: Time,
+        to: NodeId,
+        received: u64,
+        options: &NodeOptions,
+    ) -> usize {
+        let (bytes, took_us) = self.sending.get(&to).map_or((0, 0), |sending| {
+            (received.saturating_sub(sending.received), now.since(sending.last_ack))
+        });
+        chunk_bytes_after(if received < STEADY_BYTES { 0 } else { bytes }, took_us, options)
+    }
+
     pub(crate) fn end_sending(&mut self, to: NodeId) -> Option<SnapshotRequest> {
         self.sending.remove(&to).map(|sending| sending.request)
     }
@@ -406,5 +432,28 @@ impl Snapshots {
     /// The chunk that was not accepted, if it can be accepted now.
     pub(crate) fn take_refused_chunk(&mut self) -> Option<(ChunkSender, Position)> {
         self.refused_chunk.take_if(|_| !self.saving)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn chunks_grow_only_while_they_do_not_delay_heartbeats() {
+        let options = NodeOptions::new(NodeId(1));
+        // The round trip, the bytes in a microsecond, and the size at which the chunks settle.
+        for (round_trip_us, rate, expected) in [
+            (500, 1_000, GROWN_CHUNK_BYTES_MAX..GROWN_CHUNK_BYTES_MAX + 1),
+            (500, 50, 1_100_000..1_250_000),
+            (500, 1, 256 << 10..(256 << 10) + 1),
+            (30_000, 1_000, 256 << 10..(256 << 10) + 1),
+        ] {
+            let next = |bytes: u64, _| {
+                chunk_bytes_after(bytes, round_trip_us + bytes / rate, &options) as u64
+            };
+            let settled = (0..20).fold(256 << 10, next);
+            assert!(expected.contains(&settled), "{round_trip_us} {rate}: {settled}");
+        }
     }
 }

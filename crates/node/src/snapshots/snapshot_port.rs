@@ -55,13 +55,16 @@ impl<D: Disk + Clone> SnapshotPort<D> {
         // If no chunk was read since the last snapshot, the transfer has ended. Its file would
         // occupy the disk as long as it is open, even if it was removed.
         self.sending.retain(|_, sending| std::mem::take(&mut sending.is_active));
-        let result = self.try_save(meta, sidecar, maker, frozen);
+        let writer = self.store.begin(self.group, meta, maker);
+        let result = writer.and_then(|writer| write_snapshot(writer, sidecar, frozen));
         SnapshotDone::Saved {
             result: result.map(|()| meta.clone()).map_err(|error| error.to_string()),
         }
     }
 
-    fn try_save(
+    /// The same for a member that has not started yet.
+    #[doc(hidden)]
+    pub fn save_first(
         &self,
         meta: &SnapshotMeta,
         sidecar: &[u8],
@@ -69,14 +72,8 @@ impl<D: Disk + Clone> SnapshotPort<D> {
         frozen: &mut dyn Snapshot,
     ) -> Result<(), SnapshotError> {
         let mut writer = self.store.begin(self.group, meta, maker)?;
-        match write_state(&mut writer, sidecar, frozen) {
-            Ok(()) => writer.finish(),
-            Err(error) => {
-                // On a full disk, the partial file would take up space that others need.
-                let _ = writer.abandon();
-                Err(error)
-            }
-        }
+        writer.sync_rarely();
+        write_snapshot(writer, sidecar, frozen)
     }
 
     /// Does a part of the work of `job`. Returns the result after the last one.
@@ -189,10 +186,11 @@ impl<D: Disk + Clone> SnapshotPort<D> {
         // interrupted transfer.
         if !same {
             self.writing = None;
-            let writer = match self.store.resume(self.group, meta, maker)? {
+            let mut writer = match self.store.resume(self.group, meta, maker)? {
                 Some(writer) => writer,
                 None => self.store.begin(self.group, meta, maker)?,
             };
+            writer.sync_rarely();
             self.writing = Some((maker, writer));
         }
         let (_, writer) = self.writing.as_mut().expect("it was inserted above");
@@ -213,6 +211,21 @@ impl<D: Disk + Clone> SnapshotPort<D> {
     /// Removes the snapshots before `keep`. If this fails, the next call tries again.
     pub fn remove_older(&mut self, keep: Position) -> io::Result<()> {
         self.store.remove_older(self.group, keep)
+    }
+}
+
+fn write_snapshot<D: Disk>(
+    mut writer: SnapshotWriter<D>,
+    sidecar: &[u8],
+    frozen: &mut dyn Snapshot,
+) -> Result<(), SnapshotError> {
+    match write_state(&mut writer, sidecar, frozen) {
+        Ok(()) => writer.finish(),
+        Err(error) => {
+            // On a full disk, the partial file would take up space that others need.
+            let _ = writer.abandon();
+            Err(error)
+        }
     }
 }
 
