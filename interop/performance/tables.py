@@ -25,6 +25,7 @@ def positive(name: str, default: int) -> int:
 
 
 HOSTS = [host for host in os.environ.get("HOSTS", "").split(",") if host]
+ETCD = os.environ.get("ETCD") or "etcd"
 REPETITIONS = positive("REPETITIONS", 3)
 KEYS = positive("KEYS", 100_000)
 RUN = [f"--keyspace={KEYS}", f"--seconds={os.environ.get('DURATION') or 2}", "--warmup=0.5"]
@@ -188,6 +189,34 @@ def written(server: Server, stack: ExitStack) -> Figures:
     print(f"{puts} puts, with a store of {cluster.status(0)['dbSizeInUse']} bytes", file=sys.stderr)
 
 
+def takeover(server: Server, stack: ExitStack) -> Figures:
+    hosts = [stack.enter_context(machine())] * 3
+    # A key with its value takes a little more than a page of etcd's database.
+    for size, keys in (("100 MB", 22_000), ("1 GB", 220_000)):
+        with Cluster(Server("etcd", ETCD, [], server.client), hosts).running() as cluster:
+            cluster.load(keys, 4_000)
+            print(f"etcd's database has {cluster.status(0)['dbSize']} bytes", file=sys.stderr)
+            cluster.server = server
+            yield Figure(f"{size} | time until both have acknowledged a put, s", replace_two(cluster))
+
+
+def replace_two(cluster: Cluster) -> float:
+    """Restarts two members, one after the other. Returns the time from the start of the second one."""
+    put = partial(cluster.http, path="/v3/kv/put", body={"key": "a2V5"})
+    cluster.kill(0)
+    cluster.start(0)
+    wait_for("the first member", partial(put, 0))
+    log = f"{cluster.hosts[0].folder}/m0.log"
+    wait_for("its keys", lambda: Path(log).read_text().count("ready to serve client requests") > 1)
+    cluster.hosts[0].run("sync")
+    cluster.kill(1)
+    start = time.monotonic()
+    cluster.start(1)
+    with cluster.puts([0], 20) as first, cluster.puts([1], 20) as second:
+        wait_for("a put at both members", lambda: first and second)
+    return max(first[0][1], second[0][1]) - start
+
+
 class Table(NamedTuple):
     measure: Callable[[Server, ExitStack], Figures]
     heading: str
@@ -202,6 +231,7 @@ TABLES = {
     "distant": Table(distant, "work | figure", NAMESPACES),
     "loss": Table(loss, "figure", NAMESPACES),
     "written": Table(written, "figure", "mkfs.ext4 -V && losetup --find", repetitions=1),
+    "takeover": Table(takeover, "etcd's database | figure", repetitions=1),
 }
 
 
@@ -239,7 +269,7 @@ def main() -> None:
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
     builds = [(argument.split("=")[0], argument.split("=", 1)[-1]) for argument in sys.argv[1:]]
     client = os.environ.get("CLIENT") or builds[0][1]
-    servers = [Server("etcd", os.environ.get("ETCD") or "etcd", [], client)]
+    servers = [Server("etcd", ETCD, [], client)]
     servers += [Server(name, program, ["serve"], client) for name, program in builds]
     for program in [client, *(server.program for server in servers)]:
         if not shutil.which(program):

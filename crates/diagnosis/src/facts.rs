@@ -32,6 +32,9 @@ pub struct Facts {
     pub term: u64,
     /// The ID of the leader, if it knows one.
     pub leader: Option<String>,
+    /// The ID of the only member that can give it a state, during a takeover from etcd.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub waits_for: Option<String>,
     /// Its heartbeat interval.
     pub heartbeat_ms: u64,
     /// The end of its log.

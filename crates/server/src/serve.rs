@@ -133,10 +133,11 @@ pub async fn serve(
         }
     }
     let data_dir = DataDir::open(&config.data_dir).map_err(unusable)?;
-    let Origin { identity, start_mode, is_witness, addresses, unassigned } = match joiner {
+    let Origin { mut identity, start_mode, is_witness, addresses, unassigned } = match joiner {
         Some(joiner) => taken_over(&config, joiner),
         None => origin(&config, &data_dir, &tls.peers).await?,
     };
+    let founder = etcd::await_state(&data_dir, &mut identity);
     // A member with data keeps its name if it has no `--name`.
     let name = if start_mode.is_none() { "" } else { &config.name };
     log::info!(
@@ -252,7 +253,7 @@ pub async fn serve(
         }
     }));
     let leader_log = first_runtime.spawn(log_leader_changes(services.clone()));
-    let background = background::spawn(&services, &config, &tls, first_runtime);
+    let background = background::spawn(&services, &config, &tls, founder, first_runtime);
 
     let result = tokio::select! {
         () = stopped => Ok(()),

@@ -33,6 +33,7 @@ mod released;
 mod replace_etcd;
 mod restarts;
 mod restores;
+mod rollouts;
 mod slow_requests;
 mod supervisor;
 mod takeover;

@@ -1,21 +1,16 @@
 //! `serve` in the data directories of a real etcd. A seed selects the logs of the members, the order of
 //! the exchange, and the steps at which members are killed or changed back.
 
-use crate::common::cluster::Cluster;
+use crate::common::exchange::{Exchange, Stop, files_in, write_until};
 use crate::common::{
     Client, LoggedProcess, command, driftless, eventually, failed, get, has_etcd, succeeded,
 };
 use crate::ports::reserve_port;
 use fastrand::Rng;
-use serde_json::Value;
-use std::collections::BTreeMap;
-use std::path::Path;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::AtomicBool;
 use std::thread;
-use std::time::Duration;
 
 const NAMES: [&str; 3] = ["n1", "n2", "n3"];
-pub(crate) const ALL_NAMES: [&str; 6] = ["n1", "n2", "n3", "n4", "n5", "n6"];
 const READY: &str = "ready to serve client requests";
 const RUNS: &str = "serving clients on";
 
@@ -28,107 +23,6 @@ const STEPS: [&[&str]; 5] = [
     &["creates the state", "receives the state"],
 ];
 
-pub(crate) struct Exchange {
-    pub(crate) cluster: Cluster,
-    pub(crate) size: usize,
-    pub(crate) has_wal_dir: bool,
-}
-
-impl Exchange {
-    pub(crate) fn of_etcd(size: usize, has_wal_dir: bool) -> Self {
-        let mut this = Self { cluster: Cluster::of(size + 1), size, has_wal_dir };
-        ALL_NAMES[..size].iter().for_each(|name| this.start("etcd", name, &[]));
-        ALL_NAMES[..size].iter().for_each(|name| this.cluster.expect_ready(name));
-        this
-    }
-
-    pub(crate) fn wal_option(&self, name: &str) -> Option<String> {
-        let directory = self.cluster.home.path().join(format!("{name}-wal"));
-        self.has_wal_dir.then(|| format!("--wal-dir={}", directory.display()))
-    }
-
-    /// Both programs get the same options.
-    pub(crate) fn start(&mut self, program: &str, name: &str, more: &[&str]) {
-        let all = self.cluster.initial_cluster(self.size);
-        let mut serve = self.cluster.command(name, "new", &all, more);
-        serve.args(self.wal_option(name));
-        if program == "etcd" {
-            let mut etcd = command("etcd");
-            etcd.args(serve.get_args().skip(1));
-            serve = etcd;
-        }
-        self.cluster.running.push((name.to_owned(), LoggedProcess::spawn(serve)));
-    }
-
-    pub(crate) fn exchange(&mut self, name: &str, more: &[&str]) {
-        self.cluster.kill(name);
-        self.start("driftless", name, more);
-    }
-
-    /// Waits for one of these lines, or until the node runs.
-    fn expect_step(&mut self, name: &str, words: &[&str]) {
-        loop {
-            let line = self.cluster.process(name).expect("");
-            if words.iter().chain(&[RUNS]).any(|words| line.contains(words)) {
-                return;
-            }
-        }
-    }
-
-    pub(crate) fn etcdctl(&self, name: &str, arguments: &[&str]) -> Value {
-        eventually("etcdctl gets an answer", || {
-            // Its commands for leases have no timeout.
-            let mut etcdctl = command("timeout");
-            etcdctl.args(["20", "etcdctl"]);
-            etcdctl.args(["-w=json", "--endpoints", &self.cluster.endpoint(name)]).args(arguments);
-            serde_json::from_slice(&etcdctl.output().unwrap().stdout).ok()
-        })
-    }
-
-    pub(crate) fn members(&self, name: &str) -> (Value, Vec<Value>) {
-        let list = self.etcdctl(name, &["member", "list"]);
-        let mut members = list["members"].as_array().unwrap().clone();
-        members.sort_by_key(|member| member["ID"].as_u64());
-        (list["header"]["cluster_id"].clone(), members)
-    }
-
-    /// The revision of each key.
-    pub(crate) fn revisions(&self, name: &str) -> BTreeMap<String, i64> {
-        let all = self.etcdctl(name, &["get", "", "--prefix"]);
-        let text = |value: &Value| {
-            let bytes = base64::Engine::decode(&base64::prelude::BASE64_STANDARD, value.as_str()?);
-            String::from_utf8(bytes.ok()?).ok()
-        };
-        let revision =
-            |kv: &Value| (text(&kv["key"]).unwrap(), kv["mod_revision"].as_i64().unwrap());
-        all["kvs"].as_array().unwrap().iter().map(revision).collect()
-    }
-}
-
-/// Writes through one member. Returns the revisions of the acknowledged writes.
-pub(crate) fn write_until(stop: &AtomicBool, endpoint: &str) -> Vec<(String, i64)> {
-    let keys = (0..2000).take_while(|_| !stop.load(Ordering::Relaxed));
-    let put = |n| {
-        let key = format!("{endpoint}/{n}");
-        let mut put = command("etcdctl");
-        put.args(["-w=json", "--command-timeout=1s", "--endpoints", endpoint, "put", &key, "v"]);
-        // Limits the load. Nothing depends on this time.
-        thread::sleep(Duration::from_millis(20));
-        let answer: Value = serde_json::from_slice(&put.output().unwrap().stdout).ok()?;
-        Some((key, answer["header"]["revision"].as_i64()?))
-    };
-    keys.filter_map(put).collect()
-}
-
-/// Ends the writers, also after a panic.
-pub(crate) struct Stop<'a>(pub(crate) &'a AtomicBool);
-
-impl Drop for Stop<'_> {
-    fn drop(&mut self) {
-        self.0.store(true, Ordering::Relaxed);
-    }
-}
-
 #[test]
 #[ignore = "long: .ci/run runs it"]
 fn no_acknowledged_write_is_lost_with_kills_at_every_step() {
@@ -138,7 +32,7 @@ fn no_acknowledged_write_is_lost_with_kills_at_every_step() {
     crate::restores::for_seeds(0..2, |mut random| {
         let mut exchange = Exchange::of_etcd(3, random.bool());
         let members = exchange.members("n1");
-        let endpoints = NAMES.map(|name| exchange.cluster.endpoint(name));
+        let endpoints = NAMES.map(|name| exchange.client_options(name));
         let stop = AtomicBool::new(false);
         let acknowledged: Vec<_> = thread::scope(|scope| {
             let writers = endpoints.each_ref().map(|it| scope.spawn(|| write_until(&stop, it)));
@@ -173,7 +67,7 @@ fn exchange_with_faults(exchange: &mut Exchange, random: &mut Rng) {
     }
     exchange.exchange(second, &[]);
     for words in STEPS {
-        exchange.expect_step(second, words);
+        expect_step(exchange, second, words);
         let victim = if random.u8(..3) == 0 { first } else { second };
         exchange.cluster.kill(victim);
         if random.bool() {
@@ -205,19 +99,14 @@ fn exchange_with_faults(exchange: &mut Exchange, random: &mut Rng) {
     exchange.etcdctl(third, &["put", "three members", "v"]);
 }
 
-pub(crate) fn files_in(
-    directory: &Path,
-) -> BTreeMap<std::path::PathBuf, (u64, std::time::SystemTime)> {
-    let mut files = BTreeMap::new();
-    for path in std::fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path()) {
-        let metadata = path.metadata().unwrap();
-        if metadata.is_dir() {
-            files.extend(files_in(&path));
-        } else {
-            files.insert(path, (metadata.len(), metadata.modified().unwrap()));
+/// Waits for one of these lines, or until the node runs.
+fn expect_step(exchange: &mut Exchange, name: &str, words: &[&str]) {
+    loop {
+        let line = exchange.cluster.process(name).expect("");
+        if words.iter().chain(&[RUNS]).any(|words| line.contains(words)) {
+            return;
         }
     }
-    files
 }
 
 #[test]
@@ -302,7 +191,7 @@ fn directories_of_etcdutl_start_and_one_member_can_force_a_new_cluster() {
     source.exchange("n1", &[]);
     assert_eq!(source.revisions("n1")["key"], 2);
 
-    let mut exchange = Exchange { cluster: Cluster::of(3), size: 3, has_wal_dir: true };
+    let mut exchange = Exchange::new(3, true);
     for name in NAMES {
         let mut restore = command("etcdutl");
         restore

@@ -36,6 +36,13 @@ impl<'a> Case<'a> {
                 format!(" It was last heard from {} ago.", duration(ms as f64))
             });
             match self.absence(member) {
+                _ if self.is_needed(member) => self.add(
+                    Cause::Down,
+                    Some(member),
+                    format!("{name} does not serve, and the takeover from etcd needs its log."),
+                    "If it runs, it is creating the state: wait. Otherwise, start it again. If it is lost for \
+                     good, see \"If the exchange does not end\" in docs/operators/moving.md.",
+                ),
                 None => {}
                 Some(Contact::Silent) => self.add(
                     Cause::Hung,
@@ -63,6 +70,13 @@ impl<'a> Case<'a> {
                 ),
             }
         }
+    }
+
+    /// Whether others wait for the state of this member, and no member that reports has one.
+    fn is_needed(&self, member: &Member) -> bool {
+        let reporting = self.reporting();
+        reporting.iter().any(|(_, facts)| facts.waits_for.as_ref() == Some(&member.id))
+            && reporting.iter().all(|(_, facts)| facts.log.last_index == 0)
     }
 
     /// The time since the last sign that a member runs.

@@ -37,6 +37,8 @@ pub(crate) struct Setup {
     /// Whether this member compacts automatically.
     pub(crate) compacts: bool,
     pub(crate) quiesces: bool,
+    /// The member that has created the state from the files of etcd, if this one has yet to receive it.
+    pub(crate) founder: Option<driftless::NodeId>,
     pub(crate) tls: Vec<(&'static TlsOptionNames, Tls)>,
 }
 

@@ -5,8 +5,9 @@ use super::supervisor::Supervisor;
 use crate::config::{Endpoint, MemberConfig};
 use crate::edge::ClientPort;
 use crate::error::ServeError;
-use crate::takeover::{self, Joiner, Ports};
-use driftless::{Binder, Tls};
+use crate::service::Identity;
+use crate::takeover::{self, Joiner, Ports, Record};
+use driftless::{Binder, NodeId, Tls};
 use driftless_member::data_dir::{DataDir, EtcdDir};
 
 /// Returns when the cluster is taken over; `None` if the directory has a state of Driftless then.
@@ -24,6 +25,18 @@ pub(super) async fn take_over(
         listen(OPTION, &urls, Some(tls), &mut Binder::default().reuse_port(config.reuse_port))?;
     let ports = Ports { peers, clients, operators, connections_max: connections_possible() };
     takeover::take_over(config, directory, tls, ports, || supervisor.ready()).await
+}
+
+/// Returns the founder, if this member may still need the state from it. Until that arrives, the member
+/// lists the members of etcd.
+pub(super) fn await_state(data_dir: &DataDir, identity: &mut Identity) -> Option<NodeId> {
+    let record = Record::parse(&data_dir.origin().filter(|_| data_dir.is_taking_over())?)?;
+    if record.founder() == identity.member_id {
+        return None;
+    }
+    log::info!("{}", record.reason_to_wait());
+    identity.members = record.members().collect();
+    Some(NodeId(record.founder()))
 }
 
 /// To be called when the member has the state of its cluster.

@@ -1,7 +1,7 @@
 //! `driftless preflight`: the checks of a takeover, beside the running etcd. It changes nothing.
 
 use super::tls::MemberTls;
-use crate::config::MemberConfig;
+use crate::config::{Endpoint, MemberConfig};
 use crate::error::ServeError;
 use crate::takeover::checks::{cannot_write, check_files, check_folders, failed, room};
 use crate::takeover::{Peer, probe};
@@ -86,6 +86,20 @@ pub(crate) fn preflight(config: &MemberConfig) -> Findings {
     }
     let space = room(config, &directory, 2 * state_bytes).and_then(|room| room.check());
     findings.check(space.map_err(|error| cannot_write(config, error)));
+    let is_forwarded = |own: &&Endpoint| {
+        let others = files.members.iter().filter(|it| it.id != files.log.metadata.node_id);
+        let urls =
+            others.flat_map(|it| &it.client_urls).filter_map(|it| Endpoint::parse("", it).ok());
+        let urls: Vec<_> = urls.collect();
+        urls.is_empty() || urls.iter().any(|url| url.is_tls() == own.is_tls())
+    };
+    findings.notes.extend(config.listen_client_urls.iter().filter(|it| !is_forwarded(it)).map(|url| {
+        format!(
+            "clients of {url} are not served until a majority is exchanged, because the other members \
+             advertise no URL {} TLS: give these clients the other endpoints too",
+            if url.is_tls() { "with" } else { "without" }
+        )
+    }));
     if let Some(tls) = tls.flatten() {
         let others = files.members.iter().filter(|it| it.id != files.log.metadata.node_id);
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();

@@ -27,6 +27,8 @@ pub(super) struct Standing {
 /// The end of etcd's log, which a cluster of Driftless continues.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Origin {
+    #[serde(default)]
+    pub(super) founder: u64,
     /// No member of the founder's majority was in a later term, so etcd had no leader in one.
     pub(super) term: u64,
     pub(super) index: u64,
@@ -107,6 +109,11 @@ impl View {
         self.members.values().any(|seen| *seen == Seen::Etcd)
             && !self.etcd_has_majority()
             && !self.best_log().is_some_and(|log| log.is_majority(is_exchanged))
+    }
+
+    /// The member that speaks for this one, if it does not answer. No other one can take its place.
+    pub(super) fn needed(&self) -> Option<u64> {
+        Some(self.root(self.own)).filter(|id| self.members.get(id) == Some(&Seen::Nothing))
     }
 
     /// The origin of a cluster that has everything that this member knows to be committed. Another one

@@ -1,13 +1,17 @@
 //! Takes over the data directory of a member of etcd, before the node starts (docs/operators/moving.md).
 //!
-//! `agreement.rs` decides, `peers.rs` asks the other members, and `sockets.rs` serves clients meanwhile.
+//! `agreement.rs` decides, `peers.rs` asks the other members, and `sockets.rs` serves clients and
+//! `pages.rs` meanwhile.
 
 mod agreement;
 pub(crate) mod checks;
+mod pages;
 mod peers;
+mod record;
 mod sockets;
 
 pub(crate) use peers::{ORIGIN_PATH, Peer, probe};
+pub(crate) use record::Record;
 
 use crate::config::{Endpoint, MemberConfig};
 use crate::edge::{ClientPort, Encryption};
@@ -18,7 +22,9 @@ use driftless::{ClusterId, NodeId, Tls};
 use driftless_backup::{Backup, BackupError, EtcdMember};
 use driftless_etcd_files::schema::Member;
 use driftless_member::data_dir::{EtcdDir, Reserved};
+use pages::Pages;
 use peers::{News, Report};
+use sockets::Clients;
 use std::collections::BTreeMap;
 use std::io;
 use std::pin::Pin;
@@ -32,6 +38,8 @@ use tokio::time::{Instant, sleep_until};
 const LOAD_DELAY: Duration = Duration::from_millis(50);
 /// How often a member says what it waits for.
 const REMINDER_INTERVAL: Duration = Duration::from_secs(30);
+/// Clients wait in the queue of the port for this long, even if only the operator can end the wait.
+const QUEUE_TIME: Duration = Duration::from_secs(3);
 /// Further members in the reports of others are ignored.
 const MEMBERS_MAX: usize = 256;
 
@@ -66,10 +74,10 @@ pub(crate) async fn take_over(
         let (own, news) = (takeover.own.subscribe(), takeover.news.clone());
         takeover.tasks.spawn(peers::answer(port, own, news));
     }
-    let targets = takeover.targets.subscribe();
-    let (is_ready, connections_max) = (takeover.is_ready.subscribe(), ports.connections_max / 2);
-    let page = move |path: &str, _: &[u8]| health(path, *is_ready.borrow());
-    // Probes with TLS may choose HTTP/2. etcd has the same pages at its client port.
+    let clients = takeover.clients.subscribe();
+    let (pages, connections_max) = (takeover.pages.subscribe(), ports.connections_max / 2);
+    let page = move |path: &str, _: &[u8]| pages.borrow().respond(path);
+    // A client with TLS may ask for metrics. etcd has the same pages at its client port.
     let is_plain = |port: &&ClientPort| matches!(port.encryption, Encryption::None);
     let (probes, encrypted): (Vec<_>, Vec<_>) = ports.operators.iter().partition(is_plain);
     let mut served: Vec<Pin<Box<dyn Future<Output = ()> + Send + '_>>> = Vec::new();
@@ -79,7 +87,7 @@ pub(crate) async fn take_over(
     for port in ports.clients.iter().chain(encrypted) {
         served.push(Box::pin(sockets::forward(
             port,
-            targets.clone(),
+            clients.clone(),
             connections_max,
             page.clone(),
         )));
@@ -110,10 +118,10 @@ struct Takeover<'a> {
     silent: BTreeMap<u64, String>,
     /// The highest term of any member.
     term: u64,
-    /// The client URLs of etcd's members, while they are a majority.
-    targets: watch::Sender<Vec<Endpoint>>,
-    /// Whether the next member can be exchanged.
-    is_ready: watch::Sender<bool>,
+    clients: watch::Sender<Clients>,
+    /// Since when clients are served only after the operator has acted.
+    held_since: Option<Instant>,
+    pages: watch::Sender<Pages>,
     /// The space for the state and the log, once the member has it.
     reserved: Option<Reserved>,
     news: mpsc::Sender<News>,
@@ -159,7 +167,7 @@ impl<'a> Takeover<'a> {
             files.last.0
         );
         let term = files.log.hard_state.term.max(files.last.0);
-        let origin = directory.origin().and_then(|origin| serde_json::from_str(&origin).ok());
+        let origin = directory.origin().and_then(|text| Some(Record::parse(&text)?.origin));
         let standing = Standing {
             stage,
             last: files.last,
@@ -178,8 +186,9 @@ impl<'a> Takeover<'a> {
             members: BTreeMap::new(),
             silent: BTreeMap::new(),
             term,
-            targets: watch::Sender::default(),
-            is_ready: watch::Sender::default(),
+            clients: watch::Sender::new(Clients::Queue),
+            held_since: None,
+            pages: watch::Sender::default(),
             reserved: None,
             news,
             tasks: JoinSet::new(),
@@ -214,7 +223,7 @@ impl<'a> Takeover<'a> {
                     continue;
                 }
                 Step::Vote(_) | Step::Found if state.is_some() => {
-                    self.targets.send_replace(Vec::new());
+                    self.clients.send_replace(Clients::Queue);
                     return self.found(state.expect("the condition")).await.map(|()| None);
                 }
                 Step::Join(origin) => {
@@ -223,11 +232,11 @@ impl<'a> Takeover<'a> {
                 }
                 Step::Wait | Step::Fence | Step::Vote(_) | Step::Found => {}
             }
-            self.update_targets();
-            let is_forwarding = !self.targets.borrow().is_empty();
+            self.direct_clients();
+            let is_forwarding = matches!(*self.clients.borrow(), Clients::Forward(_));
             let is_loaded = self.own.borrow().standing.stage != Stage::Loading;
             let is_ready = is_loaded && (is_forwarding || self.view.needs_next_exchange());
-            self.is_ready.send_replace(is_ready);
+            self.pages.send_replace(Pages { is_ready, status: self.status() });
             if !was_ready && is_ready {
                 was_ready = true;
                 let how = if is_forwarding {
@@ -282,15 +291,16 @@ impl<'a> Takeover<'a> {
 
     async fn set_origin(&mut self, origin: Origin) -> Result<(), ServeError> {
         self.reserved = None;
-        let text = serde_json::to_string(&origin).expect("it has only numbers");
+        let members = self.members.values().cloned().collect();
+        let text = Record { origin, members, cluster_version: self.files.cluster_version() }.text();
         self.on_disk(move |directory| directory.set_origin(&text)).await
     }
 
-    async fn found(&mut self, state: Backup) -> Result<(), ServeError> {
+    async fn found(&mut self, mut state: Backup) -> Result<(), ServeError> {
         // After a restart, the terms of the others may not be known again.
         let stored = self.own.borrow().standing.origin;
         let (term, index, revision) = (self.term, self.files.last.1, state.revision());
-        let origin = stored.unwrap_or(Origin { term, index, revision });
+        let origin = stored.unwrap_or(Origin { founder: self.view.own, term, index, revision });
         self.set_origin(origin).await?;
         self.vote(self.view.own).await?;
         self.own.send_modify(|own| own.standing.origin = Some(origin));
@@ -299,18 +309,17 @@ impl<'a> Takeover<'a> {
         let mut secret = [0; 32];
         getrandom::fill(&mut secret).map_err(|error| ServeError::System(error.into()))?;
         let created = spawn_blocking(move || {
-            state.continue_cluster(
-                id,
-                term,
-                secret,
-                directory.reserve().map_err(BackupError::Create)?,
-            )
+            let target = directory.reserve().map_err(BackupError::Create)?;
+            state.continue_cluster(id, term, secret, target).map(|()| state)
         });
-        created.await.expect("creating does not panic").map_err(|error| failed(self.config, error))
+        let state = created.await.expect("creating does not panic");
+        let state = state.map_err(|error| failed(self.config, error))?;
+        // Freeing a GB takes a second.
+        spawn_blocking(move || drop(state));
+        Ok(())
     }
 
     fn joiner(&self) -> Joiner {
-        log::info!("the cluster is taken over: this member receives the state from another one");
         let address = |member: &Member| (NodeId(member.id), member.peer_urls.join(","));
         Joiner {
             cluster_id: ClusterId(self.own.borrow().cluster_id),
@@ -374,14 +383,21 @@ impl<'a> Takeover<'a> {
     }
 
     /// Without a majority, etcd would end the watches of clients. So they wait here instead.
-    fn update_targets(&self) {
+    fn direct_clients(&mut self) {
         let serves = self.view.etcd_has_majority();
         let is_etcd = |member: &&Member| self.view.members.get(&member.id) == Some(&Seen::Etcd);
         let etcd = self.members.values().filter(is_etcd).filter(|it| serves && !it.is_learner);
         let urls = etcd.flat_map(|member| &member.client_urls);
         let urls = urls.filter_map(|url| Endpoint::parse("advertise-client-urls", url).ok());
         let targets: Vec<_> = urls.filter(|url| !self.is_own(url)).collect();
-        self.targets.send_if_modified(|known| std::mem::replace(known, targets.clone()) != targets);
+        let is_held = self.view.needs_next_exchange() || self.view.needed().is_some();
+        self.held_since = is_held.then(|| self.held_since.unwrap_or_else(Instant::now));
+        let clients = match self.held_since {
+            _ if !targets.is_empty() => Clients::Forward(targets),
+            Some(since) if since.elapsed() >= QUEUE_TIME => Clients::Answer,
+            _ => Clients::Queue,
+        };
+        self.clients.send_if_modified(|known| std::mem::replace(known, clients.clone()) != clients);
     }
 
     /// Other members may advertise an address of the machine itself, such as `localhost:2379`.
@@ -394,62 +410,4 @@ impl<'a> Takeover<'a> {
         let has_port = |own: &Endpoint| matches!(own, Endpoint::Tcp(own) if own.port == tcp.port);
         own().any(|own| own == url || is_local && has_port(own))
     }
-
-    fn reason_to_wait(&self) -> String {
-        let others = self.view.members.iter().filter(|(id, _)| **id != self.view.own);
-        let others = others.map(|(id, seen)| {
-            let what = match seen {
-                Seen::Etcd => "runs etcd".to_owned(),
-                Seen::Exchanged(_) => "is exchanged".to_owned(),
-                Seen::Running(_) => {
-                    "runs Driftless in a cluster that is not known to continue the log of this \
-                                     member (if it should, replace this member)"
-                        .to_owned()
-                }
-                Seen::Nothing => {
-                    let why = self.silent.get(id).map(|why| format!(" ({why})"));
-                    format!("does not answer{}", why.unwrap_or_default())
-                }
-            };
-            format!("{} {what}", self.name(*id))
-        });
-        let others = others.collect::<Vec<_>>().join(", ");
-        match self.own.borrow().standing.stage {
-            Stage::Loading | Stage::Waiting => format!(
-                "waiting until a majority of the members is exchanged: {others}. etcd's files are \
-                 unchanged, and this member can be changed back"
-            ),
-            Stage::Fenced => format!(
-                "waiting until a majority of the members is exchanged: {others}. To run etcd here \
-                 again, stop this member and run `driftless hand-back {}`",
-                self.config.data_dir.display()
-            ),
-            Stage::Voted(member) => {
-                format!(
-                    "waiting for the log of {} to be taken over: {others}. If that member is lost, \
-                 see \"If the exchange does not end\" in docs/operators/moving.md",
-                    self.name(member)
-                )
-            }
-        }
-    }
-
-    fn name(&self, id: u64) -> String {
-        let name = self.members.get(&id).map(|member| &member.name).filter(|name| !name.is_empty());
-        name.map_or_else(|| format!("{id:x}"), |name| name.escape_debug().to_string())
-    }
-}
-
-/// The pages for probes. A member that waits is alive: a restart would not help.
-fn health(path_and_query: &str, is_ready: bool) -> (u16, String) {
-    let (path, query) = path_and_query.split_once('?').unwrap_or((path_and_query, ""));
-    let is_healthy = is_ready || query.contains("serializable=true");
-    let (status, text) = match path.split('/').nth(1) {
-        Some("livez") => (200, "ok\n"),
-        Some("readyz") if is_ready => (200, "ok\n"),
-        Some("health") if is_healthy => (200, r#"{"health":"true","reason":""}"#),
-        Some("health") => (503, r#"{"health":"false","reason":"RAFT NO LEADER"}"#),
-        _ => (503, "this member waits to take over from etcd\n"),
-    };
-    (status, text.to_owned())
 }

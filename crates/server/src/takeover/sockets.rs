@@ -5,14 +5,14 @@ use crate::edge::{ClientPort, Encryption, Socket};
 use bytes::Bytes;
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::body::Incoming;
-use hyper::server::conn::http1;
+use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
-use hyper::{Request, Response};
-use hyper_util::rt::TokioIo;
+use hyper::{Method, Request, Response, Version};
+use hyper_util::rt::{TokioExecutor, TokioIo};
 use std::io;
 use std::sync::{Arc, Once};
 use std::time::Duration;
-use tokio::io::{AsyncRead, AsyncWrite, copy_bidirectional};
+use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncWrite, BufReader, copy_bidirectional};
 use tokio::net::{TcpStream, UnixStream};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -25,6 +25,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The first byte of a TLS handshake.
 const TLS_FIRST_BYTE: u8 = 0x16;
+const HTTP2_FIRST_BYTES: &[u8] = b"PRI ";
 
 pub(super) trait Duplex: AsyncRead + AsyncWrite + Unpin + Send {}
 impl<S: AsyncRead + AsyncWrite + Unpin + Send> Duplex for S {}
@@ -45,30 +46,47 @@ pub(super) async fn connect(url: &str) -> io::Result<(Connection, String)> {
     })
 }
 
-/// Forwards the bytes of clients to one of the `targets`, as long as it is among them. Without targets,
-/// new connections wait in the queue of the port. A connection that no target would understand, because
-/// only one side uses TLS, gets a `page` instead.
+/// What happens to the connections of clients.
+#[derive(Clone, PartialEq, Eq)]
+pub(super) enum Clients {
+    /// They wait in the queue of the port, where the server finds them later.
+    Queue,
+    /// They get pages, and their calls wait.
+    Answer,
+    /// Their bytes are forwarded to one of these members of etcd, as long as it is listed.
+    Forward(Vec<Endpoint>),
+}
+
+/// Serves a port for clients. A connection that no member of etcd would understand, because only one
+/// side uses TLS, gets a `page`.
 pub(super) async fn forward(
     port: &ClientPort,
-    mut targets: watch::Receiver<Vec<Endpoint>>,
+    mut clients: watch::Receiver<Clients>,
     connections_max: usize,
     page: impl Fn(&str, &[u8]) -> (u16, String) + Clone + Send + Sync + 'static,
 ) {
     let (mut connections, has_warned) = (JoinSet::new(), Arc::new(Once::new()));
     loop {
-        let is_open = !targets.borrow_and_update().is_empty();
+        let is_open = *clients.borrow_and_update() != Clients::Queue;
         let socket = tokio::select! {
             socket = accept(port, &mut connections, connections_max), if is_open => socket,
-            Ok(()) = targets.changed() => continue,
+            Ok(()) = clients.changed() => continue,
             else => return,
         };
-        let (encryption, mut targets) = (port.encryption.clone(), targets.clone());
+        let (encryption, mut clients) = (port.encryption.clone(), clients.clone());
         let (page, has_warned) = (page.clone(), has_warned.clone());
         connections.spawn(async move {
             let mut socket = socket;
             let is_tls = uses_tls(&socket, &encryption).await;
-            let candidates = targets.borrow().clone();
-            if !candidates.is_empty() && candidates.iter().all(|it| it.is_tls() != is_tls) {
+            let now = clients.borrow().clone();
+            let Clients::Forward(candidates) = now else {
+                tokio::select! {
+                    _ = timeout(PAGE_TIMEOUT, serve_page(socket, &encryption, true, page)) => {}
+                    _ = clients.wait_for(|it| *it != Clients::Answer) => {}
+                }
+                return;
+            };
+            if candidates.iter().all(|it| it.is_tls() != is_tls) {
                 has_warned.call_once(|| {
                     log::warn!(
                         "a client {} TLS cannot be forwarded, because etcd advertises no such URL. Until \
@@ -76,15 +94,17 @@ pub(super) async fn forward(
                         if is_tls { "with" } else { "without" }
                     );
                 });
-                let _ = timeout(PAGE_TIMEOUT, serve_page(socket, &encryption, page)).await;
+                // Without HTTP/2, a client of gRPC turns to its other endpoints.
+                let _ = timeout(PAGE_TIMEOUT, serve_page(socket, &encryption, false, page)).await;
                 return;
             }
             for target in candidates.iter().filter(|target| target.is_tls() == is_tls) {
                 let connected = timeout(CONNECT_TIMEOUT, connect(&target.to_string())).await;
                 let Ok(Ok((mut etcd, _))) = connected else { continue };
+                let is_listed = |it: &Clients| matches!(it, Clients::Forward(all) if all.contains(target));
                 tokio::select! {
                     _ = copy_bidirectional(&mut socket, &mut etcd) => {}
-                    _ = targets.wait_for(|targets| !targets.contains(target)) => {}
+                    _ = clients.wait_for(|it| !is_listed(it)) => {}
                 }
                 return;
             }
@@ -103,7 +123,7 @@ pub(super) async fn serve_pages(
         let socket = accept(port, &mut connections, PAGE_CONNECTIONS_MAX).await;
         let (encryption, page) = (port.encryption.clone(), page.clone());
         connections.spawn(async move {
-            let _ = timeout(PAGE_TIMEOUT, serve_page(socket, &encryption, page)).await;
+            let _ = timeout(PAGE_TIMEOUT, serve_page(socket, &encryption, false, page)).await;
         });
     }
 }
@@ -111,6 +131,7 @@ pub(super) async fn serve_pages(
 async fn serve_page(
     socket: Socket,
     encryption: &Encryption,
+    allows_http2: bool,
     page: impl Fn(&str, &[u8]) -> (u16, String) + Clone + Send + Sync + 'static,
 ) -> Option<()> {
     let address = socket.address().map(|address| address.ip());
@@ -124,6 +145,10 @@ async fn serve_page(
         let page = page.clone();
         async move {
             let (head, body) = request.into_parts();
+            if head.version == Version::HTTP_2 && head.method != Method::GET {
+                // A call of gRPC. Its task may outlive the connection.
+                sleep(PAGE_TIMEOUT).await;
+            }
             let body = Limited::new(body, BODY_BYTES_MAX).collect().await.ok();
             let body = body.map(http_body_util::Collected::to_bytes).unwrap_or_default();
             let (status, text) =
@@ -131,6 +156,11 @@ async fn serve_page(
             Response::builder().status(status).body(Full::new(Bytes::from(text)))
         }
     });
+    let mut connection = BufReader::new(connection);
+    if allows_http2 && connection.fill_buf().await.ok()?.starts_with(HTTP2_FIRST_BYTES) {
+        let builder = http2::Builder::new(TokioExecutor::new());
+        return builder.serve_connection(TokioIo::new(connection), respond).await.ok();
+    }
     let mut builder = http1::Builder::new();
     builder.keep_alive(false).serve_connection(TokioIo::new(connection), respond).await.ok()
 }

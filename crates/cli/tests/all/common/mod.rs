@@ -2,6 +2,7 @@
 //! conditions.
 
 pub(crate) mod cluster;
+pub(crate) mod exchange;
 pub(crate) mod network;
 
 use crate::ports::hold_port;

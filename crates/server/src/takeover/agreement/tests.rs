@@ -91,8 +91,12 @@ impl World {
                     assert_eq!(self.founder.replace(id), None, "two founders");
                     assert!(machine.last >= self.committed, "a committed entry is lost");
                     // Elections in this model reach a majority, whose terms the founder knows.
-                    self.origin =
-                        Some(Origin { term: self.term, index: machine.last.1, revision: 1 });
+                    self.origin = Some(Origin {
+                        founder: id,
+                        term: self.term,
+                        index: machine.last.1,
+                        revision: 1,
+                    });
                 }
             }
             Step::Found | Step::Join(_) => {
@@ -174,7 +178,7 @@ fn the_membership_of_the_best_log_counts() {
 #[test]
 fn one_member_of_a_cluster_that_continues_the_log_is_joined_and_no_other_cluster() {
     let waiting = exchanged(Stage::Waiting, 5, &[&[1, 2, 3]]);
-    let origin = Origin { term: 2, index: 4, revision: 3 };
+    let origin = Origin { founder: 2, term: 2, index: 4, revision: 3 };
     let step = |own: &Seen, other: &Seen, origin| {
         view(1, &[own.clone(), other.clone(), Seen::Running(origin)]).next_step()
     };
@@ -191,7 +195,7 @@ fn one_member_of_a_cluster_that_continues_the_log_is_joined_and_no_other_cluster
     let Seen::Exchanged(standing) = waiting else { unreachable!() };
     let restored = Seen::Exchanged(Standing { last: (1, 3), committed: (3, 2), ..standing });
     assert_eq!(step(&restored, &Seen::Nothing, Some(origin)), Step::Wait);
-    let own = Origin { term: 1, index: 3, revision: 2 };
+    let own = Origin { founder: 2, term: 1, index: 3, revision: 2 };
     assert_eq!(step(&restored, &Seen::Nothing, Some(own)), Step::Join(own));
 }
 
