@@ -67,7 +67,8 @@ impl Journal {
         self.batches.is_empty()
     }
 
-    /// The number of batches between the twin and the next frozen state, or else the end.
+    /// The number of batches between the twin and the next frozen state, or else the end. After
+    /// [`Journal::skip`], the frozen states must get their content first.
     pub(crate) fn backlog(&self) -> u64 {
         self.next_frozen().map_or(self.end(), |frozen| frozen.at) - self.begin
     }

@@ -195,7 +195,7 @@ fn create(
     let Opened { mut log, .. } = Log::create(disk.clone(), &identity, &groups, options)?;
     let snapshots = SnapshotPort::new(SnapshotStore::open(disk.clone())?, GROUP);
     let saved = snapshots.save_first(&state.meta, &state.sidecar, identity.incarnation, frozen);
-    saved.map_err(|error| io::Error::other(error.to_string()))?;
+    saved.map_err(io::Error::other)?;
     log.append(&[state.record]).map_err(io::Error::other)?;
     log.know_cluster(state.cluster)?;
     log.idle().map_err(io::Error::other)?;
@@ -209,7 +209,7 @@ mod tests {
     use super::*;
     use driftless_node::log::memory::MemoryDisk;
 
-    const STATE: [u8; 200_000] = [7; 200_000];
+    static STATE: [u8; 200_000] = [7; 200_000];
 
     /// Creates a member on a disk with a fault. Returns whether that has succeeded.
     fn create_with(fault: impl Fn(&MemoryDisk)) -> bool {
@@ -239,10 +239,10 @@ mod tests {
 
     #[test]
     fn after_a_power_failure_or_a_full_disk_the_member_is_whole_or_marked_as_incomplete() {
-        let calls = (0..).find(|calls| create_with(|disk| disk.power_cut_after(*calls)));
-        let sizes = (0..).map(|step| step * step * 500);
+        let calls = (0..10_000).find(|calls| create_with(|disk| disk.power_cut_after(*calls)));
+        let sizes = (0..1_000).map(|step| step * step * 500);
         let writes =
             sizes.take_while(|it| !create_with(|disk| disk.limit_bytes(Some(*it)))).count();
-        assert!(calls > Some(20) && writes > 20, "{calls:?} {writes}");
+        assert!(calls > Some(20) && (20..1_000).contains(&writes), "{calls:?} {writes}");
     }
 }

@@ -21,6 +21,9 @@ const PIECE_BYTES: usize = 256 << 10;
 /// A longer sidecar is not valid.
 const SIDECAR_BYTES_MAX: u64 = 1 << 30;
 
+/// An error of the disk, or of the state machine.
+type SaveError = Box<dyn std::error::Error + Send + Sync>;
+
 /// The snapshot files of one group, and the transfers in progress.
 pub struct SnapshotPort<D: Disk + Clone> {
     store: SnapshotStore<D>,
@@ -56,7 +59,7 @@ impl<D: Disk + Clone> SnapshotPort<D> {
         // occupy the disk as long as it is open, even if it was removed.
         self.sending.retain(|_, sending| std::mem::take(&mut sending.is_active));
         let writer = self.store.begin(self.group, meta, maker);
-        let result = writer.and_then(|writer| write_snapshot(writer, sidecar, frozen));
+        let result = writer.map_err(Into::into).and_then(|it| write_snapshot(it, sidecar, frozen));
         SnapshotDone::Saved {
             result: result.map(|()| meta.clone()).map_err(|error| error.to_string()),
         }
@@ -70,7 +73,7 @@ impl<D: Disk + Clone> SnapshotPort<D> {
         sidecar: &[u8],
         maker: u64,
         frozen: &mut dyn Snapshot,
-    ) -> Result<(), SnapshotError> {
+    ) -> Result<(), SaveError> {
         let mut writer = self.store.begin(self.group, meta, maker)?;
         writer.sync_rarely();
         write_snapshot(writer, sidecar, frozen)
@@ -218,9 +221,9 @@ fn write_snapshot<D: Disk>(
     mut writer: SnapshotWriter<D>,
     sidecar: &[u8],
     frozen: &mut dyn Snapshot,
-) -> Result<(), SnapshotError> {
+) -> Result<(), SaveError> {
     match write_state(&mut writer, sidecar, frozen) {
-        Ok(()) => writer.finish(),
+        Ok(()) => Ok(writer.finish()?),
         Err(error) => {
             // On a full disk, the partial file would take up space that others need.
             let _ = writer.abandon();
@@ -233,7 +236,7 @@ fn write_state<D: Disk>(
     writer: &mut SnapshotWriter<D>,
     sidecar: &[u8],
     frozen: &mut dyn Snapshot,
-) -> Result<(), SnapshotError> {
+) -> Result<(), SaveError> {
     writer.write_chunk(&(sidecar.len() as u64).to_le_bytes())?;
     writer.write_chunk(sidecar)?;
     let mut piece = Vec::with_capacity(PIECE_BYTES);
