@@ -191,8 +191,8 @@ def written(server: Server, stack: ExitStack) -> Figures:
 
 def takeover(server: Server, stack: ExitStack) -> Figures:
     hosts = [stack.enter_context(machine())] * 3
-    # A key with its value takes a little more than a page of etcd's database.
-    for size, keys in (("100 MB", 22_000), ("1 GB", 220_000)):
+    # A key with its value takes one page of etcd's database.
+    for size, keys in (("100 MB", 24_300), ("1 GB", 243_000)):
         with Cluster(Server("etcd", ETCD, [], server.client), hosts).running() as cluster:
             cluster.load(keys, 4_000)
             print(f"etcd's database has {cluster.status(0)['dbSize']} bytes", file=sys.stderr)

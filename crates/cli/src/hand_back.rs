@@ -25,7 +25,7 @@ pub(crate) struct HandBackArguments {
     #[arg(long, value_name = "DIR")]
     wal_dir: Option<PathBuf>,
     /// The cluster version; an older etcd does not start [default: the version before the
-    /// takeover if member/etcd still exists, otherwise 3.5]
+    /// takeover; 3.5 on a member that was added later]
     #[arg(long, value_name = "VERSION")]
     cluster_version: Option<ClusterVersion>,
     /// etcd's option of this name [default: the number of members added as learners, or 1]
@@ -38,6 +38,9 @@ pub(crate) fn run(arguments: &HandBackArguments) -> Result<(), Failure> {
     let shown = arguments.dir.display();
     let failed = |error| match error {
         HandBackError::Interrupted(_) => Failure::new(format!("{shown}: {error}")),
+        _ if !arguments.dir.join("member").is_dir() => Failure::new(format!(
+            "{shown} was not handed back: {error}. Name the member's --data-dir, which has a folder `member`"
+        )),
         error => Failure::new(format!("{shown} was not handed back: {error}")),
     };
     let _owner = KeepOwner::of(&arguments.dir, arguments.wal_dir.as_deref());

@@ -134,6 +134,12 @@ pub fn hand_back_with(root: &Path, options: &HandBackOptions) -> Result<HandedBa
     }
     let mut member = StoppedMember::open(&directory.files())?;
     let stopped_at = Instant::now();
+    if directory.is_taking_over() && member.last_membership().voters.is_empty() {
+        return Err(HandBackError::Unsupported(
+            "the member has yet to receive the state. Start it: its log and `driftless status` name the \
+             member that it waits for (docs/operators/moving.md, \"If the exchange does not end\")",
+        ));
+    }
     check_log(&member)?;
     member.apply_committed()?;
     check_state(&member)?;

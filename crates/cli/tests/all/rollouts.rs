@@ -80,7 +80,8 @@ fn a_rollout_or_its_rollback_ends_with_one_cluster_and_every_acknowledged_write(
             etcd: VERSIONS[(seed + seed / MISHAPS.len()) % VERSIONS.len()],
             voters,
             mishap,
-            has_learner: random.bool(),
+            // The replacement begins as the only learner.
+            has_learner: random.bool() && mishap != Mishap::DownAndReplaced,
             has_tls: random.bool(),
             has_wal_dir: random.bool() && mishap != Mishap::SmallDisk,
             rollback_after: random.bool().then(|| random.usize(1..=voters)),
@@ -180,7 +181,7 @@ impl Rollout {
         let completes_majority = voters.contains(&name) && voters.len() == self.plan.voters / 2 + 1;
         match self.plan.mishap {
             Mishap::Empty if is_first && Some(name) != self.learner => {
-                self.start_without_volume(name)
+                self.start_without_volume(name);
             }
             Mishap::SmallDisk if completes_majority => self.start_on_small_disk(name),
             _ => {}
@@ -190,7 +191,9 @@ impl Rollout {
         if completes_majority {
             self.exchange.etcdctl(name, &["put", "majority", "v"]);
             // Until all have the state, the takeover may need one particular member.
-            voters.iter().for_each(|name| drop(self.exchange.etcdctl(name, &["get", "majority"])));
+            for name in &voters {
+                self.exchange.etcdctl(name, &["get", "majority"]);
+            }
             // The next voter then completes a majority with those that remain.
             if self.plan.mishap == Mishap::FailsHalfway {
                 self.fail(voters[random.usize(..voters.len())]);

@@ -2,7 +2,7 @@
 
 use crate::common::exchange::{Exchange, files_in};
 use crate::common::{
-    Client, DRIFTLESS, LoggedProcess, command, driftless, eventually, failed, has_etcd,
+    Client, DRIFTLESS, LoggedProcess, command, driftless, eventually, failed, get, has_etcd,
     report_skipped, succeeded,
 };
 use std::fs;
@@ -30,10 +30,17 @@ fn the_preflight_names_obstacles_beside_the_running_etcd_and_changes_nothing() {
     exchange.etcdctl("n1", &["put", "key", "v"]);
     let text = preflight(&exchange, "n1", &["--backend-batch-limit=5"], true);
     assert!(text.contains("backend-batch-limit") && text.contains("pause for about 1 s"), "{text}");
+    let both = ["--auto-tls", "--listen-client-urls=http://127.0.0.1:1,https://127.0.0.1:2"];
+    eventually("the database has the URLs of the others", || {
+        let text = preflight(&exchange, "n1", &both, true);
+        assert!(!text.contains("clients of http:"), "{text}");
+        text.contains("clients of https://127.0.0.1:2 are not served").then_some(())
+    });
     assert!(preflight(&exchange, "n1", &["--no-such-option"], false).contains("no-such-option"));
     assert!(
         preflight(&exchange, "n1", &["--data-dir=/nowhere"], false).contains("no data of etcd")
     );
+    assert!(preflight(&exchange, "n1", &["--force-new-cluster"], false).contains("would split"));
     exchange.cluster.kill("n3");
     assert!(preflight(&exchange, "n1", &[], false).contains("does not answer"));
     let files = files_in(&exchange.cluster.data_dir("n3"));
@@ -131,8 +138,76 @@ fn the_log_and_status_name_the_only_member_that_can_end_the_takeover() {
         exchange.exchange("n1", &[]);
         exchange.cluster.process("n1").expect(line);
     }
-    exchange.start("driftless", "n2", &[]);
-    assert!(exchange.revisions("n1").contains_key("key"));
+    exchange.cluster.kill("n1");
+    let refusal = driftless(["hand-back", exchange.cluster.data_dir("n1").to_str().unwrap()]);
+    assert!(failed(&refusal, 1).contains("has yet to receive the state"));
+    assert!(preflight(&exchange, "n1", &[], false).contains("already belongs to Driftless"));
+
+    // The procedure of the manual for a lost n2. Only n3 has the key.
+    exchange.start("driftless", "n3", &[]);
+    exchange.cluster.process("n3").expect("has the data of etcd");
+    exchange.exchange("n3", &["--force-new-cluster"]);
+    assert!(exchange.revisions("n3").contains_key("key"));
+    fs::remove_dir_all(exchange.cluster.files("n1")).unwrap();
+    exchange.start("driftless", "n1", &["--force-new-cluster"]);
+    exchange.cluster.process("n1").expect("Another member may have the missing writes");
+}
+
+#[test]
+fn a_member_that_waits_is_no_spare_and_answers_probes_when_etcd_has_no_majority() {
+    if !has_etcd() {
+        return;
+    }
+    let mut exchange = Exchange::of_etcd(3, false);
+    exchange.exchange("n1", &[]);
+    exchange.cluster.expect_ready("n1");
+    let client = Client { endpoints: exchange.cluster.endpoint("n1") };
+    let status = || String::from_utf8(client.run(&["status", "--timeout=2"]).stdout).unwrap();
+    eventually("n1 does not count", || {
+        status().contains("survives no more failures").then_some(())
+    });
+    exchange.cluster.kill("n2");
+    eventually("n1 answers by itself", || {
+        get(&client.endpoints, "/status").ok().filter(|it| it.contains("200 OK"))
+    });
+    assert!(status().starts_with("UNAVAILABLE"));
+    assert!(get(&client.endpoints, "/readyz").unwrap().contains("200 OK"));
+}
+
+#[test]
+fn the_oldest_etcd_of_a_cluster_starts_also_if_it_is_rolled_back_last() {
+    if !has_etcd() || command("etcd-3.6").arg("--version").output().is_err() {
+        return report_skipped("it needs etcd 3.7 and etcd-3.6");
+    }
+    let (mut exchange, programs) =
+        (Exchange::new(3, false), [("n1", "etcd"), ("n2", "etcd"), ("n3", "etcd-3.6")]);
+    for (name, program) in programs {
+        exchange.etcd = program;
+        exchange.start("etcd", name, &[]);
+    }
+    let version = |exchange: &Exchange, name| get(&exchange.cluster.endpoint(name), "/version");
+    for (name, _) in programs {
+        let has_version =
+            || version(&exchange, name).ok()?.contains(r#"cluster":"3.6"#).then_some(());
+        eventually("the cluster version is 3.6", has_version);
+    }
+    for (name, _) in programs {
+        exchange.stop(name);
+        exchange.start("driftless", name, &[]);
+    }
+    for (name, _) in programs {
+        exchange.etcdctl(name, &["put", name, "v"]);
+    }
+    for (name, program) in programs {
+        let page =
+            get(&exchange.cluster.peer_url(name).replace("http://", ""), "/version").unwrap();
+        assert!(page.contains(r#""etcdserver":"3.6.0""#), "{page}");
+        exchange.stop(name);
+        succeeded(&driftless(["hand-back", exchange.cluster.data_dir(name).to_str().unwrap()]));
+        exchange.etcd = program;
+        exchange.start("etcd", name, &[]);
+    }
+    assert_eq!(exchange.revisions("n3").len(), 3);
 }
 
 #[test]

@@ -132,7 +132,7 @@ impl Disk {
             (Some((Fault::End, 0)), _) => io::Error::other("the process has ended"),
             (Some((Fault::FullDisk, 0)), Effect::Allocates) => io::ErrorKind::StorageFull.into(),
             (fault, _) => {
-                fault.iter_mut().for_each(|(_, left)| *left = left.saturating_sub(1));
+                *fault = fault.map(|(fault, left)| (fault, left.saturating_sub(1)));
                 return Ok(());
             }
         };

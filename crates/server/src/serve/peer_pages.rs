@@ -1,7 +1,7 @@
 //! etcd's pages on the peer port: `/version` and `/members`. Another one tells a member with the data of
 //! etcd whether this cluster continues its log.
 
-use crate::takeover::ORIGIN_PATH;
+use crate::takeover::{ORIGIN_PATH, Record};
 use crate::version::version_page;
 use driftless::Builder;
 use driftless_api as pb;
@@ -40,11 +40,20 @@ impl PeerPages {
         self.members.get_or_init(|| Box::new(list));
     }
 
+    /// During a rollback, etcd raises its cluster version to the lowest one that the members show here.
+    /// An older etcd would then no longer start.
+    fn version_page(&self) -> String {
+        let record = self.origin.as_deref().and_then(Record::parse);
+        let version = record.and_then(|it| it.cluster_version).filter(|it| it != "3.0.0");
+        let page = |it| serde_json::json!({ "etcdserver": it, "etcdcluster": it }).to_string();
+        version.map_or_else(version_page, page)
+    }
+
     async fn respond(self, request_line: String) -> String {
         let mut words = request_line.split([' ', '?']);
         let (method, path) = (words.next().unwrap_or(""), words.next().unwrap_or(""));
         let (status, headers, body) = match (method, path) {
-            ("GET", "/version") => ("200 OK", JSON.to_owned(), version_page()),
+            ("GET", "/version") => ("200 OK", JSON.to_owned(), self.version_page()),
             ("GET", ORIGIN_PATH) if self.origin.is_some() => {
                 ("200 OK", JSON.to_owned(), self.origin.unwrap_or_default())
             }

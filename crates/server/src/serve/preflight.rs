@@ -8,6 +8,7 @@ use crate::takeover::{Peer, probe};
 use driftless_backup::{BackupError, EtcdMember};
 use driftless_member::data_dir::EtcdDir;
 use std::fmt::Write as _;
+use std::io::ErrorKind;
 
 /// etcd reuses the pages of its database, so a read beside it can fail although nothing is damaged.
 const ATTEMPTS: usize = 3;
@@ -50,6 +51,13 @@ pub(crate) fn preflight(config: &MemberConfig) -> Findings {
     findings.check(config.auth.load().map_err(ServeError::Config));
     let directory = match EtcdDir::unchanged(&config.data_dir) {
         Ok(directory) => directory,
+        Err(error) if error.kind() == ErrorKind::NotADirectory => {
+            let directory = config.data_dir.display();
+            findings.obstacles.push(format!(
+                "{directory} already belongs to Driftless: there is nothing to replace"
+            ));
+            return findings;
+        }
         Err(error) => {
             findings.obstacles.push(format!(
                 "{} has no data of etcd that this user can read ({error}): use etcd's options, \
@@ -65,6 +73,11 @@ pub(crate) fn preflight(config: &MemberConfig) -> Findings {
     let Some(files) = findings.check(opened.map_err(|error| failed(config, error))) else {
         return findings;
     };
+    if config.force_new_cluster && files.members.len() > 1 {
+        let text =
+            "--force-new-cluster would split this member from its cluster: remove the option";
+        findings.obstacles.push(text.to_owned());
+    }
     let mut state_bytes = files.database_bytes();
     if findings.check(check_files(config, &directory, &files)).is_some() {
         let loaded = retried(|| {

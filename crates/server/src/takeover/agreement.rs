@@ -85,6 +85,10 @@ impl View {
         }
         match own.stage {
             Stage::Voted(id) if id == self.own => Step::Found,
+            // It would refuse the members of a second cluster with the same IDs.
+            Stage::Waiting if self.members.values().any(|it| matches!(it, Seen::Running(_))) => {
+                Step::Wait
+            }
             Stage::Waiting if self.best(is_loaded).is_some() => Step::Fence,
             Stage::Fenced if own.may_found(self.own) && own.is_majority(supports) => {
                 Step::Vote(self.own)
@@ -109,6 +113,13 @@ impl View {
         self.members.values().any(|seen| *seen == Seen::Etcd)
             && !self.etcd_has_majority()
             && !self.best_log().is_some_and(|log| log.is_majority(is_exchanged))
+    }
+
+    /// Whether a member is still reading etcd's files, which ends without the operator.
+    pub(super) fn is_loading(&self) -> bool {
+        self.members
+            .keys()
+            .any(|id| self.standing(*id).is_some_and(|it| it.stage == Stage::Loading))
     }
 
     /// The member that speaks for this one, if it does not answer. No other one can take its place.

@@ -151,6 +151,17 @@ impl<'a> Takeover<'a> {
             files.members.retain(|member| member.id == id);
             files.members.iter_mut().for_each(|member| member.is_learner = false);
             files.voters = vec![vec![id]];
+            let record = directory.origin().and_then(|text| Record::parse(&text));
+            if let Some(Record { origin, .. }) = record.filter(|it| it.origin.index > files.last.1)
+            {
+                log::warn!(
+                    "--force-new-cluster: the log of this member ends with entry {}, but that of etcd had \
+                     {}. Another member may have the missing writes: see {}",
+                    files.last.1,
+                    origin.index,
+                    pages::MANUAL
+                );
+            }
             if matches!(stage, Stage::Voted(_)) {
                 stage = Stage::Fenced;
             }
@@ -236,7 +247,8 @@ impl<'a> Takeover<'a> {
             let is_forwarding = matches!(*self.clients.borrow(), Clients::Forward(_));
             let is_loaded = self.own.borrow().standing.stage != Stage::Loading;
             let is_ready = is_loaded && (is_forwarding || self.view.needs_next_exchange());
-            self.pages.send_replace(Pages { is_ready, status: self.status() });
+            self.pages
+                .send_replace(Pages { is_ready, status: (!is_forwarding).then(|| self.status()) });
             if !was_ready && is_ready {
                 was_ready = true;
                 let how = if is_forwarding {
@@ -390,7 +402,7 @@ impl<'a> Takeover<'a> {
         let urls = etcd.flat_map(|member| &member.client_urls);
         let urls = urls.filter_map(|url| Endpoint::parse("advertise-client-urls", url).ok());
         let targets: Vec<_> = urls.filter(|url| !self.is_own(url)).collect();
-        let is_held = self.view.needs_next_exchange() || self.view.needed().is_some();
+        let is_held = targets.is_empty() && !self.view.is_loading();
         self.held_since = is_held.then(|| self.held_since.unwrap_or_else(Instant::now));
         let clients = match self.held_since {
             _ if !targets.is_empty() => Clients::Forward(targets),

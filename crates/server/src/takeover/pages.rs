@@ -12,7 +12,8 @@ pub(super) const MANUAL: &str = "\"If the exchange does not end\" in docs/operat
 pub(super) struct Pages {
     /// Whether the next member can be exchanged.
     pub(super) is_ready: bool,
-    pub(super) status: Report,
+    /// `None` while etcd serves.
+    pub(super) status: Option<Report>,
 }
 
 impl Pages {
@@ -25,7 +26,7 @@ impl Pages {
             Some("readyz") if self.is_ready => (200, "ok\n"),
             Some("health") if is_healthy => (200, r#"{"health":"true","reason":""}"#),
             Some("health") => (503, r#"{"health":"false","reason":"RAFT NO LEADER"}"#),
-            Some("status") if !self.is_ready => {
+            Some("status") if self.status.is_some() => {
                 (200, &*serde_json::to_string(&self.status).expect("it has no maps"))
             }
             _ => (503, "this member waits to take over from etcd\n"),
@@ -79,7 +80,8 @@ impl Takeover<'_> {
                 Seen::Exchanged(_) => "is exchanged".to_owned(),
                 Seen::Running(_) => {
                     "runs Driftless in a cluster that is not known to continue the log of this \
-                     member (if it should, replace this member)"
+                     member (after `driftless hand-back`, start etcd here. Otherwise, stop that member if \
+                     it is outdated, or replace this one)"
                         .to_owned()
                 }
                 Seen::Nothing => {

@@ -12,9 +12,9 @@ pub(crate) struct Record {
     pub(super) origin: Origin,
     #[serde(default)]
     pub(super) members: Vec<Member>,
-    /// `driftless hand-back` reads it.
+    /// `driftless hand-back` reads it too.
     #[serde(default)]
-    pub(super) cluster_version: Option<String>,
+    pub(crate) cluster_version: Option<String>,
 }
 
 impl Record {

@@ -178,6 +178,14 @@ async fn ask(
             let can_log_in = answer.report.as_ref().is_none_or(knows_leader);
             let max_wait = if can_log_in { caller.timeout } else { patience };
             answer.status = call(&caller.connector, &endpoint, max_wait, &mut answer.load).await;
+            // A member that waits to take over forwards its clients to a member of etcd.
+            if let (None, Ok(Reported::Status(status))) = (&answer.report, &answer.status)
+                && status.header.as_ref().is_some_and(|it| it.member_id != answer.member.id)
+            {
+                answer.status =
+                    Err("another member answers for it, as during a takeover".to_owned());
+                answer.contact = Contact::Failed;
+            }
         } else {
             answer.status = Err("it has started, but does not serve yet".to_owned());
         }

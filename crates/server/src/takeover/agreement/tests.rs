@@ -190,7 +190,7 @@ fn one_member_of_a_cluster_that_continues_the_log_is_joined_and_no_other_cluster
     ];
     for foreign in earlier.map(Some).into_iter().chain([None]) {
         assert_eq!(step(&waiting, &Seen::Running(foreign), foreign), Step::Wait);
-        assert_eq!(step(&waiting, &waiting, foreign), Step::Fence);
+        assert_eq!(step(&waiting, &waiting, foreign), Step::Wait);
     }
     let Seen::Exchanged(standing) = waiting else { unreachable!() };
     let restored = Seen::Exchanged(Standing { last: (1, 3), committed: (3, 2), ..standing });
