@@ -43,7 +43,8 @@ async fn main() -> Result<(), Box<dyn Error>> {
     }
     // The status is published at the end of a turn, and the read is answered in a later one.
     handle.read(|_| ()).await?;
-    // A tick precedes the command.
+    // A tick precedes the command, because at least this much time has passed since the last one.
+    tokio::time::sleep(std::time::Duration::from_millis(5)).await;
     println!("`apply` has panicked at entry {} (", handle.status().last.index.0 + 2);
     Ok(handle.call(0).await.map(drop)?)
 }
