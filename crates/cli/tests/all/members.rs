@@ -55,7 +55,9 @@ fn members_are_added_and_removed() {
         cluster.run(&["member", "promote", "n3"]).status.success().then_some(())
     });
     cluster.wait_for_kinds(&voters(["n1", "n2", "n3"]));
-    assert!(at(&cluster, "n3", &["put", "a", "b"]).status.success());
+    eventually("n3 has applied its promotion", || {
+        at(&cluster, "n3", &["put", "a", "b"]).status.success().then_some(())
+    });
 
     // The leadership is transferred, and the new leader can be removed.
     let to = if cluster.leader() == "n2" { "n3" } else { "n2" };
