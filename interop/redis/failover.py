@@ -5,6 +5,7 @@ Fails if Driftless violates a guarantee or stops making progress. The results of
 
 import argparse
 import logging
+import random
 import shutil
 import signal
 import sys
@@ -177,8 +178,9 @@ class Locks(Workload):
             except (LockNotOwnedError, pottery.ReleaseUnlockedLock):
                 if time.monotonic() < expiry:
                     self.lost.append(self.name)
-            # Gives the other clients a turn.
-            time.sleep(0.02)
+            # These locks have no queue. Without a random pause of a few round trips, two clients that are answered
+            # by the same slow syncs can pass the lock between them, and the third never gets it.
+            time.sleep(random.uniform(0, 4) * min(time.monotonic() - begun, 0.5))
             return begun < expiry
         return False
 
