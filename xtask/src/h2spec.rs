@@ -3,13 +3,11 @@
 //! [h2spec](https://github.com/summerwind/h2spec) is a client that checks how a server reacts, mostly to
 //! invalid input. It runs against a member of its own on a loopback port that the system chooses.
 
-use crate::ports::reserve_port;
 use crate::workspace::Workspace;
 use crate::{Failure, Findings};
-use std::net::TcpStream;
+use driftless_harness::{Process, READY, ServerMember, command, initial_cluster};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::process::{Command, Stdio};
 
 /// The newest version that is available as a Go module.
 const VERSION: &str = "v2.2.1+incompatible";
@@ -33,9 +31,6 @@ const EXCEPTIONS: &[(&str, &str, &str)] = &[
     ),
 ];
 
-/// How long the member may take to start.
-const START_TIMEOUT: Duration = Duration::from_secs(60);
-
 /// Builds h2spec and a member, and runs all cases.
 pub(crate) fn run(workspace: &Workspace) -> Result<Findings, Failure> {
     let folder = workspace.target().join("h2spec");
@@ -43,15 +38,22 @@ pub(crate) fn run(workspace: &Workspace) -> Result<Findings, Failure> {
     let program = workspace.build_program()?;
     let report = folder.join("report.xml");
     let _ = std::fs::remove_file(&report);
-    let member = Member::start(&program, &folder)?;
+    let (member, data) = (ServerMember::on_loopback("h2spec"), folder.join("data"));
+    let _ = std::fs::remove_dir_all(&data);
+    let mut serve = command(program);
+    serve.arg("serve").args(member.options(&data, &initial_cluster([&member])));
+    // Without a limit, the case that exceeds it is skipped.
+    let mut process = Process::spawn(serve.arg("--max-concurrent-streams=100"));
+    process.expect(READY);
+    let (host, port) = member.client_address.split_once(':').ok_or("the address has no port")?;
     // The exit status is ignored, because it also counts the exceptions.
     Command::new(h2spec)
-        .args(["--host", "127.0.0.1", "--port", &member.port.to_string(), "--strict"])
+        .args(["--host", host, "--port", port, "--strict"])
         .arg("--junit-report")
         .arg(&report)
         .stdout(Stdio::null())
         .status()?;
-    drop(member);
+    drop(process);
     let cases = parse(&std::fs::read_to_string(&report)?);
     if cases.is_empty() {
         return Err(format!("{} holds no results", report.display()).into());
@@ -78,53 +80,6 @@ fn install(folder: &Path) -> Result<PathBuf, Failure> {
              Go 1.21 or newer"
         )
         .into()),
-    }
-}
-
-/// A running member, which is stopped when this is dropped.
-struct Member {
-    process: Child,
-    port: u16,
-}
-
-impl Member {
-    fn start(program: &Path, folder: &Path) -> Result<Self, Failure> {
-        let data = folder.join("data");
-        if data.exists() {
-            std::fs::remove_dir_all(&data)?;
-        }
-        let (port, peer_port) = (reserve_port(), reserve_port());
-        let (client, peer) =
-            (format!("http://127.0.0.1:{port}"), format!("http://127.0.0.1:{peer_port}"));
-        let process = Command::new(program)
-            .env_clear()
-            .args(["serve", "--name", "h2spec", "--listen-client-urls", &client])
-            .args(["--advertise-client-urls", &client, "--listen-peer-urls", &peer])
-            .args(["--initial-advertise-peer-urls", &peer])
-            .args(["--initial-cluster", &format!("h2spec={peer}"), "--data-dir"])
-            .arg(&data)
-            // Without a limit, the case that exceeds it is skipped.
-            .arg("--max-concurrent-streams=100")
-            .spawn()?;
-        let mut member = Self { process, port };
-        let deadline = Instant::now() + START_TIMEOUT;
-        while TcpStream::connect(("127.0.0.1", port)).is_err() {
-            if let Some(status) = member.process.try_wait()? {
-                return Err(format!("the member has ended with {status}").into());
-            }
-            if Instant::now() > deadline {
-                return Err(format!("the member does not listen on port {port}").into());
-            }
-            std::thread::sleep(Duration::from_millis(50));
-        }
-        Ok(member)
-    }
-}
-
-impl Drop for Member {
-    fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
     }
 }
 

@@ -200,12 +200,27 @@ const PACKAGES: &[PackageRule] = &[
         ],
     },
     PackageRule {
+        name: HARNESS,
+        folder: "crates/harness",
+        what: "members as child processes, for the tests of all packages; not published",
+        imports: &[],
+    },
+    PackageRule {
+        name: "workspace-hack",
+        folder: "crates/workspace-hack",
+        what: "no code: lets `cargo run` and `cargo test` share one build; not published",
+        imports: &["driftless-tls"],
+    },
+    PackageRule {
         name: "xtask",
         folder: "xtask",
         what: "the development commands of this workspace",
-        imports: &[],
+        imports: &[HARNESS],
     },
 ];
+
+/// The tests of every package may import this one.
+const HARNESS: &str = "driftless-harness";
 
 /// What an example may import: the packages for users, to run a state machine and to test it.
 const EXAMPLE_IMPORTS: &[&str] = &["driftless", "driftless-sim"];
@@ -223,6 +238,7 @@ const DETERMINISTIC: &[&str] = &[
     "crates/raft",
     "crates/sim",
     "crates/typed",
+    "crates/workload",
 ];
 
 /// The `clippy.toml` of these packages. Each has a copy.
@@ -324,7 +340,10 @@ fn check_imports(packages: &[Package]) -> Findings {
         };
         for import in package.imports() {
             let ours = packages.iter().any(|it| it.name == import.name);
-            if ours && import.name != package.name && !allowed.contains(&import.name.as_str()) {
+            let is_allowed = allowed.contains(&import.name.as_str())
+                || import.name == package.name
+                || import.name == HARNESS && import.table == "dev-dependencies";
+            if ours && !is_allowed {
                 findings.push(format!(
                     "{manifest}: {} may not import {} ([{}]); it may import {}",
                     package.name,

@@ -12,8 +12,6 @@ mod links;
 mod mutations;
 mod page;
 mod paper;
-#[path = "../../crates/driftless/tests/all/support/ports.rs"]
-mod ports;
 mod readme;
 mod rule_mutations;
 mod search;

@@ -1,10 +1,13 @@
-//! Checks the first two commands of the README, which a new user runs. CI runs the second one.
+//! Checks the first two commands of the README, which a new user runs. CI runs the second one,
+//! and both share one build.
 
 use crate::workspace::Workspace;
 use crate::{Failure, Findings};
+use std::collections::BTreeSet;
+use std::process::Command;
 
 /// The first two commands, in this order.
-const EXPECTED: [&str; 2] = ["cargo run --release -- up", "cargo test --workspace"];
+const EXPECTED: [&str; 2] = ["cargo run -- up", "cargo test --workspace"];
 
 /// Checks README.md, and that CI runs the test command that it names.
 pub(crate) fn check(workspace: &Workspace) -> Result<Findings, Failure> {
@@ -13,7 +16,25 @@ pub(crate) fn check(workspace: &Workspace) -> Result<Findings, Failure> {
     if !runs.lines().any(|line| line.trim_end().ends_with(EXPECTED[1])) {
         findings.push(format!(".ci/run: must run the README's `{}`", EXPECTED[1]));
     }
+    let of_tests = features(workspace, &["--workspace", "--edges=normal,build,dev"])?;
+    for package in features(workspace, &["--edges=normal,build"])?.difference(&of_tests) {
+        findings.push(format!(
+            "crates/workspace-hack/Cargo.toml: add the features that the tests enable beyond {package}"
+        ));
+    }
     Ok(findings)
+}
+
+/// Each package of a build, with its features.
+fn features(workspace: &Workspace, selection: &[&str]) -> Result<BTreeSet<String>, Failure> {
+    let mut cargo = Command::new(env!("CARGO"));
+    cargo.args(["tree", "--prefix=none", "--format={p} [{f}]"]).args(selection);
+    let output = cargo.current_dir(workspace.path("")).output()?;
+    if !output.status.success() {
+        return Err(String::from_utf8_lossy(&output.stderr).into());
+    }
+    let text = String::from_utf8(output.stdout)?;
+    Ok(text.lines().map(|line| line.trim_end_matches(" (*)").to_owned()).collect())
 }
 
 fn check_commands(readme: &str) -> Findings {
@@ -54,13 +75,13 @@ mod tests {
 
     #[test]
     fn the_first_two_commands_are_checked() {
-        let good = "# x\n```sh\ncargo run --release -- up   # three nodes\n```\n\
+        let good = "# x\n```sh\ncargo run -- up   # three nodes\n```\n\
                     ```rust\nfn main() {}\n```\n```sh\ncargo test --workspace\n```\n";
         assert_eq!(check_commands(good), Vec::<String>::new());
         assert_eq!(check_commands("").len(), 2);
-        let swapped = "```sh\ncargo test --workspace\n```\n```sh\ncargo run --release -- up\n```\n";
+        let swapped = "```sh\ncargo test --workspace\n```\n```sh\ncargo run -- up\n```\n";
         assert_eq!(check_commands(swapped).len(), 2);
-        let hidden = "```text\ncargo run --release -- up\n```\n```sh\ncargo test --workspace\n```";
+        let hidden = "```text\ncargo run -- up\n```\n```sh\ncargo test --workspace\n```";
         assert_eq!(check_commands(hidden).len(), 2);
     }
 }

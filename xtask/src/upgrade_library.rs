@@ -5,11 +5,11 @@
 //! the last one is replaced, and every increment must count exactly once.
 
 use crate::Failure;
-use crate::ports::reserve_port;
+use driftless_harness::{Process, TIMEOUT, eventually, reserve_address};
 use std::io::{self, BufRead, BufReader, Write};
 use std::net::TcpStream;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 use std::thread::{self, JoinHandle};
@@ -21,13 +21,11 @@ const CLIENTS_EACH: usize = 2;
 const INCREMENTS: u64 = 50;
 /// A stage lasts at least this long, so that members have time to agree on a version too early.
 const STAGE_MIN: Duration = Duration::from_secs(1);
-/// Longer than any expected wait on the slowest machine.
-const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Upgrades from the program `old` to `new`, with data directories in `folder`.
 pub(crate) fn run(old: &Path, new: &Path, folder: &Path) -> Result<(), Failure> {
     let _ = std::fs::remove_dir_all(folder);
-    let address = |_| format!("127.0.0.1:{}", reserve_port());
+    let address = |_| reserve_address();
     let (peers, clients) = (MEMBERS.map(address).join(","), MEMBERS.map(address));
     let mut cluster =
         Cluster { folder, peers, clients, running: [None, None, None], replies: vec![] };
@@ -78,7 +76,7 @@ struct Cluster<'a> {
 
 /// A process and its clients. The process is killed when this is dropped.
 struct Member {
-    process: Child,
+    _process: Process,
     load: Arc<Load>,
     clients: Vec<JoinHandle<io::Result<Vec<u64>>>>,
 }
@@ -94,12 +92,9 @@ impl Cluster<'_> {
         let id = (member + 1).to_string();
         let mut command = Command::new(program);
         command.args([&id, &self.peers, &self.clients[member]]).arg(self.folder.join(&id));
-        let mut process = command.stdout(Stdio::piped()).spawn()?;
-        let stdout = process.stdout.take().ok_or("the member has no output")?;
-        let mut started = Member { process, load: Arc::default(), clients: vec![] };
-        if BufReader::new(stdout).read_line(&mut String::new())? == 0 {
-            return Err(format!("{} does not start as member {id}", program.display()).into());
-        }
+        let mut process = Process::spawn_interactive(command);
+        process.expect("ready");
+        let mut started = Member { _process: process, load: Arc::default(), clients: vec![] };
         for _ in 0..CLIENTS_EACH {
             let (connection, load) = (connect(&self.clients[member])?, started.load.clone());
             started.clients.push(thread::spawn(move || increment(&connection, &load)));
@@ -191,13 +186,6 @@ impl Cluster<'_> {
     }
 }
 
-impl Drop for Member {
-    fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
-    }
-}
-
 fn increment(connection: &TcpStream, load: &Load) -> io::Result<Vec<u64>> {
     let mut replies = vec![];
     while !load.has_ended.load(SeqCst) {
@@ -224,12 +212,5 @@ fn ask_number(connection: &TcpStream, request: &str) -> io::Result<u64> {
 }
 
 fn wait_until(what: &str, mut is_met: impl FnMut() -> io::Result<bool>) -> Result<(), Failure> {
-    let deadline = Instant::now() + TIMEOUT;
-    while !is_met()? {
-        if Instant::now() > deadline {
-            return Err(format!("timed out while waiting for {what}").into());
-        }
-        thread::sleep(Duration::from_millis(20));
-    }
-    Ok(())
+    Ok(eventually(what, || is_met().map(|is_met| is_met.then_some(())).transpose())?)
 }

@@ -12,17 +12,13 @@
 //! successful put. For the last row, the members and the clients run in isolated network
 //! namespaces, which requires root, `ip` and `unshare`.
 
-#[path = "../../driftless/tests/all/support/ports.rs"]
-mod ports;
-
+use driftless_harness::{Process, ServerMember, Signal, initial_cluster};
 use driftless_server::pb;
 use driftless_server::pb::client::{KvClient, MaintenanceClient};
-use rustix::process::{Pid, Signal, kill_process};
 use std::cell::{Cell, RefCell};
 use std::error::Error;
-use std::fs::File;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitCode, Stdio};
+use std::process::{Command, ExitCode};
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
@@ -141,9 +137,9 @@ fn run() -> Result<()> {
 async fn measure(server: &Server, fault: Fault, repetitions: usize) -> Result<Vec<Duration>> {
     let mut cluster = Cluster::new(server, fault == Fault::LeaderCutOff)?;
     for member in 0..MEMBERS {
-        cluster.start(member)?;
+        cluster.start(member);
     }
-    let writes = Writes::start(&cluster.hosts);
+    let writes = Writes::start(&cluster.members);
     let mut pauses = Vec::new();
     for _ in 0..repetitions {
         writes.succeed_on(0..MEMBERS).await?;
@@ -154,34 +150,34 @@ async fn measure(server: &Server, fault: Fault, repetitions: usize) -> Result<Ve
         match fault {
             Fault::RollingRestart => {
                 for member in (0..MEMBERS).map(|step| (leader + step) % MEMBERS) {
-                    cluster.stop(member, Signal::TERM).await?;
-                    cluster.start(member)?;
+                    cluster.stop(member, Signal::TERM).await;
+                    cluster.start(member);
                     writes.succeed_on(member..=member).await?;
                     sleep(Duration::from_secs(1)).await;
                 }
             }
             Fault::AllRestarted => {
                 for member in 0..MEMBERS {
-                    cluster.signal(member, Signal::TERM)?;
+                    cluster.signal(member, Signal::TERM);
                 }
                 for member in 0..MEMBERS {
-                    cluster.wait_for_exit(member).await?;
+                    cluster.wait_for_exit(member).await;
                 }
                 for member in 0..MEMBERS {
-                    cluster.start(member)?;
+                    cluster.start(member);
                 }
                 pauses.push(writes.first_success(writes.reset()).await?);
                 continue;
             }
             Fault::LeaderKilled => {
-                cluster.stop(leader, Signal::KILL).await?;
+                cluster.stop(leader, Signal::KILL).await;
                 sleep(FAULT).await;
-                cluster.start(leader)?;
+                cluster.start(leader);
             }
             Fault::LeaderSuspended => {
-                cluster.signal(leader, Signal::STOP)?;
+                cluster.signal(leader, Signal::STOP);
                 sleep(FAULT).await;
-                cluster.signal(leader, Signal::CONT)?;
+                cluster.signal(leader, Signal::CONT);
             }
             Fault::LeaderCutOff => {
                 cluster.network.as_ref().ok_or("there is no network")?.link(leader, "down")?;
@@ -198,85 +194,54 @@ async fn measure(server: &Server, fault: Fault, repetitions: usize) -> Result<Ve
 struct Cluster<'a> {
     server: &'a Server,
     directory: tempfile::TempDir,
-    /// The addresses of each member for clients and for peers.
-    hosts: Vec<(String, String)>,
-    processes: Vec<Option<Child>>,
+    members: Vec<ServerMember>,
+    processes: Vec<Option<Process>>,
     network: Option<Network>,
 }
 
 impl<'a> Cluster<'a> {
     fn new(server: &'a Server, with_network: bool) -> Result<Self> {
         let network = with_network.then(Network::new).transpose()?;
-        let hosts = if network.is_some() {
-            let host =
-                |member| (format!("{}:2379", address(member)), format!("{}:2380", address(member)));
-            (0..MEMBERS).map(host).collect()
-        } else {
-            let host = || format!("127.0.0.1:{}", ports::reserve_port());
-            (0..MEMBERS).map(|_| (host(), host())).collect()
+        let member = |member| match network {
+            Some(_) => ServerMember {
+                name: format!("m{member}"),
+                client_address: format!("{}:2379", address(member)),
+                peer_address: format!("{}:2380", address(member)),
+            },
+            None => ServerMember::on_loopback(format!("m{member}")),
         };
+        let members = (0..MEMBERS).map(member).collect();
         let processes = (0..MEMBERS).map(|_| None).collect();
-        Ok(Self { server, directory: tempfile::tempdir()?, hosts, processes, network })
+        Ok(Self { server, directory: tempfile::tempdir()?, members, processes, network })
     }
 
-    fn start(&mut self, member: usize) -> Result<()> {
+    fn start(&mut self, member: usize) {
         let Server { program, first, .. } = self.server;
         let mut command = match &self.network {
             Some(network) => network.command(member, program),
             None => Command::new(program),
         };
-        let (client, peer) = &self.hosts[member];
-        let all = self.hosts.iter().enumerate();
-        let all: Vec<String> = all.map(|(at, (_, peer))| format!("m{at}=http://{peer}")).collect();
-        let log = self.directory.path().join(format!("{member}.log"));
-        let log = File::options().create(true).append(true).open(log)?;
-        command
-            .args(first)
-            .arg(format!("--name=m{member}"))
-            .arg(format!("--data-dir={}", self.directory.path().join(member.to_string()).display()))
-            .arg(format!("--listen-client-urls=http://{client}"))
-            .arg(format!("--advertise-client-urls=http://{client}"))
-            .arg(format!("--listen-peer-urls=http://{peer}"))
-            .arg(format!("--initial-advertise-peer-urls=http://{peer}"))
-            .arg(format!("--initial-cluster={}", all.join(",")))
-            .stdin(Stdio::null())
-            .stdout(log.try_clone()?)
-            .stderr(log);
-        let child = command.spawn().map_err(|error| format!("{}: {error}", program.display()))?;
-        self.processes[member] = Some(child);
-        Ok(())
+        let data_dir = self.directory.path().join(member.to_string());
+        let options = self.members[member].options(&data_dir, &initial_cluster(&self.members));
+        self.processes[member] = Some(Process::spawn(command.args(first).args(options)));
     }
 
-    fn signal(&self, member: usize, signal: Signal) -> Result<()> {
-        let child = self.processes[member].as_ref().ok_or("the member is not running")?;
-        let pid = Pid::from_raw(child.id() as i32).ok_or("invalid process ID")?;
-        Ok(kill_process(pid, signal)?)
+    fn signal(&self, member: usize, signal: Signal) {
+        let process = self.processes[member].as_ref().expect("the member is running");
+        driftless_harness::signal(process.pid(), signal);
     }
 
     /// Stops a member with a signal, and waits until it has ended.
-    async fn stop(&mut self, member: usize, signal: Signal) -> Result<()> {
-        self.signal(member, signal)?;
-        self.wait_for_exit(member).await
+    async fn stop(&mut self, member: usize, signal: Signal) {
+        self.signal(member, signal);
+        self.wait_for_exit(member).await;
     }
 
-    async fn wait_for_exit(&mut self, member: usize) -> Result<()> {
-        while let Some(child) = &mut self.processes[member]
-            && child.try_wait()?.is_none()
-        {
+    async fn wait_for_exit(&mut self, member: usize) {
+        while self.processes[member].as_mut().is_some_and(|it| it.status().is_none()) {
             sleep(Duration::from_millis(1)).await;
         }
         self.processes[member] = None;
-        Ok(())
-    }
-}
-
-impl Drop for Cluster<'_> {
-    fn drop(&mut self) {
-        for child in self.processes.iter_mut().flatten() {
-            // An error means that it has already ended.
-            let _ = child.kill();
-            let _ = child.wait();
-        }
     }
 }
 
@@ -358,12 +323,12 @@ struct Writes {
 }
 
 impl Writes {
-    fn start(hosts: &[(String, String)]) -> Self {
+    fn start(members: &[ServerMember]) -> Self {
         let successes = Rc::new(RefCell::new(Vec::new()));
         let mut writers = JoinSet::new();
         let mut channels = Vec::new();
-        for (member, (client, _)) in hosts.iter().enumerate() {
-            let endpoint = Endpoint::from_shared(format!("http://{client}"));
+        for (member, addresses) in members.iter().enumerate() {
+            let endpoint = Endpoint::from_shared(addresses.client_url());
             let endpoint = endpoint.expect("valid URL");
             let channel = endpoint.connect_timeout(Duration::from_millis(500)).connect_lazy();
             channels.push(channel.clone());

@@ -3,7 +3,8 @@
 //!
 //! The programs are `$ETCD`, `$ETCDCTL` and `$ETCDUTL`, or those that are installed.
 
-use crate::support::{Process, driftless, etcd, eventually, report_skipped, reserve_port};
+use crate::support::{Server, driftless, etcd, eventually, report_skipped};
+use driftless_harness::{Process, ServerMember};
 use etcd_client::{
     Client, CompactionOptions, ConnectOptions, DeleteOptions, EventType, GetOptions, PutOptions,
     Txn, TxnOp, WatchOptions,
@@ -47,34 +48,18 @@ fn run(program: impl AsRef<std::ffi::OsStr>, arguments: &[&str]) -> String {
 }
 
 /// A single member that uses `data`, which may exist.
-fn member(program: &Path, first: &[&str], data: &Path) -> Process {
-    let url = |port: u16| format!("http://127.0.0.1:{port}");
-    let (client, peer) = (url(reserve_port()), url(reserve_port()));
-    let mut arguments: Vec<String> = first.iter().map(|&word| word.to_owned()).collect();
-    arguments.extend([
-        "--name=m1".to_owned(),
-        format!("--data-dir={}", data.display()),
-        format!("--listen-client-urls={client}"),
-        format!("--advertise-client-urls={client}"),
-        format!("--listen-peer-urls={peer}"),
-        format!("--initial-advertise-peer-urls={peer}"),
-        format!("--initial-cluster=m1={peer}"),
-        // `etcdctl` waits two seconds for the check of a password, which takes long in a test build.
-        "--bcrypt-cost=4".to_owned(),
-    ]);
-    let log = data.with_extension("log");
-    let mut process =
-        Process::new(program.to_owned(), arguments, "m1".to_owned(), client, peer, log);
-    process.start();
-    process.expect_ready();
-    process
+fn member(program: &Path, first: &[&str], data: &Path) -> Server {
+    let alone = [ServerMember::on_loopback("m1")];
+    let mut server = Server::spawn(program, first, &alone[0], data, &alone);
+    server.expect_ready();
+    server
 }
 
-fn driftless_member(data: &Path) -> Process {
-    member(&driftless(), &["serve", "--until-stdin-closes"], data)
+fn driftless_member(data: &Path) -> Server {
+    member(&driftless(), &["serve"], data)
 }
 
-async fn connect(process: &Process) -> Client {
+async fn connect(process: &Server) -> Client {
     Client::connect([&process.client_url], None).await.unwrap()
 }
 
@@ -88,7 +73,7 @@ async fn enable_authentication(client: &mut Client) {
 }
 
 /// Connects with a password. Without one, requests must be refused.
-async fn log_in(process: &Process) -> Client {
+async fn log_in(process: &Server) -> Client {
     let refused = connect(process).await.get("k", None).await.unwrap_err().to_string();
     assert!(refused.contains("user name is empty"), "{refused}");
     let options = ConnectOptions::new().with_user(USER, PASSWORD);
@@ -96,7 +81,7 @@ async fn log_in(process: &Process) -> Client {
 }
 
 /// Saves a snapshot with `etcdctl`.
-fn save(etcd: &Etcd, from: &Process, file: &str) {
+fn save(etcd: &Etcd, from: &Server, file: &str) {
     let user = format!("{USER}:{PASSWORD}");
     run(&etcd.ctl, &["--endpoints", &from.client_url, "--user", &user, "snapshot", "save", file]);
 }
@@ -158,7 +143,7 @@ async fn content(client: &mut Client) -> Vec<String> {
 }
 
 /// Checks the leases that [`fill`] has granted. `etcd_client` sends no token with these calls.
-fn check_leases(etcd: &Etcd, process: &Process) {
+fn check_leases(etcd: &Etcd, process: &Server) {
     let user = format!("{USER}:{PASSWORD}");
     for (id, ttl, keys) in [("7", 6000, "[k/a]"), ("7fffffffffffffff", 9000, "[]")] {
         let arguments = ["--endpoints", &process.client_url, "--user", &user];
@@ -258,15 +243,10 @@ async fn driftless_takes_over_the_data_of_etcd() {
 }
 
 /// Starts `driftless backup run`.
-fn start_backup(of: &Process, directory: &str) -> Process {
+fn start_backup(of: &Server, directory: &str) -> Process {
     let user = format!("{USER}:{PASSWORD}");
     let arguments = ["backup", "run", directory, "--endpoints", &of.client_url, "--user", &user];
-    let arguments = arguments.map(str::to_owned).to_vec();
-    let log = Path::new(directory).with_extension("log");
-    let (name, client_url, peer_url) = ("backup".to_owned(), String::new(), String::new());
-    let mut backup = Process::new(driftless(), arguments, name, client_url, peer_url, log);
-    backup.start();
-    backup
+    Process::spawn(Command::new(driftless()).args(arguments))
 }
 
 #[tokio::test]

@@ -3,11 +3,12 @@
 //! have the same keys, revisions, history and leases.
 
 use crate::support::{Cluster, driftless, etcd, eventually, report_skipped};
+use driftless_harness::Process;
 use etcd_client::{
     Client, ConnectOptions, DeleteOptions, EventType, GetOptions, LeaseGrantOptions, PutOptions,
     Txn, TxnOp, WatchOptions,
 };
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 use std::time::Duration;
 
 /// The writes of each client.
@@ -70,23 +71,6 @@ async fn put_many(client: &mut Client) {
     }
 }
 
-/// `driftless follow`, which is killed on drop.
-struct Following(Child);
-
-impl Following {
-    fn start(source: &Cluster, target: &Cluster) -> Self {
-        let mut command = follow(source, target);
-        Self(command.stdout(Stdio::null()).spawn().unwrap())
-    }
-}
-
-impl Drop for Following {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
-
 fn follow(source: &Cluster, target: &Cluster) -> Command {
     let mut command = Command::new(driftless());
     command.args(["follow", &source.endpoints().join(","), "--json"]);
@@ -138,7 +122,7 @@ async fn a_running_etcd_is_copied_without_a_gap() {
     put_many(&mut client).await;
     client.put("before", "1", None).await.unwrap();
 
-    let following = Following::start(&source, &target);
+    let following = Process::spawn(follow(&source, &target));
     let mut copy = connect(&target).await;
     eventually("the snapshot is copied", async || {
         let got = copy.get("before", None).await.ok()?;
@@ -152,7 +136,7 @@ async fn a_running_etcd_is_copied_without_a_gap() {
         assert_eq!(deleted.deleted(), MANY as i64);
         source.members[0].kill();
         drop(following);
-        Following::start(&source, &target)
+        Process::spawn(follow(&source, &target))
     };
     let load = |number| load(client.clone(), number);
     let (.., _following) = tokio::join!(load(0), load(1), load(2), load(3), disturb);

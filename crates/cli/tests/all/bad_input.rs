@@ -1,9 +1,7 @@
 //! Invalid input is refused with a clear message, the remedy and the right exit code, and
 //! without side effects on existing data.
 
-use crate::common::{
-    DRIFTLESS, LoggedProcess, Up, command, driftless, failed, first_ports, succeeded,
-};
+use crate::common::{DRIFTLESS, Process, Up, command, driftless, failed, first_ports, succeeded};
 use std::io::{Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
 use std::path::Path;
@@ -44,8 +42,8 @@ impl<'a> Solo<'a> {
     }
 
     /// Starts it and waits until it is ready.
-    fn ready(&self) -> LoggedProcess {
-        let mut process = LoggedProcess::spawn(self.command());
+    fn ready(&self) -> Process {
+        let mut process = Process::spawn(self.command());
         process.expect("ready to serve client requests");
         process
     }
@@ -54,7 +52,7 @@ impl<'a> Solo<'a> {
     /// help. Returns its output.
     #[track_caller]
     fn refused(&self) -> String {
-        let mut process = LoggedProcess::spawn(self.command());
+        let mut process = Process::spawn(self.command());
         let status = process.ended();
         let text = process.output.join("\n");
         assert!(matches!(status.code(), Some(1 | 2)), "{text}");
@@ -207,9 +205,9 @@ fn a_member_that_should_have_joined_is_refused_with_the_remedy() {
     let second = Solo { name: "second", ports: first_ports(), ..Solo::new(second_home.path()) };
     let url = |port: u16| format!("http://127.0.0.1:{port}");
     let cluster = format!("solo={},second={}", url(first.ports.1), url(second.ports.1));
-    let mut second = LoggedProcess::spawn(Solo { cluster: Some(&cluster), ..second }.command());
+    let mut second = Process::spawn(Solo { cluster: Some(&cluster), ..second }.command());
     second.expect("serving clients on");
-    let mut first = LoggedProcess::spawn(first.command());
+    let mut first = Process::spawn(first.command());
     for process in [&mut first, &mut second] {
         assert_contains(&process.expect("--initial-cluster-state existing"), &["keep the data"]);
     }

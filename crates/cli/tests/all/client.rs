@@ -2,7 +2,7 @@
 
 use crate::common::cluster::Cluster;
 use crate::common::{
-    Client, DRIFTLESS, LoggedProcess, Up, command, driftless, eventually, failed, metric, signal,
+    Client, DRIFTLESS, Process, Up, command, driftless, eventually, failed, metric, signal,
     succeeded,
 };
 use driftless_server::tls::self_signed;
@@ -161,7 +161,7 @@ fn a_watch_continues_after_its_member_fails() {
     let mut watch = command(DRIFTLESS);
     watch.args(["watch", "--prefix", "w/", "--rev", "1", "--prev-kv"]);
     watch.args(["--endpoints", &client.endpoints]);
-    let mut watch = LoggedProcess::spawn(watch);
+    let mut watch = Process::spawn(watch);
     assert_eq!(watch.expect(""), "PUT     2  w/1  a");
     client.exec(&["put", "w/1", "b"]);
     assert_eq!(watch.expect(""), "PUT     3  w/1  b  (was a)");
@@ -293,7 +293,7 @@ fn a_running_command_uses_its_replaced_certificate() {
     let mut watch = command(DRIFTLESS);
     watch.args(["watch", "k", "--rev=1", "--timeout=60", "--endpoints", &url]);
     watch.args(["--cacert", &server, "--cert", &client]);
-    let mut watch = LoggedProcess::spawn(watch);
+    let mut watch = Process::spawn(watch);
     cluster.exec(&["put", "k", "before"]);
     watch.expect("before");
 

@@ -3,8 +3,7 @@
 //! changed.
 
 use crate::common::{
-    DRIFTLESS, LoggedProcess, Up, command, failed, first_ports, get, once_healthy, signal,
-    succeeded,
+    DRIFTLESS, Process, Up, command, failed, first_ports, get, once_healthy, signal, succeeded,
 };
 use rustix::process::Signal;
 use serde_json::Value;
@@ -44,13 +43,13 @@ fn options_of_serve(data: &Path, (client, peer): (u16, u16)) -> Vec<String> {
     options.split_whitespace().map(str::to_owned).collect()
 }
 
-fn ready(serve: std::process::Command) -> LoggedProcess {
-    let mut process = LoggedProcess::spawn(serve);
+fn ready(serve: std::process::Command) -> Process {
+    let mut process = Process::spawn(serve);
     process.expect("ready to serve client requests");
     process
 }
 
-fn stop(mut process: LoggedProcess) {
+fn stop(mut process: Process) {
     signal(process.pid(), Signal::TERM);
     assert_eq!(process.ended().code(), Some(0), "{}", process.output.join("\n"));
 }
@@ -165,7 +164,7 @@ fn commands_accept_their_options() {
     let mut watch = command(DRIFTLESS);
     let line = format!("watch {at} --prefix --rev 1 --prev-kv --json a/");
     watch.args(line.split_whitespace());
-    let mut watch = LoggedProcess::spawn(watch);
+    let mut watch = Process::spawn(watch);
     watch.expect("\"uno\"");
     assert!(exec(&format!("del {at} --prefix --prev-kv a/")).contains("two"));
     watch.expect("\"delete\"");

@@ -2,7 +2,7 @@
 
 use crate::common::cluster::Cluster;
 use crate::common::{
-    DRIFTLESS, LoggedProcess, command, driftless, eventually, failed, signal, succeeded,
+    DRIFTLESS, Process, command, driftless, eventually, failed, signal, succeeded,
 };
 use driftless_backup::continuous::BackupDirectory;
 use driftless_kv::RangeRequest;
@@ -17,16 +17,16 @@ use std::path::Path;
 use tonic::transport::{Channel, Endpoint};
 
 /// Starts a backup of the running members, and waits for its first snapshot.
-fn start_backup(cluster: &Cluster, directory: &Path, snapshot_every: &str) -> LoggedProcess {
+fn start_backup(cluster: &Cluster, directory: &Path, snapshot_every: &str) -> Process {
     let mut backup = command(DRIFTLESS);
     backup.args(["backup", "run", "--snapshot-every", snapshot_every]).arg(directory);
     backup.args(["--endpoints", &cluster.client().endpoints]);
-    let mut backup = LoggedProcess::spawn(backup);
+    let mut backup = Process::spawn(backup);
     backup.expect("saved a snapshot");
     backup
 }
 
-fn stop(mut backup: LoggedProcess) {
+fn stop(mut backup: Process) {
     signal(backup.pid(), Signal::TERM);
     assert!(backup.ended().success(), "{:?}", backup.output);
 }

@@ -1,13 +1,15 @@
 //! `etcdctl` against a cluster of `driftless up`.
 
-use crate::common::{LoggedProcess, Up, command, succeeded};
+use crate::common::{Process, Up, command, succeeded};
 use std::process::{Command, Output};
 
 /// Whether `etcdctl` is installed. If not, the tests are skipped with a message.
 pub(crate) fn has_etcdctl() -> bool {
     let found = Command::new("etcdctl").arg("version").output().is_ok();
     if !found {
-        crate::common::report_skipped("there is no etcdctl on this machine (Debian: etcd-client)");
+        driftless_harness::report_skipped(
+            "there is no etcdctl on this machine (Debian: etcd-client)",
+        );
     }
     found
 }
@@ -146,7 +148,7 @@ fn watches(etcdctl: &Etcdctl) {
     etcdctl.exec(&["put", "watched/1", "a"]);
     let from = etcdctl.mod_revision("watched/1").to_string();
     let arguments = ["watch", "--prefix", "watched/", "--rev", &from, "--prev-kv"];
-    let mut watcher = LoggedProcess::spawn(etcdctl.command(&arguments));
+    let mut watcher = Process::spawn(etcdctl.command(&arguments));
     let mut lines = |expected: &[&str]| {
         for expected in expected {
             assert_eq!(watcher.expect(""), *expected);

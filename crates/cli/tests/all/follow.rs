@@ -2,7 +2,7 @@
 //! Driftless; `interop` has the same with etcd.
 
 use crate::common::cluster::Cluster;
-use crate::common::{Client, DRIFTLESS, LoggedProcess, command, eventually, failed};
+use crate::common::{Client, DRIFTLESS, Process, command, eventually, failed};
 use serde_json::{Value, json};
 
 const ROOT: &str = "root:secret";
@@ -47,7 +47,7 @@ fn a_cluster_takes_over_from_a_running_one() {
     source.exec(&["compact"]);
 
     let mut target = Cluster::of_three();
-    let mut following = LoggedProcess::spawn(follow(&source, &target, &[]));
+    let mut following = Process::spawn(follow(&source, &target, &[]));
     following.expect("\"loading\"");
     following.expect("\"following\"");
     let refused = failed(&target.run(&["put", "k10", "1"]), 1);
@@ -64,7 +64,7 @@ fn a_cluster_takes_over_from_a_running_one() {
     source.exec(&["lease", "revoke", ended]);
     source.exec(&["del", "--prefix", "k1"]);
     let leader = target.leader();
-    let mut following = LoggedProcess::spawn(follow(&source, &target, &[]));
+    let mut following = Process::spawn(follow(&source, &target, &[]));
     following.expect("\"following\"");
     target.kill(&leader);
     source.exec(&["put", "last", "1"]);
@@ -92,7 +92,7 @@ fn a_cluster_takes_over_from_a_running_one() {
 fn users_of_the_source_are_copied() {
     let (source, target) = (single(), single());
     source.exec(&["put", "k", "1"]);
-    let mut following = LoggedProcess::spawn(follow(&source, &target, &["--user", ROOT]));
+    let mut following = Process::spawn(follow(&source, &target, &["--user", ROOT]));
     following.expect("\"following\"");
     source.changes(&["user", "add", ROOT]);
     source.exec(&["auth", "enable"]);

@@ -20,7 +20,7 @@ impl SmallDisk {
         mount.args(["-t", "tmpfs", "-o", &size, "none"]).arg(&directory);
         let is_mounted = mount.output().is_ok_and(|output| output.status.success());
         if !is_mounted {
-            crate::common::report_skipped("nothing can be mounted here");
+            driftless_harness::report_skipped("nothing can be mounted here");
             return None;
         }
         Some(Self(directory))

@@ -1,9 +1,7 @@
 //! `driftless hand-back`: real etcd continues a cluster whose members have different logs.
 
 use crate::common::cluster::Cluster;
-use crate::common::{
-    LoggedProcess, command, driftless, eventually, failed, has_etcd, signal, succeeded,
-};
+use crate::common::{Process, command, driftless, eventually, failed, has_etcd, signal, succeeded};
 use fastrand::Rng;
 use rustix::process::Signal;
 use serde_json::Value;
@@ -31,13 +29,13 @@ fn hand_back(cluster: &Cluster, name: &str, more: &[&str]) -> Output {
 /// etcd with the options of the member. `DRIFTLESS_TEST_ETCD` names another release.
 fn etcd(cluster: &Cluster, name: &str, more: &[&str]) -> Command {
     let serve = cluster.command(name, "new", &cluster.initial_cluster(3), more);
-    let mut etcd = command(&std::env::var("DRIFTLESS_TEST_ETCD").unwrap_or("etcd".to_owned()));
+    let mut etcd = command(std::env::var("DRIFTLESS_TEST_ETCD").unwrap_or("etcd".to_owned()));
     etcd.args(serve.get_args().skip(1));
     etcd
 }
 
 fn start_etcd(cluster: &mut Cluster, name: &str, more: &[&str]) {
-    let process = LoggedProcess::spawn(etcd(cluster, name, more));
+    let process = Process::spawn(etcd(cluster, name, more));
     cluster.running.push((name.to_owned(), process));
 }
 
@@ -290,7 +288,7 @@ fn a_refused_hand_back_changes_nothing_and_an_interrupted_one_is_repeated() {
     assert!(failed(&hand_back(&cluster, "n1", &[&option]), 1).contains("repeat the command"));
     assert!(cluster.refused("n1", "new", &alone).contains("was interrupted: repeat it"));
     let has_etcd = has_etcd();
-    assert!(!has_etcd || !LoggedProcess::spawn(etcd(&cluster, "n1", &[&option])).ended().success());
+    assert!(!has_etcd || !Process::spawn(etcd(&cluster, "n1", &[&option])).ended().success());
     fs::remove_dir(wal.join("hand-back.tmp")).unwrap();
     for _ in 0..2 {
         assert!(succeeded(&hand_back(&cluster, "n1", &[])).contains("wal/driftless.old"));

@@ -1,7 +1,7 @@
 //! The program installed as `/usr/bin/etcd`: an existing systemd unit of etcd starts it, with
 //! only ports and directories changed.
 
-use crate::common::{Client, DRIFTLESS, LoggedProcess, command, first_ports, signal};
+use crate::common::{Client, DRIFTLESS, Process, command, first_ports, signal};
 use rustix::process::Signal;
 use std::path::PathBuf;
 use std::process::Command;
@@ -33,7 +33,7 @@ impl Machine {
     /// Starts it, writes and reads a key, and stops it.
     #[track_caller]
     fn serves(&self, etcd: Command) {
-        let mut process = LoggedProcess::spawn(etcd);
+        let mut process = Process::spawn(etcd);
         process.expect("ready to serve client requests");
         let client = Client { endpoints: format!("127.0.0.1:{}", self.client) };
         client.exec(&["put", "greeting", "hello"]);
@@ -48,7 +48,7 @@ fn unit_environment() -> Vec<(String, String)> {
     let unit = ["/lib/systemd/system/etcd.service", "/usr/lib/systemd/system/etcd.service"];
     let unit = unit.iter().find_map(|path| std::fs::read_to_string(path).ok());
     let Some(unit) = unit else {
-        crate::common::report_skipped(
+        driftless_harness::report_skipped(
             "there is no systemd unit for etcd here (Debian: etcd-server)",
         );
         return vec![("ETCD_NAME".into(), "%H".into()), ("DAEMON_ARGS".into(), String::new())];
@@ -133,7 +133,7 @@ fn a_used_directory_has_the_folder_that_installers_look_for_and_keeps_etcd_out()
         etcd.args(
             cluster.command("n1", "new", &cluster.initial_cluster(1), &[]).get_args().skip(1),
         );
-        assert!(!LoggedProcess::spawn(etcd).ended().success());
+        assert!(!Process::spawn(etcd).ended().success());
     }
     cluster.restart("n1", &[]);
     cluster.expect_ready("n1");

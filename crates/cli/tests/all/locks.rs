@@ -1,7 +1,7 @@
 //! `driftless lock` and `driftless elect` with a cluster of real processes.
 
 use crate::common::cluster::Cluster;
-use crate::common::{DRIFTLESS, LoggedProcess, command, is_alive, signal};
+use crate::common::{DRIFTLESS, Process, command, is_alive, signal};
 use rustix::process::Signal;
 use std::io::Write as _;
 use std::process::{Command, Stdio};
@@ -44,7 +44,7 @@ fn all_processes_of_a_command_end_before_the_lock_is_left() {
     let cluster = Cluster::of_three();
     for is_lost in [true, false] {
         let mut holder =
-            LoggedProcess::spawn(with(&cluster, "lock", &["--ttl", "6", "l", "sh", "-c", JOB]));
+            Process::spawn(with(&cluster, "lock", &["--ttl", "6", "l", "sh", "-c", JOB]));
         let pids = [(); 3].map(|()| holder.expect("pid ")[4..].parse::<i32>().unwrap());
         if is_lost {
             cluster.exec(&["lease", "revoke", &keys(&cluster, "l/")[0][2..]]);
@@ -60,7 +60,7 @@ fn all_processes_of_a_command_end_before_the_lock_is_left() {
 #[test]
 fn a_command_can_read_from_the_terminal() {
     if command("script").arg("--version").output().is_err() {
-        return crate::common::report_skipped("the terminal needs `script` from util-linux");
+        return driftless_harness::report_skipped("the terminal needs `script` from util-linux");
     }
     let cluster = Cluster::of_three();
     let endpoints = cluster.client().endpoints;
@@ -78,9 +78,9 @@ fn a_command_can_read_from_the_terminal() {
 #[test]
 fn waiting_survives_the_death_of_the_leader() {
     let mut cluster = Cluster::of_three();
-    let mut holder = LoggedProcess::spawn(with(&cluster, "lock", &["--ttl", "20", "l"]));
+    let mut holder = Process::spawn(with(&cluster, "lock", &["--ttl", "20", "l"]));
     holder.expect("l/");
-    let mut waiter = LoggedProcess::spawn(with(&cluster, "lock", &["--ttl", "20", "l"]));
+    let mut waiter = Process::spawn(with(&cluster, "lock", &["--ttl", "20", "l"]));
     crate::common::eventually("the second client waits", || {
         (keys(&cluster, "l/").len() == 2).then_some(())
     });
@@ -100,12 +100,12 @@ fn waiting_survives_the_death_of_the_leader() {
 #[test]
 fn others_see_the_leader_of_an_election() {
     let cluster = Cluster::of_three();
-    let mut listener = LoggedProcess::spawn(with(&cluster, "elect", &["--listen", "e"]));
+    let mut listener = Process::spawn(with(&cluster, "elect", &["--listen", "e"]));
     listener.expect("elect e: waiting");
-    let mut first = LoggedProcess::spawn(with(&cluster, "elect", &["e", "host-1"]));
+    let mut first = Process::spawn(with(&cluster, "elect", &["e", "host-1"]));
     first.expect("host-1");
     listener.expect("host-1");
-    let mut second = LoggedProcess::spawn(with(&cluster, "elect", &["e", "host-2"]));
+    let mut second = Process::spawn(with(&cluster, "elect", &["e", "host-2"]));
     crate::common::eventually("the second client waits", || {
         (keys(&cluster, "e/").len() == 2).then_some(())
     });

@@ -25,8 +25,6 @@ mod maintenance;
 mod members;
 mod owner;
 mod phases;
-#[path = "../../../driftless/tests/all/support/ports.rs"]
-mod ports;
 mod procedures;
 mod quiescence;
 mod released;

@@ -2,7 +2,7 @@
 //! defragmentation, automatic compaction. If etcd is installed, the same steps run against it,
 //! and both must answer alike.
 
-use crate::common::{DRIFTLESS, LoggedProcess, command, eventually, first_ports, get, has_etcd};
+use crate::common::{DRIFTLESS, Process, command, eventually, first_ports, get, has_etcd};
 use driftless_server::pb::{self, client};
 use std::process::Command;
 use tempfile::TempDir;
@@ -14,7 +14,7 @@ struct Member {
     endpoint: String,
     kv: client::KvClient,
     maintenance: client::MaintenanceClient,
-    _process: LoggedProcess,
+    _process: Process,
     _home: TempDir,
 }
 
@@ -29,7 +29,7 @@ impl Member {
         program.args(["--listen-client-urls", &client, "--advertise-client-urls", &client]);
         program.args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer]);
         program.arg("--data-dir").arg(home.path().join("data")).args(options);
-        let mut process = LoggedProcess::spawn(program);
+        let mut process = Process::spawn(program);
         process.expect("ready to serve client requests");
         let channel = Channel::from_shared(client).expect("valid URL");
         let channel = channel.connect_lazy();

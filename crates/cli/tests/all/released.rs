@@ -5,7 +5,7 @@
 
 use crate::common::cluster::Cluster;
 use crate::common::{
-    Client, DRIFTLESS, LoggedProcess, command, driftless, eventually, signal, succeeded,
+    Client, DRIFTLESS, Process, command, driftless, eventually, signal, succeeded,
 };
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
@@ -33,14 +33,14 @@ fn unpacked(release: &str) -> TempDir {
 }
 
 /// Starts a member without the `--initial-*` options.
-fn start(home: &Path, (name, client, peer): (&str, u16, u16)) -> LoggedProcess {
+fn start(home: &Path, (name, client, peer): (&str, u16, u16)) -> Process {
     let client = format!("http://127.0.0.1:{client}");
     let mut serve = command(DRIFTLESS);
     serve.args(["serve", "--name", name, "--listen-client-urls", &client]);
     serve.args(["--advertise-client-urls", &client, "--initial-corrupt-check"]);
     serve.args(["--listen-peer-urls", &format!("http://127.0.0.1:{peer}")]);
     serve.arg("--data-dir").arg(home.join("data").join(name));
-    LoggedProcess::spawn(serve)
+    Process::spawn(serve)
 }
 
 fn client(port: u16) -> Client {
@@ -176,7 +176,7 @@ fn a_backup_of_b9ccd0d_is_restored_and_continued() {
 
     let mut run = command(DRIFTLESS);
     run.args(["backup", "run", shown, "--endpoints", &cluster.endpoint("n1")]);
-    let mut run = LoggedProcess::spawn(run);
+    let mut run = Process::spawn(run);
     run.expect("continues after revision 667");
     cluster.exec(&["put", "\u{10ffff}", "the last key"]);
     expected.push(cluster.json(&["get", "\u{10ffff}"])["kvs"][0].clone());

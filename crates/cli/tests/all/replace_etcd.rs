@@ -2,9 +2,7 @@
 //! of this server. If `etcd` is installed it is started the same way, and both must report the
 //! same members.
 
-use crate::common::{
-    Client, DRIFTLESS, LoggedProcess, command, failed, first_ports, get, has_etcd,
-};
+use crate::common::{Client, DRIFTLESS, Process, command, failed, first_ports, get, has_etcd};
 use serde_json::Value;
 use std::path::Path;
 use std::process::Command;
@@ -39,7 +37,7 @@ fn serves_as_etcd(setup: impl Fn(&Ports, &Path) -> Setup) {
         let home = tempfile::tempdir().expect("temporary directory");
         let Setup { arguments, environment } = setup(&ports, home.path());
         server.args(&arguments).envs(environment).current_dir(home.path());
-        let mut process = LoggedProcess::spawn(server);
+        let mut process = Process::spawn(server);
         process.expect("ready to serve client requests");
         let endpoint = format!("127.0.0.1:{client}");
         let health = get(&endpoint, "/health").expect("member answers");

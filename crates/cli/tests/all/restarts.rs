@@ -81,7 +81,7 @@ fn the_folder_member_is_wiped_and_replaced_as_with_etcd() {
         let (client, peer) = (format!("http://{}", cluster.endpoint("n1")), cluster.peer_url("n1"));
         etcd.args(["--listen-client-urls", &client, "--advertise-client-urls", &client]);
         etcd.args(["--listen-peer-urls", &peer, "--data-dir"]).arg(cluster.data_dir("n1"));
-        let mut etcd = crate::common::LoggedProcess::spawn(etcd);
+        let mut etcd = crate::common::Process::spawn(etcd);
         assert!(!etcd.ended().success());
         assert!(etcd.output.join("\n").contains("member/snap"), "{:?}", etcd.output);
     }

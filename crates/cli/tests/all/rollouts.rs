@@ -5,9 +5,7 @@
 //! The operator waits until each member is ready, and follows the manual.
 
 use crate::common::exchange::{Exchange, Stop, write_until};
-use crate::common::{
-    DRIFTLESS, LoggedProcess, command, eventually, has_etcd, report_skipped, succeeded,
-};
+use crate::common::{DRIFTLESS, Process, command, eventually, has_etcd, report_skipped, succeeded};
 use fastrand::Rng;
 use serde_json::Value;
 use std::sync::atomic::AtomicBool;
@@ -207,7 +205,7 @@ impl Rollout {
         let mut serve = command(DRIFTLESS);
         serve.arg("serve").args(options.iter().filter(|it| !it.starts_with("--wal-dir")));
         serve.arg("--data-dir").arg(elsewhere);
-        assert_eq!(LoggedProcess::spawn(serve).ended().code(), Some(2));
+        assert_eq!(Process::spawn(serve).ended().code(), Some(2));
     }
 
     /// Runs the member on a copy of its directory, with 100 kB free. Whatever it does there stays.

@@ -1,7 +1,7 @@
 //! The log says where the time of a slow request went. Each test causes delays of a known kind.
 
 use crate::common::cluster::Cluster;
-use crate::common::{LoggedProcess, command, eventually, metric, report_skipped, signal};
+use crate::common::{Process, command, eventually, metric, report_skipped, signal};
 use driftless_server::pb::client::{AuthClient, ClientChannel, KvClient, Login};
 use driftless_server::pb::{self, request_op::Request};
 use prost::Message as _;
@@ -196,21 +196,21 @@ fn suspended_peers_are_replication_and_missing_ones_an_election() {
 
 #[test]
 fn the_time_without_followers_is_no_pause() {
-    let (cluster, members) = start(1);
-    sleep(Duration::from_millis(700));
-    let began = Instant::now();
-    members[0].put(KEY, 0);
-    let read = || std::fs::read_to_string(&members[0].log).unwrap();
-    let known = read().len();
-    cluster.changes(&["member", "add", "n2", "--peer-urls", &cluster.peer_url("n2")]);
-    members[0].put(KEY, 0);
-    let log = read().split_off(known);
-    // On a busy machine, the pause may be real.
-    assert!(!log.contains("did not run") || began.elapsed().as_millis() >= 500, "{log}");
+    // On a busy machine, a pause may be real. The bug would report one in every run.
+    eventually("a run reports no pause", || {
+        let (cluster, members) = start(1);
+        sleep(Duration::from_millis(700));
+        members[0].put(KEY, 0);
+        let read = || std::fs::read_to_string(&members[0].log).unwrap();
+        let known = read().len();
+        cluster.changes(&["member", "add", "n2", "--peer-urls", &cluster.peer_url("n2")]);
+        members[0].put(KEY, 0);
+        (!read()[known..].contains("did not run")).then_some(())
+    });
 }
 
 /// Delays each sync of a member, until the returned process is dropped. `None` if `strace` cannot.
-fn slow_disk(member: &Member, delay: Duration) -> Option<LoggedProcess> {
+fn slow_disk(member: &Member, delay: Duration) -> Option<Process> {
     let threads = std::fs::read_dir(format!("/proc/{}/task", member.pid)).ok()?;
     let name = |thread: &PathBuf| std::fs::read_to_string(thread.join("comm")).unwrap_or_default();
     let mut threads = threads.map(|thread| thread.unwrap().path());
@@ -220,7 +220,7 @@ fn slow_disk(member: &Member, delay: Duration) -> Option<LoggedProcess> {
     strace.args(["-o", "/dev/null", "-e", "trace=fsync,fdatasync", "-e"]);
     strace.arg(format!("inject=fsync,fdatasync:delay_enter={}", delay.as_micros()));
     strace.arg("-p").arg(thread.file_name()?);
-    let mut strace = LoggedProcess::spawn(strace);
+    let mut strace = Process::spawn(strace);
     strace.expect("").contains(" attached").then_some(strace)
 }
 

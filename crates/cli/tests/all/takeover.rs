@@ -3,9 +3,9 @@
 
 use crate::common::exchange::{Exchange, Stop, files_in, write_until};
 use crate::common::{
-    Client, LoggedProcess, command, driftless, eventually, failed, get, has_etcd, succeeded,
+    Client, Process, command, driftless, eventually, failed, get, has_etcd, succeeded,
 };
-use crate::ports::reserve_port;
+use driftless_harness::reserve_port;
 use fastrand::Rng;
 use std::sync::atomic::AtomicBool;
 use std::thread;
@@ -120,7 +120,7 @@ fn clients_keep_their_watches_leases_and_terms() {
     let mut watch = command("etcdctl");
     watch.args(["watch", "k", "--prefix", "--rev=1", "--endpoints"]);
     watch.arg(exchange.cluster.endpoint("n1"));
-    let mut watch = LoggedProcess::spawn(watch);
+    let mut watch = Process::spawn(watch);
     watch.expect("k0");
 
     exchange.cluster.kill("n1");

@@ -2,7 +2,7 @@
 
 use crate::common::exchange::{Exchange, files_in};
 use crate::common::{
-    Client, DRIFTLESS, LoggedProcess, command, driftless, eventually, failed, get, has_etcd,
+    Client, DRIFTLESS, Process, command, driftless, eventually, failed, get, has_etcd,
     report_skipped, succeeded,
 };
 use std::fs;
@@ -58,7 +58,7 @@ fn the_files_of_etcd_3_4_are_refused_by_name() {
     let exchange = Exchange::new(1, false);
     let mut etcd = command(OLD_ETCD);
     etcd.args(exchange.options("n1"));
-    let mut etcd = LoggedProcess::spawn(etcd);
+    let mut etcd = Process::spawn(etcd);
     etcd.expect("ready to serve client requests");
     exchange.etcdctl("n1", &["put", "key", "v"]);
     eventually("the database has the member", || {
@@ -103,12 +103,8 @@ fn an_invalid_peer_url_and_a_newer_version_are_refused_while_etcd_can_start() {
     }
 }
 
-/// n1 has voted for the log of n2, which then fails.
-#[test]
-fn the_log_and_status_name_the_only_member_that_can_end_the_takeover() {
-    if !has_etcd() {
-        return;
-    }
+/// A takeover that waits for n2, which failed after n1 had voted for its log. n3 is down.
+fn waiting_for_n2() -> Exchange {
     let mut exchange = Exchange::of_etcd(3, false);
     exchange.cluster.kill("n1");
     exchange.etcdctl("n2", &["put", "key", "v"]);
@@ -138,6 +134,25 @@ fn the_log_and_status_name_the_only_member_that_can_end_the_takeover() {
         exchange.exchange("n1", &[]);
         exchange.cluster.process("n1").expect(line);
     }
+    exchange
+}
+
+#[test]
+fn the_takeover_ends_when_the_member_that_it_names_returns() {
+    if !has_etcd() {
+        return;
+    }
+    let mut exchange = waiting_for_n2();
+    exchange.start("driftless", "n2", &[]);
+    assert!(exchange.revisions("n1").contains_key("key"));
+}
+
+#[test]
+fn a_takeover_is_recovered_without_the_member_that_it_names() {
+    if !has_etcd() {
+        return;
+    }
+    let mut exchange = waiting_for_n2();
     exchange.cluster.kill("n1");
     let refusal = driftless(["hand-back", exchange.cluster.data_dir("n1").to_str().unwrap()]);
     assert!(failed(&refusal, 1).contains("has yet to receive the state"));

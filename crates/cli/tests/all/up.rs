@@ -2,7 +2,7 @@
 //! existing data.
 
 use crate::common::{
-    Client, LoggedProcess, Up, driftless, eventually, failed, is_alive, signal, succeeded,
+    Client, Process, Up, driftless, eventually, failed, is_alive, signal, succeeded,
 };
 use rustix::process::{Pid, Signal, kill_process};
 use std::collections::BTreeSet;
@@ -203,7 +203,7 @@ fn up_needs_no_user_while_authentication_is_enabled() {
 }
 
 /// Waits for the log lines of each step of a member's recovery.
-fn expect_recovery(process: &mut LoggedProcess, name: &str) {
+fn expect_recovery(process: &mut Process, name: &str) {
     for step in [
         "lost its data",
         "restarting it with an empty directory",
@@ -232,7 +232,7 @@ impl Drop for Paused {
 }
 
 /// The process of a member after its last restart.
-fn restarted_pid(process: &LoggedProcess, name: &str) -> i32 {
+fn restarted_pid(process: &Process, name: &str) -> i32 {
     let pid = |line: &String| {
         let (_, rest) = line.split_once(&format!("{name} (pid "))?;
         rest.strip_suffix(") was restarted")?.parse().ok()
@@ -375,7 +375,7 @@ fn a_cluster_with_a_changed_membership_restarts() {
     fourth.args(["--listen-client-urls", &client_url, "--advertise-client-urls", &client_url]);
     fourth.args(["--listen-peer-urls", &peer_url, "--initial-advertise-peer-urls", &peer_url]);
     fourth.arg("--data-dir").arg(home.path().join("n4"));
-    let mut fourth = LoggedProcess::spawn(fourth);
+    let mut fourth = Process::spawn(fourth);
     fourth.expect("ready to serve client requests");
     eventually("n4 votes", || {
         let members = client.json(&["member", "list"]);
@@ -397,10 +397,10 @@ fn a_cluster_with_a_changed_membership_restarts() {
 }
 
 /// Starts `up` again on the existing directory.
-fn restart_up(directory: &Path) -> LoggedProcess {
+fn restart_up(directory: &Path) -> Process {
     let mut restart_up = crate::common::command(crate::common::DRIFTLESS);
     restart_up.arg("up").arg("--dir").arg(directory);
-    LoggedProcess::spawn(restart_up)
+    Process::spawn(restart_up)
 }
 
 #[test]

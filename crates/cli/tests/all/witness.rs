@@ -192,7 +192,9 @@ fn a_witness_does_not_elect_a_member_that_lacks_acknowledged_writes() {
 /// `etcdctl`, where it is installed, sees a voter.
 #[test]
 fn etcdctl_lists_a_witness() {
-    let Ok(help) = command("etcdctl").args(["member", "list", "--help"]).output() else { return };
+    let Ok(help) = command("etcdctl").args(["member", "list", "--help"]).output() else {
+        return driftless_harness::report_skipped("etcdctl is not installed");
+    };
     // Newer versions ask for a linearizable list by default, which a witness refuses.
     let has_option = String::from_utf8_lossy(&help.stdout).contains("--consistency");
     let cluster = cluster();

@@ -110,7 +110,7 @@ fn the_log_recovers_from_a_full_disk() {
     let small = match SmallFileSystem::mount() {
         Ok(small) => small,
         Err(why) => {
-            crate::support::report_skipped(&format!("nothing could be mounted: {why}"));
+            driftless_harness::report_skipped(&format!("nothing could be mounted: {why}"));
             return;
         }
     };

@@ -7,7 +7,7 @@ use driftless::{
     Running, StartError,
 };
 use std::time::Duration;
-use tokio::time::{sleep, timeout_at};
+use tokio::time::timeout_at;
 
 /// A cluster with addresses for five members, of which the first `founders` run.
 fn founded(founders: usize) -> (Cluster, Vec<Running<Recorder>>) {
@@ -110,7 +110,9 @@ async fn an_interrupted_join_continues_and_a_complete_one_is_not_repeated() {
     first.demote(NodeId(4), soon()).await.unwrap();
     let new = restart();
     assert_eq!(contents(&new.handle()).await, ["one"]);
-    sleep(Duration::from_secs(1)).await;
+    // A member that starts later completes its join, which the demoted one would have done too.
+    running.push(own(&cluster, 3).join_through(&cluster.addresses[0]).start().unwrap());
+    becomes(&first, 3, MemberKind::Voter).await;
     assert_eq!(first.members().members[&NodeId(4)].kind, MemberKind::Learner);
     assert!(!cluster.directory_of(4).join("joining").exists());
     stop(running.into_iter().chain([new])).await;
@@ -184,8 +186,10 @@ async fn a_member_that_the_quorum_needs_does_not_leave() {
     let (cluster, mut running) = founded(3);
     running[0].handle().propose("one".into(), soon()).await.unwrap();
     running.pop().unwrap().stop().await;
-    // Until the leader has missed the third member.
-    sleep(Duration::from_secs(1)).await;
+    let is_missed = async || {
+        running.iter().all(|it| it.handle().reached_for(NodeId(3)).is_none()).then_some(())
+    };
+    driftless_harness::eventually_async("the third member is missed", is_missed).await;
     let leaving = running.remove(leader(&running).await).handle();
     leaving.with_timeout(Duration::from_secs(1)).leave().await.unwrap_err();
     leaving.propose("two".into(), soon()).await.unwrap();

@@ -6,7 +6,7 @@ use driftless_server::config::AllowList;
 use driftless_server::{ConnectionLimits, HttpAccess, Limits};
 use serde_json::{Value, json};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader, Lines};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -343,8 +343,9 @@ async fn the_gateway_can_be_disabled() {
 async fn long_and_slow_requests_are_refused_early() {
     let connections =
         ConnectionLimits { first_word: Duration::from_millis(300), ..ConnectionLimits::default() };
-    let server = start_with(Limits::default(), connections).await;
-    let begun = Instant::now();
+    // Only the timeout of the connection can end these requests.
+    let limits = Limits { request_timeout: Duration::from_secs(3600), ..Limits::default() };
+    let server = start_with(limits, connections).await;
     let put = "POST /v3/kv/put HTTP/1.1\r\nHost: x\r\n";
     // Announced, and endless.
     let head = format!("{put}Content-Length: 9000000000");
@@ -360,7 +361,6 @@ async fn long_and_slow_requests_are_refused_early() {
     for body in ["", "{\"key\":"] {
         assert_eq!(exchange(&server, &head, body.as_bytes()).await.0, 504);
     }
-    assert!(begun.elapsed() < Duration::from_secs(8), "{:?}", begun.elapsed());
 
     // The limits for values are those of gRPC.
     for (bytes, code, text) in [

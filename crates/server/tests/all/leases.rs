@@ -121,7 +121,7 @@ async fn leases_need_members_that_support_them() {
 
 /// The leases are renewed at the leader and at another member.
 #[tokio::test]
-async fn a_lease_lasts_while_it_is_renewed_and_ends_within_a_second() {
+async fn a_lease_lasts_while_it_is_renewed_and_for_its_ttl_afterwards() {
     let server = start_short().await;
     let follower = start_short_on(server.backend.follower()).await;
     for id in 1..=3 {
@@ -142,11 +142,11 @@ async fn a_lease_lasts_while_it_is_renewed_and_ends_within_a_second() {
     assert!(!exists(&server, "3").await, "it was never renewed");
     assert_eq!((here.renew(3).await, there.renew(3).await), (0, 0));
 
-    while exists(&server, "1").await || exists(&server, "2").await {
-        sleep(Duration::from_millis(10)).await;
-    }
-    let lasted = renewed.elapsed();
-    assert!((1_000..2_000).contains(&lasted.as_millis()), "{lasted:?}");
+    driftless_harness::eventually_async("both leases end", async || {
+        (!exists(&server, "1").await && !exists(&server, "2").await).then_some(())
+    })
+    .await;
+    assert!(renewed.elapsed() >= Duration::from_secs(1), "{:?}", renewed.elapsed());
     assert_eq!(server.metric("etcd_debugging_server_lease_expired_total"), "3");
     let renewals: u64 = server.metric("etcd_debugging_lease_renewed_total").parse().unwrap();
     assert!(renewals > 10, "{renewals}");

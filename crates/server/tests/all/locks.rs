@@ -8,7 +8,7 @@ use driftless_server::pb;
 use driftless_server::{Backend, ConnectionLimits, Limits};
 use std::time::Duration;
 use tokio::task::JoinHandle;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{sleep, timeout};
 use tonic::{Code, Request, Status};
 
 /// A call that waits for the lock `l`, for the client with this lease.
@@ -96,27 +96,35 @@ async fn an_unknown_lease_is_refused_as_in_etcd() {
     );
 }
 
-/// The holder stops renewing its lease while two clients wait, and the lease of the first one ends too.
 #[tokio::test]
-async fn the_lock_of_an_expired_lease_goes_to_the_next_client_with_a_lease() {
+async fn the_lock_of_an_expired_lease_goes_to_the_next_client() {
     let election_timeout = Duration::from_millis(100);
     let limits = Limits { election_timeout, ..Limits::default() };
     let server = start_on(LocalBackend::new(), limits, ConnectionLimits::default()).await;
-    server.grant(1, 1).await;
-    server.grant(2, 60).await;
-    server.grant(3, 60).await;
+    server.grant(2, 600).await;
+    server.grant(1, 2).await;
+    lock(&server, 1).await;
+    assert_eq!(result(start_waiter(&server, 2)).await.unwrap().key, "l/2");
+    assert_eq!(server.keys("l/").await, ["l/2"]);
+}
+
+#[tokio::test]
+async fn a_waiting_client_whose_lease_ends_is_refused_while_the_lock_is_held() {
+    let server = start().await;
+    for lease in 1..=3 {
+        server.grant(lease, 600).await;
+    }
     lock(&server, 1).await;
     let second = start_waiter(&server, 2);
     server.keys_become("l/", &["l/1", "l/2"]).await;
     let third = start_waiter(&server, 3);
     server.keys_become("l/", &["l/1", "l/2", "l/3"]).await;
 
-    let revoked = Instant::now();
     server.revoke(2).await;
     assert_refused(result(second).await, Code::Unknown, "mutex: session is expired");
-    assert!(revoked.elapsed() < Duration::from_millis(900), "it waited for the holder");
+    assert_eq!(server.keys("l/").await, ["l/1", "l/3"]);
+    server.revoke(1).await;
     assert_eq!(result(third).await.unwrap().key, "l/3");
-    assert_eq!(server.keys("l/").await, ["l/3"]);
 }
 
 /// The key of a waiting client exists, but it is no longer attached to its lease.
@@ -206,8 +214,12 @@ async fn a_repeated_call_keeps_its_place() {
     };
     written_again.await;
     interrupted.abort();
-    // The deletion, if there was one, would be executed by then.
-    sleep(Duration::from_millis(200)).await;
+    let canceled = "grpc_server_handled_total{grpc_type=\"unary\",\
+        grpc_service=\"v3lockpb.Lock\",grpc_method=\"Lock\",grpc_code=\"Canceled\"}";
+    let is_canceled = async || (server.metric(canceled) == "1").then_some(());
+    driftless_harness::eventually_async("the server ends the first call", is_canceled).await;
+    // A deletion would be proposed before this command.
+    server.grant(10, 60).await;
     unlock(&server, "l/7").await;
     assert_eq!(result(repeated).await.unwrap().fencing_token, 3);
     assert!(!later.is_finished());

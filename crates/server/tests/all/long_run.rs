@@ -3,8 +3,8 @@
 //! only the entries after the snapshot, and a member that was down receives the snapshot in
 //! chunks.
 
-use crate::ports::reserve_port;
 use driftless::{Builder, Handle, LogOptions, NodeId, NodeOptions, RequestError, Running};
+use driftless_harness::reserve_port;
 use driftless_kv::{Command, CompactionRequest, PutRequest, Store};
 use std::path::Path;
 use std::time::Duration;

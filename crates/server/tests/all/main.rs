@@ -17,8 +17,6 @@ mod local_backend;
 mod locks;
 mod long_run;
 mod maintenance;
-#[path = "../../../driftless/tests/all/support/ports.rs"]
-mod ports;
 mod range_stream;
 mod stop;
 mod support;

@@ -269,10 +269,3 @@ pub fn watch_request(key: &str, range_end: &str) -> pb::WatchCreateRequest {
         ..pb::WatchCreateRequest::default()
     }
 }
-
-/// Reports that this test, or a part of it, cannot run here. The harness would hide `eprintln!`.
-pub(crate) fn report_skipped(why: &str) {
-    let test = std::thread::current().name().unwrap_or_default().to_owned();
-    let line = format!("SKIPPED: {test}: {why}\n");
-    std::io::Write::write_all(&mut std::io::stderr(), line.as_bytes()).expect("stderr is open");
-}

@@ -1,7 +1,7 @@
 //! Work moves between the threads of a member, and values between its memory and its disk. Clients do
 //! not notice.
 
-use crate::ports::reserve_port;
+use driftless_harness::reserve_port;
 use driftless_server::config::CommandLine;
 use driftless_server::pb::{self, client};
 use driftless_server::run;
@@ -177,7 +177,7 @@ async fn evicted_values_are_read_and_survive_a_restart() {
     let home = tempfile::tempdir().unwrap();
     let disk = rustix::fs::statvfs(home.path()).unwrap();
     if disk.f_bavail * disk.f_frsize < 2 << 30 {
-        return crate::support::report_skipped(
+        return driftless_harness::report_skipped(
             "values are evicted only to a disk with enough free space",
         );
     }

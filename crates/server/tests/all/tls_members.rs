@@ -1,6 +1,6 @@
 //! Three members with etcd's TLS options, and a real `etcdctl` if one is installed.
 
-use crate::ports::reserve_port;
+use driftless_harness::reserve_port;
 use driftless_server::config::CommandLine;
 use driftless_server::run;
 use driftless_server::tls::testing::{Authority, Issued};
@@ -93,7 +93,9 @@ fn etcdctl(port: u16, files: &[(&str, &Path)], arguments: &[&str]) -> Option<(bo
         command.arg(format!("--{option}={}", path.display()));
     }
     let Ok(output) = command.arg("--command-timeout=5s").args(arguments).output() else {
-        crate::support::report_skipped("there is no etcdctl on this machine (Debian: etcd-client)");
+        driftless_harness::report_skipped(
+            "there is no etcdctl on this machine (Debian: etcd-client)",
+        );
         return None;
     };
     let is_accepted = output.status.success();
@@ -267,8 +269,9 @@ async fn a_node_cannot_add_itself_through_the_peer_port() {
     let (id, store) = (driftless::NodeId(7), driftless_kv::Store::new());
     let node = driftless::Builder::new(id, lookup().await.cluster_id, home.path().join("x"), store);
     let node = node.member(id, &own).tls(tls.clone()).join_through(&seed[0]).start().unwrap();
-    // The node asks several times meanwhile.
-    tokio::time::sleep(Duration::from_secs(2)).await;
+    // The node asks again after each refusal.
+    let has_asked = async || (node.handle().metrics().frames_out >= 20).then_some(());
+    driftless_harness::eventually_async("the node has asked several times", has_asked).await;
     assert_eq!(lookup().await.members.members.len(), 3);
     node.stop().await;
     for (stop, member) in running {

@@ -180,7 +180,7 @@ async fn a_wildcard_stands_for_one_label() {
 #[tokio::test]
 async fn version_1_is_accepted_and_a_short_key_is_named() {
     if Command::new("openssl").arg("version").output().is_err() {
-        return println!("SKIPPED: openssl is not installed");
+        return driftless_harness::report_skipped("openssl is not installed");
     }
     let directory = tempfile::tempdir().unwrap();
     let path = |name: &str| directory.path().join(name);

@@ -1,10 +1,11 @@
 //! Files that change while they are in use.
 
+use driftless_harness::eventually_async;
 use driftless_tls::testing::Authority;
 use driftless_tls::{Tls, TlsOptions};
 use log::{Level, Log, Metadata, Record};
 use std::sync::Mutex;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex};
 
 /// The warnings about files. Other tests in this process cause warnings about connections.
@@ -42,14 +43,6 @@ async fn accepts(server: &Tls, client: &Tls) -> bool {
     called.is_some() && served.is_some()
 }
 
-async fn eventually(what: &str, mut is_true: impl AsyncFnMut() -> bool) {
-    let deadline = Instant::now() + Duration::from_secs(30);
-    while !is_true().await {
-        assert!(Instant::now() < deadline, "timeout: {what}");
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
-}
-
 #[tokio::test]
 async fn changed_files_are_used_for_new_connections() {
     log::set_logger(&Logger).unwrap();
@@ -75,7 +68,10 @@ async fn changed_files_are_used_for_new_connections() {
     // A damaged file does not replace the previous one, and is logged once.
     let trusted = std::fs::read(authority.certificate()).unwrap();
     std::fs::write(authority.certificate(), "-----BEGIN CERTIFICATE-----\nAAAA").unwrap();
-    eventually("the error is logged", async || !WARNINGS.lock().unwrap().is_empty()).await;
+    eventually_async("the error is logged", async || {
+        (!WARNINGS.lock().unwrap().is_empty()).then_some(())
+    })
+    .await;
     tokio::time::sleep(Duration::from_millis(2500)).await;
     assert!(accepts(&server, &first).await);
     {
@@ -87,9 +83,15 @@ async fn changed_files_are_used_for_new_connections() {
 
     // The client is refused once it is revoked, although it could resume its session.
     authority.revoke(&[&client]);
-    eventually("the client is revoked", async || !accepts(&server, &first).await).await;
+    eventually_async("the client is revoked", async || {
+        (!accepts(&server, &first).await).then_some(())
+    })
+    .await;
     authority.revoke(&[]);
-    eventually("the client is accepted", async || accepts(&server, &first).await).await;
+    eventually_async("the client is accepted", async || {
+        accepts(&server, &first).await.then_some(())
+    })
+    .await;
 
     // A new certificate, of another authority.
     let other = Authority::new(&directory.path().join("other"));
@@ -98,6 +100,9 @@ async fn changed_files_are_used_for_new_connections() {
     assert!(!accepts(&server, &second).await);
     std::fs::copy(&replacement.certificate, &issued.certificate).unwrap();
     std::fs::copy(&replacement.key, &issued.key).unwrap();
-    eventually("the certificate is new", async || accepts(&server, &second).await).await;
+    eventually_async("the certificate is new", async || {
+        accepts(&server, &second).await.then_some(())
+    })
+    .await;
     assert!(!accepts(&server, &first).await);
 }

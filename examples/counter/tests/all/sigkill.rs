@@ -1,28 +1,24 @@
 //! Three processes count while the leader is killed repeatedly. No acknowledged increment may be
 //! lost, and none may be applied twice.
 
-use crate::ports::reserve_port;
+use driftless_harness::{Process, TIMEOUT, command, reserve_port};
 use std::collections::BTreeSet;
 use std::io::{self, BufRead, BufReader, Write};
 use std::net::{SocketAddr, TcpStream};
-use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, mpsc};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 const MEMBERS: usize = 3;
 const CLIENTS_EACH: usize = 4;
 const ROUNDS: usize = 5;
-/// No operation of this test takes that long. The test fails after this time.
-const TIMEOUT: Duration = Duration::from_secs(40);
 
 struct Cluster {
     directory: tempfile::TempDir,
     peers: Vec<SocketAddr>,
     clients: Vec<SocketAddr>,
-    processes: Vec<Option<Child>>,
+    processes: Vec<Option<Process>>,
 }
 
 impl Cluster {
@@ -43,41 +39,20 @@ impl Cluster {
     /// Starts a member, and waits until it accepts clients.
     fn start_member(&mut self, member: usize) {
         let peers: Vec<String> = self.peers.iter().map(SocketAddr::to_string).collect();
-        let directory: PathBuf = self.directory.path().join(member.to_string());
-        let mut process = Command::new(env!("CARGO_BIN_EXE_counter"))
-            .arg((member + 1).to_string())
-            .arg(peers.join(","))
-            .arg(self.clients[member].to_string())
-            .arg(directory)
-            .stdout(Stdio::piped())
-            .spawn()
-            .unwrap();
-        let mut line = String::new();
-        let stdout = process.stdout.take().unwrap();
-        BufReader::new(stdout).read_line(&mut line).unwrap();
-        self.processes[member] = Some(process);
-        assert_eq!(line, "ready\n");
+        let mut counter = command(env!("CARGO_BIN_EXE_counter"));
+        counter.args([(member + 1).to_string(), peers.join(","), self.clients[member].to_string()]);
+        counter.arg(self.directory.path().join(member.to_string()));
+        self.processes[member].insert(Process::spawn(counter)).expect("ready");
     }
 
     /// Kills a member with SIGKILL.
     fn kill(&mut self, member: usize) {
-        let mut process = self.processes[member].take().unwrap();
-        process.kill().unwrap();
-        process.wait().unwrap();
+        self.processes[member] = None;
     }
 
     fn request(&self, member: usize, what: &str) -> u64 {
         let answer = Connection::open(self.clients[member]).unwrap().request(what).unwrap();
         answer.parse().unwrap_or_else(|_| panic!("{what}: {answer}"))
-    }
-}
-
-impl Drop for Cluster {
-    fn drop(&mut self) {
-        for process in self.processes.iter_mut().flatten() {
-            let _ = process.kill();
-            let _ = process.wait();
-        }
     }
 }
 

@@ -4,7 +4,5 @@
 mod disk;
 #[path = "../../src/machine.rs"]
 mod machine;
-#[path = "../../../../crates/driftless/tests/all/support/ports.rs"]
-mod ports;
 mod process;
 mod simulated;

@@ -1,8 +1,6 @@
 //! The lock service: its length and its processes. Also the code of the tutorial.
 #![allow(clippy::unwrap_used, reason = "what fails here fails the test")]
 
-#[path = "../../../../crates/driftless/tests/all/support/ports.rs"]
-mod ports;
 mod processes;
 mod tutorial;
 

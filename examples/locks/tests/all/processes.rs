@@ -1,7 +1,7 @@
 //! Three processes serve locks while they are killed in turn.
 
-use crate::ports::reserve_port;
-use std::process::{Child, Command};
+use driftless_harness::{Process, eventually, reserve_address};
+use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -12,27 +12,17 @@ struct Cluster {
     clients: [String; 3],
 }
 
-/// Killed when it is dropped.
-struct Member(Child);
-
-impl Drop for Member {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
-
 impl Cluster {
     fn new() -> Self {
-        let addresses = || [(); 3].map(|()| format!("127.0.0.1:{}", reserve_port()));
+        let addresses = || [(); 3].map(|()| reserve_address());
         let directory = tempfile::tempdir().unwrap();
         Self { directory, peers: addresses().join(","), clients: addresses() }
     }
 
-    fn start(&self, index: usize) -> Member {
+    fn start(&self, index: usize) -> Process {
         let arguments = ["serve", &self.clients[index], &self.peers, &(index + 1).to_string()];
         let mut command = Command::new(env!("CARGO_BIN_EXE_locks"));
-        Member(command.args(arguments).current_dir(self.directory.path()).spawn().unwrap())
+        Process::spawn(command.args(arguments).current_dir(self.directory.path()))
     }
 
     /// The token, or `None` if the command has had no effect.
@@ -48,7 +38,7 @@ impl Cluster {
 #[test]
 fn no_token_is_lost_or_repeated_while_members_are_killed() {
     let cluster = Cluster::new();
-    let mut members: Vec<Member> = (0..3).map(|index| cluster.start(index)).collect();
+    let mut members: Vec<Process> = (0..3).map(|index| cluster.start(index)).collect();
     let (stop, began) = (AtomicBool::new(false), Instant::now());
     let take = |client: u64| {
         let goes_on = |_: &u64| !stop.load(Relaxed) && began.elapsed().as_secs() < 120;
@@ -83,9 +73,7 @@ fn a_lock_expires_on_time_although_all_members_restart() {
     drop(members);
 
     let _members = [0, 1, 2].map(|index| cluster.start(index));
-    while cluster.run("take", "report", 999).is_none() {
-        assert!(began.elapsed() < Duration::from_secs(60), "the lock does not expire");
-    }
+    eventually("the lock expires", || cluster.run("take", "report", 999));
     assert!(began.elapsed() >= Duration::from_secs(2));
     assert_eq!(cluster.run("release", "kept", 2), None);
     assert_eq!(cluster.run("release", "kept", 1), Some(1));

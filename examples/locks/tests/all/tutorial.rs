@@ -1,6 +1,7 @@
 //! The code of the tutorial, which is `docs/library/guide.md`.
 
-use crate::ports::reserve_port;
+use driftless_harness::reserve_port;
+
 use driftless::{App, Builder, Client, Context, LocalCluster, NodeId, Queries, Typed};
 use serde::{Deserialize, Serialize};
 use std::{collections::VecDeque, error::Error, time::Duration};

@@ -1,6 +1,6 @@
 //! Limits, passwords, pipelines, expiry and scans, through sockets.
 
-use crate::support::{Cluster, PATIENCE, Reply, encoded, eventually};
+use crate::support::{Cluster, Reply, TIMEOUT, encoded, eventually};
 use driftless::NodeId;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -81,7 +81,7 @@ fn reads_stay_out_of_the_log_and_a_large_write_enters_it_once() {
 
 #[test]
 fn nothing_runs_without_the_password() {
-    let cluster = Cluster::start_with(Some("secret"), PATIENCE);
+    let cluster = Cluster::start_with(Some("secret"), TIMEOUT);
     let mut client = cluster.client(1);
     for request in
         ["SET a 1", "PING", "MULTI", "EXEC", "INFO", "SENTINEL masters", "WATCH a", "HELLO 3"]

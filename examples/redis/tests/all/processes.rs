@@ -1,30 +1,22 @@
 //! The program: `up`, SIGKILL, TLS and wrong options.
 
-use crate::support::{Client, Process, eventually};
+use crate::support::{Client, eventually};
 use driftless::{Tls, TlsOptions};
-use rustix::process::{Pid, Signal, kill_process};
-use std::net::TcpListener;
+use driftless_harness::{Process, Signal, command, reserve_ports, signal};
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Command;
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 pub(crate) fn program(directory: &Path, arguments: &str) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_driftless-redis"));
-    command
-        .current_dir(directory)
-        .args(arguments.split(' '))
-        .env_remove("DRIFTLESS_REDIS_PASSWORD");
-    command
+    let mut program = command(env!("CARGO_BIN_EXE_driftless-redis"));
+    program.current_dir(directory).args(arguments.split(' '));
+    program
 }
 
-/// The first of three free ports, from `from` on. The ports of their peers are free too.
-fn free_ports(from: u16) -> u16 {
-    let is_free = |port| TcpListener::bind(("127.0.0.1", port)).is_ok();
-    (from..)
-        .step_by(3)
-        .find(|first| [0, 1, 2, 10_000, 10_001, 10_002].iter().all(|it| is_free(first + it)))
-        .unwrap()
+/// The first of three free ports. The ports of their peers are free too.
+fn free_ports() -> u16 {
+    reserve_ports((9_000..9_900).step_by(3), &[1, 2, 10_000, 10_001, 10_002])
 }
 
 pub(crate) fn ask(port: u16, request: &str) -> String {
@@ -36,13 +28,8 @@ pub(crate) fn ask(port: u16, request: &str) -> String {
 
 #[test]
 fn writes_scripts_and_deadlines_survive_the_death_of_all_members() {
-    let (directory, port) = (TempDir::new().unwrap(), free_ports(8300));
-    let up = Process(
-        program(directory.path(), &format!("up --port {port}"))
-            .stderr(Stdio::null())
-            .spawn()
-            .unwrap(),
-    );
+    let (directory, port) = (TempDir::new().unwrap(), free_ports());
+    let up = Process::spawn(program(directory.path(), &format!("up --port {port}")));
     assert_eq!(ask(port, "DBSIZE"), ":0");
     assert_eq!(ask(port, "SET lock a EX 1000"), "+OK");
     let digest = ask(port + 1, "SCRIPT LOAD \"return redis.call('incr', 'count')\"").split_off(1);
@@ -53,7 +40,7 @@ fn writes_scripts_and_deadlines_survive_the_death_of_all_members() {
         info.lines().find_map(|line| line.strip_prefix("process_id:")?.parse().ok()).unwrap()
     });
     for member in members {
-        kill_process(Pid::from_raw(member).unwrap(), Signal::KILL).unwrap();
+        signal(member, Signal::KILL);
     }
     assert_eq!(ask(port + 1, "GET count"), "$1");
     assert_eq!(ask(port, &format!("EVALSHA {digest} 0")), ":2");
@@ -67,26 +54,26 @@ fn writes_scripts_and_deadlines_survive_the_death_of_all_members() {
 
 #[test]
 fn a_member_that_has_lost_its_disk_gets_the_data_from_the_others() {
-    let (directory, port) = (TempDir::new().unwrap(), free_ports(8700));
+    let (directory, port) = (TempDir::new().unwrap(), free_ports());
     let list = |first: u16| [0, 1, 2].map(|it| format!("127.0.0.1:{}", first + it)).join(",");
     let start = |own: &str| {
         let arguments =
             format!("serve --addresses {} --peers {} {own}", list(port), list(port + 10_000));
-        Process(program(directory.path(), &arguments).stderr(Stdio::null()).spawn().unwrap())
+        Process::spawn(program(directory.path(), &arguments))
     };
     let [_first, _second, third] = [1, 2, 3].map(|id| start(&format!("--id {id} --dir {id}")));
     assert_eq!([port, port + 1, port + 2].map(|port| ask(port, "DBSIZE")), [":0"; 3]);
     assert_eq!(ask(port + 2, "SET a 1"), "+OK");
     drop(third);
     let mut unconfirmed = start("--id 3 --dir empty");
-    assert!(!eventually("it is refused", || unconfirmed.0.try_wait().unwrap()).success());
+    assert!(!unconfirmed.ended().success());
     let _third = start("--id 3 --dir new --replace-lost-disk");
     assert_eq!(ask(port + 2, "GET a"), "$1");
 }
 
 #[tokio::test]
 async fn clients_and_members_use_tls() {
-    let (directory, port) = (TempDir::new().unwrap(), free_ports(8400));
+    let (directory, port) = (TempDir::new().unwrap(), free_ports());
     let file = |name: &str| directory.path().join(name);
     let mut authority = rcgen::CertificateParams::default();
     authority.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
@@ -106,13 +93,12 @@ async fn clients_and_members_use_tls() {
     let mut without_certificate = with_certificate.clone();
     without_certificate.identity = None;
 
-    for (port, option) in [(port, ""), (free_ports(8500), " --tls-ca-cert-file ca")] {
+    for (port, option) in [(port, ""), (free_ports(), " --tls-ca-cert-file ca")] {
         let arguments = format!(
             "up --port {port} --dir {port} -- --tls-cert-file crt --tls-key-file key --peer-cert-file crt \
              --peer-key-file key --peer-ca-cert-file ca{option}"
         );
-        let _up =
-            Process(program(directory.path(), &arguments).stderr(Stdio::null()).spawn().unwrap());
+        let _up = Process::spawn(program(directory.path(), &arguments));
         let mut plain = eventually("the member listens", || Client::connect(port));
         assert_eq!(plain.ask("PING"), "closed");
         for (options, is_admitted) in
@@ -132,7 +118,7 @@ async fn clients_and_members_use_tls() {
 
 #[test]
 fn a_wrong_option_is_named() {
-    let (directory, port) = (TempDir::new().unwrap(), free_ports(8600));
+    let (directory, port) = (TempDir::new().unwrap(), free_ports());
     let one = format!("serve --dir d --peers 127.0.0.1:{} --addresses 127.0.0.1:{port}", port + 1);
     for (arguments, expected) in [
         (format!("{one} --id 0"), "--id is 0"),

@@ -1,16 +1,12 @@
 //! Opens the data directories that an earlier release wrote, and repeats the commands whose replies
 //! were recorded then. Some keys are in the snapshot, and the others only in the log.
 
-#[path = "../../../../crates/driftless/tests/all/support/ports.rs"]
-mod ports;
-
 use crate::processes::{ask, program};
-use crate::support::{Client, Process, Reply, encoded, eventually};
-use ports::{hold_port, reserve_port};
+use crate::support::{Client, Reply, encoded, eventually};
+use driftless_harness::{Process, hold_port, reserve_port};
 use serde_json::Value;
 use std::fs::{self, File};
 use std::path::Path;
-use std::process::Stdio;
 use tempfile::TempDir;
 
 /// The logs contain these ports.
@@ -46,7 +42,7 @@ fn start(home: &Path, ports: [u16; 3]) -> [Process; 3] {
     [1, 2, 3].map(|id| {
         let arguments =
             format!("serve --id {id} --dir {id} --addresses {addresses} --peers {peers}");
-        Process(program(home, &arguments).stderr(Stdio::null()).spawn().unwrap())
+        Process::spawn(program(home, &arguments))
     })
 }
 

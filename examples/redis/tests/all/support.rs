@@ -1,30 +1,19 @@
 //! A client, members in this process, and a real Redis.
 
 use driftless::{LocalCluster, NodeId, Typed};
+use driftless_harness::{Process, report_skipped};
 use driftless_redis::server::{Address, COMMAND_BYTES_MAX, Server};
 use driftless_redis::{Store, request};
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::os::unix::net::UnixStream;
-use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::process::Command;
+use std::time::Duration;
 use std::{fmt, thread};
 use tempfile::TempDir;
 use tokio::sync::oneshot;
 
-pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
-
-/// Waits for a condition.
-pub(crate) fn eventually<T>(what: &str, mut attempt: impl FnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + PATIENCE;
-    loop {
-        if let Some(result) = attempt() {
-            return result;
-        }
-        assert!(Instant::now() < deadline, "timed out: {what}");
-        thread::sleep(Duration::from_millis(2));
-    }
-}
+pub(crate) use driftless_harness::{TIMEOUT, eventually};
 
 /// A reply with its type in RESP. It is shown like `*[:1 $a]`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -57,8 +46,8 @@ impl Client {
     pub(crate) fn connect(port: u16) -> Option<Self> {
         let socket = TcpStream::connect(("127.0.0.1", port)).ok()?;
         socket.set_nodelay(true).unwrap();
-        socket.set_read_timeout(Some(PATIENCE)).unwrap();
-        socket.set_write_timeout(Some(PATIENCE)).unwrap();
+        socket.set_read_timeout(Some(TIMEOUT)).unwrap();
+        socket.set_write_timeout(Some(TIMEOUT)).unwrap();
         Some(Self(BufReader::new(Box::new(socket))))
     }
 
@@ -126,7 +115,7 @@ pub(crate) struct Cluster {
 
 impl Cluster {
     pub(crate) fn start() -> Self {
-        Self::start_with(None, PATIENCE)
+        Self::start_with(None, TIMEOUT)
     }
 
     pub(crate) fn start_with(password: Option<&str>, timeout: Duration) -> Self {
@@ -173,16 +162,6 @@ impl Cluster {
     }
 }
 
-/// A child that ends with the test.
-pub(crate) struct Process(pub(crate) Child);
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
-
 pub(crate) struct RealRedis {
     _process: Process,
     directory: TempDir,
@@ -193,23 +172,19 @@ impl RealRedis {
     pub(crate) fn start() -> Option<Self> {
         let version = Command::new("redis-server").arg("--version").output();
         if !version.is_ok_and(|output| String::from_utf8_lossy(&output.stdout).contains("v=8.8.")) {
-            let _ = writeln!(
-                std::io::stderr(),
-                "SKIPPED: a comparison with Redis: install redis-server 8.8"
-            );
+            report_skipped("the comparison needs redis-server 8.8");
             return None;
         }
         let directory = TempDir::new().unwrap();
         let mut command = Command::new("redis-server");
         command.args(["--port", "0", "--unixsocket", "socket", "--save", ""]);
-        let child = command.current_dir(&directory).stdout(Stdio::null()).spawn().unwrap();
-        Some(Self { _process: Process(child), directory })
+        Some(Self { _process: Process::spawn(command.current_dir(&directory)), directory })
     }
 
     pub(crate) fn client(&self) -> Client {
         let path = self.directory.path().join("socket");
         let socket = eventually("Redis listens", || UnixStream::connect(&path).ok());
-        socket.set_read_timeout(Some(PATIENCE)).unwrap();
+        socket.set_read_timeout(Some(TIMEOUT)).unwrap();
         Client(BufReader::new(Box::new(socket)))
     }
 }

@@ -3,11 +3,10 @@
 
 use crate::{Implementation, Result, Settings, on_bytes, on_openraft, on_typed};
 use driftless::{Running, machine::StateMachine};
+use driftless_harness::{Process, reserve_address};
 use openraft::async_runtime::WatchReceiver;
-use std::io::{BufRead, BufReader, Write};
-use std::net::TcpListener;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
 use tokio::runtime;
@@ -21,15 +20,15 @@ pub struct Status {
 }
 
 pub struct Cluster {
-    members: Vec<Child>,
+    members: Vec<Process>,
     client_addresses: Vec<String>,
     directory: TempDir,
 }
 
 impl Cluster {
     pub fn start(service: Implementation, parent: &Path, snapshot_every: u64) -> Result<Self> {
-        let mut peers = free_addresses(6);
-        let client_addresses = peers.split_off(3);
+        let addresses = || (0..3).map(|_| reserve_address()).collect::<Vec<_>>();
+        let (peers, client_addresses) = (addresses(), addresses());
         let directory = TempDir::with_prefix_in("service-", parent)?;
         let mut cluster = Self { members: Vec::new(), client_addresses, directory };
         for (id, client_address) in (1..).zip(&cluster.client_addresses) {
@@ -37,7 +36,7 @@ impl Cluster {
             let mut command = Command::new(std::env::current_exe()?);
             command.args(["member", service.name()]).args(settings).arg(client_address);
             command.arg(cluster.directory.path().join(format!("member-{id}")));
-            cluster.members.push(command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?);
+            cluster.members.push(Process::spawn_interactive(command));
         }
         Ok(cluster)
     }
@@ -64,8 +63,8 @@ impl Cluster {
 
     /// The most memory that any member has had, in MiB.
     pub fn memory_max(&self) -> Result<u64> {
-        let peak = |member: &Child| -> Result<u64> {
-            let status = std::fs::read_to_string(format!("/proc/{}/status", member.id()))?;
+        let peak = |member: &Process| -> Result<u64> {
+            let status = std::fs::read_to_string(format!("/proc/{}/status", member.pid()))?;
             let (_, rest) = status.split_once("VmHWM:").ok_or("a member has exited")?;
             Ok(rest.split_whitespace().next().unwrap_or_default().parse::<u64>()? >> 10)
         };
@@ -77,29 +76,10 @@ impl Cluster {
     }
 }
 
-impl Drop for Cluster {
-    fn drop(&mut self) {
-        for member in &mut self.members {
-            let _ = member.kill();
-            let _ = member.wait();
-        }
-    }
-}
-
-/// Ports below those of outgoing connections, which could take one before its member starts.
-fn free_addresses(count: usize) -> Vec<String> {
-    let ports = 20_000 + std::process::id() % 1000 * 10..32_000;
-    let addresses = ports.map(|port| format!("127.0.0.1:{port}"));
-    addresses.filter(|address| TcpListener::bind(address).is_ok()).take(count).collect()
-}
-
-fn ask(member: &mut Child) -> Result<Status> {
-    member.stdin.as_mut().expect("piped").write_all(b"\n")?;
-    let mut line = String::new();
-    BufReader::new(member.stdout.as_mut().expect("piped")).read_line(&mut line)?;
-    match line.split_whitespace().map(str::parse).collect::<Result<Vec<_>, _>>()?[..] {
+fn ask(member: &mut Process) -> Result<Status> {
+    match member.ask("").split_whitespace().map(str::parse).collect::<Result<Vec<_>, _>>()?[..] {
         [term, leader, snapshot_index] => Ok(Status { term, leader, snapshot_index }),
-        _ => Err("a member has exited".into()),
+        _ => Err("the status of a member is incomplete".into()),
     }
 }
 

@@ -2,21 +2,23 @@
 
 use super::network::Network;
 use super::{
-    Client, DRIFTLESS, LoggedProcess, PORT_STEPS, command, eventually, failed, first_ports, signal,
+    Client, DRIFTLESS, PORT_STEPS, Process, command, eventually, failed, first_ports, signal,
 };
-use crate::ports::reserve_port;
+use driftless_harness::{READY, ServerMember, initial_cluster, reserve_port};
 use rustix::process::Signal;
 use serde_json::Value;
 use std::path::PathBuf;
 use std::process::Output;
 use tempfile::TempDir;
 
+const SHORT_TIMEOUTS: [&str; 2] = ["--heartbeat-interval=50", "--election-timeout=500"];
+
 /// Members that are started one by one, each with its own ports.
 pub(crate) struct Cluster {
     pub(crate) home: TempDir,
     /// Name, client port and peer port, in the order in which they were added.
     pub(crate) places: Vec<(String, u16, u16)>,
-    pub(crate) running: Vec<(String, LoggedProcess)>,
+    pub(crate) running: Vec<(String, Process)>,
 }
 
 impl Cluster {
@@ -84,7 +86,7 @@ impl Cluster {
     }
 
     pub(crate) fn peer_url(&self, name: &str) -> String {
-        format!("http://127.0.0.1:{}", self.place(name).2)
+        self.member(name).peer_url()
     }
 
     pub(crate) fn endpoint(&self, name: &str) -> String {
@@ -102,9 +104,13 @@ impl Cluster {
 
     /// `--initial-cluster` of the first members.
     pub(crate) fn initial_cluster(&self, members: usize) -> String {
-        let all = self.places[..members].iter();
-        let all = all.map(|place| format!("{}={}", place.0, self.peer_url(&place.0)));
-        all.collect::<Vec<_>>().join(",")
+        let members: Vec<_> = self.places[..members].iter().map(|it| self.member(&it.0)).collect();
+        initial_cluster(&members)
+    }
+
+    fn member(&self, name: &str) -> ServerMember {
+        let peer_address = format!("127.0.0.1:{}", self.place(name).2);
+        ServerMember { name: name.to_owned(), client_address: self.endpoint(name), peer_address }
     }
 
     pub(crate) fn command(
@@ -114,31 +120,24 @@ impl Cluster {
         all: &str,
         more: &[&str],
     ) -> std::process::Command {
-        let (client, peer) = (format!("http://{}", self.endpoint(name)), self.peer_url(name));
         let mut serve = command(DRIFTLESS);
-        serve.args(["serve", "--name", name, "--initial-cluster-token", "members"]);
-        serve.args(["--listen-client-urls", &client, "--advertise-client-urls", &client]);
-        serve.args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer]);
-        serve.args(["--initial-cluster", all, "--initial-cluster-state", state]);
-        serve.args(["--heartbeat-interval", "50", "--election-timeout", "500"]);
-        serve.arg("--data-dir").arg(self.data_dir(name)).args(more);
+        serve.arg("serve").args(self.member(name).options(&self.data_dir(name), all));
+        serve.args(["--initial-cluster-token", "members", "--initial-cluster-state", state]);
+        serve.args(SHORT_TIMEOUTS).args(more);
         serve
     }
 
     pub(crate) fn start(&mut self, name: &str, state: &str, all: &str, more: &[&str]) {
         let serve = self.command(name, state, all, more);
-        self.running.push((name.to_owned(), LoggedProcess::spawn(serve)));
+        self.running.push((name.to_owned(), Process::spawn(serve)));
     }
 
     /// Restarts a member that has data, with no `--initial-*` options except `initial`.
     pub(crate) fn restart(&mut self, name: &str, initial: &[&str]) {
-        let (client, peer) = (format!("http://{}", self.endpoint(name)), self.peer_url(name));
         let mut serve = command(DRIFTLESS);
-        serve.args(["serve", "--listen-client-urls", &client, "--advertise-client-urls", &client]);
-        serve.args(["--listen-peer-urls", &peer]);
-        serve.args(["--heartbeat-interval", "50", "--election-timeout", "500"]);
-        serve.arg("--data-dir").arg(self.data_dir(name)).args(initial);
-        self.running.push((name.to_owned(), LoggedProcess::spawn(serve)));
+        serve.arg("serve").args(self.member(name).restart_options(&self.data_dir(name)));
+        serve.args(SHORT_TIMEOUTS).args(initial);
+        self.running.push((name.to_owned(), Process::spawn(serve)));
     }
 
     /// The list of members as this one shows it.
@@ -148,14 +147,14 @@ impl Cluster {
         client.json(&["member", "list"])["members"].clone()
     }
 
-    pub(crate) fn process(&mut self, name: &str) -> &mut LoggedProcess {
+    pub(crate) fn process(&mut self, name: &str) -> &mut Process {
         let running = self.running.iter_mut().find(|running| running.0 == name);
         &mut running.expect("member is running").1
     }
 
     #[track_caller]
     pub(crate) fn expect_ready(&mut self, name: &str) {
-        self.process(name).expect("ready to serve client requests");
+        self.process(name).expect(READY);
     }
 
     /// The error of a member that cannot start.

@@ -1,7 +1,7 @@
 //! A cluster whose members run etcd or Driftless, with the same options.
 
 use super::cluster::Cluster;
-use super::{DRIFTLESS, LoggedProcess, command, eventually, signal};
+use super::{DRIFTLESS, Process, command, eventually, signal};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 use rustix::process::Signal;
 use serde_json::Value;
@@ -103,7 +103,7 @@ impl Exchange {
     pub(crate) fn start(&mut self, program: &str, name: &str, more: &[&str]) {
         let mut server = command(if program == "etcd" { self.etcd } else { DRIFTLESS });
         server.args((program != "etcd").then_some("serve")).args(self.options(name)).args(more);
-        self.cluster.running.push((name.to_owned(), LoggedProcess::spawn(server)));
+        self.cluster.running.push((name.to_owned(), Process::spawn(server)));
     }
 
     /// Stops either program.

@@ -1,23 +1,17 @@
-//! Helpers for all tests: a cluster of `driftless up`, commands, ports, and waiting for
-//! conditions.
+//! Helpers for all tests: a cluster of `driftless up`, commands and ports.
 
 pub(crate) mod cluster;
 pub(crate) mod exchange;
 pub(crate) mod network;
 
-use crate::ports::hold_port;
-use rustix::process::{Pid, Signal, kill_process};
+pub(crate) use driftless_harness::{Process, TIMEOUT, command, eventually, report_skipped, signal};
+
+use driftless_harness::{Signal, reserve_ports};
 use serde_json::Value;
-use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::path::Path;
-use std::process::{Child, Command, ExitStatus, Output, Stdio};
-use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
-use std::thread;
-use std::time::{Duration, Instant};
-
-/// Longer than any expected wait on the slowest machine.
-pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
+use std::process::{Command, Output};
 
 /// The program under test.
 pub(crate) const DRIFTLESS: &str = env!("CARGO_BIN_EXE_driftless");
@@ -29,48 +23,14 @@ pub(crate) const PORT_STEPS: [u16; 4] = [0, 6_000, 20_000, 30_000];
 /// others. All are free, and below the range for outgoing connections. The first one stays reserved,
 /// so that no other test or test program chooses the same ports.
 pub(crate) fn first_ports() -> (u16, u16) {
-    const FIRST: u16 = 1_100;
-    const COUNT: u16 = 800;
-    for client in (FIRST..).step_by(2).take(COUNT.into()) {
-        let Ok(reservation) = hold_port(client) else { continue };
-        let all = PORT_STEPS.into_iter().flat_map(|step| [client + step, client + step + 1]);
-        if all.skip(1).all(|port| hold_port(port).is_ok()) {
-            std::mem::forget(reservation);
-            return (client, client + 1);
-        }
-    }
-    panic!("no free ports");
-}
-
-/// Polls until `found` returns a value.
-pub(crate) fn eventually<T>(what: &str, mut found: impl FnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + TIMEOUT;
-    loop {
-        if let Some(found) = found() {
-            return found;
-        }
-        assert!(Instant::now() < deadline, "timeout: {what}");
-        thread::sleep(Duration::from_millis(20));
-    }
+    let distances = PORT_STEPS.map(|step| [step, step + 1]);
+    let client = reserve_ports((1_100..2_700).step_by(2), distances.as_flattened());
+    (client, client + 1)
 }
 
 /// Runs the program under test to its end.
 pub(crate) fn driftless<const COUNT: usize>(arguments: [&str; COUNT]) -> Output {
     command(DRIFTLESS).args(arguments).output().expect("program is built")
-}
-
-/// A command without the environment variables of the caller that name a cluster.
-pub(crate) fn command(program: &str) -> Command {
-    let mut command = Command::new(program);
-    let ours = |name: &str| {
-        ["ETCD_", "ETCDCTL_", "DRIFTLESS_"].iter().any(|prefix| name.starts_with(prefix))
-    };
-    for (name, _) in std::env::vars_os() {
-        if name.to_str().is_some_and(ours) {
-            command.env_remove(name);
-        }
-    }
-    command
 }
 
 /// The value of a metric without labels, if the member answers.
@@ -141,87 +101,9 @@ pub(crate) fn is_alive(pid: i32) -> bool {
         .unwrap_or(false)
 }
 
-pub(crate) fn signal(pid: i32, signal: Signal) {
-    let pid = Pid::from_raw(pid).expect("nonzero process ID");
-    kill_process(pid, signal).expect("child process");
-}
-
-/// A child process whose output is read line by line. It is killed on drop.
-pub(crate) struct LoggedProcess {
-    child: Child,
-    lines: Receiver<String>,
-    /// All output so far, for error messages.
-    pub(crate) output: Vec<String>,
-}
-
-impl LoggedProcess {
-    pub(crate) fn spawn(mut command: Command) -> Self {
-        let mut child = command
-            .stdin(Stdio::null())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .spawn()
-            .expect("program can be started");
-        let (send, lines) = channel();
-        let stdout = BufReader::new(child.stdout.take().expect("stream is piped"));
-        let stderr = BufReader::new(child.stderr.take().expect("stream is piped"));
-        let also = send.clone();
-        thread::spawn(move || stdout.lines().map_while(Result::ok).all(|l| send.send(l).is_ok()));
-        thread::spawn(move || stderr.lines().map_while(Result::ok).all(|l| also.send(l).is_ok()));
-        Self { child, lines, output: Vec::new() }
-    }
-
-    pub(crate) fn pid(&self) -> i32 {
-        self.child.id() as i32
-    }
-
-    /// Waits for a line that contains `words`.
-    #[track_caller]
-    pub(crate) fn expect(&mut self, words: &str) -> String {
-        let deadline = Instant::now() + TIMEOUT;
-        loop {
-            let left = deadline.saturating_duration_since(Instant::now());
-            match self.lines.recv_timeout(left) {
-                Ok(line) => {
-                    self.output.push(line.clone());
-                    if line.contains(words) {
-                        return line;
-                    }
-                }
-                Err(RecvTimeoutError::Timeout) => {
-                    panic!("timeout waiting for {words:?}:\n{}", self.output.join("\n"))
-                }
-                Err(RecvTimeoutError::Disconnected) => {
-                    panic!("the process ended without {words:?}:\n{}", self.output.join("\n"))
-                }
-            }
-        }
-    }
-
-    /// Waits until it ends, and reads the rest of its output.
-    #[track_caller]
-    pub(crate) fn ended(&mut self) -> ExitStatus {
-        let status = eventually("the process ends", || self.child.try_wait().expect("own child"));
-        self.output.extend(self.lines.iter());
-        status
-    }
-
-    pub(crate) fn kill(&mut self) {
-        self.child.kill().expect("child process");
-        self.child.wait().expect("child process");
-    }
-}
-
-impl Drop for LoggedProcess {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
-}
-
 /// A cluster of `driftless up` that is ready.
 pub(crate) struct Up {
-    pub(crate) process: LoggedProcess,
+    pub(crate) process: Process,
     /// The process IDs of the members, n1 first.
     pub(crate) pids: Vec<i32>,
     pub(crate) endpoints: Vec<String>,
@@ -241,7 +123,7 @@ impl Up {
     pub(crate) fn start_with(directory: &Path, arguments: &[&str]) -> Self {
         let mut up = command(DRIFTLESS);
         up.arg("up").arg("--dir").arg(directory).args(arguments);
-        let mut process = LoggedProcess::spawn(up);
+        let mut process = Process::spawn(up);
         process.expect("ready after");
         process.expect("MEMBER");
         let (mut pids, mut endpoints) = (Vec::new(), Vec::new());
@@ -291,10 +173,10 @@ impl Client {
     }
 
     /// Starts a command that keeps running.
-    pub(crate) fn spawn(&self, arguments: &[&str]) -> LoggedProcess {
+    pub(crate) fn spawn(&self, arguments: &[&str]) -> Process {
         let mut command = command(DRIFTLESS);
         command.args(arguments).env("DRIFTLESS_ENDPOINTS", &self.endpoints);
-        LoggedProcess::spawn(command)
+        Process::spawn(command)
     }
 
     /// The output of a command that must succeed.
@@ -315,11 +197,4 @@ impl Client {
         let text = self.changes(&[arguments, &["--json"]].concat());
         serde_json::from_str(&text).expect("one line of JSON")
     }
-}
-
-/// Reports that this test, or a part of it, cannot run here. The harness would hide `eprintln!`.
-pub(crate) fn report_skipped(why: &str) {
-    let test = std::thread::current().name().unwrap_or_default().to_owned();
-    let line = format!("SKIPPED: {test}: {why}\n");
-    std::io::Write::write_all(&mut std::io::stderr(), line.as_bytes()).expect("stderr is open");
 }

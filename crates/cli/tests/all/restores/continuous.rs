@@ -3,7 +3,7 @@
 use super::model::{Model, Operation, state_of};
 use super::source::{Source, as_root};
 use super::{damage, for_seeds};
-use crate::common::{LoggedProcess, driftless, eventually, failed, is_alive, signal, succeeded};
+use crate::common::{Process, driftless, eventually, failed, is_alive, signal, succeeded};
 use driftless_backup::Backup;
 use driftless_backup::continuous::BackupDirectory;
 use fastrand::Rng;
@@ -64,25 +64,17 @@ fn a_continuous_backup_restores_states_that_the_cluster_had() {
     });
 }
 
-fn start(source: &Source, directory: &Path) -> LoggedProcess {
-    LoggedProcess::spawn(as_root(
-        &source.endpoints(),
-        &["backup", "run", directory.to_str().unwrap()],
-    ))
+fn start(source: &Source, directory: &Path) -> Process {
+    Process::spawn(as_root(&source.endpoints(), &["backup", "run", directory.to_str().unwrap()]))
 }
 
-fn stop(mut backup: LoggedProcess) {
+fn stop(mut backup: Process) {
     signal(backup.pid(), Signal::TERM);
     assert!(backup.ended().success(), "{:?}", backup.output);
 }
 
 /// Returns the running backup, which is up to date.
-fn inject(
-    fault: Fault,
-    source: &mut Source,
-    directory: &Path,
-    mut backup: LoggedProcess,
-) -> LoggedProcess {
+fn inject(fault: Fault, source: &mut Source, directory: &Path, mut backup: Process) -> Process {
     println!("{fault:?}");
     source.work();
     match fault {
@@ -137,7 +129,7 @@ fn while_stopped(fault: Fault, source: &mut Source, directory: &Path) {
 }
 
 /// Waits until the last moment is the state of the cluster. Before, it is an earlier one.
-fn catch_up(source: &mut Source, directory: &Path, backup: &mut LoggedProcess) {
+fn catch_up(source: &mut Source, directory: &Path, backup: &mut Process) {
     source.put("up to date");
     eventually("the backup is up to date", || {
         assert!(is_alive(backup.pid()), "{}: {:?}", backup.ended(), backup.output);
@@ -148,11 +140,7 @@ fn catch_up(source: &mut Source, directory: &Path, backup: &mut LoggedProcess) {
 }
 
 /// A backup that is stopped contains the last changes, also those without a revision.
-fn check_last_moment(
-    source: &mut Source,
-    directory: &Path,
-    backup: LoggedProcess,
-) -> LoggedProcess {
+fn check_last_moment(source: &mut Source, directory: &Path, backup: Process) -> Process {
     source.execute(&Operation::Grant { id: 1, ttl: 700 });
     let is_enabled = source.model.now().users.is_enabled;
     source.execute(if is_enabled { &Operation::DisableAuth } else { &Operation::EnableAuth });

@@ -4,7 +4,7 @@ use super::for_seeds;
 use super::model::Operation;
 use super::source::{CHEAP_PASSWORDS, Source, as_root, is_standby, saved};
 use crate::common::cluster::Cluster;
-use crate::common::{LoggedProcess, eventually};
+use crate::common::{Process, eventually};
 use std::time::Duration;
 
 #[derive(Clone, Copy, Debug)]
@@ -99,10 +99,10 @@ fn empty_cluster() -> Cluster {
     cluster
 }
 
-fn follow(source: &Source, target: &Cluster, more: &[&str]) -> LoggedProcess {
+fn follow(source: &Source, target: &Cluster, more: &[&str]) -> Process {
     let mut follow = as_root(&target.client().endpoints, &["follow", &source.endpoints()]);
     follow.args(more);
-    LoggedProcess::spawn(follow)
+    Process::spawn(follow)
 }
 
 fn catch_up(source: &Source, target: &Cluster) {

@@ -3,7 +3,7 @@
 use super::model::{Model, Operation};
 use crate::common::cluster::Cluster;
 use crate::common::network::Network;
-use crate::common::{Client, DRIFTLESS, LoggedProcess, command, eventually, failed, succeeded};
+use crate::common::{Client, DRIFTLESS, Process, command, eventually, failed, succeeded};
 use driftless_backup::{Backup, LoadOptions};
 use driftless_server::pb;
 use driftless_server::pb::client::{AuthClient, ClientChannel, KvClient, LeaseClient, Login};
@@ -134,7 +134,7 @@ impl Source {
             std::fs::remove_dir_all(self.cluster.data_dir(name)).unwrap();
         }
         for (n, name) in NAMES.into_iter().enumerate() {
-            let mut killed = LoggedProcess::spawn(self.restore_command(file, name));
+            let mut killed = Process::spawn(self.restore_command(file, name));
             std::thread::sleep(Duration::from_millis(self.random.u64(..40)));
             killed.kill();
             let again = self.restore_command(file, name).output().unwrap();

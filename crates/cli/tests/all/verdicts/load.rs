@@ -3,7 +3,7 @@
 use super::expectation::Expected;
 use super::{MACHINE, three};
 use crate::common::cluster::Cluster;
-use crate::common::{DRIFTLESS, LoggedProcess, command, eventually, is_alive, metric};
+use crate::common::{DRIFTLESS, Process, command, eventually, is_alive, metric};
 use driftless_diagnosis::Cause::Overloaded;
 use driftless_diagnosis::WINDOW_S;
 use std::sync::PoisonError;
@@ -11,11 +11,11 @@ use std::thread;
 use std::time::Duration;
 
 /// Writes to one member as fast as it answers, until the result is dropped.
-fn bench(cluster: &Cluster, name: &str, clients: &str) -> LoggedProcess {
+fn bench(cluster: &Cluster, name: &str, clients: &str) -> Process {
     let mut bench = command(DRIFTLESS);
     bench.args(["bench", "put", "--seconds=200", "--keyspace=1000", "--connections=8"]);
     bench.args(["--clients", clients, "--endpoints", &cluster.endpoint(name)]);
-    let bench = LoggedProcess::spawn(bench);
+    let bench = Process::spawn(bench);
     eventually("the load has begun", || {
         metric(&cluster.endpoint(name), "driftless_proposals_total").filter(|count| *count > 1000)
     });

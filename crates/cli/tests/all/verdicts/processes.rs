@@ -2,7 +2,7 @@
 
 use super::expectation::{Expected, client_of_all};
 use super::{TIMING, run_by, three, three_with, together};
-use crate::common::{DRIFTLESS, LoggedProcess, eventually, report_skipped, signal};
+use crate::common::{DRIFTLESS, Process, eventually, report_skipped, signal};
 use driftless_diagnosis::Cause::{Down, Hung, MixedVersions};
 use rustix::process::Signal;
 use std::path::Path;
@@ -78,6 +78,6 @@ fn mixed_versions() {
     cluster.expect(&Expected::degraded(MixedVersions, "n3", 1));
     cluster.stop("n3");
     let upgraded = cluster.command("n3", "new", &cluster.initial_cluster(3), &TIMING);
-    cluster.running.push(("n3".to_owned(), LoggedProcess::spawn(upgraded)));
+    cluster.running.push(("n3".to_owned(), Process::spawn(upgraded)));
     cluster.expect(&Expected::healthy());
 }

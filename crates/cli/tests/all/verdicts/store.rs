@@ -3,7 +3,7 @@
 use super::expectation::Expected;
 use super::slow_sync::SlowSync;
 use super::{NAMES, TIMING, three, together};
-use crate::common::{LoggedProcess, eventually};
+use crate::common::{Process, eventually};
 use crate::damage::cluster_with_values;
 use driftless_diagnosis::Cause::{Differs, NeverCompacted, Quota};
 
@@ -47,7 +47,7 @@ fn one_differs() {
     for name in NAMES {
         let mut serve = cluster.command(name, "new", &cluster.initial_cluster(3), &TIMING);
         disk.apply_to(&mut serve, "corrupt");
-        cluster.running.push((name.to_owned(), LoggedProcess::spawn(serve)));
+        cluster.running.push((name.to_owned(), Process::spawn(serve)));
     }
     for name in NAMES {
         cluster.process(name).expect("differs from that of the majority");

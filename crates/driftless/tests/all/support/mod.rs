@@ -1,11 +1,10 @@
 //! The members of a cluster in one process, each with its own thread and directory, and with
 //! real sockets.
 
-pub(crate) mod ports;
 pub(crate) mod recorder;
 
 use driftless::{Builder, NodeId, NodeOptions, Running, StartError};
-pub(crate) use ports::reserve_port;
+pub(crate) use driftless_harness::reserve_port;
 pub(crate) use recorder::{Recorder, contents, soon};
 use std::path::PathBuf;
 
@@ -56,11 +55,4 @@ pub(crate) fn fast_elections(id: NodeId) -> NodeOptions {
     options.raft.election_jitter_us = 200_000;
     options.raft.heartbeat_interval_us = 30_000;
     options
-}
-
-/// Reports that this test, or a part of it, cannot run here. The harness would hide `eprintln!`.
-pub(crate) fn report_skipped(why: &str) {
-    let test = std::thread::current().name().unwrap_or_default().to_owned();
-    let line = format!("SKIPPED: {test}: {why}\n");
-    std::io::Write::write_all(&mut std::io::stderr(), line.as_bytes()).expect("stderr is open");
 }

@@ -95,19 +95,26 @@ async fn a_request_id_outlives_its_client_and_the_members() {
 }
 
 #[tokio::test]
-async fn sessions_are_limited_and_expire_without_a_second_run() {
+async fn sessions_are_limited() {
+    let members = Members::new(1);
+    let _member =
+        members.start(1, |port| port.sessions_max(2).session_timeout(Duration::from_secs(3600)));
+    let (client, other) = (connect(&members.clients[0]).await, connect(&members.clients[0]).await);
+    assert_eq!(client.call(Command::Add(1)).await, Ok(1));
+    client.call_once(client.request_id().await.unwrap(), Command::Add(1)).await.unwrap();
+    let refused = other.call(Command::Ignore(String::new())).await;
+    assert_eq!(refused, Err(CallError::TooManySessions { sessions_max: 2 }));
+}
+
+#[tokio::test]
+async fn sessions_expire_without_a_second_run() {
     let members = Members::new(1);
     let timeout = Duration::from_secs(2);
     let _member = members.start(1, |port| port.sessions_max(2).session_timeout(timeout));
     let (client, other) = (connect(&members.clients[0]).await, connect(&members.clients[0]).await);
     assert_eq!(client.call(Command::Add(1)).await, Ok(1));
-    let began = std::time::Instant::now();
     let id = client.request_id().await.unwrap();
     client.call_once(id, Command::Add(1)).await.unwrap();
-    let refused = other.call(Command::Ignore(String::new())).await;
-    if began.elapsed() < timeout / 2 {
-        assert_eq!(refused, Err(CallError::TooManySessions { sessions_max: 2 }));
-    }
     // Any use of the session would extend it.
     tokio::time::sleep(timeout + Duration::from_millis(10)).await;
     assert_eq!(other.call_once(id, Command::Add(1)).await, Err(CallError::Expired));

@@ -1,6 +1,6 @@
 //! Timers in real time, and the mistakes of applications that members must name.
 
-use super::{Command, Counter, Members, until};
+use super::{Command, Counter, GATE, Members, until};
 use driftless::{CallError, LocalCluster, NodeFailure, StopReason, Typed};
 use std::time::{Duration, Instant};
 
@@ -83,13 +83,15 @@ async fn a_member_answers_while_a_command_is_slow() {
     let cluster = LocalCluster::start(3, |_| Typed::<Counter>::new()).unwrap();
     let leader = cluster.leader().await;
     leader.call(Command::Add(1)).await.unwrap();
-    let (caller, applied) = (leader.clone(), leader.metrics().applied);
-    let slow =
-        tokio::spawn(async move { caller.call(Command::Sleep(Duration::from_secs(3))).await });
+    let (caller, applied) =
+        (leader.with_timeout(driftless_harness::TIMEOUT), leader.metrics().applied);
+    let slow = tokio::spawn(async move { caller.call(Command::Wait).await });
     until("the command begins", async || leader.metrics().applied > applied).await;
-    let began = Instant::now();
-    // The consensus thread answers this at once, whatever its role.
-    let _ = leader.promote_when_ready(Vec::new()).await;
-    assert!(began.elapsed() < Duration::from_secs(2));
+    // The consensus thread answers this, whatever its role.
+    let answer =
+        tokio::time::timeout(driftless_harness::TIMEOUT, leader.promote_when_ready(Vec::new()))
+            .await;
+    GATE.set(()).unwrap();
+    assert!(answer.is_ok(), "the member waits for the command");
     assert_eq!(slow.await.unwrap(), Ok(1));
 }

@@ -12,6 +12,8 @@ use driftless::{App, Builder, Client, ClientPort, Context, NodeId, Queries, Runn
 use serde::{Deserialize, Serialize};
 use std::time::{Duration, UNIX_EPOCH};
 
+static GATE: std::sync::OnceLock<()> = std::sync::OnceLock::new();
+
 /// A counter. Version 1 has corrected the panic of version 0.
 #[derive(Default, Serialize, Deserialize)]
 struct Counter<const VERSION: u32 = 0> {
@@ -24,7 +26,8 @@ enum Command {
     AddLater(Duration),
     Divide(u64),
     ReadClock,
-    Sleep(Duration),
+    /// Waits for [`GATE`].
+    Wait,
     Ignore(String),
     New,
 }
@@ -41,7 +44,7 @@ impl<const VERSION: u32> App for Counter<VERSION> {
             Command::Divide(0) if VERSION >= 1 => {}
             Command::Divide(divisor) => self.count /= divisor,
             Command::ReadClock => self.count = UNIX_EPOCH.elapsed().unwrap().as_nanos() as u64,
-            Command::Sleep(time) => std::thread::sleep(time),
+            Command::Wait => *GATE.wait(),
             Command::Ignore(_) | Command::New => {}
         }
         self.count

@@ -5,14 +5,14 @@
 
 mod jobs;
 
-use crate::support::ports::hold_port;
 use crate::support::{fast_elections, reserve_port};
 use driftless::{Builder, Client, Handle, LogOptions, NodeId, RequestId, Running, Typed};
+use driftless_harness::{eventually_async, hold_port};
 use jobs::{Answer, Command, Counts, Jobs, Phase, Query, Reply, Task};
 use serde::Deserialize;
 use std::fs::{self, File};
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tempfile::TempDir;
 
 type Member = Running<Typed<Jobs>>;
@@ -47,7 +47,7 @@ async fn the_directories_of_c6999dd3_can_be_opened() {
     let (home, expected) = unpacked("c6999dd3");
     // Another run of this test may have the ports.
     let hold = || PEER_PORTS.into_iter().map(hold_port).collect::<Result<Vec<_>, _>>().ok();
-    let _held = eventually("the peer ports are free", async || hold()).await;
+    let _held = eventually_async("the peer ports are free", async || hold()).await;
     let start = |id| builder(home.path(), CLUSTER, PEER_PORTS, id).start().unwrap();
     let counts = Counts { delayed: 2, ready: 65, claimed: 2, finished: 10, cancelled: 1 };
     check(CLUSTER, start, expected.stopped, counts, expected.unused).await;
@@ -72,7 +72,7 @@ async fn check(
 ) {
     let members = [1, 2, 3].map(&start);
     let first = handle(&members[0]);
-    let found = eventually("the timers fire", async || {
+    let found = eventually_async("the timers fire", async || {
         Some(first.read(Jobs::clone).await.unwrap()).filter(|it| it.counts() == counts)
     })
     .await;
@@ -125,7 +125,7 @@ async fn check(
 async fn assert_state(members: &[Member], state: &Jobs) {
     for member in members.iter().map(handle) {
         assert_eq!(member.read(Jobs::clone).await.unwrap(), *state);
-        eventually("the state is confirmed", async || {
+        eventually_async("the state is confirmed", async || {
             let comparison = member.watch_comparison().borrow().clone();
             assert!(comparison.differing.is_empty() && !comparison.is_undecided, "{comparison:?}");
             comparison.is_confirmed.then_some(())
@@ -163,16 +163,5 @@ fn handle(member: &Member) -> Handle<Typed<Jobs>> {
 async fn stop(members: [Member; 3]) {
     for member in members {
         member.stop().await;
-    }
-}
-
-async fn eventually<T>(what: &str, attempt: impl AsyncFn() -> Option<T>) -> T {
-    let deadline = Instant::now() + PATIENCE;
-    loop {
-        if let Some(result) = attempt().await {
-            return result;
-        }
-        assert!(Instant::now() < deadline, "timed out: {what}");
-        tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }

@@ -1,5 +1,4 @@
-//! Ports for members that a test starts later, or stops and starts again. The tests of other
-//! packages include this file too.
+//! Ports for members that a test starts later, or stops and starts again.
 //!
 //! A port that was only found to be free can be given to another test or to an outgoing connection
 //! at any time. The kernel does neither while a socket is bound to it. If that socket has
@@ -11,15 +10,34 @@ use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 
 /// A port that is reserved until this process ends.
-pub(crate) fn reserve_port() -> u16 {
+pub fn reserve_port() -> u16 {
     let socket = hold_port(0).expect("a port is free");
     let address = socket.local_addr().ok().and_then(|address| address.as_socket());
     std::mem::forget(socket);
     address.expect("the socket is bound").port()
 }
 
+/// A loopback address with a [reserved port](reserve_port).
+pub fn reserve_address() -> String {
+    format!("127.0.0.1:{}", reserve_port())
+}
+
+/// For programs that derive their ports from one: a port of `candidates`, such that it and the ports
+/// at these distances from it are free. It stays reserved, so that no other test with the same
+/// candidates chooses it.
+pub fn reserve_ports(candidates: impl IntoIterator<Item = u16>, distances: &[u16]) -> u16 {
+    for first in candidates {
+        let Ok(reservation) = hold_port(first) else { continue };
+        if distances.iter().all(|distance| *distance == 0 || hold_port(first + distance).is_ok()) {
+            std::mem::forget(reservation);
+            return first;
+        }
+    }
+    panic!("no free ports");
+}
+
 /// Reserves `port` until the socket is dropped. Fails if the port is in use or reserved.
-pub(crate) fn hold_port(port: u16) -> io::Result<Socket> {
+pub fn hold_port(port: u16) -> io::Result<Socket> {
     let socket = Socket::new(Domain::IPV4, Type::STREAM, None)?;
     socket.bind(&SocketAddr::from((Ipv4Addr::UNSPECIFIED, port)).into())?;
     // Set after `bind`, so that two reservations of one port conflict.

@@ -1,0 +1,25 @@
+//! Runs members as child processes, for the tests and benchmarks of all packages: reserved ports,
+//! etcd's options, output line by line, and waiting for conditions.
+//!
+//! An unexpected result is a panic, with the output of the process.
+
+mod ports;
+mod process;
+mod server;
+mod wait;
+
+pub use ports::{hold_port, reserve_address, reserve_port, reserve_ports};
+pub use process::{Process, command, signal};
+pub use rustix::process::Signal;
+pub use server::{READY, ServerMember, initial_cluster};
+pub use wait::{TIMEOUT, eventually, eventually_async};
+
+use std::io::Write as _;
+
+/// Reports that this test, or a part of it, cannot run here. `.ci/run` collects these lines. The test
+/// runner would hide the output of `eprintln!`.
+pub fn report_skipped(why: &str) {
+    let test = std::thread::current().name().unwrap_or_default().to_owned();
+    let line = format!("SKIPPED: {test}: {why}\n");
+    std::io::stderr().write_all(line.as_bytes()).expect("stderr is open");
+}

@@ -1,0 +1,133 @@
+//! A child process whose output is read line by line.
+
+use crate::wait::{TIMEOUT, eventually};
+use rustix::process::{Pid, Signal, kill_process};
+use std::borrow::BorrowMut;
+use std::ffi::OsStr;
+use std::io::{BufRead as _, BufReader, Read, Write as _};
+use std::process::{Child, Command, ExitStatus, Stdio};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
+use std::thread;
+use std::time::Instant;
+
+/// A command without those environment variables of the caller that configure a member or a client.
+pub fn command(program: impl AsRef<OsStr>) -> Command {
+    let mut command = Command::new(program);
+    let ours = |name: &str| {
+        ["ETCD_", "ETCDCTL_", "DRIFTLESS_"].iter().any(|prefix| name.starts_with(prefix))
+    };
+    for (name, _) in std::env::vars_os() {
+        if name.to_str().is_some_and(ours) {
+            command.env_remove(name);
+        }
+    }
+    command
+}
+
+/// Sends a signal to a process that is running.
+pub fn signal(pid: i32, signal: Signal) {
+    let pid = Pid::from_raw(pid).expect("nonzero process ID");
+    kill_process(pid, signal).expect("the process is running");
+}
+
+/// A child process. It is killed on drop.
+pub struct Process {
+    child: Child,
+    lines: Receiver<String>,
+    /// The lines that have been read so far.
+    pub output: Vec<String>,
+}
+
+impl Process {
+    /// Starts a program without input. The lines are those of both of its output streams.
+    pub fn spawn(mut command: impl BorrowMut<Command>) -> Self {
+        Self::start(command.borrow_mut().stdin(Stdio::null()).stderr(Stdio::piped()))
+    }
+
+    /// Starts a program that [answers](Self::ask) lines. Its standard error output is not captured.
+    pub fn spawn_interactive(mut command: impl BorrowMut<Command>) -> Self {
+        Self::start(command.borrow_mut().stdin(Stdio::piped()))
+    }
+
+    fn start(command: &mut Command) -> Self {
+        let spawned = command.stdout(Stdio::piped()).spawn();
+        let mut child = spawned.unwrap_or_else(|error| panic!("cannot start {command:?}: {error}"));
+        let (sender, lines) = channel();
+        forward_lines(child.stdout.take(), sender.clone());
+        forward_lines(child.stderr.take(), sender);
+        Self { child, lines, output: Vec::new() }
+    }
+
+    /// The process ID.
+    pub fn pid(&self) -> i32 {
+        self.child.id() as i32
+    }
+
+    /// Waits for a line that contains `words`.
+    #[track_caller]
+    pub fn expect(&mut self, words: &str) -> String {
+        let deadline = Instant::now() + TIMEOUT;
+        loop {
+            match self.lines.recv_timeout(deadline.saturating_duration_since(Instant::now())) {
+                Ok(line) => {
+                    self.output.push(line.clone());
+                    if line.contains(words) {
+                        return line;
+                    }
+                }
+                Err(RecvTimeoutError::Timeout) => {
+                    panic!("timeout waiting for {words:?}:\n{}", self.output.join("\n"))
+                }
+                Err(RecvTimeoutError::Disconnected) => {
+                    panic!("the process ended without {words:?}:\n{}", self.output.join("\n"))
+                }
+            }
+        }
+    }
+
+    /// Reads the lines that have arrived, without waiting.
+    pub fn read_available(&mut self) {
+        self.output.extend(self.lines.try_iter());
+    }
+
+    /// Sends a line to an [interactive](Self::spawn_interactive) program, and returns its next line.
+    #[track_caller]
+    pub fn ask(&mut self, line: &str) -> String {
+        let input = self.child.stdin.as_mut().expect("the process is interactive");
+        // If the process has ended, `expect` reports that.
+        let _ = writeln!(input, "{line}");
+        self.expect("")
+    }
+
+    /// The exit status, if the process has ended.
+    pub fn status(&mut self) -> Option<ExitStatus> {
+        self.child.try_wait().expect("own child")
+    }
+
+    /// Closes its input, waits until it ends, and reads the rest of its output.
+    #[track_caller]
+    pub fn ended(&mut self) -> ExitStatus {
+        drop(self.child.stdin.take());
+        let status = eventually("the process ends", || self.status());
+        self.output.extend(self.lines.iter());
+        status
+    }
+
+    /// Ends it with SIGKILL, unless it has ended.
+    pub fn kill(&mut self) {
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        self.kill();
+    }
+}
+
+fn forward_lines(stream: Option<impl Read + Send + 'static>, sender: Sender<String>) {
+    let Some(stream) = stream else { return };
+    let mut lines = BufReader::new(stream).lines().map_while(Result::ok);
+    thread::spawn(move || lines.all(|line| sender.send(line).is_ok()));
+}
