@@ -38,13 +38,12 @@ export function verdict(report: Report | undefined, isSilent: boolean): Child {
 }
 
 function problem({ text, remedy, link }: Problem): Child {
-  const url = webAddress(link);
   return h(
     "div",
     { class: "card" },
     h("h2", {}, text),
     h("p", { class: "remedy" }, withCode(remedy)),
-    url && h("a", { href: url.href }, "More in the manual"),
+    h("p", {}, "More in the manual: ", h("code", {}, link)),
   );
 }
 

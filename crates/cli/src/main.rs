@@ -21,6 +21,7 @@ mod verify;
 
 use clap::{Parser, Subcommand};
 use failure::Failure;
+use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::ExitCode;
 
@@ -123,6 +124,9 @@ fn main() -> ExitCode {
     if is_named_etcd() {
         return driftless_server::serve_command(std::env::args().skip(1));
     }
+    if let Some(error) = run_as_named_program() {
+        return Failure::new(format!("cannot start: {error}")).report();
+    }
     let arguments: Arguments = match command_line::parse() {
         Ok(arguments) => arguments,
         Err(failure) => return failure.report(),
@@ -171,4 +175,18 @@ fn print_completion(shell: clap_complete::Shell) -> Result<(), Failure> {
 fn is_named_etcd() -> bool {
     let name = std::env::args_os().next();
     name.is_some_and(|name| Path::new(&name).file_stem().is_some_and(|stem| stem == "etcd"))
+}
+
+/// Replaces this process if its first argument is the name of a program, as in `driftless etcd --name n1`.
+/// The image has this program as its entry point, but commands for etcd's image begin with a program.
+fn run_as_named_program() -> Option<std::io::Error> {
+    let mut words = std::env::args_os().skip(1);
+    let name = words.next()?;
+    let file = Path::new(&name).file_name()?.to_str()?;
+    ["etcd", "etcdctl", "etcdutl", "driftless"].contains(&file).then(
+        || match std::env::current_exe() {
+            Ok(program) => std::process::Command::new(program).arg0(&name).args(words).exec(),
+            Err(error) => error,
+        },
+    )
 }

@@ -40,7 +40,7 @@ pub struct Problem {
     pub text: String,
     /// What to do, as a sentence.
     pub remedy: String,
-    /// The URL of its section in the manual.
+    /// Its section of the manual, as a URL relative to the source code or to `/usr/share/doc/driftless`.
     pub link: String,
 }
 

@@ -40,7 +40,7 @@ use moved::publish_new_address;
 use node::{node_options, start_node};
 use peer_pages::PeerPages;
 use publish::{attributes, publish};
-use start::{wait_for_own_log, wait_for_state};
+use start::{wait_for_state, wait_until_alone};
 use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
@@ -246,12 +246,16 @@ pub async fn serve(
         }
     });
     let handle = node.handle();
-    let starting = tokio::spawn(supervisor.clone().notify_ready(async move {
-        tokio::select! {
-            _ = serving => {}
-            () = wait_for_own_log(&handle) => {}
+    let starting = tokio::spawn({
+        let supervisor = supervisor.clone();
+        async move {
+            tokio::select! {
+                _ = serving => {}
+                () = wait_until_alone(&handle, &supervisor) => {}
+            }
+            supervisor.ready();
         }
-    }));
+    });
     let leader_log = first_runtime.spawn(log_leader_changes(services.clone()));
     let background = background::spawn(&services, &config, &tls, founder, first_runtime);
 

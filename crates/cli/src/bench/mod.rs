@@ -96,6 +96,9 @@ const VALUE_BYTES_MAX: u64 = 16 << 20;
 /// Runs the benchmark.
 pub(crate) fn run(arguments: &BenchArguments) -> Result<(), Failure> {
     let (runtime, connection) = (runtime()?, &arguments.connection);
+    if cfg!(debug_assertions) {
+        notify("this is an unoptimised build, which is several times slower: build with --release");
+    }
     let cluster = connection.cluster()?;
     let endpoints = runtime.block_on(members(&cluster, connection.names_endpoints()?))?;
     let mut load = arguments.to_load(endpoints, &cluster);

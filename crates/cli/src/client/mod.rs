@@ -3,6 +3,7 @@
 mod compact;
 mod endpoints;
 mod follow;
+mod health;
 mod inspect;
 mod job;
 mod key_output;
@@ -41,6 +42,8 @@ pub(crate) enum ClientCommand {
     Lock(locks::LockArguments),
     Elect(locks::ElectArguments),
     Status(status::StatusArguments),
+    #[command(subcommand)]
+    Endpoint(health::EndpointCommand),
     Members(inspect::MembersArguments),
     #[command(subcommand)]
     Member(members::MemberCommand),
@@ -130,6 +133,7 @@ pub(crate) fn run(command: ClientCommand) -> Result<(), Failure> {
             ClientCommand::Lock(arguments) => Box::pin(locks::lock(&arguments)).await,
             ClientCommand::Elect(arguments) => Box::pin(locks::elect(&arguments)).await,
             ClientCommand::Status(arguments) => status::run(&arguments).await,
+            ClientCommand::Endpoint(command) => health::run(command).await,
             ClientCommand::Members(arguments) => inspect::members(&arguments).await,
             ClientCommand::Member(command) => members::run(command).await,
             ClientCommand::MoveLeader(arguments) => members::move_leader(&arguments).await,

@@ -30,6 +30,7 @@ fn a_run_deletes_its_keys_and_no_others() {
     let short = [&bench[..], &["--load", "--keyspace=3", "--seconds=100ms"]].concat();
     let text = failed(&client.run(&short), 1);
     assert!(text.contains("--user"), "{text}");
+    assert_eq!(text.contains("unoptimised build"), cfg!(debug_assertions), "{text}");
     let output = client.run(&[&short[..], &["--user=root:secret", "--json"]].concat());
     let report: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
     assert_eq!(report["errors"], 0);

@@ -149,3 +149,18 @@ fn only_a_terminal_gets_colour() {
     assert!(by_default);
     assert_eq!(has_colour("script", &in_terminal, "1"), Some(false));
 }
+
+/// The commands of Compose files for etcd's image, behind the entry point of ours.
+#[test]
+fn health_checks_fail_unless_each_endpoint_serves() {
+    let cluster = Cluster::of_one();
+    let health = |endpoints: &str| {
+        driftless(["/usr/local/bin/etcdctl", "--endpoints", endpoints, "endpoint", "health"])
+    };
+    let (up, down) = (cluster.endpoint("n1"), cluster.endpoint("n2"));
+    assert!(succeeded(&health(&up)).contains(&format!("{up} is healthy")));
+    let output = health(&format!("{up},{down}"));
+    assert!(failed(&output, 1).contains("unhealthy cluster"));
+    assert!(String::from_utf8_lossy(&output.stdout).contains(&format!("{down} is unhealthy")));
+    assert!(succeeded(&driftless(["etcd", "--version"])).starts_with("etcd Version: "));
+}

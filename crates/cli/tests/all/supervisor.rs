@@ -34,7 +34,7 @@ fn the_service_manager_is_notified_of_start_and_stop() {
         let manager = UnixDatagram::bind_addr(&address.expect("valid")).expect("free address");
         manager.set_read_timeout(Some(TIMEOUT)).expect("nonzero timeout");
         let mut serve = cluster.command("n1", "new", &cluster.initial_cluster(1), &[]);
-        let mut member = crate::common::LoggedProcess::spawn({
+        let mut member = crate::common::Process::spawn({
             serve.env("NOTIFY_SOCKET", variable);
             serve
         });
@@ -46,6 +46,36 @@ fn the_service_manager_is_notified_of_start_and_stop() {
         assert_eq!(notifications_until(&manager, "STOPPING=1").len(), 1);
         assert!(member.ended().success());
     }
+}
+
+/// A rolling restart continues when the service manager reports the member as started.
+#[test]
+fn a_member_without_a_majority_is_ready_only_while_no_other_member_rejects_it() {
+    let mut cluster = Cluster::of_three();
+    let all = cluster.initial_cluster(3);
+    cluster.stop("n1");
+    // The others now require TLS at their peer ports, which the member list does not say.
+    for name in ["n2", "n3"] {
+        cluster.kill(name);
+        let listen = format!("--listen-peer-urls=https://127.0.0.1:{}", cluster.place(name).2);
+        cluster.restart(name, &[&listen, "--peer-auto-tls"]);
+        cluster.process(name).expect("serving clients on");
+    }
+    let path = cluster.home.path().join("notify");
+    let manager = UnixDatagram::bind(&path).expect("free address");
+    let mut serve = cluster.command("n1", "new", &all, &[]);
+    let _member = crate::common::Process::spawn(serve.env("NOTIFY_SOCKET", &path));
+
+    // A member that is alone would report after five seconds. The extensions come every ten.
+    manager.set_read_timeout(Some(std::time::Duration::from_secs(12))).expect("nonzero timeout");
+    let mut state = [0; 4096];
+    while let Ok(length) = manager.recv(&mut state) {
+        assert_ne!(&state[..length], b"READY=1");
+    }
+    cluster.kill("n2");
+    cluster.kill("n3");
+    manager.set_read_timeout(Some(TIMEOUT)).expect("nonzero timeout");
+    notifications_until(&manager, "READY=1");
 }
 
 #[test]

@@ -177,11 +177,7 @@ impl<'a> Case<'a> {
             member: finding.member.map(|member| member.label().to_owned()),
             text: finding.text.clone(),
             remedy: finding.remedy.clone(),
-            link: format!(
-                "{}/blob/main/{MANUAL}#{}",
-                env!("CARGO_PKG_REPOSITORY"),
-                finding.cause.name()
-            ),
+            link: format!("{MANUAL}#{}", finding.cause.name()),
         };
         Verdict { state, survives, summary, problems: self.findings.iter().map(problem).collect() }
     }

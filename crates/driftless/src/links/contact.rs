@@ -21,6 +21,9 @@ pub struct PeerContact {
     pub probed_at: Option<Instant>,
     /// How the last link or attempt to connect ended.
     pub failure: Option<DialFailure>,
+    /// Whether a process accepted the last connection before it failed, for example because of a
+    /// certificate or because it belongs to another cluster.
+    pub is_rejected: bool,
     /// When this member last stopped reaching it, or first failed to.
     pub lost_at: Option<Instant>,
 }
@@ -56,13 +59,20 @@ impl DialFailure {
     }
 }
 
+/// Whether an attempt to connect has failed in the TLS handshake.
+pub(super) fn is_rejection(error: &io::Error) -> bool {
+    use io::ErrorKind::{ConnectionReset, InvalidData, UnexpectedEof};
+    matches!(error.kind(), InvalidData | UnexpectedEof | ConnectionReset)
+}
+
 /// A [`PeerContact`] that is being updated.
 #[derive(Debug, Default)]
 pub(crate) struct ContactMeter(Mutex<PeerContact>);
 
 impl ContactMeter {
-    pub(super) fn failed(&self, failure: DialFailure) {
+    pub(super) fn failed(&self, failure: DialFailure, is_rejected: bool) {
         let mut contact = self.0.lock();
+        contact.is_rejected = is_rejected;
         contact.failure = Some(failure);
         contact.lost_at.get_or_insert_with(Instant::now);
     }

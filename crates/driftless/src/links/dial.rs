@@ -102,10 +102,12 @@ pub(super) async fn dial(context: Arc<LinkContext>, peer: NodeId, address: Strin
                     report = run_link(&context, connection, Direction::Dialled(peer)) => report,
                     never = probing => match never {},
                 };
-                contact.failed(match report.end {
-                    LinkEnd::HandshakeTimeout | LinkEnd::Stalled => DialFailure::Silent,
-                    _ => DialFailure::Other,
-                });
+                match report.end {
+                    LinkEnd::HandshakeTimeout | LinkEnd::Stalled => {
+                        contact.failed(DialFailure::Silent, false);
+                    }
+                    _ => contact.failed(DialFailure::Other, report.duration < STABLE_LINK_MIN),
+                }
                 if !matches!(report.end, LinkEnd::ByNode) {
                     context.counters.peer_failed(peer);
                 }
@@ -126,7 +128,7 @@ pub(super) async fn dial(context: Arc<LinkContext>, peer: NodeId, address: Strin
             }
             Err(error) => {
                 context.counters.peer_failed(peer);
-                contact.failed(DialFailure::of(&error));
+                contact.failed(DialFailure::of(&error), super::contact::is_rejection(&error));
                 let level = match error.kind() {
                     _ if logged_unreachable => log::Level::Debug,
                     // One of the certificates is refused.

@@ -22,8 +22,7 @@ export function verdict(report, isSilent) {
         : report && [h("p", {}, report.verdict.summary), report.verdict.problems.map(problem)]);
 }
 function problem({ text, remedy, link }) {
-    const url = webAddress(link);
-    return h("div", { class: "card" }, h("h2", {}, text), h("p", { class: "remedy" }, withCode(remedy)), url && h("a", { href: url.href }, "More in the manual"));
+    return h("div", { class: "card" }, h("h2", {}, text), h("p", { class: "remedy" }, withCode(remedy)), h("p", {}, "More in the manual: ", h("code", {}, link)));
 }
 function withCode(text) {
     return text.split(/`([^`]+)`/).map((part, at) => (at % 2 === 1 ? h("code", {}, part) : part));

@@ -1,7 +1,8 @@
 //! Reads the command line, the environment variables and the configuration file.
 
 use super::given::{add_environment, from_arguments};
-use super::{ConfigError, MemberConfig, file, options};
+use super::{ConfigError, MemberConfig, file, image, options};
+use std::path::Path;
 
 /// The action that a command line requests.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,6 +34,8 @@ impl CommandLine {
         // together with a configuration file.
         let until_stdin_closes = given.remove(&options::UNTIL_STDIN_CLOSES);
         let flags = given.iter().count();
+        let environment: Vec<_> = environment.into_iter().collect();
+        let is_in_image = environment.iter().any(|(name, _)| name == image::VARIABLE);
         add_environment(&mut given, environment);
         let path = given.get(&options::CONFIG_FILE)?;
         let mut warnings = Vec::new();
@@ -52,6 +55,10 @@ impl CommandLine {
         }
         if let Some(value) = until_stdin_closes {
             given.set(&options::UNTIL_STDIN_CLOSES, value);
+        }
+        // A container with its own working directory means that one.
+        if is_in_image && std::env::current_dir().is_ok_and(|it| it == Path::new("/")) {
+            image::find_data_dir(&mut given, Path::new("/"))?;
         }
         match MemberConfig::from_given(&given, path.as_deref(), warnings) {
             Ok(config) => Ok(Self::Serve(Box::new(config))),

@@ -11,6 +11,7 @@ mod file;
 mod flag;
 mod given;
 mod help;
+mod image;
 mod initial;
 mod logging;
 #[cfg(test)]

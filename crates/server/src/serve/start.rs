@@ -1,6 +1,7 @@
 //! Decides when a member that has started begins to answer calls.
 
 use super::REQUEST_TIMEOUT;
+use super::supervisor::Supervisor;
 use crate::backend::Backend;
 use driftless::{MemberKind, RequestError, Version};
 use std::time::Duration;
@@ -55,12 +56,25 @@ fn can_be_compared<B: Backend>(backend: &B) -> bool {
 }
 
 /// Returns when a member that finds no majority has done all that it can alone. The service manager
-/// must not wait longer, because the operator may start the members one after the other.
-pub(super) async fn wait_for_own_log<B: Backend>(backend: &B) {
+/// must not wait longer, because the operator may start the members one at a time.
+///
+/// If other members run but cannot be linked with, waiting does not help, and a rolling restart must
+/// not continue. The start then times out.
+pub(super) async fn wait_until_alone<B: Backend>(backend: &B, supervisor: &Supervisor) {
     let known = backend.status().commit_index;
     // Like etcd's `--wait-cluster-ready-timeout`.
     sleep(REQUEST_TIMEOUT).await;
     while backend.status().applied_index < known {
         sleep(CHECK_INTERVAL).await;
+    }
+    let is_rejected = || {
+        let peers = backend.metrics().peers;
+        peers
+            .iter()
+            .any(|(id, peer)| peer.contact.is_rejected && backend.reached_for(*id).is_none())
+    };
+    while is_rejected() {
+        supervisor.stop_extending();
+        sleep(Duration::from_secs(1)).await;
     }
 }

@@ -51,10 +51,11 @@ impl Supervisor {
         }
     }
 
-    /// Notifies the service manager that the member is ready, once `started` completes.
-    pub(super) async fn notify_ready(self, started: impl Future<Output = ()>) {
-        started.await;
-        self.ready();
+    /// Lets the start time out, unless the member becomes ready before.
+    pub(super) fn stop_extending(&self) {
+        if let Some(starting) = &*self.starting.lock() {
+            let _ = starting.send(());
+        }
     }
 
     /// Notifies the service manager that the member is ready, unless it knows that.
@@ -83,7 +84,7 @@ fn notify(socket: &UnixDatagram, state: &str) {
     }
 }
 
-/// Requests more time for the start until the returned sender is dropped. Uses a separate thread,
+/// Requests more time for the start until the returned sender is used or dropped. Uses a separate thread,
 /// because opening a large log blocks the main one.
 fn extend_start_timeout(socket: Arc<UnixDatagram>) -> Sender<()> {
     let (starting, started) = channel();
