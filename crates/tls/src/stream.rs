@@ -2,7 +2,7 @@
 
 use crate::certificate::Certificate;
 use crate::failure::TlsFailure;
-use std::io::{self, IoSlice};
+use std::io::{self, ErrorKind, IoSlice};
 use std::pin::Pin;
 use std::task::{Context, Poll};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
@@ -50,14 +50,34 @@ impl<S> Stream<S> {
     }
 }
 
-/// Calls a method of the inner stream.
+/// Calls a method of the inner stream that writes.
 macro_rules! on_stream {
-    ($this:expr, $stream:ident => $call:expr) => {
+    ($this:expr, $context:expr, $stream:ident => $call:expr) => {
         match $this.get_mut() {
             Stream::Plain($stream) => $call,
-            Stream::Tls($stream) => $call,
+            Stream::Tls($stream) => match $call {
+                Poll::Ready(Err(error)) => refusal_or(error, $stream, $context).map(Err),
+                other => other,
+            },
         }
     };
+}
+
+/// A server that refuses a certificate sends its reason and closes the connection. With TLS 1.3, a
+/// write of the client may fail before the client has read that reason.
+fn refusal_or<S: AsyncRead + AsyncWrite + Unpin>(
+    error: io::Error,
+    stream: &mut TlsStream<S>,
+    context: &mut Context<'_>,
+) -> Poll<io::Error> {
+    let is_closed = matches!(error.kind(), ErrorKind::BrokenPipe | ErrorKind::ConnectionReset);
+    let (TlsStream::Client(stream), true) = (stream, is_closed) else { return Poll::Ready(error) };
+    // A closed connection becomes readable. An empty buffer takes no data from it.
+    let read = Pin::new(stream).poll_read(context, &mut ReadBuf::new(&mut []));
+    read.map(|read| match read.map_err(TlsFailure::from) {
+        Err(refusal @ TlsFailure::Refused(_)) => refusal.into(),
+        _ => error,
+    })
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for Stream<S> {
@@ -82,7 +102,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Stream<S> {
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        on_stream!(self, stream => Pin::new(stream).poll_write(context, bytes))
+        on_stream!(self, context, stream => Pin::new(&mut *stream).poll_write(context, bytes))
     }
 
     fn poll_write_vectored(
@@ -90,7 +110,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Stream<S> {
         context: &mut Context<'_>,
         slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        on_stream!(self, stream => Pin::new(stream).poll_write_vectored(context, slices))
+        on_stream!(self, context, stream => Pin::new(&mut *stream).poll_write_vectored(context, slices))
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -101,10 +121,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Stream<S> {
     }
 
     fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        on_stream!(self, stream => Pin::new(stream).poll_flush(context))
+        on_stream!(self, context, stream => Pin::new(&mut *stream).poll_flush(context))
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        on_stream!(self, stream => Pin::new(stream).poll_shutdown(context))
+        on_stream!(self, context, stream => Pin::new(&mut *stream).poll_shutdown(context))
     }
 }

@@ -405,3 +405,19 @@ fn unusable_files_are_refused_with_the_reason() {
     let message = load_error(Path::new("/no/such/file"), key);
     assert!(message.contains("certificate /no/such/file"), "{message}");
 }
+
+#[tokio::test]
+async fn a_client_that_only_writes_learns_why_it_was_refused() {
+    let setup = Setup::new();
+    let server = Tls::load(setup.server()).unwrap();
+    let client = Tls::load(changed(setup.client(), |client| client.identity = None)).unwrap();
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let near = tokio::net::TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+    let far = listener.accept().await.unwrap().0;
+    let (refused, stream) =
+        tokio::join!(Box::pin(server.accept(far, None)), Box::pin(client.connect(near, SERVER)));
+    assert!(refused.is_err());
+    let mut stream = driftless_tls::Stream::Tls(Box::new(stream.unwrap()));
+    let error = tokio::io::copy(&mut tokio::io::repeat(0), &mut stream).await.unwrap_err();
+    assert_eq!(error.to_string(), "the other side requires a certificate");
+}
