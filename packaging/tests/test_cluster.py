@@ -1,0 +1,115 @@
+"""Three machines, which are installed, restarted, upgraded and restored by the commands of the manual."""
+
+import json
+import re
+import shutil
+
+import pytest
+
+from support import REPOSITORY, Failed, Writes, earlier_release, eventually, manual, released, run
+
+SETUP = [
+    "1. Describe the cluster",
+    "2. Install the package",
+    "3. Create the certificates",
+    "4. Configure and start the members",
+    "5. Start the backups",
+]
+SESSION = "source ~/driftless/cluster.sh"
+
+
+def page(heading):
+    return manual("install.md", heading)
+
+
+def with_later_version(package, folder):
+    run("dpkg-deb", "--raw-extract", package, folder)
+    control = folder / "DEBIAN/control"
+    control.write_text(re.sub("Version: .*", "Version: 9.0.0", control.read_text()))
+    run("dpkg-deb", "--build", "-Znone", folder, folder.parent)
+    return next(folder.parent.glob("driftless_9.0.0_*.deb"))
+
+
+def test_a_cluster_is_installed_restarted_upgraded_and_restored(boot, tmp_path):
+    machines = boot(3)
+    admin = machines[0]
+
+    def driftless(words):
+        return admin.shell(SESSION, f"driftless {words}")
+
+    def processes():
+        return [machine.unit("MainPID") for machine in machines]
+
+    shutil.copy(released("*.deb"), admin.home)
+    output = admin.shell(*(block for heading in SETUP for block in page(heading)))
+    assert "HEALTHY" in output and "no damage found" in output
+    assert len(json.loads(driftless("members --json"))["members"]) == 3
+    assert [machine.unit("UnitFileState") for machine in machines] == ["enabled"] * 3
+    with pytest.raises(Failed, match="certificate"):
+        admin.shell(SESSION, "unset DRIFTLESS_CERT DRIFTLESS_KEY", "driftless get greeting")
+
+    with Writes(driftless) as writes:
+        # The members read a changed setting, and compact.
+        for machine in machines:
+            machine.shell("sudo sed -i 's/RETENTION=1h/RETENTION=2s/' /etc/default/driftless")
+        before = processes()
+        admin.shell(SESSION, *page("Restart the members"))
+        assert all(old != new for old, new in zip(before, processes(), strict=True))
+        eventually(lambda: "compacted" in driftless("get greeting --rev 2 2>&1 || true"))
+
+        shutil.copy(with_later_version(released("*.deb"), tmp_path / "later"), admin.home)
+        before = processes()
+        admin.shell(SESSION, *page("2. Install the package"))
+        assert [machine.shell("dpkg-query --show driftless") for machine in machines] == ["driftless\t9.0.0\n"] * 3
+        assert processes() == before
+        admin.shell(SESSION, *page("Restart the members"), *page("Upgrade"))
+
+    # The backup ends before a mistake. One machine has also lost its data directory.
+    revision = json.loads(driftless("put last write --json"))["revision"]
+    eventually(lambda: f"revision {revision} " in admin.shell("sudo driftless backup verify /var/lib/driftless-backup"))
+    stop_backup, *restore = page("Restore from the backup")
+    admin.shell(SESSION, stop_backup)
+    driftless("del --prefix load/")
+    machines[2].shell("sudo systemctl stop driftless", "sudo rm -r /var/lib/driftless")
+    assert "no damage found" in admin.shell(SESSION, *restore)
+    writes.check()
+    driftless("put after restore")
+
+    # With a wrong CA, the rolling restart ends at the first member, and the others serve.
+    admin.shell("sudo sed -i 's/peer-ca.crt/client-ca.crt/' /etc/default/driftless")
+    before = processes()
+    loop = page("Restart the members")[0].rpartition("until")[0]
+    assert "timeout" in admin.shell(SESSION, "exec 2>&1", loop)
+    assert processes()[1:] == before[1:]
+    driftless(f"put still serving --endpoints https://{machines[1].address}:2379")
+
+
+def test_a_cluster_with_the_unit_of_0_1_2_is_upgraded(boot):
+    program = earlier_release()
+    unit = run("git", "-C", REPOSITORY, "show", "c6999dd3:packaging/systemd/driftless.service")
+    machines = boot(3)
+    peers = ",".join(f"{machine.name}=http://{machine.address}:2380" for machine in machines)
+    for machine in machines:
+        shutil.copy(program, machine.root / "usr/bin/driftless")
+        shutil.copy(released("*.deb"), machine.home)
+        (machine.root / "etc/systemd/system/driftless.service").write_text(unit)
+        (machine.root / "etc/default/driftless").write_text(
+            f"ETCD_LISTEN_CLIENT_URLS=http://{machine.address}:2379\n"
+            f"ETCD_LISTEN_PEER_URLS=http://{machine.address}:2380\n"
+            f"ETCD_INITIAL_ADVERTISE_PEER_URLS=http://{machine.address}:2380\n"
+            f"ETCD_INITIAL_CLUSTER={peers}\n"
+        )
+        machine.shell("sudo systemctl daemon-reload", "sudo systemctl enable --now --no-block driftless")
+
+    def driftless(words):
+        return machines[0].shell(f"driftless {words} --endpoints 10.0.0.1:2379,10.0.0.2:2379,10.0.0.3:2379")
+
+    eventually(lambda: driftless("put before upgrade"))
+    with Writes(driftless):
+        for machine in machines:
+            machine.shell(*manual("upgrades.md", "From the unit of 0.1.2 to the Debian package"))
+            eventually(lambda: driftless("status"))
+            assert machine.unit("DynamicUser") == "no" and machine.unit("UnitFileState") == "enabled"
+            assert machine.shell("stat --format=%U:%F /var/lib/driftless") == "driftless:directory\n"
+        eventually(lambda: "protocol 4" in driftless("status --check"))
+    assert driftless("get before --print-value-only") == "upgrade\n"
