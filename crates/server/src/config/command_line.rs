@@ -58,7 +58,7 @@ impl CommandLine {
         }
         // A container with its own working directory means that one.
         if is_in_image && std::env::current_dir().is_ok_and(|it| it == Path::new("/")) {
-            image::find_data_dir(&mut given, Path::new("/"))?;
+            image::find_data_dir(&mut given, Path::new("/"), &image::volumes())?;
         }
         match MemberConfig::from_given(&given, path.as_deref(), warnings) {
             Ok(config) => Ok(Self::Serve(Box::new(config))),
