@@ -25,6 +25,8 @@ jobs:
       - run: PATH=$PWD/target/zig/bin:$PATH packaging/build
       - name: The version is that of the tag, and the package is valid
         run: lintian --allow-root --fail-on=error,warning target/packages/driftless_"${GITHUB_REF_NAME#v}"_*.deb
+      - name: The program of the package runs a cluster
+        run: apt-get install --yes ./target/packages/*.deb && driftless torture --rounds 5
       - uses: actions/upload-artifact@v4
         with:
           name: ${{ matrix.runner }}

@@ -126,6 +126,9 @@ spec:
                 driftless-2=https://driftless-2.driftless-members:2380"
             - name: ETCD_AUTO_COMPACTION_RETENTION
               value: 1h
+            # A deleted volume does not return. The member that lost it must also ask for this.
+            - name: ETCD_READMIT_LOST_DISKS
+              value: "true"
             - name: ETCD_LISTEN_METRICS_URLS
               value: http://0.0.0.0:2381
             - name: ETCD_CERT_FILE

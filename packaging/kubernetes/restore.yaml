@@ -3,7 +3,7 @@
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
-  name: data-driftless-ORDINAL
+  name: VOLUME
 spec:
   accessModes: [ReadWriteOnce]
   resources:
@@ -13,7 +13,7 @@ spec:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: driftless-restore-ORDINAL
+  name: driftless-restore
 spec:
   backoffLimit: 0
   template:
@@ -37,8 +37,8 @@ spec:
             - restore
             - /backup/data
             - --data-dir=/var/lib/driftless/data
-            - --name=driftless-ORDINAL
-            - --initial-advertise-peer-urls=https://driftless-ORDINAL.driftless-members:2380
+            - --name=driftless-NUMBER
+            - --initial-advertise-peer-urls=https://driftless-NUMBER.driftless-members:2380
             - "--initial-cluster=driftless-0=https://driftless-0.driftless-members:2380,\
               driftless-1=https://driftless-1.driftless-members:2380,\
               driftless-2=https://driftless-2.driftless-members:2380"
@@ -60,4 +60,4 @@ spec:
             claimName: driftless-backup
         - name: data
           persistentVolumeClaim:
-            claimName: data-driftless-ORDINAL
+            claimName: VOLUME

@@ -22,7 +22,7 @@ class Failed(Exception):
 def run(*command, stdin="", **options):
     words = [str(word) for word in command]
     try:
-        done = subprocess.run(words, input=stdin, errors="replace", capture_output=True, timeout=90, **options)
+        done = subprocess.run(words, input=stdin, errors="replace", capture_output=True, timeout=240, **options)
     except subprocess.TimeoutExpired as error:
         pytest.fail(f"{words} does not end:\n{(error.stdout or b'')[-3000:]}\n{(error.stderr or b'')[-3000:]}")
     if done.returncode:

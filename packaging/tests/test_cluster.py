@@ -48,7 +48,16 @@ def test_a_cluster_is_installed_restarted_upgraded_and_restored(boot, tmp_path):
     with pytest.raises(Failed, match="certificate"):
         admin.shell(SESSION, "unset DRIFTLESS_CERT DRIFTLESS_KEY", "driftless get greeting")
 
+    with pytest.raises(Failed, match="machine1 has data"):
+        admin.shell(SESSION, *page(SETUP[3]))
+
     with Writes(driftless) as writes:
+        authority = (admin.home / "driftless/client-ca.key").read_text()
+        admin.shell(SESSION, *page(SETUP[2]), *page(SETUP[4]), *page("Enable authentication"))
+        assert (admin.home / "driftless/client-ca.key").read_text() == authority
+        renewed = (admin.home / "driftless/n1.crt").read_text()
+        eventually(lambda: renewed in admin.shell(f"openssl s_client -connect {admin.address}:2379 || true"))
+
         # The members read a changed setting, and compact.
         for machine in machines:
             machine.shell("sudo sed -i 's/RETENTION=1h/RETENTION=2s/' /etc/default/driftless")
@@ -68,12 +77,19 @@ def test_a_cluster_is_installed_restarted_upgraded_and_restored(boot, tmp_path):
     revision = json.loads(driftless("put last write --json"))["revision"]
     eventually(lambda: f"revision {revision} " in admin.shell("sudo driftless backup verify /var/lib/driftless-backup"))
     stop_backup, *restore = page("Restore from the backup")
+    # Without restored data, the step that replaces the data changes nothing.
+    before = processes()
+    with pytest.raises(Failed):
+        admin.shell(SESSION, restore[1])
+    assert processes() == before
     admin.shell(SESSION, stop_backup)
     driftless("del --prefix load/")
     machines[2].shell("sudo systemctl stop driftless", "sudo rm -r /var/lib/driftless")
     assert "no damage found" in admin.shell(SESSION, *restore)
     writes.check()
     driftless("put after restore")
+    assert "true" in driftless("auth status --json")
+    assert machines[1].shell("sudo sh -c 'ls /var/lib/driftless/member.*'")
 
     # With a wrong CA, the rolling restart ends at the first member, and the others serve.
     admin.shell("sudo sed -i 's/peer-ca.crt/client-ca.crt/' /etc/default/driftless")

@@ -10,7 +10,7 @@ import pytest
 
 from containers import CRUN
 from kubelet import SERVER, TOKEN, Kubelet
-from support import REPOSITORY, Writes, eventually, manual, need, released, run
+from support import REPOSITORY, Failed, Writes, eventually, manual, need, released, run
 
 CONTROLLERS = "deployment,garbagecollector,job,pvc-protection,replicaset,serviceaccount,statefulset"
 REGISTRY = "127.0.0.1:5000"
@@ -99,13 +99,19 @@ def test_a_statefulset_is_started_upgraded_and_restored(shell, tmp_path):
     assert all([list(source) for source in rule["from"]] == [["podSelector"]] for rule in rules)
 
     with Writes(driftless) as writes:
+        shell(*page("2. Create the certificates"), *page("Enable authentication"))
         shell(push.replace("/driftless:", "/driftless:later-"), *page("Upgrade"))
+        shell(*page("Replace a lost volume"))
     assert shell("kubectl get pods -o 'jsonpath={..spec.containers[*].image}'").count(":later-") == 4
 
     revision = json.loads(driftless("put last write --json"))["revision"]
     check, restore = page("Restore from the backup")
     eventually(lambda: f"revision {revision} " in shell(check))
-    shell(restore, *verify)
+    # A moment that the backup lacks is noticed before a volume is deleted.
+    with pytest.raises(Failed):
+        shell("sed -i 's/- --mark-compacted/&\\n            - --revision=999999/' restore.yaml", restore)
+    writes.check()
+    shell("sed -i /--revision=/d restore.yaml", restore, *verify)
     writes.check()
     revision = json.loads(driftless("put after restore --json"))["revision"]
     assert revision > 1_000_000_000
