@@ -128,7 +128,7 @@ describe("the page of a member", { skip }, () => {
     await browser.until(
       `${has("h1", "Degraded")} && ${has(".card h2", SHOWN[at])} && ${has("mark", "down")}`,
     );
-    await browser.until(`document.querySelector(".card a")?.href.includes("troubleshooting")`);
+    await browser.until(has(".card code", "docs/operators/troubleshooting.md#down"));
     await browser.resize(360, 740);
     await browser.prefer({ "prefers-color-scheme": "dark" });
     await checkAccessibility();
