@@ -9,7 +9,9 @@ use std::fs;
 use std::process::Output;
 
 fn run(exchange: &Exchange, name: &str, subcommand: &str, more: &[&str]) -> Output {
-    command(DRIFTLESS).arg(subcommand).args(exchange.options(name)).args(more).output().unwrap()
+    let mut limited = command("timeout");
+    limited.args(["120", DRIFTLESS, subcommand]).args(exchange.options(name));
+    limited.args(more).output().unwrap()
 }
 
 /// The text of a preflight with this verdict.

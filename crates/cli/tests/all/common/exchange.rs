@@ -41,6 +41,14 @@ impl Exchange {
     pub(crate) fn bootstrap(&mut self) {
         self.names.clone().iter().for_each(|name| self.start("etcd", name, &[]));
         self.names.iter().for_each(|name| self.cluster.expect_ready(name));
+        // Until etcd has stored the version of the cluster, its files look like those of 3.4.
+        for name in self.names.iter().filter(|_| self.etcd.starts_with("etcd")) {
+            driftless_harness::eventually("etcd has stored its version", || {
+                let output = command(DRIFTLESS).arg("preflight").args(self.options(name)).output();
+                let text = String::from_utf8(output.unwrap().stdout).unwrap();
+                (!text.contains("3.4 or older")).then_some(())
+            });
+        }
     }
 
     /// From now on, peers and clients need a certificate. All share one.
