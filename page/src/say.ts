@@ -83,6 +83,13 @@ export function say(track: Track, at: number, name: Name = inFull): string {
       const values = { server, through: event.through, what: whatIs(track, at, event.through) };
       const { storedBy, voters } = event;
       if (!storedBy || !voters) return t("step.committedLater", values);
+      const { membership } = stateAfter(track.moments, at - 1).servers[track.moments.steps[at]!.server!]!;
+      if (membership.outgoing) {
+        const copies = (set: ServerId[]) => set.filter((id) => storedBy.includes(id)).length;
+        const old = { old: copies(membership.outgoing), olds: membership.outgoing.length };
+        const next = { new: copies(membership.voters), news: membership.voters.length };
+        return t("step.committedJoint", { ...values, ...old, ...next });
+      }
       return t("step.committed", { ...values, copies: storedBy.length, voters });
     }
     case "appendRejected":

@@ -76,6 +76,8 @@ export interface TaskStep {
 /** The texts of a language. `**bold**` is the only markup. */
 export interface Texts {
   scenes: Record<string, SceneText>;
+  /** The last scene shows these sentences. */
+  summary: string[];
   /** What each mutation breaks, as the rule that is switched off. */
   mutations: Record<string, string>;
   /** The safety properties. */
@@ -92,6 +94,10 @@ export interface SceneText {
   steps?: string[];
   /** Shown at the goal, or at the last moment of a scene without a task. */
   answer: string;
+  /** Why Raft works this way, with the section of the paper. */
+  reason: string;
+  /** What the scene shows that the paper does not have. */
+  beyond?: string;
   misses?: Record<string, string>;
   /** Shown after any action that does not solve an open task. */
   hint?: string;

@@ -35,7 +35,9 @@ export function clock(ms: number): string {
 
 /** The class with the colour of a term. */
 export function hue(term: number): string {
-  return `t${term === 0 ? 0 : ((term - 1) % 12) + 1}`;
+  // Orange, red and green are the colours of the verdict.
+  const hues = [1, 3, 4, 9, 11, 12];
+  return `t${term === 0 ? 0 : hues[(term - 1) % hues.length]}`;
 }
 
 /** The address, if it is one of a web page. Any other could run a script. */

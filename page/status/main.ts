@@ -2,6 +2,7 @@
 
 import { draw, h } from "../src/dom.js";
 import { clock } from "./format.js";
+import { loadHelp } from "./help.js";
 import { load } from "./load.js";
 import { Login } from "./login.js";
 import { members } from "./members.js";
@@ -11,7 +12,7 @@ import { elections, headline, verdict } from "./verdict.js";
 
 const PAUSE_MS = 500;
 /** After this time the page says that the member does not answer. It still waits for the answer. */
-const PATIENCE_MS = 2500;
+const SILENCE_MS = 2500;
 const TIMEOUT_MS = 10_000;
 
 const login = new Login(render);
@@ -63,16 +64,17 @@ function setSilent(value: boolean): void {
 }
 
 render();
+loadHelp().catch(() => {});
 for (;;) {
   while (document.hidden) {
     await new Promise((resolve) => document.addEventListener("visibilitychange", resolve, { once: true }));
   }
-  const impatience = setTimeout(() => setSilent(true), PATIENCE_MS);
+  const silence = setTimeout(() => setSilent(true), SILENCE_MS);
   const hasFailed = await ask().then(
     () => false,
     () => true,
   );
-  clearTimeout(impatience);
+  clearTimeout(silence);
   setSilent(hasFailed);
   await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
 }

@@ -2,6 +2,7 @@
 
 import { type Child, h } from "../src/dom.js";
 import { ago, clock, hue, webAddress } from "./format.js";
+import { help, withCode } from "./help.js";
 import { nameOf, type Problem, type Report } from "./report.js";
 
 const STATES = { healthy: "Healthy", degraded: "Degraded", unavailable: "Unavailable" };
@@ -43,17 +44,12 @@ function problem({ text, remedy, link }: Problem): Child {
     { class: "card" },
     h("h2", {}, text),
     h("p", { class: "remedy" }, withCode(remedy)),
-    h("p", {}, "More in the manual: ", h("code", {}, link)),
+    help(link),
   );
 }
 
-/** A remedy has its commands between backticks. Not for other texts: a name or a key may contain them. */
-function withCode(text: string): Child {
-  return text.split(/`([^`]+)`/).map((part, at) => (at % 2 === 1 ? h("code", {}, part) : part));
-}
-
 function silence(report: Report | undefined): Child {
-  if (!report) return h("p", {}, "The page keeps trying.");
+  if (!report) return h("p", {}, "The dashboard keeps trying.");
   const links = report.members
     .filter(({ id }) => id !== report.observer)
     .flatMap(({ id, client_urls }) =>
@@ -69,7 +65,7 @@ function silence(report: Report | undefined): Child {
     h(
       "p",
       {},
-      "The page keeps trying. It shows the last report of ",
+      "The dashboard keeps trying. It shows the last report of ",
       h("bdi", {}, nameOf(report, report.observer)),
       `, from ${clock(report.now_ms)}. The cluster was ${report.verdict.state} then.`,
     ),

@@ -29,6 +29,10 @@ test("the texts of the scenes have no numbers of their own", () => {
   }
 });
 
+test("each scene cites the paper for its reason", () => {
+  for (const [id, { reason }] of Object.entries(texts)) assert.match(reason, /\((§|Figure )\d/, id);
+});
+
 describe("the lessons", { skip }, () => {
   const visitor = new Visitor();
   const { browser } = visitor;
@@ -188,6 +192,8 @@ describe("the lessons", { skip }, () => {
     await visitor.visit("#write/3");
     await follow(["Why?"], 0);
     assert.match(await textOf(".answer"), /leader's own term.*at least as up-to-date.*§5\.4\.1/);
+    await visitor.visit("#joint-consensus/2");
+    assert.match(await textOf(".headline p"), /2 of 3 old voters and 2 of 3 new voters/);
     await visitor.visit("#figure-8/1");
     await follow(["Server 1, entry 1"], 0);
     assert.match(await textOf(".answer .sentence"), /earlier term 2, so its copies do not count/);

@@ -60,7 +60,7 @@ export function fillFromPicture(text) {
       leaders: () => named(labelled(/^leader$/)),
       candidates: () => named(labelled(/^candidate$/)),
       stopped: () => named(stopped),
-      outsiders: () => named(labelled(/^no member$/)),
+      outsiders: () => named(servers.filter((server) => server.matches(".is-outsider"))),
       old: () => named(labelled(/^old/)),
       new: () => named(labelled(/new$/)),
       servers: () => servers.length,

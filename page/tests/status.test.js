@@ -129,6 +129,7 @@ describe("the page of a member", { skip }, () => {
       `${has("h1", "Degraded")} && ${has(".card h2", SHOWN[at])} && ${has("mark", "down")}`,
     );
     await browser.until(has(".card code", "docs/operators/troubleshooting.md#down"));
+    await browser.until(`${texts(".card details p")}[0].startsWith("Nothing listens at the member")`);
     await browser.resize(360, 740);
     await browser.prefer({ "prefers-color-scheme": "dark" });
     await checkAccessibility();

@@ -52,7 +52,8 @@ function table(app, side, width, selected) {
             t("committed"),
             h("span", { class: "cell t0" }),
             t("notCommitted"),
-        ], h("span", { class: "cell is-volatile t0" }), t("notDurable"), last > count &&
+        ], h("span", { class: "cell is-volatile t0" }), t("notDurable"), indexes.some((index) => termsAt(state, index).size > 1) &&
+            h("span", { class: "conflicts" }, h("span", { class: "cell is-wrong t0" }), t("conflicts"), h("span", {}, t("termsDiffer"))), last > count &&
             h("span", { class: "pages" }, h("button", {
                 "data-control": "earlierEntries",
                 "aria-label": t("earlierEntries"),

@@ -9,6 +9,7 @@ import { dialog } from "./dialogs.js";
 import { header, pageTools } from "./header.js";
 import { laneKey, lanes } from "./lanes.js";
 import { logs } from "./logs.js";
+import { reason } from "./reason.js";
 import { sidesOf } from "./side.js";
 import { stage } from "./stage.js";
 import { safety, steps } from "./steps.js";
@@ -33,7 +34,9 @@ export function page(app) {
         return embedded(app, own, classes);
     const why = answer(app);
     // The story comes first, so that the keyboard reaches it first.
-    return h("div", { class: classes }, h("main", {}, h("div", { class: "screen" }, h("div", { class: "tale" }, heading(app), !why && story(app), task(app), why, turn(app)), panel(app, sides, own), hasBook && h("div", { key: "book", class: "book" }, other && outcome(app, own), logs(app, own))), hasBook &&
+    return h("div", { class: classes }, h("main", {}, h("div", { class: "screen" }, h("div", { class: "tale" }, heading(app), !why && story(app), task(app), why, !why && reason(app), turn(app)), panel(app, sides, own), hasBook && h("div", { key: "book", class: "book" }, other && outcome(app, own), logs(app, own))), 
+    // On a narrow screen, the stage comes first.
+    reason(app), hasBook &&
         h("div", { key: "more", class: "more" }, other
             ? h("section", { key: "other", class: "other" }, outcome(app, other), h("p", { class: "said" }, rich(say(other.track, other.topic))), logs(app, other))
             : app.shows("history") && steps(app, own), (app.shows("properties") || Object.keys(own.state.broken).length > 0) && safety(app, own)), h("div", { key: "tools", class: "tools" }, pageTools(app))), app.shows("time") &&

@@ -9,6 +9,8 @@ import { selects } from "./press.js";
 import { hue } from "./side.js";
 /** How long the mark of a lost message stays. */
 const TRACE = 12_000;
+/** A narrow stage with many servers has room only for these labels. */
+const SIGNS = { "pre-vote?": "?", "vote?": "?", yes: "✓", no: "✗" };
 /** The messages on their way, and those that were lost a moment ago. */
 export function visible({ state, time, step, track: { history } }) {
     const travelling = Object.keys(state.messages).flatMap((id) => history.journeys.get(Number(id)) ?? []);
@@ -17,7 +19,7 @@ export function visible({ state, time, step, track: { history } }) {
     // Heartbeats are below the other messages.
     return [...all.filter(({ isRoutine }) => isRoutine), ...all.filter(({ isRoutine }) => !isRoutine)];
 }
-export function message(app, layout, side, journey) {
+export function message(app, layout, side, journey, fence) {
     const { time, step, track } = side;
     const { id, message: content, end } = journey;
     const { body } = content;
@@ -30,7 +32,10 @@ export function message(app, layout, side, journey) {
     // Until there are logs, the other messages of a leader look like heartbeats.
     const isMinor = journey.isRoutine || (rpc?.name === "AppendEntries" && !hasWrite && !app.shows("logs"));
     const spot = (server) => server === undefined ? undefined : layout.spots.get(server);
-    const curve = way(spot(content.from), spot(content.to), layout.client);
+    const whole = way(spot(content.from), spot(content.to), layout.client);
+    // A message on a cut link ends before the cut.
+    const isCut = `${content.from}>${content.to}` in side.state.cut;
+    const curve = isCut ? divide(whole, partBefore(fence, whole)).before : whole;
     const [from, , to] = curve;
     const length = Math.hypot(to.x - from.x, to.y - from.y) || 1;
     // The label stays clear of the discs.
@@ -43,6 +48,7 @@ export function message(app, layout, side, journey) {
     }
     const isSelected = app.selected?.type === "message" && app.selected.message === id;
     const isAsked = app.question?.thing.type === "message" && app.question.thing.message === id;
+    const [text, isCrowded] = [label(content, track), layout.isNarrow && layout.spots.size > 3];
     const isHeld = content.arrivesAt === undefined;
     const values = { message: sayBody(content.body), from: inFull(content.from), to: inFull(content.to) };
     return h("g", {
@@ -60,7 +66,16 @@ export function message(app, layout, side, journey) {
         ...(isMinor && app.shows("messages") && !app.isEmbedded && { tabindex: -1 }),
     }), h("g", { class: "drawing", "aria-hidden": "true" }, line("trail", before), line("ahead", after), tip(after), isMinor && rpc?.isReply
         ? h("circle", { class: "dot", cx: place.x, cy: place.y, r: 2.5 })
-        : pill(place, isMinor ? "" : label(content, track), !isMinor && !rpc?.isReply && !layout.isNarrow && app.shows("messages") ? rpc?.name : undefined, body.type === "append" || body.type === "installSnapshot")));
+        : pill(place, isMinor ? "" : isCrowded ? (SIGNS[text] ?? "") : text, !isMinor && !rpc?.isReply && !layout.isNarrow && app.shows("messages") ? rpc?.name : undefined, body.type === "append" || body.type === "installSnapshot")));
+}
+/** The part of a way that lies before the fence, or else before the bar in its middle. */
+function partBefore(fence, [start, , end]) {
+    if (!fence)
+        return 0.45;
+    const { from, to } = fence;
+    const offset = ({ x, y }) => (to.x - from.x) * (y - from.y) - (to.y - from.y) * (x - from.x);
+    const crossing = offset(start) / (offset(start) - offset(end) || 1);
+    return Math.min(1, Math.max(0.05, crossing * 0.85));
 }
 function line(kind, [from, toward, to]) {
     return h("path", { class: kind, d: `M${point(from)}Q${point(toward)} ${point(to)}` });

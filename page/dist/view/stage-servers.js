@@ -112,7 +112,8 @@ function labels(app, side, id, spot, layout) {
     const { manual } = side.track.run.setup;
     const line = (kind, text) => (text ? [{ kind, text }] : []);
     const lines = [
-        ...line("role", caption && t(caption)),
+        // On a narrow stage, a longer caption does not fit. The table names outsiders too.
+        ...line("role", caption && !(layout.isNarrow && caption === "outsider") && t(caption)),
         ...line("role", role && role !== "follower" && t(role)),
         ...counted(app, side, id),
         ...line("data", app.shows("data") && sayApplied(side.state, server)),
@@ -129,11 +130,12 @@ function labels(app, side, id, spot, layout) {
         lines.splice(lines.findLastIndex(isNote), 1);
     // On a low stage, the server at the top has room for two lines on each side.
     const isAtTop = layout.isNarrow && Math.abs(spot.x - layout.center.x) < 5 && layout.spots.size > 3;
-    if (!isAtTop || lines.length < 3)
+    if (!isAtTop || lines.length < 2)
         return write(lines, spot, layout);
+    const raised = { ...spot, y: spot.y - 12 };
     const roles = lines.filter((line) => "kind" in line && line.kind === "role");
     const rest = lines.filter((line) => !roles.includes(line)).slice(0, 2);
-    return [write(roles, { ...spot, side: "left" }, layout), write(rest, spot, layout)];
+    return [write(roles, { ...raised, side: "left" }, layout), write(rest, raised, layout)];
 }
 /** The votes of a candidate, or the copies that a leader knows of. They stay while time stands at the decision. */
 function counted(app, { state, track, topic, time }, id) {

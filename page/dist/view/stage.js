@@ -23,7 +23,7 @@ export function stage(app, side) {
         "aria-label": t("stage"),
         "data-control": isOwn ? "stage" : undefined,
         onpointerdown: isOwn ? (event) => beginCut(app, layout, event) : undefined,
-    }, !side.track.run.setup.independent && links(layout, side, divider), divider && fence(layout, side, divider), !side.track.recording && h("g", { class: "client" }, clientBox(layout.client)), [...layout.spots].map(([id, spot]) => server(app, layout, side, id, spot)), visible(side).map((journey) => message(app, layout, side, journey)), h("path", { class: "knife", key: "knife" })), isOwn && app.selected && actionMenu(app, side, app.selected, layout, size));
+    }, !side.track.run.setup.independent && links(layout, side, divider), divider && fence(layout, side, divider), !side.track.recording && h("g", { class: "client" }, clientBox(layout.client)), [...layout.spots].map(([id, spot]) => server(app, layout, side, id, spot)), visible(side).map((journey) => message(app, layout, side, journey, divider)), h("path", { class: "knife", key: "knife" })), isOwn && app.selected && actionMenu(app, side, app.selected, layout, size));
 }
 function clientBox({ x, y }) {
     return [

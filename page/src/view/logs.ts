@@ -106,6 +106,14 @@ function table(app: App, side: Side, width: number, selected: ServerId | undefin
         ],
         h("span", { class: "cell is-volatile t0" }),
         t("notDurable"),
+        indexes.some((index) => termsAt(state, index).size > 1) &&
+          h(
+            "span",
+            { class: "conflicts" },
+            h("span", { class: "cell is-wrong t0" }),
+            t("conflicts"),
+            h("span", {}, t("termsDiffer")),
+          ),
         last > count &&
           h(
             "span",

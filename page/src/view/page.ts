@@ -11,6 +11,7 @@ import { dialog } from "./dialogs.js";
 import { header, pageTools } from "./header.js";
 import { laneKey, lanes } from "./lanes.js";
 import { logs } from "./logs.js";
+import { reason } from "./reason.js";
 import { type Side, sidesOf } from "./side.js";
 import { stage } from "./stage.js";
 import { safety, steps } from "./steps.js";
@@ -44,10 +45,21 @@ export function page(app: App): Node {
       h(
         "div",
         { class: "screen" },
-        h("div", { class: "tale" }, heading(app), !why && story(app), task(app), why, turn(app)),
+        h(
+          "div",
+          { class: "tale" },
+          heading(app),
+          !why && story(app),
+          task(app),
+          why,
+          !why && reason(app),
+          turn(app),
+        ),
         panel(app, sides, own),
         hasBook && h("div", { key: "book", class: "book" }, other && outcome(app, own), logs(app, own)),
       ),
+      // On a narrow screen, the stage comes first.
+      reason(app),
       hasBook &&
         h(
           "div",

@@ -4,7 +4,7 @@ import type { App } from "../app.js";
 import { type Child, h, type Node } from "../dom.js";
 import type { ServerId } from "../engine.js";
 import { type Journey, placeOf } from "../history.js";
-import { type Curve, divide, type Layout, type Point, point, way } from "../layout.js";
+import { type Curve, divide, type Fence, type Layout, type Point, point, way } from "../layout.js";
 import { rpcOf } from "../messages.js";
 import { inFull, label, sayBody } from "../say.js";
 import { t } from "../text.js";
@@ -13,6 +13,8 @@ import { hue, type Side } from "./side.js";
 
 /** How long the mark of a lost message stays. */
 const TRACE = 12_000;
+/** A narrow stage with many servers has room only for these labels. */
+const SIGNS: Record<string, string> = { "pre-vote?": "?", "vote?": "?", yes: "✓", no: "✗" };
 
 /** The messages on their way, and those that were lost a moment ago. */
 export function visible({ state, time, step, track: { history } }: Side): Journey[] {
@@ -23,7 +25,7 @@ export function visible({ state, time, step, track: { history } }: Side): Journe
   return [...all.filter(({ isRoutine }) => isRoutine), ...all.filter(({ isRoutine }) => !isRoutine)];
 }
 
-export function message(app: App, layout: Layout, side: Side, journey: Journey): Child {
+export function message(app: App, layout: Layout, side: Side, journey: Journey, fence?: Fence): Child {
   const { time, step, track } = side;
   const { id, message: content, end } = journey;
   const { body } = content;
@@ -36,7 +38,10 @@ export function message(app: App, layout: Layout, side: Side, journey: Journey):
   const isMinor = journey.isRoutine || (rpc?.name === "AppendEntries" && !hasWrite && !app.shows("logs"));
   const spot = (server: ServerId | undefined) =>
     server === undefined ? undefined : layout.spots.get(server);
-  const curve = way(spot(content.from), spot(content.to), layout.client);
+  const whole = way(spot(content.from), spot(content.to), layout.client);
+  // A message on a cut link ends before the cut.
+  const isCut = `${content.from}>${content.to}` in side.state.cut;
+  const curve = isCut ? divide(whole, partBefore(fence, whole)).before : whole;
   const [from, , to] = curve;
   const length = Math.hypot(to.x - from.x, to.y - from.y) || 1;
   // The label stays clear of the discs.
@@ -54,6 +59,7 @@ export function message(app: App, layout: Layout, side: Side, journey: Journey):
   }
   const isSelected = app.selected?.type === "message" && app.selected.message === id;
   const isAsked = app.question?.thing.type === "message" && app.question.thing.message === id;
+  const [text, isCrowded] = [label(content, track), layout.isNarrow && layout.spots.size > 3];
   const isHeld = content.arrivesAt === undefined;
   const values = { message: sayBody(content.body), from: inFull(content.from), to: inFull(content.to) };
   return h(
@@ -83,12 +89,21 @@ export function message(app: App, layout: Layout, side: Side, journey: Journey):
         ? h("circle", { class: "dot", cx: place.x, cy: place.y, r: 2.5 })
         : pill(
             place,
-            isMinor ? "" : label(content, track),
+            isMinor ? "" : isCrowded ? (SIGNS[text] ?? "") : text,
             !isMinor && !rpc?.isReply && !layout.isNarrow && app.shows("messages") ? rpc?.name : undefined,
             body.type === "append" || body.type === "installSnapshot",
           ),
     ),
   );
+}
+
+/** The part of a way that lies before the fence, or else before the bar in its middle. */
+function partBefore(fence: Fence | undefined, [start, , end]: Curve): number {
+  if (!fence) return 0.45;
+  const { from, to } = fence;
+  const offset = ({ x, y }: Point) => (to.x - from.x) * (y - from.y) - (to.y - from.y) * (x - from.x);
+  const crossing = offset(start) / (offset(start) - offset(end) || 1);
+  return Math.min(1, Math.max(0.05, crossing * 0.85));
 }
 
 function line(kind: string, [from, toward, to]: Curve): Node {

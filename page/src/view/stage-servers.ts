@@ -146,7 +146,8 @@ function labels(app: App, side: Side, id: ServerId, spot: Spot, layout: Layout):
   const { manual } = side.track.run.setup;
   const line = (kind: string, text: string | false | undefined): Line[] => (text ? [{ kind, text }] : []);
   const lines = [
-    ...line("role", caption && t(caption)),
+    // On a narrow stage, a longer caption does not fit. The table names outsiders too.
+    ...line("role", caption && !(layout.isNarrow && caption === "outsider") && t(caption)),
     ...line("role", role && role !== "follower" && t(role)),
     ...counted(app, side, id),
     ...line("data", app.shows("data") && sayApplied(side.state, server)),
@@ -162,10 +163,11 @@ function labels(app: App, side: Side, id: ServerId, spot: Spot, layout: Layout):
   while (lines.length > most && lines.some(isNote)) lines.splice(lines.findLastIndex(isNote), 1);
   // On a low stage, the server at the top has room for two lines on each side.
   const isAtTop = layout.isNarrow && Math.abs(spot.x - layout.center.x) < 5 && layout.spots.size > 3;
-  if (!isAtTop || lines.length < 3) return write(lines, spot, layout);
+  if (!isAtTop || lines.length < 2) return write(lines, spot, layout);
+  const raised = { ...spot, y: spot.y - 12 };
   const roles = lines.filter((line) => "kind" in line && line.kind === "role");
   const rest = lines.filter((line) => !roles.includes(line)).slice(0, 2);
-  return [write(roles, { ...spot, side: "left" }, layout), write(rest, spot, layout)];
+  return [write(roles, { ...raised, side: "left" }, layout), write(rest, raised, layout)];
 }
 
 /** The votes of a candidate, or the copies that a leader knows of. They stay while time stands at the decision. */

@@ -47,7 +47,7 @@ export function stage(app: App, side: Side): Node {
       divider && fence(layout, side, divider),
       !side.track.recording && h("g", { class: "client" }, clientBox(layout.client)),
       [...layout.spots].map(([id, spot]) => server(app, layout, side, id, spot)),
-      visible(side).map((journey) => message(app, layout, side, journey)),
+      visible(side).map((journey) => message(app, layout, side, journey, divider)),
       h("path", { class: "knife", key: "knife" }),
     ),
     isOwn && app.selected && actionMenu(app, side, app.selected, layout, size),

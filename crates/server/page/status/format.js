@@ -27,7 +27,8 @@ export function clock(ms) {
     return new Date(ms).toTimeString().slice(0, 8);
 }
 export function hue(term) {
-    return `t${term === 0 ? 0 : ((term - 1) % 12) + 1}`;
+    const hues = [1, 3, 4, 9, 11, 12];
+    return `t${term === 0 ? 0 : hues[(term - 1) % hues.length]}`;
 }
 export function webAddress(text) {
     try {

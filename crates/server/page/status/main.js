@@ -1,5 +1,6 @@
 import { draw, h } from "../src/dom.js";
 import { clock } from "./format.js";
+import { loadHelp } from "./help.js";
 import { load } from "./load.js";
 import { Login } from "./login.js";
 import { members } from "./members.js";
@@ -7,7 +8,7 @@ import { plots } from "./plots.js";
 import { merge, nameOf, parse } from "./report.js";
 import { elections, headline, verdict } from "./verdict.js";
 const PAUSE_MS = 500;
-const PATIENCE_MS = 2500;
+const SILENCE_MS = 2500;
 const TIMEOUT_MS = 10_000;
 const login = new Login(render);
 let report;
@@ -37,13 +38,14 @@ function setSilent(value) {
     render();
 }
 render();
+loadHelp().catch(() => { });
 for (;;) {
     while (document.hidden) {
         await new Promise((resolve) => document.addEventListener("visibilitychange", resolve, { once: true }));
     }
-    const impatience = setTimeout(() => setSilent(true), PATIENCE_MS);
+    const silence = setTimeout(() => setSilent(true), SILENCE_MS);
     const hasFailed = await ask().then(() => false, () => true);
-    clearTimeout(impatience);
+    clearTimeout(silence);
     setSilent(hasFailed);
     await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
 }

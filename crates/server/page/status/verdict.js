@@ -1,5 +1,6 @@
 import { h } from "../src/dom.js";
 import { ago, clock, hue, webAddress } from "./format.js";
+import { help, withCode } from "./help.js";
 import { nameOf } from "./report.js";
 const STATES = { healthy: "Healthy", degraded: "Degraded", unavailable: "Unavailable" };
 const SIGNS = {
@@ -22,14 +23,11 @@ export function verdict(report, isSilent) {
         : report && [h("p", {}, report.verdict.summary), report.verdict.problems.map(problem)]);
 }
 function problem({ text, remedy, link }) {
-    return h("div", { class: "card" }, h("h2", {}, text), h("p", { class: "remedy" }, withCode(remedy)), h("p", {}, "More in the manual: ", h("code", {}, link)));
-}
-function withCode(text) {
-    return text.split(/`([^`]+)`/).map((part, at) => (at % 2 === 1 ? h("code", {}, part) : part));
+    return h("div", { class: "card" }, h("h2", {}, text), h("p", { class: "remedy" }, withCode(remedy)), help(link));
 }
 function silence(report) {
     if (!report)
-        return h("p", {}, "The page keeps trying.");
+        return h("p", {}, "The dashboard keeps trying.");
     const links = report.members
         .filter(({ id }) => id !== report.observer)
         .flatMap(({ id, client_urls }) => client_urls
@@ -37,7 +35,7 @@ function silence(report) {
         .map((url) => url && h("li", {}, h("bdi", {}, nameOf(report, id)), " ", h("a", { href: url.origin }, url.host))))
         .filter((link) => link);
     return [
-        h("p", {}, "The page keeps trying. It shows the last report of ", h("bdi", {}, nameOf(report, report.observer)), `, from ${clock(report.now_ms)}. The cluster was ${report.verdict.state} then.`),
+        h("p", {}, "The dashboard keeps trying. It shows the last report of ", h("bdi", {}, nameOf(report, report.observer)), `, from ${clock(report.now_ms)}. The cluster was ${report.verdict.state} then.`),
         links.length > 0 && h("div", { class: "card" }, h("h2", {}, "Ask another member"), h("ul", {}, links)),
     ];
 }

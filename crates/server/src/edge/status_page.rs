@@ -1,4 +1,4 @@
-//! The files of the page at `/`, which shows the cluster in a browser.
+//! The files of the dashboard at `/`, which shows the cluster in a browser.
 //!
 //! Its source is `page/status` of the repository. `npm run build` there writes this package's folder `page`.
 
@@ -6,6 +6,7 @@ use super::page::Page;
 use bytes::Bytes;
 
 const HTML: &str = "text/html; charset=utf-8";
+const TEXT: &str = "text/plain; charset=utf-8";
 const CSS: &str = "text/css; charset=utf-8";
 const SCRIPT: &str = "text/javascript; charset=utf-8";
 
@@ -30,6 +31,8 @@ pub(super) fn file(path: &str) -> Option<Page> {
         "/page/style.css" => (CSS, include_str!("../../page/style.css")),
         "/page/src/dom.js" => (SCRIPT, include_str!("../../page/src/dom.js")),
         "/page/status/format.js" => (SCRIPT, include_str!("../../page/status/format.js")),
+        "/page/troubleshooting.md" => (TEXT, include_str!("../../page/troubleshooting.md")),
+        "/page/status/help.js" => (SCRIPT, include_str!("../../page/status/help.js")),
         "/page/status/load.js" => (SCRIPT, include_str!("../../page/status/load.js")),
         "/page/status/login.js" => (SCRIPT, include_str!("../../page/status/login.js")),
         "/page/status/main.js" => (SCRIPT, include_str!("../../page/status/main.js")),
