@@ -46,9 +46,9 @@ pub fn parsers(input: &[u8]) {
     if let Some(cluster) = wire::cluster_in(input) {
         assert_eq!(wire::hello(cluster), input);
     }
-    if let Some((request, patience)) = Request::decode(input) {
+    if let Some((request, timeout)) = Request::decode(input) {
         let mut encoded = Vec::new();
-        request.put(patience, &mut encoded);
+        request.put(timeout, &mut encoded);
         assert_eq!(encoded, input);
     }
     if let Some(entry) = Entry::decode(input) {

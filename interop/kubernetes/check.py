@@ -64,14 +64,14 @@ def exchange(lab: Lab, load: Load, program: Path) -> None:
         machine.stop("etcd")
         machine.install(program)
         machine.start("etcd")
-        say(f"{machine.name} is exchanged; etcd needed {time.monotonic() - began:.1f} s to exit")
+        say(f"{machine.name} is migrated; etcd needed {time.monotonic() - began:.1f} s to exit")
 
     first, second, last = (lab.machines[int(number) - 1] for number in ORDER)
     before, since = lists(lab, load), time.monotonic()
     change(first)
     time.sleep(60)
-    check("the first exchanged member is ready", first.probe())
-    say(f"longest pause of writes with one member exchanged: {load.longest_pause(since):.1f} s")
+    check("the first migrated member is ready", first.probe())
+    say(f"longest pause of writes with one member migrated: {load.longest_pause(since):.1f} s")
     check("no informer has listed again", not (again := lists(lab, load) - before), again)
 
     before, since = lists(lab, load), time.monotonic()
@@ -80,7 +80,7 @@ def exchange(lab: Lab, load: Load, program: Path) -> None:
     for machine in lab.machines:
         machine.await_ready()
     time.sleep(20)  # longer than the leases of the controllers
-    say(f"longest pause of writes while the others were exchanged: {load.longest_pause(since):.1f} s")
+    say(f"longest pause of writes while the others were migrated: {load.longest_pause(since):.1f} s")
     check("no informer has listed again", not (again := lists(lab, load) - before), again)
     written = dict(load.acknowledged)
     check(f"{len(written)} acknowledged objects are intact", not (missing := load.missing(written)), missing)

@@ -1,7 +1,7 @@
 //! [`EtcdMember`]: the database and the write-ahead log of a stopped etcd.
 
+use crate::build_store::Loader;
 use crate::database::DatabaseFile;
-use crate::loader::Loader;
 use crate::replay::replay;
 use crate::replay_members::replay_members;
 use crate::{Backup, BackupError};
@@ -148,7 +148,7 @@ impl EtcdMember {
             let mut urls = member.peer_urls.iter();
             if let Some(url) = urls.find(|url| Url::parse("initial-cluster", url).is_err()) {
                 return refused(format!(
-                    "member {0:x} has the invalid peer URL {url:?}: correct it with `etcdctl member \
+                    "member {0:x} has the invalid peer URL {url:?}: change it with `etcdctl member \
                      update {0:x} --peer-urls …`",
                     member.id
                 ));

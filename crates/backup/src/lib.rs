@@ -14,6 +14,7 @@
 #![forbid(unsafe_code)]
 
 mod auth;
+mod build_store;
 pub mod continuous;
 mod copy_error;
 mod create;
@@ -25,8 +26,7 @@ mod etcd_member;
 mod follow;
 #[doc(hidden)]
 pub mod hand_back;
-mod load;
-mod loader;
+mod read_source;
 mod replay;
 mod replay_members;
 #[doc(hidden)]
@@ -45,7 +45,7 @@ pub use error::BackupError;
 #[doc(hidden)]
 pub use etcd_member::EtcdMember;
 pub use follow::{FollowEvent, FollowWarning, follow};
-pub use load::{Backup, LoadOptions};
+pub use read_source::{Backup, LoadOptions};
 
 /// The long operations return boxed futures, so that this package compiles them, and not the caller.
 type BoxedFuture<'a, T> = std::pin::Pin<Box<dyn Future<Output = T> + 'a>>;

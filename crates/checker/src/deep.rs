@@ -26,7 +26,7 @@ use crate::fingerprint::{ByFingerprint, Shared};
 use crate::history::History;
 use crate::invariants;
 use crate::member::HostedMember;
-use crate::search::{Counterexample, Limits, Report, Step};
+use crate::search::{Counterexample, Limits, SearchReport, Step};
 use crate::state::State;
 use crate::symmetry::Symmetry;
 use crate::violation::{Check, Violation, catch};
@@ -47,7 +47,7 @@ pub(crate) const MEMBERS_MAX: usize = 4;
 /// # Panics
 ///
 /// If the cluster has more than four members.
-pub fn search_deep(start: &State, limits: Limits<'_>) -> Report {
+pub fn search_deep(start: &State, limits: Limits<'_>) -> SearchReport {
     let start = start.clone().with_crashes_ruled_out();
     let mut search = DeepSearch::new(&start);
     search.run(limits);
@@ -70,7 +70,7 @@ struct DeepSearch<'a> {
     /// Whether a member has replaced its first disk, or may replace it.
     replaces_disks: bool,
     symmetry: Symmetry,
-    report: Report,
+    report: SearchReport,
 
     members: Interned<HostedMember>,
     traits: Vec<Traits>,
@@ -117,7 +117,7 @@ impl<'a> DeepSearch<'a> {
         assert!(start.members.len() <= MEMBERS_MAX, "a deep search has at most 4 members");
         let has_new_disk = |member: &Shared<HostedMember>| member.value.disk.replacement.is_some();
         let mut symmetry = Symmetry::of(start);
-        let report = Report { symmetry: symmetry.size(), ..Report::default() };
+        let report = SearchReport { symmetry: symmetry.size(), ..SearchReport::default() };
         let mut histories = Interned::default();
         histories.intern(&start.history, &mut symmetry, 3);
         let mut search = Self {

@@ -85,7 +85,11 @@ pub use envelope::Envelope;
 pub use mutation::{Mutation, step};
 pub use replay::{ReplayError, replay};
 pub use rules::{ClockStep, Rules};
-pub use search::{Counterexample, Limits, Report, Step, search};
+pub use search::{Counterexample, Limits, SearchReport, Step, search};
 pub use setup::{disk, empty_disk};
 pub use state::{NEW_DISK, State};
 pub use violation::{Invariant, Violation};
+
+#[doc(hidden)]
+#[deprecated(note = "renamed to `SearchReport`")]
+pub type Report = crate::SearchReport;

@@ -16,7 +16,7 @@ use std::mem;
 
 /// The result of a search.
 #[derive(Clone, Debug, Default)]
-pub struct Report {
+pub struct SearchReport {
     /// The number of distinct states.
     pub states: usize,
     /// How many of them are maximal (see [`search_deep`](crate::search_deep)); 0 in a plain
@@ -65,12 +65,12 @@ pub struct Step {
 pub struct Limits<'a> {
     /// The maximum number of states.
     pub states_max: usize,
-    /// The maximum of [`Report::bytes`].
+    /// The maximum of [`SearchReport::bytes`].
     pub bytes_max: usize,
     /// The number of computed steps that a plain search caches.
     pub cached_max: usize,
     /// Called from time to time with the report so far. The search ends if it returns false.
-    pub proceed: &'a dyn Fn(&Report) -> bool,
+    pub proceed: &'a dyn Fn(&SearchReport) -> bool,
 }
 
 impl Limits<'_> {
@@ -88,7 +88,7 @@ impl Limits<'_> {
     }
 
     /// Whether to continue after this number of states were expanded.
-    pub(crate) fn allow(&self, report: &Report, expanded: usize) -> bool {
+    pub(crate) fn allow(&self, report: &SearchReport, expanded: usize) -> bool {
         const STATES_BETWEEN_CALLS: usize = 1 << 16;
         report.states < self.states_max
             && report.bytes < self.bytes_max
@@ -98,8 +98,8 @@ impl Limits<'_> {
 
 /// Visits every state that can be reached from `start`. Of several states that differ only by a
 /// permutation of equal members, it visits one.
-pub fn search(start: &State, limits: Limits<'_>) -> Report {
-    let mut report = Report::default();
+pub fn search(start: &State, limits: Limits<'_>) -> SearchReport {
+    let mut report = SearchReport::default();
     let start = &start.clone().with_crashes_ruled_out();
     let mut symmetry = Symmetry::of(start);
     report.symmetry = symmetry.size();

@@ -1,4 +1,4 @@
-//! `driftless play`: serves the page "Watch Raft decide" and its engine on this machine.
+//! `driftless play`: serves the lesson "Watch Raft decide" and its engine on this machine.
 
 use crate::failure::{Context, Failure};
 use crate::output::print;
@@ -21,19 +21,19 @@ use tokio::net::TcpListener;
 /// Crash servers, cut links, lose messages, go back and act differently. The
 /// page runs the algorithm of this program, in simulated time.
 ///
-/// In a clone of the repository, `cargo xtask page --out DIR` writes the page
+/// In a clone of the repository, `cargo xtask page --out DIR` writes the lesson
 /// as static files for any web server.
 #[derive(Args, Debug)]
 pub(crate) struct PlayArguments {
-    /// Serve the page at this address.
+    /// Serve the lesson at this address.
     #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:7500")]
     listen: SocketAddr,
 }
 
-/// The files of the page, by their names in URLs.
+/// The files of the lesson, by their names in URLs.
 const FILES: &[(&str, &[u8])] = include!(concat!(env!("OUT_DIR"), "/page.rs"));
 
-/// Where the page looks for a recording.
+/// Where the lesson looks for a recording.
 const RECORDING: &str = "recording.json";
 
 /// The largest run that the engine accepts, in bytes.
@@ -47,14 +47,14 @@ pub(crate) fn run(arguments: &PlayArguments) -> Result<(), Failure> {
     serve_page(arguments.listen, None)
 }
 
-/// Serves the page until the process ends. With a recording, its address opens that.
+/// Serves the lesson until the process ends. With a recording, its address opens that.
 pub(crate) fn serve_page(address: SocketAddr, recording: Option<Bytes>) -> Result<(), Failure> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .max_blocking_threads(EVALUATIONS_MAX)
         .build()
         .context("cannot start the runtime")?;
-    // With a broken rule, a server can find its own state impossible, and ends itself. The page shows this.
+    // With a broken rule, a server can find its own state impossible, and ends itself. The lesson shows this.
     let report = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
         if driftless_play::running_call() == 0 {
@@ -115,7 +115,7 @@ async fn respond(
         return Ok(response(StatusCode::PAYLOAD_TOO_LARGE, "text/plain", "the run is too large\n"));
     };
     let input = input.to_bytes();
-    // A search of the model checker takes seconds. Meanwhile, the page can load other files.
+    // A search of the model checker takes seconds. Meanwhile, the lesson can load other files.
     let answer = tokio::task::spawn_blocking(move || {
         let input = String::from_utf8_lossy(&input);
         driftless_play::call(&function, &input, &[])

@@ -52,7 +52,7 @@ pub(crate) struct SimArguments {
     #[arg(long, value_name = "NUMBERS", value_delimiter = ',', requires = "seed")]
     faults: Option<Vec<usize>>,
 
-    /// Also write the end of the run to this file, which the page of `driftless play` opens.
+    /// Also write the end of the run to this file, which the lesson of `driftless play` opens.
     #[arg(long, value_name = "FILE", requires = "seed")]
     record: Option<PathBuf>,
 
@@ -60,7 +60,7 @@ pub(crate) struct SimArguments {
     #[arg(long, requires = "seed")]
     watch: bool,
 
-    /// With --watch, serve the page at this address.
+    /// With --watch, serve the lesson at this address.
     #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:7500", requires = "watch")]
     listen: SocketAddr,
 
@@ -68,7 +68,7 @@ pub(crate) struct SimArguments {
     #[arg(long, value_name = "NAME", value_parser = parse_mutation, requires = "seed")]
     mutation: Option<Sabotage>,
 
-    /// Replay a run of `driftless play`, and print its steps: the text in a link of the page, or the
+    /// Replay a run of `driftless play`, and print its steps: the text in a link of the lesson, or the
     /// seed of a random run.
     #[arg(long, value_name = "RUN", conflicts_with_all = ["seed", "seeds", "from", "jobs"])]
     run: Option<String>,
@@ -144,14 +144,14 @@ fn run_seed(seed: u64, arguments: &SimArguments) -> Result<bool, Failure> {
     Ok(outcome.failure.is_none())
 }
 
-/// Replays a run of the page.
+/// Replays a run of the lesson.
 fn replay(text: &str) -> Result<bool, Failure> {
     let run = if let Ok(seed) = text.parse() {
         driftless_play::Run::draw(seed)
     } else {
         let json = URL_SAFE_NO_PAD.decode(text).map(String::from_utf8);
         let json = json.ok().and_then(Result::ok);
-        let json = json.ok_or_else(|| Failure::new("--run: this is not a run of the page"))?;
+        let json = json.ok_or_else(|| Failure::new("--run: this is not a run of the lesson"))?;
         driftless_play::Run::parse(&json).context("--run: this run is not valid")?
     };
     let narration = run.narrate().context("--run: this run cannot be replayed")?;

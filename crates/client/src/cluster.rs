@@ -99,7 +99,7 @@ impl Cluster {
         request
     }
 
-    /// Tries one member after the other until one answers. For requests without side effects.
+    /// Tries one member at a time until one answers. For requests without side effects.
     pub async fn read<T>(
         &self,
         what: &str,

@@ -175,5 +175,4 @@ fn length(entries: &[Entry]) -> usize {
 }
 
 #[cfg(test)]
-#[path = "entries_tests.rs"]
 mod tests;

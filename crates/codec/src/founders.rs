@@ -9,7 +9,6 @@ use bytes::{Bytes, BytesMut};
 use driftless_raft::Membership;
 
 #[cfg(test)]
-#[path = "founders_tests.rs"]
 mod tests;
 
 /// The first members, for members that join later.

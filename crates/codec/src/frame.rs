@@ -257,5 +257,4 @@ impl PeerFrame {
 }
 
 #[cfg(test)]
-#[path = "frame_tests.rs"]
 mod tests;

@@ -9,7 +9,6 @@
 use driftless_raft::{Membership, NodeId, NodeSet};
 
 #[cfg(test)]
-#[path = "membership_tests.rs"]
 mod tests;
 
 /// Maximum number of members of one kind.

@@ -13,7 +13,6 @@ use crate::membership::{membership_words, read_membership};
 use driftless_raft::{GroupId, HardState, Index, Membership, NodeId, Position, Term, TermRange};
 
 #[cfg(test)]
-#[path = "record_tests.rs"]
 mod tests;
 
 /// Records start at multiples of this offset.

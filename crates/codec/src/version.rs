@@ -9,7 +9,6 @@ use bytes::{BufMut, Bytes, BytesMut};
 use std::fmt;
 
 #[cfg(test)]
-#[path = "version_tests.rs"]
 mod tests;
 
 /// The version of the messages between members and of the replicated state. Two members use only

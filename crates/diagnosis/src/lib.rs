@@ -15,3 +15,7 @@ pub use facts::*;
 pub use judge::{duration, judge};
 pub use report::*;
 pub use verdict::*;
+
+#[doc(hidden)]
+#[deprecated(note = "renamed to `StatusReport`")]
+pub type Report = crate::StatusReport;

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 /// The page `/status` of a member.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Report {
+pub struct StatusReport {
     /// The ID of the member that reports.
     pub observer: String,
     /// Its time, in milliseconds since 1970.

@@ -70,7 +70,7 @@ pub(crate) fn naming_entry<T>(
 ) -> T {
     let on_panic = move |message: &str| {
         let text = format!(
-            "`apply` has panicked at entry {} ({message}): correct the program so that it handles this \
+            "`apply` has panicked at entry {} ({message}): fix the program so that it handles this \
              case, and restart the member, which then replays the log. If `apply` uses a field that is \
              not serialized, rebuild that in `App::after_restore` instead",
             entries(current_command())

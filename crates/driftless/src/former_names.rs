@@ -19,3 +19,7 @@ impl<M: StateMachine> Builder<M> {
 pub async fn deliver_answers() {
     std::future::pending::<()>().await;
 }
+
+#[doc(hidden)]
+#[deprecated(note = "renamed to `LookupResult`")]
+pub type Found = crate::LookupResult;

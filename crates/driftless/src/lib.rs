@@ -135,7 +135,7 @@ pub use net::failure_log::FailureLog;
 pub use net::listen::Binder;
 #[cfg(feature = "tls")]
 pub use net::lookup::lookup_with_tls;
-pub use net::lookup::{Found, LookupError, lookup};
+pub use net::lookup::{LookupError, LookupResult, lookup};
 #[doc(hidden)]
 pub use net::unix_socket::bind_unix;
 pub use operations::join::JoinError;

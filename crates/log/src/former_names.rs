@@ -22,3 +22,7 @@ impl<D: Disk> Log<D> {
         self.repair_entries(group, entries)
     }
 }
+
+#[doc(hidden)]
+#[deprecated(note = "renamed to `VerifyReport`")]
+pub type Report = crate::VerifyReport;

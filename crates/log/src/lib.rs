@@ -38,11 +38,13 @@ pub use disk::{Disk, DiskFile};
 #[doc(hidden)]
 pub use driftless_codec as codec;
 pub use error::{AppendError, Damage, OpenError, ReadError};
+#[doc(hidden)]
+pub use former_names::*;
 pub use log::Log;
 pub use open::Opened;
 pub use options::Options;
 pub use snapshot::{SnapshotError, SnapshotReader, SnapshotStore, SnapshotWriter};
-pub use verify::{Report, verify};
+pub use verify::{VerifyReport, verify};
 
 #[cfg(test)]
 mod tests;

@@ -12,7 +12,7 @@ use std::fmt;
 
 /// The result of [`verify`].
 #[derive(Debug, Default)]
-pub struct Report {
+pub struct VerifyReport {
     /// Cluster and member that the directory belongs to.
     pub owner: Option<(u64, NodeId)>,
     /// Number of segments that belong to the log.
@@ -42,7 +42,7 @@ pub struct LogEnd {
     pub is_torn: bool,
 }
 
-impl Report {
+impl VerifyReport {
     /// Whether no damage was found.
     pub fn is_whole(&self) -> bool {
         self.problems.is_empty()
@@ -50,8 +50,8 @@ impl Report {
 }
 
 /// Reads the directory on `disk` without changing it. The member must not be running.
-pub fn verify<D: Disk>(disk: &D) -> Report {
-    let mut report = Report::default();
+pub fn verify<D: Disk>(disk: &D) -> VerifyReport {
+    let mut report = VerifyReport::default();
     if let Err(error) = read_log(disk, &mut report) {
         report.problems.push(error.to_string());
     }
@@ -68,7 +68,7 @@ pub fn verify<D: Disk>(disk: &D) -> Report {
     report
 }
 
-fn read_log<D: Disk>(disk: &D, report: &mut Report) -> Result<(), OpenError> {
+fn read_log<D: Disk>(disk: &D, report: &mut VerifyReport) -> Result<(), OpenError> {
     let identity = find_identity(disk)?;
     report.owner = Some((identity.cluster_id, identity.node_id));
     if let Err(error) = identity::read_peers(disk) {
@@ -95,7 +95,7 @@ fn read_log<D: Disk>(disk: &D, report: &mut Report) -> Result<(), OpenError> {
     Ok(())
 }
 
-fn read_snapshots<D: Disk>(disk: &D, report: &mut Report) -> std::io::Result<()> {
+fn read_snapshots<D: Disk>(disk: &D, report: &mut VerifyReport) -> std::io::Result<()> {
     for listed in disk.list(DIRECTORY)? {
         let Some(name) = FileName::parse(&listed).filter(|name| !name.is_part) else { continue };
         let verdict = SnapshotReader::open(disk, name).and_then(|mut reader| reader.verify());
@@ -120,7 +120,7 @@ fn read_snapshots<D: Disk>(disk: &D, report: &mut Report) -> std::io::Result<()>
     Ok(())
 }
 
-impl fmt::Display for Report {
+impl fmt::Display for VerifyReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if let Some((cluster_id, node_id)) = self.owner {
             writeln!(f, "member {node_id} of cluster {cluster_id:x}")?;

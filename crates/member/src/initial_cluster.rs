@@ -97,7 +97,7 @@ impl InitialCluster {
         for member in &members {
             hash.update(member.id.to_be_bytes());
         }
-        Self { members, id: first_word(hash) }
+        Self { members, id: leading_u64(hash) }
     }
 
     /// The member with this name.
@@ -172,17 +172,17 @@ pub fn member_id(urls: &[String], token: &str) -> u64 {
         hash.update(url);
     }
     hash.update(token);
-    first_word(hash)
+    leading_u64(hash)
 }
 
 /// The number of the zone with this name: a hash of the name.
 pub fn zone(name: &str) -> u64 {
     let mut hash = Sha1::new();
     hash.update(name);
-    first_word(hash)
+    leading_u64(hash)
 }
 
-fn first_word(hash: Sha1) -> u64 {
+fn leading_u64(hash: Sha1) -> u64 {
     let digest = hash.finalize();
     let (word, _) = digest.split_first_chunk().expect("SHA-1 has 20 bytes");
     u64::from_be_bytes(*word)

@@ -1,7 +1,7 @@
 //! Checks the log in a data directory without changing it, while the member is stopped.
 
 use driftless::RealDisk;
-use driftless_node::log::{Disk, DiskFile, OpenError, Report, verify};
+use driftless_node::log::{Disk, DiskFile, OpenError, VerifyReport, verify};
 use rustix::fs::{FlockOperation, flock};
 use std::fs::File;
 use std::io;
@@ -30,14 +30,14 @@ pub enum VerifyError {
 }
 
 /// The content of a data directory, and any damage.
-pub fn verify_log(directory: &Path) -> Result<Report, VerifyError> {
+pub fn verify_log(directory: &Path) -> Result<VerifyReport, VerifyError> {
     Ok(verify(&ReadOnly::open(directory)?))
 }
 
 /// Why the segments in `folder` cannot be opened as the log of the locked directory `files`.
 pub(crate) fn problem_of_log_in(files: &Path, folder: &Path) -> Option<String> {
     let disk = ReadOnly { directory: files.to_owned(), log: folder.to_owned(), _lock: None };
-    let Report { end, problems, .. } = verify(&disk);
+    let VerifyReport { end, problems, .. } = verify(&disk);
     // The advice after the cause is for a log that is lost.
     let cause = problems.first()?.split(';').next()?;
     end.is_none().then(|| cause.to_owned())

@@ -11,7 +11,6 @@ use crate::types::{Index, NodeId};
 use core::fmt;
 
 #[cfg(test)]
-#[path = "change_test.rs"]
 mod tests;
 
 /// A change to one member. Several of them form one change of membership, so any set of voters

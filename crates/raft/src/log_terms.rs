@@ -7,7 +7,6 @@ use crate::types::{Index, NodeId, Position, Term};
 use alloc::vec::Vec;
 
 #[cfg(test)]
-#[path = "log_terms_test.rs"]
 mod tests;
 
 /// The terms of the log entries, as ranges of indexes, after a base that a snapshot covers.

@@ -7,7 +7,6 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 #[cfg(test)]
-#[path = "membership_test.rs"]
 mod tests;
 
 /// The members of a cluster, and the role of each.

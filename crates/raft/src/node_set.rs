@@ -7,7 +7,6 @@ use core::ops::Deref;
 use core::slice;
 
 #[cfg(test)]
-#[path = "node_set_test.rs"]
 mod tests;
 
 /// A set of member IDs, in ascending order.

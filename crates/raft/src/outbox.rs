@@ -14,7 +14,6 @@ use crate::types::{HardState, Index, NodeId, Position, Term, Ticket};
 use alloc::collections::VecDeque;
 
 #[cfg(test)]
-#[path = "outbox_test.rs"]
 mod tests;
 
 /// An output that must wait until all earlier records are durable.

@@ -14,7 +14,6 @@ use core::ops::Deref;
 use core::slice;
 
 #[cfg(test)]
-#[path = "runs_test.rs"]
 mod tests;
 
 /// Consecutive entries of one term: `first ..= last`, never empty.

@@ -244,7 +244,7 @@ pub enum OriginError {
     #[error(
         "the data directory is empty, but the cluster exists: the member at {peer_urls} runs etcd, or \
          has its data. Use the same --data-dir and the same volume as etcd. If the data of this member \
-         is lost, replace the member while it runs etcd, and exchange it then"
+         is lost, replace the member while it runs etcd, and migrate it then"
     )]
     EtcdExists {
         /// The peer URLs of that member.
@@ -261,7 +261,7 @@ pub enum OriginError {
     /// The data directory belongs to a new member of etcd that has received nothing.
     #[error(
         "{directory} belongs to a member of etcd that does not know its cluster yet: run etcd there \
-         until it has caught up, and exchange it then"
+         until it has caught up, and migrate it then"
     )]
     EtcdNotJoined {
         /// The data directory.

@@ -7,7 +7,7 @@ use crate::service::{Identity, urls_of};
 use crate::takeover::{Joiner, Peer, probe};
 use driftless::StartMode;
 use driftless::{
-    ClusterId, Found, LookupError, MemberKind, NodeId, Tls, lookup_with_tls, owner_of,
+    ClusterId, LookupError, LookupResult, MemberKind, NodeId, Tls, lookup_with_tls, owner_of,
 };
 use driftless_api as pb;
 use driftless_member::data_dir::DataDir;
@@ -119,7 +119,7 @@ async fn bootstrapping(config: &Options<'_>) -> Result<Origin, OriginError> {
     };
     let origin = initial_member(config, start_mode);
     match running {
-        Some(Found { cluster_id, member: Some(member), .. })
+        Some(LookupResult { cluster_id, member: Some(member), .. })
             if cluster_id.0 != origin.identity.cluster_id =>
         {
             let peer_urls = own_urls(config).join(",");
@@ -212,7 +212,7 @@ async fn joining(config: &Options<'_>) -> Result<Origin, OriginError> {
 /// The identity of member `node_id`, from the answer of another member.
 fn from_cluster(
     config: &Options<'_>,
-    found: &Found,
+    found: &LookupResult,
     node_id: NodeId,
     start_mode: StartMode,
 ) -> Origin {
@@ -251,19 +251,19 @@ fn name_of(config: &Options<'_>, urls: &[String]) -> String {
     named.map(|named| named.name.clone()).unwrap_or_default()
 }
 
-fn is_known_witness(found: &Found, node_id: NodeId) -> bool {
+fn is_known_witness(found: &LookupResult, node_id: NodeId) -> bool {
     let known = found.members.members.get(&node_id);
     known.is_some_and(|member| member.kind == MemberKind::Witness)
 }
 
 /// Asks the other members with a short timeout, because all of them may be starting.
-async fn find_running_cluster(config: &Options<'_>) -> Option<Found> {
+async fn find_running_cluster(config: &Options<'_>) -> Option<LookupResult> {
     const TIMEOUT: Duration = Duration::from_secs(1);
     timeout(TIMEOUT, find_cluster(config)).await.ok()?.ok()
 }
 
 /// Asks the other members for this one's ID. An answer with an ID is preferred to one without.
-async fn find_cluster(config: &Options<'_>) -> Result<Found, LookupError> {
+async fn find_cluster(config: &Options<'_>) -> Result<LookupResult, LookupError> {
     let own = own_urls(config).join(",");
     let others = config.initial_cluster.members.iter().filter(|other| other.name != config.name);
     let mut best = Err(LookupError::NoAddress);

@@ -137,7 +137,7 @@ pub async fn serve(
         Some(joiner) => taken_over(&config, joiner),
         None => origin(&config, &data_dir, &tls.peers).await?,
     };
-    let founder = etcd::await_state(&data_dir, &mut identity);
+    let donor = etcd::await_state(&data_dir, &mut identity);
     // A member with data keeps its name if it has no `--name`.
     let name = if start_mode.is_none() { "" } else { &config.name };
     log::info!(
@@ -257,7 +257,7 @@ pub async fn serve(
         }
     });
     let leader_log = first_runtime.spawn(log_leader_changes(services.clone()));
-    let background = background::spawn(&services, &config, &tls, founder, first_runtime);
+    let background = background::spawn(&services, &config, &tls, donor, first_runtime);
 
     let result = tokio::select! {
         () = stopped => Ok(()),

@@ -4,7 +4,7 @@
 #[path = "../tests/all/support/mod.rs"]
 mod support;
 
-use driftless_sim::{Plan, Report, World};
+use driftless_sim::{Plan, RunReport, World};
 use std::process::ExitCode;
 use support::Clients;
 
@@ -15,7 +15,7 @@ fn main() -> ExitCode {
         let outcome = World::new(Plan::draw(seed), Clients::default()).narrated(log).run();
         return ExitCode::from(u8::from(outcome.failure.is_some()));
     }
-    let mut all = Report::default();
+    let mut all = RunReport::default();
     let mut failed = 0;
     let (from, until) = if let [from, until] = numbers[..] { (from, until) } else { (0, 100) };
     for seed in from..until {

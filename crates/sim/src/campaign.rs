@@ -2,7 +2,7 @@
 
 use crate::plan::Plan;
 use crate::property::Failure;
-use crate::report::{Report, Situation};
+use crate::report::{RunReport, Situation};
 use crate::workload::Workload;
 use crate::world::{Outcome, World};
 use driftless_node::machine::StateMachine;
@@ -39,7 +39,7 @@ pub struct Progress {
 #[derive(Clone, Debug, Default)]
 pub struct Verdict {
     /// The situations that occurred, summed over all simulations.
-    pub report: Report,
+    pub report: RunReport,
     /// The seeds that failed, in order, with the failure of each.
     pub failures: Vec<(u64, Failure)>,
     /// Situations that a campaign of this size requires and that never occurred.

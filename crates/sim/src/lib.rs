@@ -40,7 +40,7 @@
 //! [`shrink`](shrink::shrink) can shorten. A [`World`] is one simulation: it takes the next event
 //! from a queue, passes it to its node, and executes the actions that the node returns. Disk work
 //! is executed at the end of its virtual time, so that a crash before then leaves it half done. A
-//! [`Report`] counts the situations that occurred; a [`Campaign`] of a thousand simulations fails
+//! [`RunReport`] counts the situations that occurred; a [`Campaign`] of a thousand simulations fails
 //! if a required situation never occurred. [`Sabotage`](plan::Sabotage) adds mutations, to show
 //! that the checks detect them.
 
@@ -99,7 +99,11 @@ pub use driftless_node as node;
 pub use observer::{Observation, Observer};
 pub use plan::Plan;
 pub use property::{Failure, Property};
-pub use report::{Report, Situation};
+pub use report::{RunReport, Situation};
 pub use typed::{SimulationError, simulate};
 pub use workload::{Ask, Request, Workload};
 pub use world::{Outcome, World};
+
+#[doc(hidden)]
+#[deprecated(note = "renamed to `RunReport`")]
+pub type Report = crate::RunReport;

@@ -306,14 +306,14 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
     ) {
         let token = self.clients.new_token();
         self.log(|| format!("the operator requests from member {}: {action:?}", receiver.member));
-        let patience_us = match action {
+        let request_timeout_us = match action {
             // A new member may need a long log, sent one entry at a time.
             _ if must_succeed => self.plan.patience_us * 30,
             OperatorAction::Change { .. } => self.plan.patience_us * 2,
             OperatorAction::Transfer { .. } => self.plan.patience_us / 2,
         };
         let clock = self.members[&receiver.member].clock;
-        let deadline = clock.at(self.now).after(patience_us);
+        let deadline = clock.at(self.now).after(request_timeout_us);
         let sent_at = self.now;
         let pending = OperatorRequest { receiver, sent_at, action, must_succeed };
         self.operator.requests.insert(token, pending);
@@ -321,7 +321,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
         let travel_us = self.random.between(20, 500);
         self.after(travel_us, SimEvent::Node(receiver, event));
         // Measured by the slowest clock, with a margin.
-        self.after(patience_us * 3 + 1_000_000, SimEvent::OperatorTimeout(token));
+        self.after(request_timeout_us * 3 + 1_000_000, SimEvent::OperatorTimeout(token));
     }
 
     /// A node answers the operator. Returns false if the request was not the operator's.

@@ -30,6 +30,7 @@ pub struct Plan {
     /// Longest pause of a client between two requests.
     pub think_us_max: u64,
     /// How long a client waits for an answer.
+    #[doc(alias = "request_timeout_us")]
     pub patience_us: u64,
     /// The election timeout; its random part is as long.
     pub election_timeout_us: u64,

@@ -147,7 +147,7 @@ situations! {
 
 /// The number of occurrences of each situation.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Report {
+pub struct RunReport {
     counts: Vec<u64>,
     pub(crate) distant_counts: [u64; DISTANT_SITUATIONS.len()],
     pub(crate) joining_counts: [u64; JOINING_SITUATIONS.len()],
@@ -161,7 +161,7 @@ pub struct Report {
     pub operations: u64,
 }
 
-impl Default for Report {
+impl Default for RunReport {
     fn default() -> Self {
         let counts = vec![0; Situation::ALL.len()];
         Self {
@@ -176,7 +176,7 @@ impl Default for Report {
     }
 }
 
-impl Report {
+impl RunReport {
     /// For one simulation that is about to begin.
     pub(crate) fn of_one_world() -> Self {
         Self { worlds: 1, ..Self::default() }
@@ -226,7 +226,7 @@ impl Report {
     }
 }
 
-impl fmt::Display for Report {
+impl fmt::Display for RunReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let show_all = !f.alternate();
         writeln!(

@@ -25,7 +25,7 @@ use crate::property::{Breach, Failure, Property};
 use crate::quorum_loss::QuorumLoss;
 use crate::random::Random;
 use crate::remote_clients::{Remote, RemoteEvent};
-use crate::report::{Report, Situation};
+use crate::report::{RunReport, Situation};
 use crate::schedule::Schedule;
 use crate::trace::Trace;
 use crate::workload::Workload;
@@ -44,7 +44,7 @@ const EVENTS_MAX: u64 = 20_000_000;
 #[derive(Clone, Debug)]
 pub struct Outcome {
     /// The situations that occurred.
-    pub report: Report,
+    pub report: RunReport,
     /// A hash of all events in order: equal runs have equal hashes.
     pub trace: u64,
     /// The violated property, if any.
@@ -190,7 +190,7 @@ pub struct World<'a, M: StateMachine, W: Workload<M>> {
     pub(crate) application_requests: BTreeMap<RequestToken, (Process, u64)>,
     pub(crate) history: History<ModelInput<M, W>, ModelOutput<M, W>>,
     pub(crate) invariants: InvariantChecker,
-    pub(crate) report: Report,
+    pub(crate) report: RunReport,
     pub(crate) trace: Trace<'a>,
     pub(crate) observing: Option<Observing<'a>>,
     pub(crate) divergence: Option<Divergence<'a, M>>,
@@ -254,7 +254,7 @@ impl<'a, M: StateMachine, W: Workload<M>> World<'a, M, W> {
             application_requests: BTreeMap::new(),
             history: History::new(),
             invariants: InvariantChecker::new(plan.zones),
-            report: Report::of_one_world(),
+            report: RunReport::of_one_world(),
             trace: Trace::default(),
             observing: None,
             divergence: None,

@@ -329,5 +329,4 @@ async fn hash(endpoint: &str, revision: i64) -> Result<(u32, i64), String> {
 }
 
 #[cfg(test)]
-#[path = "checks_tests.rs"]
 mod tests;

@@ -266,7 +266,7 @@ impl ChangingCluster {
         load.print(&format!("{description}: {count} members, after {took} ms\n"))
     }
 
-    /// Repeats the call at one member after the other until one executes it.
+    /// Repeats the call at one member at a time until one executes it.
     async fn call_any_member(
         &mut self,
         what: &str,

@@ -292,7 +292,7 @@ impl<A: App> Copies<A> {
 
     fn note_doubt(&self, what: &str, is_of_snapshot: bool) {
         let why = format!(
-            "the copies of `{}` disagree: {what}. Correct the program before you restart it: rebuild \
+            "the copies of `{}` disagree: {what}. Fix the program before you restart it: rebuild \
              the fields that are not serialized in `App::after_restore`, and let `apply` use no clock, \
              no other random numbers and not the order of a HashMap",
             std::any::type_name::<A>()

@@ -105,7 +105,7 @@ impl<A: App> Replica<A> {
         let applied = applied.unwrap_or_else(|message| {
             let what = if command.is_some() { "its command" } else { "a timer" };
             Err(format!(
-                "`apply` has panicked on {what} ({message}): correct the program so that it handles \
+                "`apply` has panicked on {what} ({message}): fix the program so that it handles \
                  this case, and restart the member, which then replays the log"
             ))
         });
@@ -241,7 +241,7 @@ impl<A: App> Replica<A> {
         self.has_begun = self.steps > 0 || !encoded.ends_with(NOT_BEGUN);
         self.sessions.after_restore();
         catching(|| self.app.after_restore())
-            .map_err(|message| format!("`after_restore` has panicked ({message}): correct it"))?;
+            .map_err(|message| format!("`after_restore` has panicked ({message}): fix it"))?;
         Ok(self)
     }
 }
@@ -282,7 +282,5 @@ fn foreign(what: &str) -> String {
 /// Why a state gets no snapshot, with the remedy.
 pub(crate) fn unstorable<A: App>(why: &str) -> String {
     let name = std::any::type_name::<A>();
-    format!(
-        "the state `{name}` cannot be stored: {why}; correct its types or their serde attributes"
-    )
+    format!("the state `{name}` cannot be stored: {why}; fix its types or their serde attributes")
 }

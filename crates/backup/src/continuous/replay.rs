@@ -3,9 +3,9 @@
 use super::directory::{BackupDirectory, Moment, SnapshotFile};
 use super::log::{LeaseTtl, LogReader};
 use super::notes::{Entry, UsersVersion};
+use crate::build_store::Loader;
 use crate::database::DatabaseFile;
 use crate::error::LogError;
-use crate::loader::Loader;
 use crate::{Backup, BackupError};
 use driftless_etcd_files::schema::Lease;
 use driftless_kv::BuildError;

@@ -92,7 +92,7 @@ impl From<ResumeError> for HandBackError {
         match error {
             ResumeError::Voted => Self::Unsupported(
                 "the other members rely on the vote of this one: complete the takeover, and hand the \
-                 member back then (docs/operators/moving.md)",
+                 member back then (docs/operators/migration.md)",
             ),
             ResumeError::Unusable(DataDirError::Open(error)) => Self::Open(error),
             ResumeError::Unusable(_) => Self::Unsupported(
@@ -137,7 +137,7 @@ pub fn hand_back_with(root: &Path, options: &HandBackOptions) -> Result<HandedBa
     if directory.is_taking_over() && member.last_membership().voters.is_empty() {
         return Err(HandBackError::Unsupported(
             "the member has yet to receive the state. Start it: its log and `driftless status` name the \
-             member that it waits for (docs/operators/moving.md, \"If the exchange does not end\")",
+             member that it waits for (docs/operators/migration.md, \"If the migration does not finish\")",
         ));
     }
     check_log(&member)?;

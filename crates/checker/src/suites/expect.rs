@@ -1,6 +1,6 @@
 //! The assertions about searches.
 
-use crate::{Limits, Report, State, search, search_deep};
+use crate::{Limits, SearchReport, State, search, search_deep};
 use std::cell::Cell;
 
 /// A name, and the first state.
@@ -24,7 +24,7 @@ pub(crate) fn holds_deep(name: &str, state: &State, situations: &[&str]) {
     check(name, &search_deep(state, limits), situations);
 }
 
-fn check(name: &str, report: &Report, situations: &[&str]) {
+fn check(name: &str, report: &SearchReport, situations: &[&str]) {
     holds_so_far(name, report);
     assert!(report.exhausted, "{name}: the search did not end within its limits");
     for situation in situations {
@@ -32,12 +32,12 @@ fn check(name: &str, report: &Report, situations: &[&str]) {
     }
 }
 
-pub(crate) fn has_reached(report: &Report, situation: &str) -> bool {
+pub(crate) fn has_reached(report: &SearchReport, situation: &str) -> bool {
     report.coverage.get(situation).is_some_and(|&times| times > 0)
 }
 
 /// Asserts that the search has found no violation so far.
-pub(crate) fn holds_so_far(name: &str, report: &Report) {
+pub(crate) fn holds_so_far(name: &str, report: &SearchReport) {
     print(name, report);
     if let Some(counterexample) = &report.counterexample {
         println!("{}", counterexample.narration());
@@ -45,7 +45,7 @@ pub(crate) fn holds_so_far(name: &str, report: &Report) {
     }
 }
 
-pub(crate) fn print(name: &str, report: &Report) {
+pub(crate) fn print(name: &str, report: &SearchReport) {
     println!(
         "{name}: {} states ({} maximal), {} actions deep, exhausted: {}; {} renamings, at most {} \
          wide, {} bytes a state",
@@ -65,11 +65,11 @@ pub(crate) fn print(name: &str, report: &Report) {
 }
 
 /// Prints the progress of a long search, once for each depth.
-pub(crate) fn progress() -> impl Fn(&Report) -> bool {
+pub(crate) fn progress() -> impl Fn(&SearchReport) -> bool {
     let printed = Cell::new(0);
     move |report| {
         if printed.replace(report.depth) != report.depth {
-            let Report { depth, states, maximal, bytes, .. } = report;
+            let SearchReport { depth, states, maximal, bytes, .. } = report;
             println!("  {depth} deep: {states} states, {maximal} maximal, {} MB", bytes >> 20);
         }
         true

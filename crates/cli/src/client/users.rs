@@ -25,7 +25,7 @@ Example:
 pub(crate) enum AuthCommand {
     /// Require a user for every request. Needs the user `root`, which gets the role `root`
     Enable(OnlyConnection),
-    /// Allow all requests without a user
+    /// Allow unauthenticated requests
     Disable(OnlyConnection),
     /// Show whether authentication is enabled
     Status(OnlyConnection),

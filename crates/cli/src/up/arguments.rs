@@ -15,7 +15,7 @@ directory and receives the data from the other members, if they are a majority. 
 stops all members, a second Ctrl-C kills them. Run the same command again to continue with the same
 data.
 
-The first member uses --client-port for clients and --peer-port for the other members. LocalMember K adds
+The first member uses --client-port for clients and --peer-port for the other members. Member K adds
 K times 10000 to both: 2379, 22379, 32379, ... If one of these ports is in use and --peer-port is not
 given, a new cluster uses consecutive ports.
 

@@ -159,9 +159,9 @@ fn damaged_snapshots_are_refused() {
 #[test]
 fn an_import_keeps_learners_and_witnesses() {
     let mut cluster = Cluster::of(4);
-    let (founders, names) = (cluster.initial_cluster(2), ["n1", "n2", "n3", "n4"]);
+    let (initial, names) = (cluster.initial_cluster(2), ["n1", "n2", "n3", "n4"]);
     for name in &names[..2] {
-        cluster.start(name, "new", &founders, &["--strict-reconfig-check=false"]);
+        cluster.start(name, "new", &initial, &["--strict-reconfig-check=false"]);
     }
     cluster.expect_ready("n1");
     for (members, name, kind) in [(3, "n3", "--witness"), (4, "n4", "--learner")] {

@@ -119,8 +119,8 @@ fn a_member_moves_to_another_address_and_whole_clusters_restart() {
     // The `--initial-*` options are no longer used: members restart one after another, and all
     // at once.
     let before = cluster.listed("n1");
-    let (founders, other) = (cluster.initial_cluster(3), cluster.peer_url("n1"));
-    let outdated = ["--initial-cluster", &founders, "--initial-advertise-peer-urls", &other];
+    let (initial, other) = (cluster.initial_cluster(3), cluster.peer_url("n1"));
+    let outdated = ["--initial-cluster", &initial, "--initial-advertise-peer-urls", &other];
     let contradictory = ["--initial-cluster", "n1=nonsense", "--initial-cluster-state", "perhaps"];
     let initial: [&[&str]; 4] = [
         &[],
@@ -201,10 +201,10 @@ fn a_founding_member_changes_its_address() {
 #[test]
 fn an_added_member_recovers_from_a_lost_disk() {
     let mut cluster = Cluster::of(3);
-    let founders = cluster.initial_cluster(2);
+    let initial = cluster.initial_cluster(2);
     let all = cluster.initial_cluster(3);
     for name in ["n1", "n2"] {
-        cluster.start(name, "new", &founders, &["--readmit-lost-disks"]);
+        cluster.start(name, "new", &initial, &["--readmit-lost-disks"]);
     }
     cluster.expect_ready("n1");
     cluster.expect_ready("n2");
@@ -355,15 +355,15 @@ fn a_cluster_is_recovered_from_one_survivor() {
     let again = failed(&driftless(["recover", directory.to_str().unwrap()]), 1);
     assert!(again.contains("only voter already"), "{again}");
 
-    let founders = cluster.initial_cluster(3);
-    cluster.start("n1", "new", &founders, &[]);
+    let initial = cluster.initial_cluster(3);
+    cluster.start("n1", "new", &initial, &[]);
     cluster.expect_ready("n1");
     cluster.wait_for_kinds(&voters(["n1"]));
     assert_eq!(cluster.exec(&["get", "--prefix", "k/", "--count"]), "20\n");
     cluster.exec(&["put", "k/20", "new"]);
 
     // The old n2 detects its removal, and has no effect on the cluster.
-    cluster.start("n2", "new", &founders, &[]);
+    cluster.start("n2", "new", &initial, &[]);
     cluster.expect_removed("n2");
     assert_eq!(cluster.exec(&["get", "--prefix", "k/", "--count"]), "21\n");
 

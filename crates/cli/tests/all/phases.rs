@@ -150,10 +150,10 @@ fn call_while_starting(
 #[ignore = "long: .ci/run runs it"]
 fn no_phase_of_a_member_admits_a_caller_without_a_user() {
     let mut cluster = Cluster::of(4);
-    let (founders, all) = (cluster.initial_cluster(3), cluster.initial_cluster(4));
+    let (initial, all) = (cluster.initial_cluster(3), cluster.initial_cluster(4));
     let start = |name: &'static str| {
-        let founders = founders.clone();
-        move |cluster: &mut Cluster| cluster.start(name, "new", &founders, &SNAPSHOTS)
+        let initial = initial.clone();
+        move |cluster: &mut Cluster| cluster.start(name, "new", &initial, &SNAPSHOTS)
     };
     for name in ["n1", "n2", "n3"] {
         start(name)(&mut cluster);

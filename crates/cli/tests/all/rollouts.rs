@@ -4,7 +4,7 @@
 //! A seed selects the version of etcd, the members, TLS, one mishap, and whether the operator rolls back.
 //! The operator waits until each member is ready, and follows the manual.
 
-use crate::common::exchange::{Exchange, Stop, write_until};
+use crate::common::migration::{Migration, Stop, write_until};
 use crate::common::{DRIFTLESS, Process, command, eventually, has_etcd, report_skipped, succeeded};
 use fastrand::Rng;
 use serde_json::Value;
@@ -52,11 +52,11 @@ struct Plan {
 }
 
 struct Rollout {
-    exchange: Exchange,
+    migration: Migration,
     plan: Plan,
     learner: Option<&'static str>,
     /// The members that have started with Driftless.
-    exchanged: Vec<&'static str>,
+    migrated: Vec<&'static str>,
     /// The members that do not run.
     down: Vec<&'static str>,
     /// The ID of the cluster and its members, as they must stay.
@@ -94,26 +94,26 @@ fn a_rollout_or_its_rollback_ends_with_one_cluster_and_every_acknowledged_write(
 
 impl Rollout {
     fn new(plan: Plan) -> Self {
-        let mut exchange = Exchange::new(plan.voters, plan.has_wal_dir);
-        exchange.etcd = plan.etcd;
+        let mut migration = Migration::new(plan.voters, plan.has_wal_dir);
+        migration.etcd = plan.etcd;
         if plan.has_tls {
-            exchange.use_tls();
+            migration.use_tls();
         }
-        exchange.bootstrap();
-        exchange.etcdctl("n1", &["put", "first", "v"]);
+        migration.bootstrap();
+        migration.etcdctl("n1", &["put", "first", "v"]);
         if plan.mishap == Mishap::ReplacedBefore {
-            exchange.cluster.kill("n2");
-            exchange.remove("n1", "n2");
-            exchange.add("n1", "etcd", &[]);
+            migration.cluster.kill("n2");
+            migration.remove("n1", "n2");
+            migration.add("n1", "etcd", &[]);
         }
-        let learner = plan.has_learner.then(|| exchange.add("n1", "etcd", &["--learner"]));
-        let members = published_members(&exchange, "n1");
-        Self { exchange, plan, learner, exchanged: Vec::new(), down: Vec::new(), members }
+        let learner = plan.has_learner.then(|| migration.add("n1", "etcd", &["--learner"]));
+        let members = published_members(&migration, "n1");
+        Self { migration, plan, learner, migrated: Vec::new(), down: Vec::new(), members }
     }
 
     fn run(mut self, random: &mut Rng) {
         self.expect_cluster_version("n1");
-        let mut order = self.exchange.names.clone();
+        let mut order = self.migration.names.clone();
         random.shuffle(&mut order);
         if self.plan.mishap == Mishap::FailsHalfway {
             // It would not become ready while there is no majority.
@@ -123,7 +123,7 @@ impl Rollout {
             let voter = order.iter().position(|it| Some(*it) != self.learner).unwrap();
             self.fail(order.remove(voter));
         }
-        let writers = self.voters().into_iter().take(2).map(|it| self.exchange.client_options(it));
+        let writers = self.voters().into_iter().take(2).map(|it| self.migration.client_options(it));
         let (writers, stop): (Vec<_>, _) = (writers.collect(), AtomicBool::new(false));
         let acknowledged: Vec<_> = thread::scope(|scope| {
             let writers: Vec<_> =
@@ -139,26 +139,26 @@ impl Rollout {
                 self.replace_member();
             }
             // The cluster serves without the members that are down.
-            self.exchange.etcdctl(self.running_voter(), &["put", "before the others", "v"]);
+            self.migration.etcdctl(self.running_voter(), &["put", "before the others", "v"]);
             let program = if self.plan.rollback_after.is_some() { "etcd" } else { "driftless" };
-            self.down.drain(..).for_each(|name| self.exchange.start(program, name, &[]));
+            self.down.drain(..).for_each(|name| self.migration.start(program, name, &[]));
             drop(stop);
             writers.into_iter().flat_map(|writer| writer.join().unwrap()).collect()
         });
         let voters = self.voters();
-        self.exchange.etcdctl(voters[0], &["put", "last", "v"]);
-        let revisions = self.exchange.revisions(voters[0]);
+        self.migration.etcdctl(voters[0], &["put", "last", "v"]);
+        let revisions = self.migration.revisions(voters[0]);
         for (key, revision) in acknowledged.iter().chain([&("first".to_owned(), 2)]) {
             assert_eq!(revisions.get(key), Some(revision), "{key}");
         }
         for name in voters {
-            assert_eq!(self.exchange.revisions(name), revisions, "{name}");
-            assert_eq!(self.exchange.members(name), self.members, "{name}");
+            assert_eq!(self.migration.revisions(name), revisions, "{name}");
+            assert_eq!(self.migration.members(name), self.members, "{name}");
         }
     }
 
     fn voters(&self) -> Vec<&'static str> {
-        self.exchange.names.iter().copied().filter(|it| Some(*it) != self.learner).collect()
+        self.migration.names.iter().copied().filter(|it| Some(*it) != self.learner).collect()
     }
 
     fn running_voter(&self) -> &'static str {
@@ -166,16 +166,16 @@ impl Rollout {
     }
 
     fn fail(&mut self, name: &'static str) {
-        self.exchange.cluster.kill(name);
+        self.migration.cluster.kill(name);
         self.down.push(name);
     }
 
     fn replace_etcd(&mut self, name: &'static str, random: &mut Rng) {
-        self.exchange.cluster.kill(name);
-        let is_first = self.exchanged.is_empty();
-        self.exchanged.push(name);
+        self.migration.cluster.kill(name);
+        let is_first = self.migrated.is_empty();
+        self.migrated.push(name);
         let voters: Vec<_> =
-            self.voters().into_iter().filter(|it| self.exchanged.contains(it)).collect();
+            self.voters().into_iter().filter(|it| self.migrated.contains(it)).collect();
         let completes_majority = voters.contains(&name) && voters.len() == self.plan.voters / 2 + 1;
         match self.plan.mishap {
             Mishap::Empty if is_first && Some(name) != self.learner => {
@@ -184,13 +184,13 @@ impl Rollout {
             Mishap::SmallDisk if completes_majority => self.start_on_small_disk(name),
             _ => {}
         }
-        self.exchange.start("driftless", name, &[]);
-        self.exchange.cluster.expect_ready(name);
+        self.migration.start("driftless", name, &[]);
+        self.migration.cluster.expect_ready(name);
         if completes_majority {
-            self.exchange.etcdctl(name, &["put", "majority", "v"]);
+            self.migration.etcdctl(name, &["put", "majority", "v"]);
             // Until all have the state, the takeover may need one particular member.
             for name in &voters {
-                self.exchange.etcdctl(name, &["get", "majority"]);
+                self.migration.etcdctl(name, &["get", "majority"]);
             }
             // The next voter then completes a majority with those that remain.
             if self.plan.mishap == Mishap::FailsHalfway {
@@ -200,8 +200,8 @@ impl Rollout {
     }
 
     fn start_without_volume(&mut self, name: &str) {
-        let elsewhere = self.exchange.cluster.home.path().join("elsewhere");
-        let options = self.exchange.options(name);
+        let elsewhere = self.migration.cluster.home.path().join("elsewhere");
+        let options = self.migration.options(name);
         let mut serve = command(DRIFTLESS);
         serve.arg("serve").args(options.iter().filter(|it| !it.starts_with("--wal-dir")));
         serve.arg("--data-dir").arg(elsewhere);
@@ -218,13 +218,13 @@ impl Rollout {
         if !command("unshare").args(["-rm", "true"]).status().is_ok_and(|status| status.success()) {
             return report_skipped("a small disk needs `unshare -rm`");
         }
-        let directory = self.exchange.cluster.data_dir(name);
+        let directory = self.migration.cluster.data_dir(name);
         let copy = directory.with_extension("copy");
         fs::rename(&directory, &copy).and_then(|()| fs::create_dir(&directory)).unwrap();
         let mut small = command("unshare");
         small.args(["-rm", "sh", "-c", SCRIPT, "sh"]).args([&directory, &copy]);
         let output =
-            small.args([DRIFTLESS, "serve"]).args(self.exchange.options(name)).output().unwrap();
+            small.args([DRIFTLESS, "serve"]).args(self.migration.options(name)).output().unwrap();
         succeeded(&output);
         fs::rename(copy, &directory).unwrap();
         let log = String::from_utf8_lossy(&output.stderr);
@@ -235,35 +235,35 @@ impl Rollout {
     fn replace_member(&mut self) {
         let at = self.running_voter();
         let old = *self.voters().iter().rfind(|it| !self.down.contains(it)).unwrap();
-        self.exchange.cluster.kill(old);
-        self.exchange.remove(at, old);
-        self.exchange.add(at, "driftless", &["--learner"]);
-        let (_, members) = published_members(&self.exchange, at);
-        let new = members.iter().find(|it| it["name"] == *self.exchange.names.last().unwrap());
+        self.migration.cluster.kill(old);
+        self.migration.remove(at, old);
+        self.migration.add(at, "driftless", &["--learner"]);
+        let (_, members) = published_members(&self.migration, at);
+        let new = members.iter().find(|it| it["name"] == *self.migration.names.last().unwrap());
         let id = format!("{:x}", new.unwrap()["ID"].as_u64().unwrap());
-        self.exchange.etcdctl(at, &["member", "promote", &id]);
-        self.members = published_members(&self.exchange, at);
+        self.migration.etcdctl(at, &["member", "promote", &id]);
+        self.members = published_members(&self.migration, at);
     }
 
     fn roll_back(&mut self, random: &mut Rng) {
-        random.shuffle(&mut self.exchanged);
-        for name in self.exchanged.clone() {
+        random.shuffle(&mut self.migrated);
+        for name in self.migrated.clone() {
             let is_down = self.down.contains(&name);
             if !is_down {
-                self.exchange.stop(name);
+                self.migration.stop(name);
             }
             let mut hand_back = command(DRIFTLESS);
-            hand_back.arg("hand-back").arg(self.exchange.cluster.data_dir(name));
+            hand_back.arg("hand-back").arg(self.migration.cluster.data_dir(name));
             succeeded(&hand_back.output().unwrap());
             self.down.retain(|it| *it != name);
-            self.exchange.start("etcd", name, &[]);
+            self.migration.start("etcd", name, &[]);
         }
     }
 
     /// etcd raises it only while all members run.
     fn expect_cluster_version(&self, name: &str) {
         let expected = self.plan.etcd.strip_prefix("etcd-").unwrap_or("3.7");
-        let options = self.exchange.client_options(name);
+        let options = self.migration.client_options(name);
         let (url, files) = options.split_first().unwrap();
         let mut curl = command("curl");
         curl.arg("--silent").arg(format!("{}/version", url.split_once('=').unwrap().1));
@@ -276,9 +276,9 @@ impl Rollout {
 }
 
 /// The members, once each has published its name.
-fn published_members(exchange: &Exchange, at: &str) -> (Value, Vec<Value>) {
+fn published_members(migration: &Migration, at: &str) -> (Value, Vec<Value>) {
     eventually("all members have published their URLs", || {
-        Some(exchange.members(at))
+        Some(migration.members(at))
             .filter(|(_, all)| all.iter().all(|it| it["clientURLs"].is_array()))
     })
 }

@@ -1,7 +1,7 @@
 //! `serve` in the data directories of a real etcd. A seed selects the logs of the members, the order of
-//! the exchange, and the steps at which members are killed or changed back.
+//! the migration, and the steps at which members are killed or changed back.
 
-use crate::common::exchange::{Exchange, Stop, files_in, write_until};
+use crate::common::migration::{Migration, Stop, files_in, write_until};
 use crate::common::{
     Client, Process, command, driftless, eventually, failed, get, has_etcd, succeeded,
 };
@@ -30,52 +30,52 @@ fn no_acknowledged_write_is_lost_with_kills_at_every_step() {
         return;
     }
     crate::restores::for_seeds(0..2, |mut random| {
-        let mut exchange = Exchange::of_etcd(3, random.bool());
-        let members = exchange.members("n1");
-        let endpoints = NAMES.map(|name| exchange.client_options(name));
+        let mut migration = Migration::of_etcd(3, random.bool());
+        let members = migration.members("n1");
+        let endpoints = NAMES.map(|name| migration.client_options(name));
         let stop = AtomicBool::new(false);
         let acknowledged: Vec<_> = thread::scope(|scope| {
             let writers = endpoints.each_ref().map(|it| scope.spawn(|| write_until(&stop, it)));
             let stop = Stop(&stop);
-            exchange_with_faults(&mut exchange, &mut random);
+            migrate_with_faults(&mut migration, &mut random);
             drop(stop);
             writers.into_iter().flat_map(|writer| writer.join().unwrap()).collect()
         });
-        exchange.etcdctl("n1", &["put", "last", "v"]);
-        let revisions = exchange.revisions("n1");
+        migration.etcdctl("n1", &["put", "last", "v"]);
+        let revisions = migration.revisions("n1");
         assert!(!acknowledged.is_empty());
         for (key, revision) in &acknowledged {
             assert_eq!(revisions.get(key), Some(revision), "{key}");
         }
-        assert!(NAMES.iter().all(|name| exchange.revisions(name) == revisions));
-        assert_eq!(exchange.members("n2"), members);
+        assert!(NAMES.iter().all(|name| migration.revisions(name) == revisions));
+        assert_eq!(migration.members("n2"), members);
     });
 }
 
-fn exchange_with_faults(exchange: &mut Exchange, random: &mut Rng) {
+fn migrate_with_faults(migration: &mut Migration, random: &mut Rng) {
     let mut order = NAMES;
     random.shuffle(&mut order);
     let [first, second, third] = order;
-    exchange.exchange(first, &[]);
-    exchange.cluster.expect_ready(first);
+    migration.migrate(first, &[]);
+    migration.cluster.expect_ready(first);
     // The others get ahead of it.
-    exchange.etcdctl(first, &["put", "forwarded", "v"]);
+    migration.etcdctl(first, &["put", "forwarded", "v"]);
     if random.bool() {
         // Meanwhile, the second one cannot commit what it appends.
-        exchange.cluster.kill(third);
-        exchange.start("etcd", third, &[]);
+        migration.cluster.kill(third);
+        migration.start("etcd", third, &[]);
     }
-    exchange.exchange(second, &[]);
+    migration.migrate(second, &[]);
     for words in STEPS {
-        expect_step(exchange, second, words);
+        expect_step(migration, second, words);
         let victim = if random.u8(..3) == 0 { first } else { second };
-        exchange.cluster.kill(victim);
+        migration.cluster.kill(victim);
         if random.bool() {
             // The operator changes it back: either etcd serves, or it refuses to start.
-            exchange.start("etcd", victim, &[]);
-            if exchange.cluster.data_dir(victim).join("member/snap").is_file() {
-                assert!(!exchange.cluster.process(victim).ended().success());
-                let directory = exchange.cluster.data_dir(victim);
+            migration.start("etcd", victim, &[]);
+            if migration.cluster.data_dir(victim).join("member/snap").is_file() {
+                assert!(!migration.cluster.process(victim).ended().success());
+                let directory = migration.cluster.data_dir(victim);
                 if !directory.join("member/driftless").exists() {
                     let has_voted = directory.join("member/takeover/vote").exists();
                     let undone = driftless(["hand-back", directory.to_str().unwrap()]);
@@ -83,26 +83,26 @@ fn exchange_with_faults(exchange: &mut Exchange, random: &mut Rng) {
                     assert_eq!(directory.join("member/snap").is_file(), has_voted);
                 }
             } else {
-                exchange.etcdctl(victim, &["put", "changed back", "v"]);
+                migration.etcdctl(victim, &["put", "changed back", "v"]);
             }
-            exchange.cluster.kill(victim);
+            migration.cluster.kill(victim);
         }
-        exchange.start("driftless", victim, &[]);
+        migration.start("driftless", victim, &[]);
         if victim == first {
-            exchange.exchange(second, &[]);
+            migration.migrate(second, &[]);
         }
     }
     if random.bool() {
-        exchange.etcdctl(first, &["put", "two members", "v"]);
+        migration.etcdctl(first, &["put", "two members", "v"]);
     }
-    exchange.exchange(third, &[]);
-    exchange.etcdctl(third, &["put", "three members", "v"]);
+    migration.migrate(third, &[]);
+    migration.etcdctl(third, &["put", "three members", "v"]);
 }
 
 /// Waits for one of these lines, or until the node runs.
-fn expect_step(exchange: &mut Exchange, name: &str, words: &[&str]) {
+fn expect_step(migration: &mut Migration, name: &str, words: &[&str]) {
     loop {
-        let line = exchange.cluster.process(name).expect("");
+        let line = migration.cluster.process(name).expect("");
         if words.iter().chain(&[RUNS]).any(|words| line.contains(words)) {
             return;
         }
@@ -114,65 +114,65 @@ fn clients_keep_their_watches_leases_and_terms() {
     if !has_etcd() {
         return;
     }
-    let mut exchange = Exchange::of_etcd(3, false);
-    let lease = exchange.etcdctl("n1", &["lease", "grant", "600"])["ID"].as_i64().unwrap();
-    let before = exchange.etcdctl("n1", &["put", "k0", "v", &format!("--lease={lease:x}")]);
+    let mut migration = Migration::of_etcd(3, false);
+    let lease = migration.etcdctl("n1", &["lease", "grant", "600"])["ID"].as_i64().unwrap();
+    let before = migration.etcdctl("n1", &["put", "k0", "v", &format!("--lease={lease:x}")]);
     let mut watch = command("etcdctl");
     watch.args(["watch", "k", "--prefix", "--rev=1", "--endpoints"]);
-    watch.arg(exchange.cluster.endpoint("n1"));
+    watch.arg(migration.cluster.endpoint("n1"));
     let mut watch = Process::spawn(watch);
     watch.expect("k0");
 
-    exchange.cluster.kill("n1");
-    let files = files_in(&exchange.cluster.data_dir("n1"));
+    migration.cluster.kill("n1");
+    let files = files_in(&migration.cluster.data_dir("n1"));
     let probes = format!("127.0.0.1:{}", reserve_port());
-    exchange.start("driftless", "n1", &[&format!("--listen-metrics-urls=http://{probes}")]);
-    exchange.cluster.process("n1").expect("n2 runs etcd");
+    migration.start("driftless", "n1", &[&format!("--listen-metrics-urls=http://{probes}")]);
+    migration.cluster.process("n1").expect("n2 runs etcd");
     eventually("the probe succeeds", || {
         get(&probes, "/readyz").ok().filter(|it| it.contains("200 OK"))
     });
-    exchange.etcdctl("n1", &["put", "k1", "v"]);
+    migration.etcdctl("n1", &["put", "k1", "v"]);
     watch.expect("k1");
-    let early = driftless(["hand-back", exchange.cluster.data_dir("n1").to_str().unwrap()]);
+    let early = driftless(["hand-back", migration.cluster.data_dir("n1").to_str().unwrap()]);
     assert!(failed(&early, 1).contains("the member is running"));
-    assert_eq!(files_in(&exchange.cluster.data_dir("n1")), files);
+    assert_eq!(files_in(&migration.cluster.data_dir("n1")), files);
 
-    exchange.exchange("n2", &[]);
-    let kept = exchange.cluster.process("n1").expect("the files of etcd are kept in");
+    migration.migrate("n2", &[]);
+    let kept = migration.cluster.process("n1").expect("the files of etcd are kept in");
     assert!(kept.contains("n1/member/etcd"), "{kept}");
-    assert!(exchange.cluster.data_dir("n1").join("member/etcd/snap/db").is_file());
-    let after = exchange.etcdctl("n1", &["put", "k2", "v"]);
+    assert!(migration.cluster.data_dir("n1").join("member/etcd/snap/db").is_file());
+    let after = migration.etcdctl("n1", &["put", "k2", "v"]);
     watch.expect("k2");
     assert!(after["header"]["raft_term"].as_u64() > before["header"]["raft_term"].as_u64());
     assert_eq!(after["header"]["member_id"], before["header"]["member_id"]);
-    assert_eq!(exchange.etcdctl("n2", &["get", "k0"])["kvs"][0]["lease"], lease);
+    assert_eq!(migration.etcdctl("n2", &["get", "k0"])["kvs"][0]["lease"], lease);
     // No call may wait for the third member.
     let id = format!("{lease:x}");
-    assert_eq!(exchange.etcdctl("n1", &["lease", "timetolive", &id])["granted-ttl"], 600);
-    exchange.etcdctl("n2", &["lease", "keep-alive", "--once", &id]);
+    assert_eq!(migration.etcdctl("n1", &["lease", "timetolive", &id])["granted-ttl"], 600);
+    migration.etcdctl("n2", &["lease", "keep-alive", "--once", &id]);
     assert_eq!(watch.output.iter().filter(|line| *line == "k0").count(), 1);
 
-    exchange.exchange("n3", &[]);
-    exchange.cluster.expect_ready("n3");
-    std::fs::remove_dir_all(exchange.cluster.data_dir("n3").join("member/etcd")).unwrap();
-    exchange.exchange("n3", &[]);
-    let revisions = exchange.revisions("n1");
-    assert_eq!(exchange.revisions("n3"), revisions);
+    migration.migrate("n3", &[]);
+    migration.cluster.expect_ready("n3");
+    std::fs::remove_dir_all(migration.cluster.data_dir("n3").join("member/etcd")).unwrap();
+    migration.migrate("n3", &[]);
+    let revisions = migration.revisions("n1");
+    assert_eq!(migration.revisions("n3"), revisions);
 
-    // A majority goes back to etcd, writes, and is exchanged again. The third member has missed that.
+    // A majority goes back to etcd, writes, and is migrated again. The third member has missed that.
     for name in ["n1", "n2"] {
-        exchange.cluster.stop(name);
-        succeeded(&driftless(["hand-back", exchange.cluster.data_dir(name).to_str().unwrap()]));
-        exchange.start("etcd", name, &[]);
+        migration.cluster.stop(name);
+        succeeded(&driftless(["hand-back", migration.cluster.data_dir(name).to_str().unwrap()]));
+        migration.start("etcd", name, &[]);
     }
-    exchange.etcdctl("n1", &["put", "k3", "v"]);
+    migration.etcdctl("n1", &["put", "k3", "v"]);
     watch.expect("k3");
-    exchange.exchange("n1", &[]);
-    exchange.cluster.process("n1").expect("n3 runs Driftless");
-    assert!(exchange.cluster.data_dir("n1").join("member/snap").is_dir());
-    exchange.cluster.kill("n3");
-    exchange.exchange("n2", &[]);
-    assert_eq!(exchange.revisions("n1").len(), revisions.len() + 1);
+    migration.migrate("n1", &[]);
+    migration.cluster.process("n1").expect("n3 runs Driftless");
+    assert!(migration.cluster.data_dir("n1").join("member/snap").is_dir());
+    migration.cluster.kill("n3");
+    migration.migrate("n2", &[]);
+    assert_eq!(migration.revisions("n1").len(), revisions.len() + 1);
 }
 
 #[test]
@@ -180,7 +180,7 @@ fn directories_of_etcdutl_start_and_one_member_can_force_a_new_cluster() {
     if !has_etcd() {
         return;
     }
-    let mut source = Exchange::of_etcd(1, false);
+    let mut source = Migration::of_etcd(1, false);
     for arguments in [&["put", "key", "v"][..], &["user", "add", "root", "--no-password"]] {
         source.etcdctl("n1", arguments);
     }
@@ -188,35 +188,35 @@ fn directories_of_etcdutl_start_and_one_member_can_force_a_new_cluster() {
     let mut save = command("etcdctl");
     save.args(["--endpoints", &source.cluster.endpoint("n1"), "snapshot", "save"]).arg(&file);
     succeeded(&save.output().unwrap());
-    source.exchange("n1", &[]);
+    source.migrate("n1", &[]);
     assert_eq!(source.revisions("n1")["key"], 2);
 
-    let mut exchange = Exchange::new(3, true);
+    let mut migration = Migration::new(3, true);
     for name in NAMES {
         let mut restore = command("etcdutl");
         restore
             .args(["snapshot", "restore", "--bump-revision=1000", "--mark-compacted"])
             .arg(&file);
-        restore.args(["--name", name, "--initial-cluster", &exchange.cluster.initial_cluster(3)]);
-        restore.args(["--initial-advertise-peer-urls", &exchange.cluster.peer_url(name)]);
+        restore.args(["--name", name, "--initial-cluster", &migration.cluster.initial_cluster(3)]);
+        restore.args(["--initial-advertise-peer-urls", &migration.cluster.peer_url(name)]);
         restore
-            .args(exchange.wal_option(name))
+            .args(migration.wal_option(name))
             .arg("--data-dir")
-            .arg(exchange.cluster.data_dir(name));
+            .arg(migration.cluster.data_dir(name));
         succeeded(&restore.output().unwrap());
     }
     for name in ["n1", "n2"] {
-        exchange.start("driftless", name, &[]);
+        migration.start("driftless", name, &[]);
     }
-    exchange.cluster.process("n1").expect(READY);
-    assert_eq!(exchange.etcdctl("n2", &["put", "next", "v"])["header"]["revision"], 1003);
-    assert_eq!(exchange.members("n1").1.len(), 3);
+    migration.cluster.process("n1").expect(READY);
+    assert_eq!(migration.etcdctl("n2", &["put", "next", "v"])["header"]["revision"], 1003);
+    assert_eq!(migration.members("n1").1.len(), 3);
     // etcd's old log is not in the way of a return.
-    exchange.cluster.stop("n1");
-    succeeded(&driftless(["hand-back", exchange.cluster.data_dir("n1").to_str().unwrap()]));
-    exchange.cluster.running.clear();
-    exchange.start("driftless", "n3", &["--force-new-cluster"]);
-    assert_eq!(exchange.members("n3").1.len(), 1);
-    let client = Client { endpoints: exchange.cluster.endpoint("n3") };
+    migration.cluster.stop("n1");
+    succeeded(&driftless(["hand-back", migration.cluster.data_dir("n1").to_str().unwrap()]));
+    migration.cluster.running.clear();
+    migration.start("driftless", "n3", &["--force-new-cluster"]);
+    assert_eq!(migration.members("n3").1.len(), 1);
+    let client = Client { endpoints: migration.cluster.endpoint("n3") };
     assert_eq!(client.exec(&["get", "key", "--value-only"]), "v\n");
 }

@@ -1,6 +1,6 @@
 //! Replacing a real etcd: what is refused while etcd can still start, and what a member says that waits.
 
-use crate::common::exchange::{Exchange, files_in};
+use crate::common::migration::{Migration, files_in};
 use crate::common::{
     Client, DRIFTLESS, Process, command, driftless, eventually, failed, get, has_etcd,
     report_skipped, succeeded,
@@ -8,16 +8,16 @@ use crate::common::{
 use std::fs;
 use std::process::Output;
 
-fn run(exchange: &Exchange, name: &str, subcommand: &str, more: &[&str]) -> Output {
+fn run(migration: &Migration, name: &str, subcommand: &str, more: &[&str]) -> Output {
     let mut limited = command("timeout");
-    limited.args(["120", DRIFTLESS, subcommand]).args(exchange.options(name));
+    limited.args(["120", DRIFTLESS, subcommand]).args(migration.options(name));
     limited.args(more).output().unwrap()
 }
 
 /// The text of a preflight with this verdict.
 #[track_caller]
-fn preflight(exchange: &Exchange, name: &str, more: &[&str], is_go: bool) -> String {
-    let output = run(exchange, name, "preflight", more);
+fn preflight(migration: &Migration, name: &str, more: &[&str], is_go: bool) -> String {
+    let output = run(migration, name, "preflight", more);
     let text = String::from_utf8(output.stdout).unwrap();
     assert_eq!([output.status.success(), text.starts_with("go")], [is_go; 2], "{text}");
     text
@@ -28,26 +28,26 @@ fn the_preflight_names_obstacles_beside_the_running_etcd_and_changes_nothing() {
     if !has_etcd() {
         return;
     }
-    let mut exchange = Exchange::of_etcd(3, true);
-    exchange.etcdctl("n1", &["put", "key", "v"]);
-    let text = preflight(&exchange, "n1", &["--backend-batch-limit=5"], true);
+    let mut migration = Migration::of_etcd(3, true);
+    migration.etcdctl("n1", &["put", "key", "v"]);
+    let text = preflight(&migration, "n1", &["--backend-batch-limit=5"], true);
     assert!(text.contains("backend-batch-limit") && text.contains("pause for about 1 s"), "{text}");
     let both = ["--auto-tls", "--listen-client-urls=http://127.0.0.1:1,https://127.0.0.1:2"];
     eventually("the database has the URLs of the others", || {
-        let text = preflight(&exchange, "n1", &both, true);
+        let text = preflight(&migration, "n1", &both, true);
         assert!(!text.contains("clients of http:"), "{text}");
         text.contains("clients of https://127.0.0.1:2 are not served").then_some(())
     });
-    assert!(preflight(&exchange, "n1", &["--no-such-option"], false).contains("no-such-option"));
+    assert!(preflight(&migration, "n1", &["--no-such-option"], false).contains("no-such-option"));
     assert!(
-        preflight(&exchange, "n1", &["--data-dir=/nowhere"], false).contains("no data of etcd")
+        preflight(&migration, "n1", &["--data-dir=/nowhere"], false).contains("no data of etcd")
     );
-    assert!(preflight(&exchange, "n1", &["--force-new-cluster"], false).contains("would split"));
-    exchange.cluster.kill("n3");
-    assert!(preflight(&exchange, "n1", &[], false).contains("does not answer"));
-    let files = files_in(&exchange.cluster.data_dir("n3"));
-    preflight(&exchange, "n3", &[], true);
-    assert_eq!(files_in(&exchange.cluster.data_dir("n3")), files);
+    assert!(preflight(&migration, "n1", &["--force-new-cluster"], false).contains("would split"));
+    migration.cluster.kill("n3");
+    assert!(preflight(&migration, "n1", &[], false).contains("does not answer"));
+    let files = files_in(&migration.cluster.data_dir("n3"));
+    preflight(&migration, "n3", &[], true);
+    assert_eq!(files_in(&migration.cluster.data_dir("n3")), files);
 }
 
 #[test]
@@ -57,22 +57,23 @@ fn the_files_of_etcd_3_4_are_refused_by_name() {
     if !version.is_ok_and(|text| text.starts_with(b"etcd Version: 3.4.")) {
         return report_skipped("the refusal of etcd 3.4 needs that version, as Debian 12 has it");
     }
-    let exchange = Exchange::new(1, false);
+    let migration = Migration::new(1, false);
     let mut etcd = command(OLD_ETCD);
-    etcd.args(exchange.options("n1"));
+    etcd.args(migration.options("n1"));
     let mut etcd = Process::spawn(etcd);
     etcd.expect("ready to serve client requests");
-    exchange.etcdctl("n1", &["put", "key", "v"]);
+    migration.etcdctl("n1", &["put", "key", "v"]);
     eventually("the database has the member", || {
-        let text = preflight(&exchange, "n1", &[], false);
+        let text = preflight(&migration, "n1", &[], false);
         text.contains("etcd 3.4 or older").then_some(())
     });
     etcd.kill();
-    let files = files_in(&exchange.cluster.data_dir("n1"));
-    assert!(failed(&run(&exchange, "n1", "serve", &[]), 2).contains("etcd 3.4 or older"));
-    assert_eq!(files_in(&exchange.cluster.data_dir("n1")), files);
+    let files = files_in(&migration.cluster.data_dir("n1"));
+    assert!(failed(&run(&migration, "n1", "serve", &[]), 2).contains("etcd 3.4 or older"));
+    assert_eq!(files_in(&migration.cluster.data_dir("n1")), files);
     // The operator of an import compares the members by this term.
-    let [from, to] = ["n1", "n2"].map(|name| exchange.cluster.data_dir(name).display().to_string());
+    let [from, to] =
+        ["n1", "n2"].map(|name| migration.cluster.data_dir(name).display().to_string());
     let imported = succeeded(&driftless(["import", &from, "--name=n1", "--data-dir", &to]));
     assert!(imported.contains("of term 2"), "{imported}");
 }
@@ -82,10 +83,10 @@ fn an_invalid_peer_url_and_a_newer_version_are_refused_while_etcd_can_start() {
     if !has_etcd() {
         return;
     }
-    let mut exchange = Exchange::of_etcd(1, false);
-    exchange.etcdctl("n1", &["put", "key", "v"]);
-    exchange.stop("n1");
-    let database = exchange.cluster.data_dir("n1").join("member/snap/db");
+    let mut migration = Migration::of_etcd(1, false);
+    migration.etcdctl("n1", &["put", "key", "v"]);
+    migration.stop("n1");
+    let database = migration.cluster.data_dir("n1").join("member/snap/db");
     let original = fs::read(&database).unwrap();
     for (from, to, cause) in [
         ("[\"http://", "[\"1111111", "invalid peer URL"),
@@ -98,32 +99,32 @@ fn an_invalid_peer_url_and_a_newer_version_are_refused_while_etcd_can_start() {
             }
         }
         fs::write(&database, changed).unwrap();
-        assert!(preflight(&exchange, "n1", &[], false).contains(cause));
-        let files = files_in(&exchange.cluster.data_dir("n1"));
-        assert!(failed(&run(&exchange, "n1", "serve", &[]), 2).contains(cause));
-        assert_eq!(files_in(&exchange.cluster.data_dir("n1")), files);
+        assert!(preflight(&migration, "n1", &[], false).contains(cause));
+        let files = files_in(&migration.cluster.data_dir("n1"));
+        assert!(failed(&run(&migration, "n1", "serve", &[]), 2).contains(cause));
+        assert_eq!(files_in(&migration.cluster.data_dir("n1")), files);
     }
 }
 
 /// A takeover that waits for n2, which failed after n1 had voted for its log. n3 is down.
-fn waiting_for_n2() -> Exchange {
-    let mut exchange = Exchange::of_etcd(3, false);
-    exchange.cluster.kill("n1");
-    exchange.etcdctl("n2", &["put", "key", "v"]);
-    exchange.cluster.kill("n3");
-    exchange.cluster.kill("n2");
-    // A folder in the wrong place ends the founder: before its vote, and then after it.
-    let member = exchange.cluster.data_dir("n2").join("member");
-    exchange.start("driftless", "n1", &[]);
-    let client = Client { endpoints: exchange.cluster.endpoint("n1") };
+fn waiting_for_n2() -> Migration {
+    let mut migration = Migration::of_etcd(3, false);
+    migration.cluster.kill("n1");
+    migration.etcdctl("n2", &["put", "key", "v"]);
+    migration.cluster.kill("n3");
+    migration.cluster.kill("n2");
+    // A folder in the wrong place ends the donor: before its vote, and then after it.
+    let member = migration.cluster.data_dir("n2").join("member");
+    migration.start("driftless", "n1", &[]);
+    let client = Client { endpoints: migration.cluster.endpoint("n1") };
     for (obstacle, progress, line) in [
         ("takeover/vote.new/x", "member/takeover/vote", "waiting for the log of n2"),
         ("driftless/x/x", "member/origin", "which n2 has created"),
     ] {
         fs::create_dir_all(member.join(obstacle)).unwrap();
         eventually("n1 has heard from n2", || {
-            assert!(!run(&exchange, "n2", "serve", &[]).status.success());
-            exchange.cluster.data_dir("n1").join(progress).exists().then_some(())
+            assert!(!run(&migration, "n2", "serve", &[]).status.success());
+            migration.cluster.data_dir("n1").join(progress).exists().then_some(())
         });
         fs::remove_dir_all(member.join(obstacle).parent().unwrap()).unwrap();
         let text = eventually("status names n2", || {
@@ -133,10 +134,10 @@ fn waiting_for_n2() -> Exchange {
         });
         assert!(text.contains("n2 does not serve, and the takeover"), "{text}");
         // The reminder of a running member would take 30 s.
-        exchange.exchange("n1", &[]);
-        exchange.cluster.process("n1").expect(line);
+        migration.migrate("n1", &[]);
+        migration.cluster.process("n1").expect(line);
     }
-    exchange
+    migration
 }
 
 #[test]
@@ -144,9 +145,9 @@ fn the_takeover_ends_when_the_member_that_it_names_returns() {
     if !has_etcd() {
         return;
     }
-    let mut exchange = waiting_for_n2();
-    exchange.start("driftless", "n2", &[]);
-    assert!(exchange.revisions("n1").contains_key("key"));
+    let mut migration = waiting_for_n2();
+    migration.start("driftless", "n2", &[]);
+    assert!(migration.revisions("n1").contains_key("key"));
 }
 
 #[test]
@@ -154,20 +155,20 @@ fn a_takeover_is_recovered_without_the_member_that_it_names() {
     if !has_etcd() {
         return;
     }
-    let mut exchange = waiting_for_n2();
-    exchange.cluster.kill("n1");
-    let refusal = driftless(["hand-back", exchange.cluster.data_dir("n1").to_str().unwrap()]);
+    let mut migration = waiting_for_n2();
+    migration.cluster.kill("n1");
+    let refusal = driftless(["hand-back", migration.cluster.data_dir("n1").to_str().unwrap()]);
     assert!(failed(&refusal, 1).contains("has yet to receive the state"));
-    assert!(preflight(&exchange, "n1", &[], false).contains("already belongs to Driftless"));
+    assert!(preflight(&migration, "n1", &[], false).contains("already belongs to Driftless"));
 
     // The procedure of the manual for a lost n2. Only n3 has the key.
-    exchange.start("driftless", "n3", &[]);
-    exchange.cluster.process("n3").expect("has the data of etcd");
-    exchange.exchange("n3", &["--force-new-cluster"]);
-    assert!(exchange.revisions("n3").contains_key("key"));
-    fs::remove_dir_all(exchange.cluster.files("n1")).unwrap();
-    exchange.start("driftless", "n1", &["--force-new-cluster"]);
-    exchange.cluster.process("n1").expect("Another member may have the missing writes");
+    migration.start("driftless", "n3", &[]);
+    migration.cluster.process("n3").expect("has the data of etcd");
+    migration.migrate("n3", &["--force-new-cluster"]);
+    assert!(migration.revisions("n3").contains_key("key"));
+    fs::remove_dir_all(migration.cluster.files("n1")).unwrap();
+    migration.start("driftless", "n1", &["--force-new-cluster"]);
+    migration.cluster.process("n1").expect("Another member may have the missing writes");
 }
 
 #[test]
@@ -175,15 +176,15 @@ fn a_member_that_waits_is_no_spare_and_answers_probes_when_etcd_has_no_majority(
     if !has_etcd() {
         return;
     }
-    let mut exchange = Exchange::of_etcd(3, false);
-    exchange.exchange("n1", &[]);
-    exchange.cluster.expect_ready("n1");
-    let client = Client { endpoints: exchange.cluster.endpoint("n1") };
+    let mut migration = Migration::of_etcd(3, false);
+    migration.migrate("n1", &[]);
+    migration.cluster.expect_ready("n1");
+    let client = Client { endpoints: migration.cluster.endpoint("n1") };
     let status = || String::from_utf8(client.run(&["status", "--timeout=2"]).stdout).unwrap();
     eventually("n1 does not count", || {
         status().contains("survives no more failures").then_some(())
     });
-    exchange.cluster.kill("n2");
+    migration.cluster.kill("n2");
     eventually("n1 answers by itself", || {
         get(&client.endpoints, "/status").ok().filter(|it| it.contains("200 OK"))
     });
@@ -196,35 +197,35 @@ fn the_oldest_etcd_of_a_cluster_starts_also_if_it_is_rolled_back_last() {
     if !has_etcd() || command("etcd-3.6").arg("--version").output().is_err() {
         return report_skipped("it needs etcd 3.7 and etcd-3.6");
     }
-    let (mut exchange, programs) =
-        (Exchange::new(3, false), [("n1", "etcd"), ("n2", "etcd"), ("n3", "etcd-3.6")]);
+    let (mut migration, programs) =
+        (Migration::new(3, false), [("n1", "etcd"), ("n2", "etcd"), ("n3", "etcd-3.6")]);
     for (name, program) in programs {
-        exchange.etcd = program;
-        exchange.start("etcd", name, &[]);
+        migration.etcd = program;
+        migration.start("etcd", name, &[]);
     }
-    let version = |exchange: &Exchange, name| get(&exchange.cluster.endpoint(name), "/version");
+    let version = |migration: &Migration, name| get(&migration.cluster.endpoint(name), "/version");
     for (name, _) in programs {
         let has_version =
-            || version(&exchange, name).ok()?.contains(r#"cluster":"3.6"#).then_some(());
+            || version(&migration, name).ok()?.contains(r#"cluster":"3.6"#).then_some(());
         eventually("the cluster version is 3.6", has_version);
     }
     for (name, _) in programs {
-        exchange.stop(name);
-        exchange.start("driftless", name, &[]);
+        migration.stop(name);
+        migration.start("driftless", name, &[]);
     }
     for (name, _) in programs {
-        exchange.etcdctl(name, &["put", name, "v"]);
+        migration.etcdctl(name, &["put", name, "v"]);
     }
     for (name, program) in programs {
         let page =
-            get(&exchange.cluster.peer_url(name).replace("http://", ""), "/version").unwrap();
+            get(&migration.cluster.peer_url(name).replace("http://", ""), "/version").unwrap();
         assert!(page.contains(r#""etcdserver":"3.6.0""#), "{page}");
-        exchange.stop(name);
-        succeeded(&driftless(["hand-back", exchange.cluster.data_dir(name).to_str().unwrap()]));
-        exchange.etcd = program;
-        exchange.start("etcd", name, &[]);
+        migration.stop(name);
+        succeeded(&driftless(["hand-back", migration.cluster.data_dir(name).to_str().unwrap()]));
+        migration.etcd = program;
+        migration.start("etcd", name, &[]);
     }
-    assert_eq!(exchange.revisions("n3").len(), 3);
+    assert_eq!(migration.revisions("n3").len(), 3);
 }
 
 #[test]
@@ -232,24 +233,24 @@ fn members_without_data_found_no_cluster_and_a_member_with_data_joins_none_of_th
     if !has_etcd() {
         return;
     }
-    let mut exchange = Exchange::of_etcd(3, false);
-    exchange.etcdctl("n3", &["put", "key", "v"]);
+    let mut migration = Migration::of_etcd(3, false);
+    migration.etcdctl("n3", &["put", "key", "v"]);
     for name in ["n1", "n2"] {
-        exchange.cluster.kill(name);
-        fs::remove_dir_all(exchange.cluster.data_dir(name)).unwrap();
+        migration.cluster.kill(name);
+        fs::remove_dir_all(migration.cluster.data_dir(name)).unwrap();
     }
     for _ in ["beside etcd", "beside a member that waits"] {
-        assert!(failed(&run(&exchange, "n1", "serve", &[]), 2).contains("the cluster exists"));
-        exchange.exchange("n3", &[]);
-        exchange.cluster.process("n3").expect("has the data of etcd");
+        assert!(failed(&run(&migration, "n1", "serve", &[]), 2).contains("the cluster exists"));
+        migration.migrate("n3", &[]);
+        migration.cluster.process("n3").expect("has the data of etcd");
     }
     // No member answers that the cluster exists.
-    exchange.cluster.kill("n3");
+    migration.cluster.kill("n3");
     for name in ["n1", "n2"] {
-        exchange.start("driftless", name, &[]);
+        migration.start("driftless", name, &[]);
     }
-    exchange.etcdctl("n1", &["put", "other", "v"]);
-    exchange.start("driftless", "n3", &[]);
-    exchange.cluster.process("n3").expect("not known to continue the log of this member");
-    assert!(exchange.cluster.data_dir("n3").join("member/snap").is_dir());
+    migration.etcdctl("n1", &["put", "other", "v"]);
+    migration.start("driftless", "n3", &[]);
+    migration.cluster.process("n3").expect("not known to continue the log of this member");
+    assert!(migration.cluster.data_dir("n3").join("member/snap").is_dir());
 }

@@ -7,9 +7,9 @@ use std::process::Output;
 /// `n1` and `n2` store data, `n3` is the witness.
 fn cluster() -> Cluster {
     let mut cluster = Cluster::of(3);
-    let founders = cluster.initial_cluster(2);
+    let initial = cluster.initial_cluster(2);
     for name in ["n1", "n2"] {
-        cluster.start(name, "new", &founders, &["--readmit-lost-disks"]);
+        cluster.start(name, "new", &initial, &["--readmit-lost-disks"]);
     }
     for name in ["n1", "n2"] {
         cluster.expect_ready(name);
@@ -30,8 +30,8 @@ fn start_witness(cluster: &mut Cluster, more: &[&str]) {
 }
 
 fn start_again(cluster: &mut Cluster, name: &str) {
-    let founders = cluster.initial_cluster(2);
-    cluster.start(name, "new", &founders, &[]);
+    let initial = cluster.initial_cluster(2);
+    cluster.start(name, "new", &initial, &[]);
 }
 
 /// Sends a request to one member only.

@@ -19,8 +19,8 @@ fn silence(facts: &Facts, link: &Link) -> Option<u64> {
     let expects = facts.role != "follower" || facts.leader.as_ref() == Some(&link.to);
     let silent_ms = link.heard_ms.unwrap_or(facts.uptime_s * 1000);
     // A candidate asks again only after an election timeout.
-    let patience = if facts.leader.is_some() { 15 } else { 40 } * facts.heartbeat_ms.max(100);
-    (expects && !facts.is_idle && silent_ms > patience).then_some(silent_ms)
+    let silence_ms_max = if facts.leader.is_some() { 15 } else { 40 } * facts.heartbeat_ms.max(100);
+    (expects && !facts.is_idle && silent_ms > silence_ms_max).then_some(silent_ms)
 }
 
 impl<'a> Case<'a> {
@@ -41,7 +41,7 @@ impl<'a> Case<'a> {
                     Some(member),
                     format!("{name} does not serve, and the takeover from etcd needs its log."),
                     "If it runs, it is creating the state: wait. Otherwise, start it again. If it is lost for \
-                     good, see \"If the exchange does not end\" in docs/operators/moving.md.",
+                     good, see \"If the migration does not finish\" in docs/operators/migration.md.",
                 ),
                 None => {}
                 Some(Contact::Silent) => self.add(

@@ -89,7 +89,7 @@ impl Case<'_> {
                     if version.text.is_empty() { "an earlier release" } else { version.text };
                 let text =
                     format!("{} runs {version}, but others run {}.", member.label(), newest.text);
-                let remedy = "Finish the upgrade, one member after the other.";
+                let remedy = "Finish the upgrade, one member at a time.";
                 self.add(Cause::MixedVersions, Some(member), text, remedy);
             }
         }

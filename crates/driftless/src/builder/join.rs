@@ -3,7 +3,7 @@
 use crate::builder::{Builder, Origin};
 use crate::cluster_id::ClusterId;
 use crate::error::StartError;
-use crate::net::lookup::{Found, LookupError, ask};
+use crate::net::lookup::{LookupError, LookupResult, ask};
 use crate::net::security::Security;
 use crate::operations::join::JoinError;
 use driftless_node::MemberKind;
@@ -66,7 +66,7 @@ fn look_up(
     address: &str,
     own: &str,
     security: Option<&dyn Security>,
-) -> io::Result<Result<Found, JoinError>> {
+) -> io::Result<Result<LookupResult, JoinError>> {
     let run = || {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let found = runtime.block_on(ask(&[address.to_owned()], own, security));
@@ -83,7 +83,7 @@ fn look_up(
     })
 }
 
-fn check(found: &Found, cluster_id: ClusterId, node_id: NodeId) -> Result<(), JoinError> {
+fn check(found: &LookupResult, cluster_id: ClusterId, node_id: NodeId) -> Result<(), JoinError> {
     if found.cluster_id != cluster_id {
         return Err(JoinError::AnotherCluster { expected: cluster_id, found: found.cluster_id });
     }

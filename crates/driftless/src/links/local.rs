@@ -16,7 +16,6 @@ use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep};
 
 #[cfg(test)]
-#[path = "local_tests.rs"]
 mod tests;
 
 /// The first pause before a link that ended early is dialled again. Each further pause is twice as

@@ -24,7 +24,7 @@ const REPLY_BYTES_MAX: usize = 4 << 20;
 /// The result of a lookup.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct Found {
+pub struct LookupResult {
     /// The cluster ID.
     pub cluster_id: ClusterId,
     /// The member with the caller's own address, if there is one.
@@ -55,7 +55,7 @@ pub enum LookupError {
 
 /// Asks the members at `addresses` (in the format of [`Builder::member`](crate::Builder)) in
 /// turn until one answers. `own` is the caller's own peer address.
-pub async fn lookup(addresses: &[String], own: &str) -> Result<Found, LookupError> {
+pub async fn lookup(addresses: &[String], own: &str) -> Result<LookupResult, LookupError> {
     ask(addresses, own, None).await
 }
 
@@ -65,7 +65,7 @@ pub async fn lookup_with_tls(
     addresses: &[String],
     own: &str,
     tls: &driftless_tls::Tls,
-) -> Result<Found, LookupError> {
+) -> Result<LookupResult, LookupError> {
     ask(addresses, own, Some(tls)).await
 }
 
@@ -73,7 +73,7 @@ pub(crate) async fn ask(
     addresses: &[String],
     own: &str,
     security: Option<&dyn Security>,
-) -> Result<Found, LookupError> {
+) -> Result<LookupResult, LookupError> {
     let mut last_error = LookupError::NoAddress;
     for address in addresses.iter().flat_map(|address| address::parse(address)) {
         let error = match timeout(LOOKUP_TIMEOUT, query(&address, own, security)).await {
@@ -103,19 +103,22 @@ async fn query(
     address: &Address<'_>,
     own: &str,
     security: Option<&dyn Security>,
-) -> io::Result<Found> {
+) -> io::Result<LookupResult> {
     let stream = connect(address.host).await?;
     query_over(Connection::open(stream, address, security).await?, own).await
 }
 
-async fn query_over(connection: Connection, own: &str) -> io::Result<Found> {
+async fn query_over(connection: Connection, own: &str) -> io::Result<LookupResult> {
     match connection {
         Connection::Plain(stream) => exchange(stream, own).await,
         Connection::Secure(stream) => exchange(stream, own).await,
     }
 }
 
-async fn exchange(mut stream: impl AsyncRead + AsyncWrite + Unpin, own: &str) -> io::Result<Found> {
+async fn exchange(
+    mut stream: impl AsyncRead + AsyncWrite + Unpin,
+    own: &str,
+) -> io::Result<LookupResult> {
     let request = PeerFrame::Lookup { address: own.to_owned() };
     stream.write_all(&request.encode(GROUP).concat()).await?;
     stream.flush().await?;
@@ -133,7 +136,7 @@ async fn exchange(mut stream: impl AsyncRead + AsyncWrite + Unpin, own: &str) ->
         Ok((_, PeerFrame::LookupReply { cluster_id, member, membership, addresses })) => {
             let address = |id| addresses.get(&id).cloned();
             let members = Members::of(&membership, address);
-            Ok(Found { cluster_id: ClusterId(cluster_id), member, members })
+            Ok(LookupResult { cluster_id: ClusterId(cluster_id), member, members })
         }
         Ok(_) => Err(invalid("this is not the peer port of a member".into())),
         Err(error) => Err(invalid(error.to_string())),

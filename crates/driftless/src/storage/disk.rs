@@ -11,7 +11,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 #[cfg(test)]
-#[path = "disk_tests.rs"]
 mod tests;
 
 pub(crate) const LOCK: &str = "lock";

@@ -1,4 +1,4 @@
-//! Two clusters with the same name that were founded separately.
+//! Two clusters with the same name that were bootstrapped separately.
 
 use crate::support::{Cluster, Recorder, contents, fast_elections, soon};
 use driftless::{Builder, NodeId};
@@ -27,7 +27,7 @@ impl log::Log for Lines {
 /// Waits until `member` has refused a member of another founding.
 async fn wait_for_refusal(member: u64) {
     let is_refusal = |line: &String| {
-        line.starts_with(&format!("member {member}: ")) && line.contains("founded separately")
+        line.starts_with(&format!("member {member}: ")) && line.contains("bootstrapped separately")
     };
     while !LINES.0.lock().unwrap().iter().any(is_refusal) {
         sleep(Duration::from_millis(10)).await;

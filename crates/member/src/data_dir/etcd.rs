@@ -1,4 +1,4 @@
-//! A data directory of etcd, while Driftless takes it over (docs/operators/moving.md).
+//! A data directory of etcd, while Driftless takes it over (docs/operators/migration.md).
 //!
 //! ```text
 //! member/snap/, member/wal/       etcd can start

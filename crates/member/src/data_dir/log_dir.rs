@@ -86,7 +86,7 @@ impl DataDir {
         };
         if self.has_released_layout {
             log::warn!(
-                "--wal-dir: the log stays in the data directory while this member can go back to \
+                "--wal-dir: the log stays in the data directory while this member can be rolled back to \
                  an earlier release (docs/operators/upgrades.md)"
             );
             return Ok(());

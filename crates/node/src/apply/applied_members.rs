@@ -14,7 +14,6 @@ use driftless_raft::{Change, Index, Membership, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 
 #[cfg(test)]
-#[path = "applied_members_tests.rs"]
 mod tests;
 
 /// The maximum number of addresses that are kept for nodes that are not members, or not yet.

@@ -344,5 +344,4 @@ impl Session {
 }
 
 #[cfg(test)]
-#[path = "sessions_tests.rs"]
 mod tests;

@@ -7,7 +7,6 @@ use driftless_raft::{Index, Membership, NodeId};
 use std::collections::BTreeMap;
 
 #[cfg(test)]
-#[path = "tally_tests.rs"]
 mod tests;
 
 /// The payload of an entry of kind `Noop` that belongs to a comparison.

@@ -81,7 +81,7 @@ enum ComparisonStage {
 }
 
 /// The state of this member that decides when it asks for a comparison.
-pub(crate) struct Circumstances {
+pub(crate) struct ComparisonConditions {
     pub(crate) is_corrupt: bool,
     pub(crate) is_low_on_space: bool,
     /// If this member does not lead: how long it waits for the leader to ask.
@@ -198,7 +198,7 @@ impl Comparer {
     }
 
     /// When to call [`Comparer::next_entry`]. `member` is `None` if this member cannot propose one.
-    pub(crate) fn deadline(&self, member: Option<Circumstances>) -> Option<Time> {
+    pub(crate) fn deadline(&self, member: Option<ComparisonConditions>) -> Option<Time> {
         let due_at = match (self.stage, member) {
             (ComparisonStage::MustSetAside(at), _) => return at,
             (ComparisonStage::Reporting(_), Some(_)) => return Some(self.propose_at),

@@ -1,7 +1,7 @@
 //! The steps of a comparison that depend on the rest of the node. `comparison/mod.rs` explains them.
 
 use crate::apply::tally::Tally;
-use crate::comparison::{Circumstances, Comparison, ComparisonDone, ComparisonJob};
+use crate::comparison::{Comparison, ComparisonConditions, ComparisonDone, ComparisonJob};
 use crate::node::Node;
 use crate::port::Action;
 use driftless_codec::{EntryKind, Version};
@@ -120,7 +120,7 @@ impl Node {
     pub(super) fn comparison_deadline(&self) -> Option<Time> {
         let can_propose = self.takes_part_in_comparisons() && self.raft.leader().is_some();
         let follows = self.raft.role() != Role::Leader;
-        self.comparer.deadline(can_propose.then(|| Circumstances {
+        self.comparer.deadline(can_propose.then(|| ComparisonConditions {
             is_corrupt: self.is_corrupt(),
             is_low_on_space: self.storage.space.is_low(),
             follower_delay_us: follows.then_some(self.options.raft.election_timeout_us),

@@ -1,7 +1,7 @@
 //! Carries out the effects of the Raft algorithm.
 
 use crate::node::Node;
-use crate::node::elections::Stimulus;
+use crate::node::elections::StepInput;
 use crate::port::{Action, StopReason};
 use crate::replication::Permission;
 use crate::retry::HOUSEKEEPING_US;
@@ -20,9 +20,13 @@ impl Node {
         let mut input = self.steps.begin(input);
         loop {
             let mut effects = self.steps.take_effects();
-            let stimulus = Stimulus::of(&input);
+            let step_input = StepInput::of(&input);
             self.raft.step(moment, input, &mut effects);
-            self.observe_leader(moment.now, stimulus, effects.notes.as_deref().unwrap_or_default());
+            self.observe_leader(
+                moment.now,
+                step_input,
+                effects.notes.as_deref().unwrap_or_default(),
+            );
             for effect in effects.list.drain(..) {
                 self.carry_out(moment, effect, actions);
             }

@@ -27,14 +27,14 @@ pub(super) struct Elections {
 
 /// What the notes of a step do not say about its input.
 #[derive(Clone, Copy)]
-pub(super) enum Stimulus {
+pub(super) enum StepInput {
     Message { from: NodeId },
     VoteRequest { from: NodeId, transfer: bool },
     Paused,
     Other,
 }
 
-impl Stimulus {
+impl StepInput {
     pub(super) fn of(input: &Input) -> Self {
         match *input {
             Input::Receive { from, message: Message::RequestVote { transfer, .. } } => {
@@ -54,9 +54,9 @@ impl Node {
     }
 
     /// To be called after each step of the algorithm.
-    pub(super) fn observe_leader(&mut self, now: Time, stimulus: Stimulus, notes: &[Note]) {
+    pub(super) fn observe_leader(&mut self, now: Time, step_input: StepInput, notes: &[Note]) {
         let since_step = now.since(std::mem::replace(&mut self.elections.stepped_at, now));
-        if matches!(stimulus, Stimulus::Paused)
+        if matches!(step_input, StepInput::Paused)
             && since_step >= self.options.raft.election_timeout_us / 2
         {
             self.elections.pause = Some((now, since_step));
@@ -71,13 +71,13 @@ impl Node {
         let current = self.raft.leader().map(|leader| (leader, self.raft.term()));
         let last = self.elections.recent.back().map(|last| (last.leader, last.term));
         if current.is_none() || current != last {
-            self.leader_is_lost(now, last, stimulus, notes);
+            self.leader_is_lost(now, last, step_input, notes);
             self.elections.has_handed_over = false;
         }
         let Some((leader, term)) = current else { return };
         // The same leader may have been found again, in the same term.
         let reason = self.elections.reason.take();
-        if matches!(stimulus, Stimulus::Message { from } if from == leader) || current != last {
+        if matches!(step_input, StepInput::Message { from } if from == leader) || current != last {
             self.elections.heard_at = now;
         }
         if current != last {
@@ -95,16 +95,16 @@ impl Node {
         &mut self,
         now: Time,
         last: Option<(NodeId, Term)>,
-        stimulus: Stimulus,
+        step_input: StepInput,
         notes: &[Note],
     ) {
         if self.elections.reason.is_some() {
             return;
         }
         self.elections.reason = if let Some((old, _)) = last {
-            Some(self.why_lost(now, old, stimulus, notes))
+            Some(self.why_lost(now, old, step_input, notes))
         } else {
-            let takes_part = matches!(stimulus, Stimulus::VoteRequest { .. })
+            let takes_part = matches!(step_input, StepInput::VoteRequest { .. })
                 || notes.iter().any(|note| matches!(note, Note::ElectionStarted { .. }));
             takes_part.then_some(ElectionReason::Start(self.raft.id()))
         };
@@ -114,7 +114,7 @@ impl Node {
         &self,
         now: Time,
         old: NodeId,
-        stimulus: Stimulus,
+        step_input: StepInput,
         notes: &[Note],
     ) -> ElectionReason {
         let (me, timeout_us) = (self.raft.id(), self.options.raft.election_timeout_us);
@@ -125,7 +125,7 @@ impl Node {
         let noted = |is_it: fn(&Note) -> bool| notes.iter().any(is_it);
         // The old leader may learn of the new term from any response, before it is asked for its vote.
         let is_transfer = self.elections.has_handed_over
-            || matches!(stimulus, Stimulus::VoteRequest { transfer: true, .. })
+            || matches!(step_input, StepInput::VoteRequest { transfer: true, .. })
             || noted(|note| matches!(note, Note::TransferTaken { .. } | Note::Resigned { .. }));
         let silent_us = now.since(self.elections.heard_at);
         if noted(|note| matches!(note, Note::QuorumLost { .. })) {
@@ -138,7 +138,7 @@ impl Node {
             ElectionReason::HandedOver(old, if old == me { self.why_hand_over() } else { None })
         } else if noted(|note| matches!(note, Note::LeaderLost { .. })) {
             ElectionReason::ConnectionLost(old)
-        } else if matches!(stimulus, Stimulus::VoteRequest { from, .. } if from == old) {
+        } else if matches!(step_input, StepInput::VoteRequest { from, .. } if from == old) {
             ElectionReason::SteppedDown(old)
         } else if old != me && silent_us >= timeout_us / 2 {
             ElectionReason::Silent(old, silent_us)

@@ -250,7 +250,7 @@ impl fmt::Display for Report {
             ),
             Self::FoundedSeparately { peer } => write!(
                 f,
-                "member {peer} belongs to another cluster with the same name, which was founded \
+                "member {peer} belongs to another cluster with the same name, which was bootstrapped \
                  separately, or restored: the two clusters do not mix, and both keep their data"
             ),
             Self::MajorityInOtherCluster => f.write_str(

@@ -427,5 +427,4 @@ impl Proposals {
 }
 
 #[cfg(test)]
-#[path = "proposals_tests.rs"]
 mod tests;

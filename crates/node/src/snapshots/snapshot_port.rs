@@ -13,7 +13,6 @@ use std::collections::BTreeMap;
 use std::io::{self, Read};
 
 #[cfg(test)]
-#[path = "snapshot_port_tests.rs"]
 mod tests;
 
 /// The number of bytes to read from a state machine or a file at once.

@@ -329,5 +329,4 @@ pub(crate) fn follows(prev: Position, entries: &[Entry]) -> bool {
 }
 
 #[cfg(test)]
-#[path = "cache_tests.rs"]
 mod tests;

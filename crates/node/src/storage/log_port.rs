@@ -152,5 +152,4 @@ fn append<D: Disk>(
 }
 
 #[cfg(test)]
-#[path = "log_port_tests.rs"]
 mod tests;

@@ -5,7 +5,6 @@ use driftless_raft::{Input, Ticket, Time};
 use std::collections::VecDeque;
 
 #[cfg(test)]
-#[path = "stall_detector_tests.rs"]
 mod tests;
 
 /// The disk has stalled if it does not respond within an election timeout divided by this number.

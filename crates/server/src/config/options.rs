@@ -49,7 +49,7 @@ options! {
         ADVERTISE_CLIENT_URLS: Option<Vec<Endpoint>> = "advertise-client-urls";
         /// URLs to listen on for the other members
         LISTEN_PEER_URLS: Vec<Url> = "listen-peer-urls", default "http://localhost:2380";
-        /// additional URLs that serve only health checks, /metrics, /status and the page at /
+        /// additional URLs that serve only health checks, /metrics, /status and the dashboard at /
         LISTEN_METRICS_URLS: Option<Vec<Endpoint>> = "listen-metrics-urls";
         /// set SO_REUSEPORT, so that other sockets can be bound to the same ports
         SOCKET_REUSE_PORT: bool = "socket-reuse-port";

@@ -52,7 +52,7 @@ impl<B: Backend> Diagnosis<B> {
             role: role(status.role).to_owned(),
             term: status.term.0,
             leader: status.leader.map(hex),
-            waits_for: setup.founder.filter(|_| status.last.index.0 == 0).map(hex),
+            waits_for: setup.donor.filter(|_| status.last.index.0 == 0).map(hex),
             heartbeat_ms: millis(setup.heartbeat),
             log: Log {
                 last_index: status.last.index.0,

@@ -13,7 +13,7 @@ use crate::backend::Backend;
 use crate::config::TlsOptionNames;
 use crate::service::LocalMember;
 use driftless_api as pb;
-use driftless_diagnosis::{Election, Facts, Member, Report, WINDOW_S, judge};
+use driftless_diagnosis::{Election, Facts, Member, StatusReport, WINDOW_S, judge};
 use driftless_tls::Tls;
 use exchange::Others;
 use history::History;
@@ -38,7 +38,7 @@ pub(crate) struct Setup {
     pub(crate) compacts: bool,
     pub(crate) quiesces: bool,
     /// The member that has created the state from the files of etcd, if this one has yet to receive it.
-    pub(crate) founder: Option<driftless::NodeId>,
+    pub(crate) donor: Option<driftless::NodeId>,
     pub(crate) tls: Vec<(&'static TlsOptionNames, Tls)>,
 }
 
@@ -94,7 +94,7 @@ impl<B: Backend> Diagnosis<B> {
     }
 
     /// `since`: also the history after that time.
-    pub(crate) fn report(&self, sees_load: bool, since: Option<u64>) -> Report {
+    pub(crate) fn report(&self, sees_load: bool, since: Option<u64>) -> StatusReport {
         let mut all = self.all_facts();
         // The caller was checked against the permissions of this member. If it lags, they may be
         // outdated for the load of the others: authentication may have been enabled since.
@@ -119,7 +119,7 @@ impl<B: Backend> Diagnosis<B> {
         };
         let mut members: Vec<Member> = self.member.members().into_iter().map(member).collect();
         members.sort_by(|a, b| (&a.name, &a.id).cmp(&(&b.name, &b.id)));
-        Report {
+        StatusReport {
             observer: format!("{:x}", self.member.identity().member_id),
             now_ms: now_ms(),
             verdict: judge(&mut members),

@@ -16,6 +16,7 @@ pub struct ConnectionLimits {
     /// How long a client may take for its first bytes, including the TLS handshake. With HTTP/2, this
     /// is also the timeout for its preface and settings, and for each header block. In JSON, 64 KiB of
     /// a request must arrive within this time.
+    #[doc(alias = "header_timeout")]
     pub first_word: Duration,
     /// How long a client may accept no data while some wait for it.
     pub write_timeout: Duration,

@@ -29,7 +29,7 @@ use tokio::time::{sleep, timeout};
 const HTTP1_PAUSE_MAX: Duration = Duration::from_secs(3600);
 
 const OUT_OF_MEMORY: &str =
-    "connections without a user hold too much memory: closing the largest ones";
+    "unauthenticated connections hold too much memory: closing the largest ones";
 
 /// Serves clients on this port until `stop` is `true` or its sender is dropped. Then it accepts no
 /// more connections, waits for the calls in progress for as long as `limits.grace`, and returns.

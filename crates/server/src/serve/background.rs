@@ -14,7 +14,7 @@ pub(super) fn spawn<B: Backend>(
     services: &Services<B>,
     config: &MemberConfig,
     tls: &MemberTls,
-    founder: Option<driftless::NodeId>,
+    donor: Option<driftless::NodeId>,
     runtime: &Handle,
 ) -> JoinSet<()> {
     let mut tasks = JoinSet::new();
@@ -30,7 +30,7 @@ pub(super) fn spawn<B: Backend>(
         slow_request: config.slow_request,
         compacts: config.auto_compaction != AutoCompaction::Off,
         quiesces: config.quiesce_after.is_some(),
-        founder,
+        donor,
         tls: clients.into_iter().chain([(&PEER_OPTIONS, tls.peers.clone())]).collect(),
     });
     let observed = services.clone();

@@ -27,16 +27,16 @@ pub(super) async fn take_over(
     takeover::take_over(config, directory, tls, ports, || supervisor.ready()).await
 }
 
-/// Returns the founder, if this member may still need the state from it. Until that arrives, the member
+/// Returns the donor, if this member may still need the state from it. Until that arrives, the member
 /// lists the members of etcd.
 pub(super) fn await_state(data_dir: &DataDir, identity: &mut Identity) -> Option<NodeId> {
     let record = Record::parse(&data_dir.origin().filter(|_| data_dir.is_taking_over())?)?;
-    if record.founder() == identity.member_id {
+    if record.donor() == identity.member_id {
         return None;
     }
     log::info!("{}", record.reason_to_wait());
     identity.members = record.members().collect();
-    Some(NodeId(record.founder()))
+    Some(NodeId(record.donor()))
 }
 
 /// To be called when the member has the state of its cluster.

@@ -91,7 +91,7 @@ pub(crate) fn preflight(config: &MemberConfig) -> Findings {
             {
                 findings.notes.push(format!(
                     "the keys were not checked, because etcd changes them or they are damaged \
-                     ({error}). The exchanged member checks them before it locks etcd out"
+                     ({error}). The migrated member checks them before it locks etcd out"
                 ));
             }
             Err(error) => findings.obstacles.push(failed(config, error).to_string()),
@@ -108,7 +108,7 @@ pub(crate) fn preflight(config: &MemberConfig) -> Findings {
     };
     findings.notes.extend(config.listen_client_urls.iter().filter(|it| !is_forwarded(it)).map(|url| {
         format!(
-            "clients of {url} are not served until a majority is exchanged, because the other members \
+            "clients of {url} are not served until a majority is migrated, because the other members \
              advertise no URL {} TLS: give these clients the other endpoints too",
             if url.is_tls() { "with" } else { "without" }
         )
@@ -123,7 +123,7 @@ pub(crate) fn preflight(config: &MemberConfig) -> Findings {
             if let Peer::Silent(why) = runtime.block_on(probe(&member.peer_urls, &tls.peers)) {
                 findings.obstacles.push(format!(
                     "member {:x} does not answer ({why}): start it or remove it, or clients pause \
-                     until a majority is exchanged",
+                     until a majority is migrated",
                     member.id
                 ));
             }
@@ -131,7 +131,7 @@ pub(crate) fn preflight(config: &MemberConfig) -> Findings {
         runtime.shutdown_background();
     }
     findings.notes.push(format!(
-        "etcd's database has {} MB, so writes pause for about {} s when a majority is exchanged",
+        "etcd's database has {} MB, so writes pause for about {} s when a majority is migrated",
         files.database_bytes().div_ceil(1_000_000),
         PAUSE_SECONDS + state_bytes * PAUSE_SECONDS_PER_GB / 1_000_000_000
     ));

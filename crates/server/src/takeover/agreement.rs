@@ -1,16 +1,16 @@
-//! How the exchanged members agree on one log of etcd: no I/O, no clock. The reasons are in
+//! How the migrated members agree on one log of etcd: no I/O, no clock. The reasons are in
 //! docs/contributors/adr/server-0010-takeover.md.
 //!
 //! A fenced member can never run as etcd again, so its log is final. It votes once: for a fenced member
 //! with a better log, which then speaks for it. A member for which a majority speaks, directly or through
-//! others, votes for itself. It is the founder, and its log becomes the state of the cluster.
+//! others, votes for itself. It is the donor, and its log becomes the state of the cluster.
 
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// What an exchanged member tells the others.
+/// What a migrated member tells the others.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Standing {
+pub(super) struct TakeoverState {
     pub(super) stage: Stage,
     /// The term and the index of the last entry of its log.
     pub(super) last: (u64, u64),
@@ -27,9 +27,9 @@ pub(super) struct Standing {
 /// The end of etcd's log, which a cluster of Driftless continues.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Origin {
-    #[serde(default)]
-    pub(super) founder: u64,
-    /// No member of the founder's majority was in a later term, so etcd had no leader in one.
+    #[serde(default, rename = "founder")]
+    pub(super) donor: u64,
+    /// No member of the donor's majority was in a later term, so etcd had no leader in one.
     pub(super) term: u64,
     pub(super) index: u64,
     pub(super) revision: i64,
@@ -39,7 +39,7 @@ pub(super) struct Origin {
 pub(super) enum Stage {
     /// It does not know yet whether it can read etcd's files.
     Loading,
-    /// It can be changed back to etcd.
+    /// It can be rolled back to etcd.
     Waiting,
     Fenced,
     Voted(u64),
@@ -47,10 +47,10 @@ pub(super) enum Stage {
 
 /// What runs at the peer URL of a member.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Seen {
+pub(super) enum PeerProgram {
     Nothing,
     Etcd,
-    Exchanged(Standing),
+    Migrated(TakeoverState),
     /// A node of Driftless with the same cluster ID, and its origin if it has taken over from etcd.
     Running(Option<Origin>),
 }
@@ -62,15 +62,15 @@ pub(super) enum Step {
     Fence,
     Vote(u64),
     /// It creates the state of the cluster from its log.
-    Found,
-    /// It starts without a state, and receives the founder's.
+    Bootstrap,
+    /// It starts without a state, and receives the donor's.
     Join(Origin),
 }
 
 /// All members as one of them knows them, including itself.
 pub(super) struct View {
     pub(super) own: u64,
-    pub(super) members: BTreeMap<u64, Seen>,
+    pub(super) members: BTreeMap<u64, PeerProgram>,
 }
 
 impl View {
@@ -84,13 +84,15 @@ impl View {
             return Step::Join(origin);
         }
         match own.stage {
-            Stage::Voted(id) if id == self.own => Step::Found,
+            Stage::Voted(id) if id == self.own => Step::Bootstrap,
             // It would refuse the members of a second cluster with the same IDs.
-            Stage::Waiting if self.members.values().any(|it| matches!(it, Seen::Running(_))) => {
+            Stage::Waiting
+                if self.members.values().any(|it| matches!(it, PeerProgram::Running(_))) =>
+            {
                 Step::Wait
             }
             Stage::Waiting if self.best(is_loaded).is_some() => Step::Fence,
-            Stage::Fenced if own.may_found(self.own) && own.is_majority(supports) => {
+            Stage::Fenced if own.may_bootstrap(self.own) && own.is_majority(supports) => {
                 Step::Vote(self.own)
             }
             Stage::Fenced => match self.best(|id| self.is_fenced(id)) {
@@ -103,16 +105,16 @@ impl View {
 
     /// Whether a majority runs etcd, according to the best log that is known.
     pub(super) fn etcd_has_majority(&self) -> bool {
-        let is_etcd = |id| self.members.get(&id) == Some(&Seen::Etcd);
+        let is_etcd = |id| self.members.get(&id) == Some(&PeerProgram::Etcd);
         self.best_log().is_some_and(|log| log.is_majority(is_etcd))
     }
 
-    /// Whether clients are served only after a further member of etcd is exchanged.
-    pub(super) fn needs_next_exchange(&self) -> bool {
-        let is_exchanged = |id| self.standing(id).is_some();
-        self.members.values().any(|seen| *seen == Seen::Etcd)
+    /// Whether clients are served only after a further member of etcd is migrated.
+    pub(super) fn needs_next_migration(&self) -> bool {
+        let is_migrated = |id| self.standing(id).is_some();
+        self.members.values().any(|seen| *seen == PeerProgram::Etcd)
             && !self.etcd_has_majority()
-            && !self.best_log().is_some_and(|log| log.is_majority(is_exchanged))
+            && !self.best_log().is_some_and(|log| log.is_majority(is_migrated))
     }
 
     /// Whether a member is still reading etcd's files, which ends without the operator.
@@ -124,7 +126,7 @@ impl View {
 
     /// The member that speaks for this one, if it does not answer. No other one can take its place.
     pub(super) fn needed(&self) -> Option<u64> {
-        Some(self.root(self.own)).filter(|id| self.members.get(id) == Some(&Seen::Nothing))
+        Some(self.root(self.own)).filter(|id| self.members.get(id) == Some(&PeerProgram::Nothing))
     }
 
     /// The origin of a cluster that has everything that this member knows to be committed. Another one
@@ -133,35 +135,36 @@ impl View {
         let (own, root) = (self.standing(self.own)?, self.root(self.own));
         self.members.iter().find_map(|(id, seen)| {
             let origin = match seen {
-                Seen::Exchanged(standing) => standing.origin,
-                Seen::Running(origin) => *origin,
-                Seen::Nothing | Seen::Etcd => None,
+                PeerProgram::Migrated(standing) => standing.origin,
+                PeerProgram::Running(origin) => *origin,
+                PeerProgram::Nothing | PeerProgram::Etcd => None,
             };
             origin.filter(|origin| *id == root || own.is_continued_by(*origin))
         })
     }
 
-    fn best_log(&self) -> Option<&Standing> {
+    fn best_log(&self) -> Option<&TakeoverState> {
         self.members.keys().filter_map(|id| self.standing(*id)).max_by_key(|it| it.last)
     }
 
     /// The voter with the best log among these members, if they are a majority for it.
     fn best(&self, counts: impl Fn(u64) -> bool) -> Option<u64> {
-        let may_found = |id: &u64| self.standing(*id).is_some_and(|it| it.may_found(*id));
-        let candidates = self.members.keys().copied().filter(|id| counts(*id)).filter(may_found);
+        let may_bootstrap = |id: &u64| self.standing(*id).is_some_and(|it| it.may_bootstrap(*id));
+        let candidates =
+            self.members.keys().copied().filter(|id| counts(*id)).filter(may_bootstrap);
         let best = candidates.max_by_key(|id| self.rank(*id))?;
         self.standing(best)?.is_majority(counts).then_some(best)
     }
 
     /// Raft's order of logs (§5.4.1). Among equal ones, voters come first, and then the ID decides.
     fn rank(&self, id: u64) -> Option<((u64, u64), bool, u64)> {
-        self.standing(id).map(|standing| (standing.last, standing.may_found(id), id))
+        self.standing(id).map(|standing| (standing.last, standing.may_bootstrap(id), id))
     }
 
     /// The member that speaks for this one.
     fn root(&self, mut id: u64) -> u64 {
         for _ in 0..self.members.len() {
-            if let Some(Standing { stage: Stage::Voted(next), .. }) = self.standing(id) {
+            if let Some(TakeoverState { stage: Stage::Voted(next), .. }) = self.standing(id) {
                 id = *next;
             }
         }
@@ -172,15 +175,15 @@ impl View {
         self.standing(id).is_some_and(|it| matches!(it.stage, Stage::Fenced | Stage::Voted(_)))
     }
 
-    fn standing(&self, id: u64) -> Option<&Standing> {
+    fn standing(&self, id: u64) -> Option<&TakeoverState> {
         match self.members.get(&id)? {
-            Seen::Exchanged(standing) => Some(standing),
+            PeerProgram::Migrated(standing) => Some(standing),
             _ => None,
         }
     }
 }
 
-impl Standing {
+impl TakeoverState {
     fn is_continued_by(&self, origin: Origin) -> bool {
         // A restored log has had no leader, so its position says nothing about its data.
         if self.last.0 <= 1 && (self.last.1, self.committed.1) != (origin.index, origin.revision) {
@@ -192,7 +195,7 @@ impl Standing {
     }
 
     /// Only a voter can be elected, and send its state to the others.
-    fn may_found(&self, id: u64) -> bool {
+    fn may_bootstrap(&self, id: u64) -> bool {
         self.voters.last().is_some_and(|voters| voters.contains(&id))
     }
 

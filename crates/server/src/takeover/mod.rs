@@ -1,4 +1,4 @@
-//! Takes over the data directory of a member of etcd, before the node starts (docs/operators/moving.md).
+//! Takes over the data directory of a member of etcd, before the node starts (docs/operators/migration.md).
 //!
 //! `agreement.rs` decides, `peers.rs` asks the other members, and `sockets.rs` serves clients and
 //! `pages.rs` meanwhile.
@@ -16,14 +16,14 @@ pub(crate) use record::Record;
 use crate::config::{Endpoint, MemberConfig};
 use crate::edge::{ClientPort, Encryption};
 use crate::error::ServeError;
-use agreement::{Origin, Seen, Stage, Standing, Step, View};
+use agreement::{Origin, PeerProgram, Stage, Step, TakeoverState, View};
 use checks::{cannot_write, check_files, check_folders, failed, room};
 use driftless::{ClusterId, NodeId, Tls};
 use driftless_backup::{Backup, BackupError, EtcdMember};
 use driftless_etcd_files::schema::Member;
 use driftless_member::data_dir::{EtcdDir, Reserved};
 use pages::Pages;
-use peers::{News, Report};
+use peers::{PeerEvent, PeerReport};
 use sockets::Clients;
 use std::collections::BTreeMap;
 use std::io;
@@ -43,7 +43,7 @@ const QUEUE_TIME: Duration = Duration::from_secs(3);
 /// Further members in the reports of others are ignored.
 const MEMBERS_MAX: usize = 256;
 
-/// A member that starts without a state, and receives that of the founder.
+/// A member that starts without a state, and receives that of the donor.
 pub(crate) struct Joiner {
     pub(crate) cluster_id: ClusterId,
     pub(crate) node_id: NodeId,
@@ -59,7 +59,7 @@ pub(crate) struct Ports<'a> {
     pub(crate) connections_max: usize,
 }
 
-/// Waits until the cluster can be taken over. `None` if this member is the founder: its directory then
+/// Waits until the cluster can be taken over. `None` if this member is the donor: its directory then
 /// has the state. `waits` is called when the member has done all that it can alone.
 pub(crate) async fn take_over(
     config: &MemberConfig,
@@ -110,7 +110,7 @@ struct Takeover<'a> {
     tls: &'a Tls,
     directory: Arc<EtcdDir>,
     files: Arc<EtcdMember>,
-    own: watch::Sender<Report>,
+    own: watch::Sender<PeerReport>,
     view: View,
     /// The members in the own log, and those that only other logs have.
     members: BTreeMap<u64, Member>,
@@ -124,7 +124,7 @@ struct Takeover<'a> {
     pages: watch::Sender<Pages>,
     /// The space for the state and the log, once the member has it.
     reserved: Option<Reserved>,
-    news: mpsc::Sender<News>,
+    news: mpsc::Sender<PeerEvent>,
     tasks: JoinSet<()>,
 }
 
@@ -133,7 +133,7 @@ impl<'a> Takeover<'a> {
         config: &'a MemberConfig,
         directory: EtcdDir,
         tls: &'a Tls,
-        news: mpsc::Sender<News>,
+        news: mpsc::Sender<PeerEvent>,
     ) -> Result<Self, ServeError> {
         let log = directory.log(config.wal_dir.as_deref());
         let files = EtcdMember::open(&directory.database(), &log);
@@ -179,14 +179,14 @@ impl<'a> Takeover<'a> {
         );
         let term = files.log.hard_state.term.max(files.last.0);
         let origin = directory.origin().and_then(|text| Some(Record::parse(&text)?.origin));
-        let standing = Standing {
+        let standing = TakeoverState {
             stage,
             last: files.last,
             voters: files.voters.clone(),
             committed: (files.committed(), files.revision),
             origin: origin.filter(|_| stage == Stage::Voted(id)),
         };
-        let report = Report { cluster_id, id, term, standing, members: files.members.clone() };
+        let report = PeerReport { cluster_id, id, term, standing, members: files.members.clone() };
         let mut this = Self {
             config,
             tls,
@@ -210,7 +210,7 @@ impl<'a> Takeover<'a> {
 
     async fn run(
         &mut self,
-        mut news: mpsc::Receiver<News>,
+        mut news: mpsc::Receiver<PeerEvent>,
         waits: impl Fn(),
     ) -> Result<Option<Joiner>, ServeError> {
         let config = self.config;
@@ -224,7 +224,7 @@ impl<'a> Takeover<'a> {
                 Step::Fence | Step::Join(_) if !self.directory.is_fenced() => {
                     self.on_disk(EtcdDir::fence).await?;
                     log::info!(
-                        "a majority is exchanged: etcd cannot start in this directory any more"
+                        "a majority is migrated: etcd cannot start in this directory any more"
                     );
                     self.set_stage(Stage::Fenced);
                     continue;
@@ -233,7 +233,7 @@ impl<'a> Takeover<'a> {
                     self.vote(member).await?;
                     continue;
                 }
-                Step::Vote(_) | Step::Found if state.is_some() => {
+                Step::Vote(_) | Step::Bootstrap if state.is_some() => {
                     self.clients.send_replace(Clients::Queue);
                     return self.found(state.expect("the condition")).await.map(|()| None);
                 }
@@ -241,12 +241,12 @@ impl<'a> Takeover<'a> {
                     self.set_origin(origin).await?;
                     return Ok(Some(self.joiner()));
                 }
-                Step::Wait | Step::Fence | Step::Vote(_) | Step::Found => {}
+                Step::Wait | Step::Fence | Step::Vote(_) | Step::Bootstrap => {}
             }
             self.direct_clients();
             let is_forwarding = matches!(*self.clients.borrow(), Clients::Forward(_));
             let is_loaded = self.own.borrow().standing.stage != Stage::Loading;
-            let is_ready = is_loaded && (is_forwarding || self.view.needs_next_exchange());
+            let is_ready = is_loaded && (is_forwarding || self.view.needs_next_migration());
             self.pages
                 .send_replace(Pages { is_ready, status: (!is_forwarding).then(|| self.status()) });
             if !was_ready && is_ready {
@@ -254,7 +254,7 @@ impl<'a> Takeover<'a> {
                 let how = if is_forwarding {
                     "they are forwarded to etcd"
                 } else {
-                    "they wait until the next member is exchanged, because neither side has a majority"
+                    "they wait until the next member is migrated, because neither side has a majority"
                 };
                 log::info!("ready to serve client requests: {how}");
                 waits();
@@ -312,7 +312,7 @@ impl<'a> Takeover<'a> {
         // After a restart, the terms of the others may not be known again.
         let stored = self.own.borrow().standing.origin;
         let (term, index, revision) = (self.term, self.files.last.1, state.revision());
-        let origin = stored.unwrap_or(Origin { founder: self.view.own, term, index, revision });
+        let origin = stored.unwrap_or(Origin { donor: self.view.own, term, index, revision });
         self.set_origin(origin).await?;
         self.vote(self.view.own).await?;
         self.own.send_modify(|own| own.standing.origin = Some(origin));
@@ -353,26 +353,28 @@ impl<'a> Takeover<'a> {
     fn set_stage(&mut self, stage: Stage) {
         self.own.send_modify(|own| own.standing.stage = stage);
         let standing = self.own.borrow().standing.clone();
-        self.view.members.insert(self.view.own, Seen::Exchanged(standing));
+        self.view.members.insert(self.view.own, PeerProgram::Migrated(standing));
     }
 
-    fn learn(&mut self, news: News) {
+    fn learn(&mut self, news: PeerEvent) {
         match news {
-            News::Report(report) if report.id == self.view.own => {}
-            News::Report(report) => self.learn_report(report),
-            News::Running(id, origin) => drop(self.view.members.insert(id, Seen::Running(origin))),
-            News::Etcd(id, client_urls) => {
-                self.view.members.insert(id, Seen::Etcd);
+            PeerEvent::Report(report) if report.id == self.view.own => {}
+            PeerEvent::Report(report) => self.learn_report(report),
+            PeerEvent::Running(id, origin) => {
+                self.view.members.insert(id, PeerProgram::Running(origin));
+            }
+            PeerEvent::Etcd(id, client_urls) => {
+                self.view.members.insert(id, PeerProgram::Etcd);
                 self.members.entry(id).and_modify(|member| member.client_urls = client_urls);
             }
-            News::Silent(id, why) => {
-                self.view.members.insert(id, Seen::Nothing);
+            PeerEvent::Silent(id, why) => {
+                self.view.members.insert(id, PeerProgram::Nothing);
                 self.silent.insert(id, why);
             }
         }
     }
 
-    fn learn_report(&mut self, report: Report) {
+    fn learn_report(&mut self, report: PeerReport) {
         let is_alone = self.config.force_new_cluster && report.id != self.view.own;
         for member in report.members {
             if is_alone
@@ -382,7 +384,7 @@ impl<'a> Takeover<'a> {
                 continue;
             }
             if member.id != self.view.own {
-                self.view.members.insert(member.id, Seen::Nothing);
+                self.view.members.insert(member.id, PeerProgram::Nothing);
                 let (own, news) = (self.own.subscribe(), self.news.clone());
                 self.tasks.spawn(peers::ask(member.clone(), self.tls.clone(), own, news));
             }
@@ -390,14 +392,15 @@ impl<'a> Takeover<'a> {
         }
         if report.id == self.view.own || self.members.contains_key(&report.id) {
             self.term = self.term.max(report.term);
-            self.view.members.insert(report.id, Seen::Exchanged(report.standing));
+            self.view.members.insert(report.id, PeerProgram::Migrated(report.standing));
         }
     }
 
     /// Without a majority, etcd would end the watches of clients. So they wait here instead.
     fn direct_clients(&mut self) {
         let serves = self.view.etcd_has_majority();
-        let is_etcd = |member: &&Member| self.view.members.get(&member.id) == Some(&Seen::Etcd);
+        let is_etcd =
+            |member: &&Member| self.view.members.get(&member.id) == Some(&PeerProgram::Etcd);
         let etcd = self.members.values().filter(is_etcd).filter(|it| serves && !it.is_learner);
         let urls = etcd.flat_map(|member| &member.client_urls);
         let urls = urls.filter_map(|url| Endpoint::parse("advertise-client-urls", url).ok());

@@ -1,19 +1,19 @@
 //! What a member that waits tells the operator: in its log, to probes, and to `driftless status`.
 
 use super::Takeover;
-use super::agreement::{Seen, Stage};
-use driftless_diagnosis::{Contact, Facts, Report, judge};
+use super::agreement::{PeerProgram, Stage};
+use driftless_diagnosis::{Contact, Facts, StatusReport, judge};
 use driftless_etcd_files::schema::Member;
 
-pub(super) const MANUAL: &str = "\"If the exchange does not end\" in docs/operators/moving.md";
+pub(super) const MANUAL: &str = "\"If the migration does not end\" in docs/operators/migration.md";
 
 /// The content of the pages.
 #[derive(Default)]
 pub(super) struct Pages {
-    /// Whether the next member can be exchanged.
+    /// Whether the next member can be migrated.
     pub(super) is_ready: bool,
     /// `None` while etcd serves.
-    pub(super) status: Option<Report>,
+    pub(super) status: Option<StatusReport>,
 }
 
 impl Pages {
@@ -44,7 +44,7 @@ pub(super) fn name(member: &Member) -> String {
 
 impl Takeover<'_> {
     /// The page `/status`.
-    pub(super) fn status(&self) -> Report {
+    pub(super) fn status(&self) -> StatusReport {
         let hex = |id: u64| format!("{id:x}");
         let facts = Facts {
             is_starting: true,
@@ -60,7 +60,7 @@ impl Takeover<'_> {
             client_urls: member.client_urls.clone(),
             votes: !member.is_learner,
             contact: match self.view.members.get(&member.id) {
-                Some(Seen::Nothing) | None => Contact::Failed,
+                Some(PeerProgram::Nothing) | None => Contact::Failed,
                 Some(_) => Contact::Connected,
             },
             facts: (member.id == self.view.own).then(|| facts.clone()),
@@ -69,22 +69,22 @@ impl Takeover<'_> {
         let mut members: Vec<_> = self.members.values().map(listed).collect();
         members.sort_by(|a, b| a.name.cmp(&b.name));
         let verdict = judge(&mut members);
-        Report { observer: hex(self.view.own), verdict, members, ..Report::default() }
+        StatusReport { observer: hex(self.view.own), verdict, members, ..StatusReport::default() }
     }
 
     pub(super) fn reason_to_wait(&self) -> String {
         let others = self.view.members.iter().filter(|(id, _)| **id != self.view.own);
         let others = others.map(|(id, seen)| {
             let what = match seen {
-                Seen::Etcd => "runs etcd".to_owned(),
-                Seen::Exchanged(_) => "is exchanged".to_owned(),
-                Seen::Running(_) => {
+                PeerProgram::Etcd => "runs etcd".to_owned(),
+                PeerProgram::Migrated(_) => "is migrated".to_owned(),
+                PeerProgram::Running(_) => {
                     "runs Driftless in a cluster that is not known to continue the log of this \
                      member (after `driftless hand-back`, start etcd here. Otherwise, stop that member if \
                      it is outdated, or replace this one)"
                         .to_owned()
                 }
-                Seen::Nothing => {
+                PeerProgram::Nothing => {
                     let why = self.silent.get(id).map(|why| format!(" ({why})"));
                     format!("does not answer{}", why.unwrap_or_default())
                 }
@@ -94,11 +94,11 @@ impl Takeover<'_> {
         let others = others.collect::<Vec<_>>().join(", ");
         match self.own.borrow().standing.stage {
             Stage::Loading | Stage::Waiting => format!(
-                "waiting until a majority of the members is exchanged: {others}. etcd's files are \
-                 unchanged, and this member can be changed back"
+                "waiting until a majority of the members is migrated: {others}. etcd's files are \
+                 unchanged, and this member can be rolled back"
             ),
             Stage::Fenced => format!(
-                "waiting until a majority of the members is exchanged: {others}. To run etcd here \
+                "waiting until a majority of the members is migrated: {others}. To run etcd here \
                  again, stop this member and run `driftless hand-back {}`",
                 self.config.data_dir.display()
             ),

@@ -1,9 +1,9 @@
 //! What a member finds out at the peer ports of the others, and how it answers at its own.
 //!
-//! The question is etcd's own probe, with a [`Report`] as its body. etcd ignores the body, and an
-//! exchanged member answers with its report.
+//! The question is etcd's own probe, with a [`PeerReport`] as its body. etcd ignores the body, and an
+//! migrated member answers with its report.
 
-use super::agreement::{Origin, Standing};
+use super::agreement::{Origin, TakeoverState};
 use super::sockets::{connect, serve_pages};
 use crate::config::Url;
 use crate::edge::ClientPort;
@@ -24,21 +24,21 @@ const ASK_INTERVAL: Duration = Duration::from_millis(500);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
 const ANSWER_BYTES_MAX: u64 = 1 << 20;
 
-/// What an exchanged member says about itself.
+/// What a migrated member says about itself.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Report {
+pub(super) struct PeerReport {
     pub(super) cluster_id: u64,
     pub(super) id: u64,
     /// Its current term in etcd.
     pub(super) term: u64,
-    pub(super) standing: Standing,
+    pub(super) standing: TakeoverState,
     /// The members at the end of its log.
     pub(super) members: Vec<Member>,
 }
 
-/// News about another member.
-pub(super) enum News {
-    Report(Report),
+/// PeerEvent about another member.
+pub(super) enum PeerEvent {
+    Report(PeerReport),
     /// It runs etcd, with these client URLs. The own log may lack them.
     Etcd(u64, Vec<String>),
     Running(u64, Option<Origin>),
@@ -79,15 +79,15 @@ pub(crate) async fn probe(peer_urls: &[String], tls: &Tls) -> Peer {
 /// Answers the questions of other members.
 pub(super) async fn answer(
     port: ClientPort,
-    own: watch::Receiver<Report>,
-    news: mpsc::Sender<News>,
+    own: watch::Receiver<PeerReport>,
+    news: mpsc::Sender<PeerEvent>,
 ) {
     serve_pages(&port, move |path, body| {
         let own = own.borrow();
-        match serde_json::from_slice::<Report>(body) {
+        match serde_json::from_slice::<PeerReport>(body) {
             Ok(other) if path == PATH && other.cluster_id == own.cluster_id => {
                 // If the queue is full, the next question of this member brings the news.
-                let _ = news.try_send(News::Report(other));
+                let _ = news.try_send(PeerEvent::Report(other));
                 (200, encode(&own))
             }
             // As etcd does, for a member without data that asks whether the cluster exists.
@@ -102,12 +102,12 @@ pub(super) async fn answer(
 pub(super) async fn ask(
     member: Member,
     tls: Tls,
-    mut own: watch::Receiver<Report>,
-    news: mpsc::Sender<News>,
+    mut own: watch::Receiver<PeerReport>,
+    news: mpsc::Sender<PeerEvent>,
 ) {
     loop {
         let report = own.borrow_and_update().clone();
-        let mut found = News::Silent(member.id, "it has no peer URL".to_owned());
+        let mut found = PeerEvent::Silent(member.id, "it has no peer URL".to_owned());
         for url in &member.peer_urls {
             let asked = timeout(ANSWER_TIMEOUT, ask_once(member.id, url, &tls, &report)).await;
             match asked.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {
@@ -115,7 +115,7 @@ pub(super) async fn ask(
                     found = answer;
                     break;
                 }
-                Err(error) => found = News::Silent(member.id, format!("{url}: {error}")),
+                Err(error) => found = PeerEvent::Silent(member.id, format!("{url}: {error}")),
             }
         }
         if news.send(found).await.is_err() {
@@ -125,25 +125,25 @@ pub(super) async fn ask(
     }
 }
 
-async fn ask_once(id: u64, url: &str, tls: &Tls, own: &Report) -> io::Result<News> {
+async fn ask_once(id: u64, url: &str, tls: &Tls, own: &PeerReport) -> io::Result<PeerEvent> {
     if let Some(body) = request(url, tls, &format!("POST {PATH}"), &encode(own)).await? {
-        return match serde_json::from_str::<Report>(&body) {
+        return match serde_json::from_str::<PeerReport>(&body) {
             Ok(report) if (report.cluster_id, report.id) == (own.cluster_id, id) => {
-                Ok(News::Report(report))
+                Ok(PeerEvent::Report(report))
             }
             Ok(_) => Err(io::Error::other("another member answers there")),
             Err(_) => {
                 let members = request(url, tls, "GET /members", "").await?.unwrap_or_default();
                 let members: Vec<Member> = serde_json::from_str(&members)?;
                 let member = members.into_iter().find(|member| member.id == id);
-                Ok(News::Etcd(id, member.map(|member| member.client_urls).unwrap_or_default()))
+                Ok(PeerEvent::Etcd(id, member.map(|member| member.client_urls).unwrap_or_default()))
             }
         };
     }
     match lookup_with_tls(&[url.to_owned()], "", tls).await {
         Ok(found) if found.cluster_id.0 == own.cluster_id => {
             let origin = request(url, tls, &format!("GET {ORIGIN_PATH}"), "").await?;
-            Ok(News::Running(id, origin.and_then(|origin| serde_json::from_str(&origin).ok())))
+            Ok(PeerEvent::Running(id, origin.and_then(|origin| serde_json::from_str(&origin).ok())))
         }
         Ok(_) => Err(io::Error::other("a member of another cluster answers there")),
         Err(_) => {
@@ -178,6 +178,6 @@ async fn request(url: &str, tls: &Tls, target: &str, body: &str) -> io::Result<O
     Ok(None)
 }
 
-fn encode(report: &Report) -> String {
+fn encode(report: &PeerReport) -> String {
     serde_json::to_string(report).expect("a report has only text and numbers")
 }

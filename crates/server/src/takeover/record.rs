@@ -27,8 +27,8 @@ impl Record {
     }
 
     /// The member that has created the state.
-    pub(crate) fn founder(&self) -> u64 {
-        self.origin.founder
+    pub(crate) fn donor(&self) -> u64 {
+        self.origin.donor
     }
 
     /// The members of etcd.
@@ -45,11 +45,11 @@ impl Record {
 
     /// The log line of a member that has no state yet.
     pub(crate) fn reason_to_wait(&self) -> String {
-        let founder = self.members.iter().find(|member| member.id == self.founder());
+        let donor = self.members.iter().find(|member| member.id == self.donor());
         format!(
             "the cluster is taken over: this member receives the state, which {} has created. If \
              that member is lost before it has sent the state, see {}",
-            founder.map_or_else(|| format!("{:x}", self.founder()), super::pages::name),
+            donor.map_or_else(|| format!("{:x}", self.donor()), super::pages::name),
             super::pages::MANUAL
         )
     }

@@ -90,7 +90,7 @@ pub(super) async fn forward(
                 has_warned.call_once(|| {
                     log::warn!(
                         "a client {} TLS cannot be forwarded, because etcd advertises no such URL. Until \
-                         a majority is exchanged, it gets only the pages for probes here",
+                         a majority is migrated, it gets only the pages for probes here",
                         if is_tls { "with" } else { "without" }
                     );
                 });

@@ -5,7 +5,7 @@ use crate::support::Clients;
 use driftless_sim::node::raft::{Index, NodeId, Note, Role};
 use driftless_sim::plan::{Fault, PlannedFault, Target};
 use driftless_sim::{
-    Campaign, Distance, Observation, Observer, PacketLoss, Plan, Report, Situation, World,
+    Campaign, Distance, Observation, Observer, PacketLoss, Plan, RunReport, Situation, World,
 };
 use std::collections::BTreeMap;
 
@@ -89,13 +89,13 @@ impl Observer for Timeline {
     }
 }
 
-fn run(plan: &Plan, clients: Clients) -> (Timeline, Report) {
+fn run(plan: &Plan, clients: Clients) -> (Timeline, RunReport) {
     let mut distance = Distance::of(plan.seed);
     distance.losses.clear();
     run_at(distance, plan, clients)
 }
 
-fn run_at(distance: Distance, plan: &Plan, clients: Clients) -> (Timeline, Report) {
+fn run_at(distance: Distance, plan: &Plan, clients: Clients) -> (Timeline, RunReport) {
     let mut timeline = Timeline { until_us: plan.active_us, ..Timeline::default() };
     let outcome =
         World::new(plan.clone(), clients).at_distance(distance).observed(&mut timeline).run();
@@ -140,7 +140,7 @@ fn a_write_at_the_leader_takes_one_round_trip_to_the_nearest_majority_and_one_sy
 
 /// A follower is down while clients write. It returns when all links carry 10 KiB a second. With
 /// `is_needed`, the other follower stops then. The leader must stay, and the follower catch up.
-fn catch_up(mut plan: Plan, is_needed: bool) -> Report {
+fn catch_up(mut plan: Plan, is_needed: bool) -> RunReport {
     let (stops_at_us, returns_at_us) = (10 * SECOND, 90 * SECOND);
     // One block, which its sender keeps in memory: the simulated disk cannot read a removed file.
     let clients = || Clients::with_padding(60 << 10);

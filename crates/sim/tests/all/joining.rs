@@ -4,7 +4,7 @@
 use crate::support::Clients;
 use driftless_sim::plan::{Fault, PlannedFault, RequestedChange};
 use driftless_sim::random::Random;
-use driftless_sim::{Plan, Report, World};
+use driftless_sim::{Plan, RunReport, World};
 use std::ops::Range;
 
 /// The plan of `seed` with all its faults, and with three members that add themselves.
@@ -19,8 +19,8 @@ fn with_joins(seed: u64) -> Plan {
 }
 
 /// The summed report of these seeds, each with its joins.
-fn run(seeds: Range<u64>) -> Report {
-    let mut report = Report::default();
+fn run(seeds: Range<u64>) -> RunReport {
+    let mut report = RunReport::default();
     // The plans of the other seeds need exactly two data members and a witness.
     for seed in seeds.filter(|seed| seed % 16 != 15) {
         let outcome = World::new(with_joins(seed), Clients::default()).run();
@@ -31,7 +31,7 @@ fn run(seeds: Range<u64>) -> Report {
 }
 
 /// The number of occurrences of the situation that contains `words`.
-fn count(report: &Report, words: &str) -> u64 {
+fn count(report: &RunReport, words: &str) -> u64 {
     report.of_joining().find(|(text, _)| text.contains(words)).unwrap().1
 }
 

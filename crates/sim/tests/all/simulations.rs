@@ -3,7 +3,7 @@
 
 use crate::support::Clients;
 use driftless_sim::plan::{Fault, PlannedFault, Target};
-use driftless_sim::{Campaign, Outcome, Plan, Report, Situation, World};
+use driftless_sim::{Campaign, Outcome, Plan, RunReport, Situation, World};
 
 fn run(plan: Plan) -> Outcome {
     World::new(plan, Clients::default()).run()
@@ -49,7 +49,7 @@ fn the_event_log_does_not_change_a_run() {
 /// Under all faults, each request to the application on the leader is answered by its deadline.
 #[test]
 fn applications_ask_the_leader() {
-    let mut report = Report::default();
+    let mut report = RunReport::default();
     for seed in 0..60 {
         let outcome = run(Plan { asks_leader: true, ..Plan::draw(seed) });
         assert_eq!(outcome.failure, None, "seed {seed}");
@@ -63,7 +63,7 @@ fn applications_ask_the_leader() {
 /// space by itself.
 #[test]
 fn elections_and_reads_work_on_full_disks() {
-    let mut report = Report::default();
+    let mut report = RunReport::default();
     for seed in 0..60 {
         let spare_bytes = if seed % 2 == 0 { 0 } else { 30_000 };
         let full = Fault::FullDiskOfAll { for_us: 8_000_000, spare_bytes };
@@ -99,7 +99,7 @@ fn elections_and_reads_work_on_full_disks() {
 /// the leader, with little effect on clients.
 #[test]
 fn a_full_disk_of_the_leader_does_not_block_clients() {
-    let mut report = Report::default();
+    let mut report = RunReport::default();
     for seed in 0..40 {
         let target = Target::Leader(1);
         let full = |at_us| {
@@ -127,7 +127,7 @@ fn a_full_disk_of_the_leader_does_not_block_clients() {
 #[test]
 #[ignore = "long: .ci/run runs it"]
 fn corrupted_disks_are_repaired_or_replaced() {
-    let mut report = Report::default();
+    let mut report = RunReport::default();
     for seed in 0..150 {
         let mut plan = Plan { loses_disks: true, ..Plan::draw(seed) };
         if plan.members < 3 {

@@ -2,7 +2,7 @@
 //! have every acknowledged write.
 
 use crate::support::Clients;
-use driftless_sim::{Plan, Report, Situation, World};
+use driftless_sim::{Plan, RunReport, Situation, World};
 
 /// Every sixteenth seed is such a simulation.
 fn seeds(count: u64) -> impl Iterator<Item = u64> {
@@ -12,7 +12,7 @@ fn seeds(count: u64) -> impl Iterator<Item = u64> {
 #[test]
 #[ignore = "long: .ci/run runs it"]
 fn a_group_with_a_witness_tolerates_any_single_loss() {
-    let mut report = Report::default();
+    let mut report = RunReport::default();
     for seed in seeds(40) {
         let outcome = World::new(Plan::draw(seed), Clients::default()).run();
         assert_eq!(outcome.failure, None, "seed {seed}");

@@ -9,14 +9,14 @@ use crate::output::readable;
 use driftless_api as pb;
 use driftless_api::client::{LoadClient, MaintenanceClient};
 use driftless_client::{Cluster, Connector, Endpoint, accepts_connections, describe};
-use driftless_diagnosis::{Contact, Facts, Log, Member, Report, Share};
+use driftless_diagnosis::{Contact, Facts, Log, Member, Share, StatusReport};
 use std::io::ErrorKind;
 use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
 /// How long a member may take, unless the others say that it runs.
-const PATIENCE: Duration = Duration::from_millis(750);
+const ANSWER_TIMEOUT: Duration = Duration::from_millis(750);
 
 const NO_ADDRESS: &str = "it has not published a client URL";
 
@@ -28,7 +28,7 @@ pub(super) struct Answer {
     pub(super) status: Result<Reported, String>,
     pub(super) load: pb::LoadResponse,
     pub(super) contact: Contact,
-    report: Option<Report>,
+    report: Option<StatusReport>,
 }
 
 pub(super) enum Reported {
@@ -48,10 +48,10 @@ struct Caller {
 pub(super) async fn survey(cluster: &Cluster) -> Result<(Vec<Answer>, Vec<Member>), Failure> {
     let caller = Caller { connector: cluster.connector().clone(), timeout: cluster.timeout() };
     let began = Instant::now();
-    let first = first_report(&caller, cluster.endpoints(), PATIENCE).await;
+    let first = first_report(&caller, cluster.endpoints(), ANSWER_TIMEOUT).await;
     // Far from the cluster, everything takes longer.
-    let patience = match first {
-        Some(_) => PATIENCE.max(began.elapsed() * 4).min(cluster.timeout()),
+    let answer_timeout = match first {
+        Some(_) => ANSWER_TIMEOUT.max(began.elapsed() * 4).min(cluster.timeout()),
         None => cluster.timeout(),
     };
     let members = match &first {
@@ -66,7 +66,7 @@ pub(super) async fn survey(cluster: &Cluster) -> Result<(Vec<Answer>, Vec<Member
     };
     let urls = members.iter().flat_map(|member| &member.client_urls);
     let everyone: Vec<Endpoint> = urls.filter_map(|url| url.parse().ok()).collect();
-    let ask = |member| tokio::spawn(ask(caller.clone(), member, everyone.clone(), patience));
+    let ask = |member| tokio::spawn(ask(caller.clone(), member, everyone.clone(), answer_timeout));
     let mut answers = Vec::new();
     for asking in members.into_iter().map(ask).collect::<Vec<_>>() {
         answers.push(asking.await.map_err(|error| Failure::new(error.to_string()))?);
@@ -82,7 +82,7 @@ async fn first_report(
     caller: &Caller,
     endpoints: &[Endpoint],
     within: Duration,
-) -> Option<(Endpoint, Report)> {
+) -> Option<(Endpoint, StatusReport)> {
     let mut asking = reports(caller, endpoints);
     let first = async {
         while let Some(answer) = asking.join_next().await {
@@ -97,7 +97,7 @@ async fn first_report(
     timeout(within, first).await.ok()?
 }
 
-fn reports(caller: &Caller, endpoints: &[Endpoint]) -> JoinSet<Option<(Endpoint, Report)>> {
+fn reports(caller: &Caller, endpoints: &[Endpoint]) -> JoinSet<Option<(Endpoint, StatusReport)>> {
     let report = |endpoint: &Endpoint| {
         let (connector, endpoint) = (caller.connector.clone(), endpoint.clone());
         async move {
@@ -108,17 +108,17 @@ fn reports(caller: &Caller, endpoints: &[Endpoint]) -> JoinSet<Option<(Endpoint,
     endpoints.iter().map(report).collect()
 }
 
-fn observer(report: &Report) -> Option<&Member> {
+fn observer(report: &StatusReport) -> Option<&Member> {
     report.members.iter().find(|member| member.id == report.observer)
 }
 
 /// Whether the member that reports answers calls.
-fn serves(report: &Report) -> bool {
+fn serves(report: &StatusReport) -> bool {
     observer(report).and_then(|it| it.facts.as_ref()).is_some_and(|facts| !facts.is_starting)
 }
 
 /// Without a leader, a login waits until its timeout.
-fn knows_leader(report: &Report) -> bool {
+fn knows_leader(report: &StatusReport) -> bool {
     observer(report).and_then(|it| it.facts.as_ref()).is_some_and(|facts| facts.leader.is_some())
 }
 
@@ -142,7 +142,7 @@ async fn ask(
     caller: Caller,
     member: pb::Member,
     everyone: Vec<Endpoint>,
-    patience: Duration,
+    answer_timeout: Duration,
 ) -> Answer {
     let mut answer = Answer {
         member,
@@ -153,15 +153,15 @@ async fn ask(
         report: None,
     };
     if is_witness(&answer.member) {
-        answer.status = probe_witness(&answer.member, patience).await.map(Reported::Witness);
+        answer.status = probe_witness(&answer.member, answer_timeout).await.map(Reported::Witness);
         return answer;
     }
     let id = format!("{:x}", answer.member.id);
     // A member that is only slow is waited for.
     let give_up = async {
-        sleep(patience).await;
-        if is_heard(&caller, &everyone, &id, patience / 5).await {
-            sleep(caller.timeout.saturating_sub(patience)).await;
+        sleep(answer_timeout).await;
+        if is_heard(&caller, &everyone, &id, answer_timeout / 5).await {
+            sleep(caller.timeout.saturating_sub(answer_timeout)).await;
         }
     };
     let began = Instant::now();
@@ -176,7 +176,7 @@ async fn ask(
     if let Some(endpoint) = found {
         if answer.report.as_ref().is_none_or(serves) {
             let can_log_in = answer.report.as_ref().is_none_or(knows_leader);
-            let max_wait = if can_log_in { caller.timeout } else { patience };
+            let max_wait = if can_log_in { caller.timeout } else { answer_timeout };
             answer.status = call(&caller.connector, &endpoint, max_wait, &mut answer.load).await;
             // A member that waits to take over forwards its clients to a member of etcd.
             if let (None, Ok(Reported::Status(status))) = (&answer.report, &answer.status)
@@ -230,7 +230,7 @@ async fn is_heard(caller: &Caller, everyone: &[Endpoint], id: &str, within: Dura
             let facts = observer(&report).and_then(|it| it.facts.as_ref());
             let link = facts.and_then(|facts| facts.links.iter().find(|link| link.to == id));
             let heard = link.and_then(|link| link.heard_ms).map(Duration::from_millis);
-            if report.observer == id || heard.is_some_and(|heard| heard < PATIENCE * 2 / 3) {
+            if report.observer == id || heard.is_some_and(|heard| heard < ANSWER_TIMEOUT * 2 / 3) {
                 return true;
             }
         }
@@ -273,7 +273,7 @@ async fn call(
 }
 
 /// A member with the newest facts that any report has of it.
-fn known<'a>(answer: &Answer, reports: impl Iterator<Item = &'a Report>) -> Member {
+fn known<'a>(answer: &Answer, reports: impl Iterator<Item = &'a StatusReport>) -> Member {
     let (member, id) = (&answer.member, format!("{:x}", answer.member.id));
     let all = reports.flat_map(|report| &report.members).filter(|it| it.id == id);
     let mut facts =

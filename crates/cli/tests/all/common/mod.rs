@@ -1,7 +1,7 @@
 //! Helpers for all tests: a cluster of `driftless up`, commands and ports.
 
 pub(crate) mod cluster;
-pub(crate) mod exchange;
+pub(crate) mod migration;
 pub(crate) mod network;
 
 pub(crate) use driftless_harness::{Process, TIMEOUT, command, eventually, report_skipped, signal};

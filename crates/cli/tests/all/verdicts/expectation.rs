@@ -3,7 +3,7 @@
 use super::NAMES;
 use crate::common::cluster::Cluster;
 use crate::common::{Client, TIMEOUT, get};
-use driftless_diagnosis::{Cause, Report, State, Verdict};
+use driftless_diagnosis::{Cause, State, StatusReport, Verdict};
 use serde_json::Value;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -89,7 +89,7 @@ impl Expected {
         let page = |path| get(endpoint, path).map_err(|error| format!("{path}: {error}"));
         let status = page("/status")?;
         let body = status.split_once("\r\n\r\n").unwrap_or_default().1;
-        let report: Report = serde_json::from_str(body).map_err(|_| status.clone())?;
+        let report: StatusReport = serde_json::from_str(body).map_err(|_| status.clone())?;
         self.compare_verdict("/status", &report.verdict)?;
 
         let metrics = page("/metrics")?;

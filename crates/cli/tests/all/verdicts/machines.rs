@@ -6,7 +6,7 @@ use super::{Repeated, run_by, three, three_with, together};
 use crate::common::cluster::Cluster;
 use crate::common::{Client, DRIFTLESS, eventually, get, report_skipped, signal};
 use driftless_diagnosis::Cause::{Certificate, FullDisk, LittleCpu, SlowDisk};
-use driftless_diagnosis::Report;
+use driftless_diagnosis::StatusReport;
 use driftless_harness::reserve_port;
 use rustix::process::Signal;
 use std::fs::{self, File};
@@ -67,7 +67,7 @@ fn stalled_member_hides_later_keys() {
     n1.exec(&["put", "hidden/k", "v", "--user", "root:secret"]);
     let status = eventually("n3 has the later facts of n1", || {
         let status = get(&cluster.endpoint("n3"), "/status").ok()?;
-        let report: Report = serde_json::from_str(status.split_once("\r\n\r\n")?.1).ok()?;
+        let report: StatusReport = serde_json::from_str(status.split_once("\r\n\r\n")?.1).ok()?;
         (report.members[0].facts.as_ref()?.store.keys == 2).then_some(status)
     });
     assert!(!status.contains("hidden"), "{status}");

@@ -35,7 +35,7 @@ async fn a_panic_names_its_entry_and_a_corrected_program_continues() {
     let failure = member.wait().await.unwrap_err();
     let NodeFailure::Stopped(StopReason::MachineFailed { entry, why }) = &failure else { panic!() };
     assert!((before.next()..=handle.status().last.index).contains(entry), "{failure}");
-    assert!(why.contains("divide by zero") && why.contains("correct the program"), "{why}");
+    assert!(why.contains("divide by zero") && why.contains("fix the program"), "{why}");
     assert!(handle.reader().read(|it| it.count).is_err(), "the state may be half changed");
 
     let again = members.builder::<Counter>(1).start().unwrap();

@@ -1,11 +1,11 @@
 //! The verdict, and what `driftless status` shows of each member, as this member sees it.
 
 use crate::metrics::text::Text;
-use driftless_diagnosis::{Member, Report, State};
+use driftless_diagnosis::{Member, State, StatusReport};
 use std::collections::BTreeSet;
 use std::fmt::Write;
 
-pub(super) fn cluster(text: &mut Text, report: &Report) {
+pub(super) fn cluster(text: &mut Text, report: &StatusReport) {
     let verdict = &report.verdict;
     let name = "driftless_verdict";
     text.head(name, "gauge", "1 for the state of the cluster.");

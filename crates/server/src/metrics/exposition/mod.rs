@@ -50,7 +50,7 @@ pub(crate) fn render(
     backend: &impl Backend,
     metrics: &Metrics,
     member: &MemberCondition,
-    report: &driftless_diagnosis::Report,
+    report: &driftless_diagnosis::StatusReport,
 ) -> String {
     let mut text = Text(String::with_capacity(16 << 10));
     node::node(&mut text, backend, member);

@@ -23,17 +23,17 @@ struct World {
     machines: Vec<Machine>,
     term: u64,
     committed: (u64, u64),
-    founder: Option<u64>,
+    donor: Option<u64>,
     origin: Option<Origin>,
 }
 
 impl World {
-    fn seen(&self, id: u64) -> Seen {
+    fn seen(&self, id: u64) -> PeerProgram {
         let machine = &self.machines[id as usize];
         match &machine.program {
-            Program::None => Seen::Nothing,
-            Program::Etcd => Seen::Etcd,
-            Program::Driftless(_) if machine.has_joined => Seen::Running(self.origin),
+            Program::None => PeerProgram::Nothing,
+            Program::Etcd => PeerProgram::Etcd,
+            Program::Driftless(_) if machine.has_joined => PeerProgram::Running(self.origin),
             Program::Driftless(view) => view.members[&id].clone(),
         }
     }
@@ -41,11 +41,12 @@ impl World {
     fn start_driftless(&mut self, id: u64) {
         let voters: Vec<u64> = (0..self.machines.len() as u64).collect();
         let machine = &mut self.machines[id as usize];
-        let mut members: BTreeMap<_, _> = voters.iter().map(|id| (*id, Seen::Nothing)).collect();
+        let mut members: BTreeMap<_, _> =
+            voters.iter().map(|id| (*id, PeerProgram::Nothing)).collect();
         let (stage, last, voters) = (machine.stored, machine.last, vec![voters]);
         let origin = self.origin.filter(|_| stage == Stage::Voted(id));
-        let own = Standing { stage, last, voters, committed: (machine.committed, 1), origin };
-        members.insert(id, Seen::Exchanged(own));
+        let own = TakeoverState { stage, last, voters, committed: (machine.committed, 1), origin };
+        members.insert(id, PeerProgram::Migrated(own));
         machine.program = Program::Driftless(View { own: id, members });
     }
 
@@ -57,7 +58,7 @@ impl World {
         if 2 * etcd.len() <= count {
             return;
         }
-        assert_eq!(self.founder, None, "two clusters");
+        assert_eq!(self.donor, None, "two clusters");
         self.term += 1;
         let entry = (self.term, etcd.iter().map(|it| it.last).max().unwrap().1 + 1);
         random.shuffle(&mut etcd);
@@ -88,23 +89,23 @@ impl World {
                 assert_eq!(machine.stored, Stage::Fenced);
                 machine.stored = Stage::Voted(voted);
                 if voted == id {
-                    assert_eq!(self.founder.replace(id), None, "two founders");
+                    assert_eq!(self.donor.replace(id), None, "two donors");
                     assert!(machine.last >= self.committed, "a committed entry is lost");
-                    // Elections in this model reach a majority, whose terms the founder knows.
+                    // Elections in this model reach a majority, whose terms the donor knows.
                     self.origin = Some(Origin {
-                        founder: id,
+                        donor: id,
                         term: self.term,
                         index: machine.last.1,
                         revision: 1,
                     });
                 }
             }
-            Step::Found | Step::Join(_) => {
-                assert!(self.founder.is_some());
+            Step::Bootstrap | Step::Join(_) => {
+                assert!(self.donor.is_some());
                 machine.has_joined = true;
             }
         }
-        if let Some(Seen::Exchanged(own)) = view.members.get_mut(&id) {
+        if let Some(PeerProgram::Migrated(own)) = view.members.get_mut(&id) {
             own.stage = machine.stored;
             own.origin = self.origin.filter(|_| own.stage == Stage::Voted(id));
         }
@@ -112,7 +113,7 @@ impl World {
 }
 
 #[test]
-fn one_founder_has_all_committed_entries() {
+fn one_donor_has_all_committed_entries() {
     for seed in 0..3000 {
         println!("seed {seed}");
         let mut random = Rng::with_seed(seed);
@@ -125,7 +126,7 @@ fn one_founder_has_all_committed_entries() {
             program: Program::Etcd,
         };
         let machines = (0..count).map(machine).collect();
-        let mut world = World { machines, term: 2, committed: (0, 0), founder: None, origin: None };
+        let mut world = World { machines, term: 2, committed: (0, 0), donor: None, origin: None };
         for _ in 0..random.usize(..300) {
             let id = random.u64(..count);
             let machine = &mut world.machines[id as usize];
@@ -139,7 +140,7 @@ fn one_founder_has_all_committed_entries() {
                 _ => world.ask_and_step(id, random.u64(..count)),
             }
         }
-        // When all members are exchanged, all of them serve.
+        // When all members are migrated, all of them serve.
         (0..count).for_each(|id| world.start_driftless(id));
         for _ in 0..500 {
             world.ask_and_step(random.u64(..count), random.u64(..count));
@@ -148,13 +149,13 @@ fn one_founder_has_all_committed_entries() {
     }
 }
 
-fn view(own: u64, members: &[Seen]) -> View {
+fn view(own: u64, members: &[PeerProgram]) -> View {
     View { own, members: (1..).zip(members.iter().cloned()).collect() }
 }
 
-fn exchanged(stage: Stage, index: u64, voters: &[&[u64]]) -> Seen {
+fn migrated(stage: Stage, index: u64, voters: &[&[u64]]) -> PeerProgram {
     let voters = voters.iter().map(|voters| voters.to_vec()).collect();
-    Seen::Exchanged(Standing {
+    PeerProgram::Migrated(TakeoverState {
         stage,
         last: (2, index),
         voters,
@@ -166,40 +167,42 @@ fn exchanged(stage: Stage, index: u64, voters: &[&[u64]]) -> Seen {
 #[test]
 fn the_membership_of_the_best_log_counts() {
     let (old, new): (&[u64], &[u64]) = (&[1, 2, 3], &[1, 2, 3, 4]);
-    let behind = exchanged(Stage::Waiting, 5, &[old]);
+    let behind = migrated(Stage::Waiting, 5, &[old]);
     for voters in [&[new][..], &[old, new]] {
-        let mut members = vec![behind.clone(), exchanged(Stage::Waiting, 9, voters), Seen::Etcd];
+        let mut members =
+            vec![behind.clone(), migrated(Stage::Waiting, 9, voters), PeerProgram::Etcd];
         assert_eq!(view(1, &members).next_step(), Step::Wait);
-        members.push(exchanged(Stage::Waiting, 8, voters));
+        members.push(migrated(Stage::Waiting, 8, voters));
         assert_eq!(view(1, &members).next_step(), Step::Fence);
     }
 }
 
 #[test]
 fn one_member_of_a_cluster_that_continues_the_log_is_joined_and_no_other_cluster() {
-    let waiting = exchanged(Stage::Waiting, 5, &[&[1, 2, 3]]);
-    let origin = Origin { founder: 2, term: 2, index: 4, revision: 3 };
-    let step = |own: &Seen, other: &Seen, origin| {
-        view(1, &[own.clone(), other.clone(), Seen::Running(origin)]).next_step()
+    let waiting = migrated(Stage::Waiting, 5, &[&[1, 2, 3]]);
+    let origin = Origin { donor: 2, term: 2, index: 4, revision: 3 };
+    let step = |own: &PeerProgram, other: &PeerProgram, origin| {
+        view(1, &[own.clone(), other.clone(), PeerProgram::Running(origin)]).next_step()
     };
-    assert_eq!(step(&waiting, &Seen::Nothing, Some(origin)), Step::Join(origin));
+    assert_eq!(step(&waiting, &PeerProgram::Nothing, Some(origin)), Step::Join(origin));
     let earlier = [
         Origin { term: 1, ..origin },
         Origin { index: 3, ..origin },
         Origin { revision: 2, ..origin },
     ];
     for foreign in earlier.map(Some).into_iter().chain([None]) {
-        assert_eq!(step(&waiting, &Seen::Running(foreign), foreign), Step::Wait);
+        assert_eq!(step(&waiting, &PeerProgram::Running(foreign), foreign), Step::Wait);
         assert_eq!(step(&waiting, &waiting, foreign), Step::Wait);
     }
-    let Seen::Exchanged(standing) = waiting else { unreachable!() };
-    let restored = Seen::Exchanged(Standing { last: (1, 3), committed: (3, 2), ..standing });
-    assert_eq!(step(&restored, &Seen::Nothing, Some(origin)), Step::Wait);
-    let own = Origin { founder: 2, term: 1, index: 3, revision: 2 };
-    assert_eq!(step(&restored, &Seen::Nothing, Some(own)), Step::Join(own));
+    let PeerProgram::Migrated(standing) = waiting else { unreachable!() };
+    let restored =
+        PeerProgram::Migrated(TakeoverState { last: (1, 3), committed: (3, 2), ..standing });
+    assert_eq!(step(&restored, &PeerProgram::Nothing, Some(origin)), Step::Wait);
+    let own = Origin { donor: 2, term: 1, index: 3, revision: 2 };
+    assert_eq!(step(&restored, &PeerProgram::Nothing, Some(own)), Step::Join(own));
 }
 
-/// After each exchange, the member is ready: etcd serves, Driftless is about to, or neither can.
+/// After each migration, the member is ready: etcd serves, Driftless is about to, or neither can.
 #[test]
 fn a_rollout_always_has_a_next_step() {
     for (count, down) in (1..=7).flat_map(|count| (0..=(count - 1) / 2).map(move |it| (count, it)))
@@ -207,14 +210,14 @@ fn a_rollout_always_has_a_next_step() {
         let voters: Vec<u64> = (1..=count).collect();
         for done in 1..=count - down {
             let seen = |id: &u64| match () {
-                () if *id <= done => exchanged(Stage::Waiting, 5, &[&voters]),
-                () if *id <= count - down => Seen::Etcd,
-                () => Seen::Nothing,
+                () if *id <= done => migrated(Stage::Waiting, 5, &[&voters]),
+                () if *id <= count - down => PeerProgram::Etcd,
+                () => PeerProgram::Nothing,
             };
             let view = view(done, &voters.iter().map(seen).collect::<Vec<_>>());
             let ways = [
                 view.etcd_has_majority(),
-                view.needs_next_exchange(),
+                view.needs_next_migration(),
                 view.next_step() == Step::Fence,
             ];
             assert_eq!(ways.iter().filter(|it| **it).count(), 1, "{done} of {count}, {down} down");

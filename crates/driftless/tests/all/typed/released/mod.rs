@@ -20,7 +20,7 @@ type Member = Running<Typed<Jobs>>;
 /// The name of the cluster and its peer ports, which the logs contain.
 const CLUSTER: &str = "released-jobs";
 const PEER_PORTS: [u16; 3] = [29901, 29902, 29903];
-const PATIENCE: Duration = Duration::from_secs(60);
+const CALL_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// What clients saw before the cluster was stopped.
 #[derive(Deserialize)]
@@ -153,11 +153,11 @@ fn builder(home: &Path, cluster: &str, ports: [u16; 3], id: u64) -> Builder<Type
 
 async fn connect(cluster: &str, member: &Member) -> Client<Jobs> {
     let address = member.client_address().unwrap().to_string();
-    Client::connect(cluster, address).await.unwrap().with_timeout(PATIENCE)
+    Client::connect(cluster, address).await.unwrap().with_timeout(CALL_TIMEOUT)
 }
 
 fn handle(member: &Member) -> Handle<Typed<Jobs>> {
-    member.handle().with_timeout(PATIENCE)
+    member.handle().with_timeout(CALL_TIMEOUT)
 }
 
 async fn stop(members: [Member; 3]) {

@@ -14,8 +14,10 @@ use driftless_http2::grpc::Encoding;
 use driftless_http2::{ConnectionError, ErrorCode, RequestHead, StreamKey};
 use std::sync::Arc;
 
-const OUT_OF_MEMORY: ConnectionError =
-    ConnectionError { code: ErrorCode::EnhanceYourCalm, reason: "too much memory without a user" };
+const OUT_OF_MEMORY: ConnectionError = ConnectionError {
+    code: ErrorCode::EnhanceYourCalm,
+    reason: "too much memory before authentication",
+};
 
 pub(in crate::edge::http2) struct Memory {
     account: Arc<Account>,

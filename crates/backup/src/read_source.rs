@@ -1,7 +1,7 @@
 //! Reads a snapshot file, or the data directory of a stopped etcd.
 
+use crate::build_store::{Loader, RESIDENT_BYTES_MAX};
 use crate::database::DatabaseFile;
-use crate::loader::{Loader, RESIDENT_BYTES_MAX};
 use crate::{BackupError, EtcdMember};
 use bytes::Bytes;
 use driftless::machine::StateMachine as _;

@@ -13,11 +13,11 @@ use std::{fs, thread};
 
 const NAMES: [&str; 8] = ["n1", "n2", "n3", "n4", "n5", "n6", "n7", "n8"];
 
-pub(crate) struct Exchange {
+pub(crate) struct Migration {
     pub(crate) cluster: Cluster,
     /// The current members, in the order in which they were added.
     pub(crate) names: Vec<&'static str>,
-    /// The program that [`Exchange::start`] runs as `etcd`.
+    /// The program that [`Migration::start`] runs as `etcd`.
     pub(crate) etcd: &'static str,
     /// The number of members that have bootstrapped the cluster, and of all members so far.
     counts: (usize, usize),
@@ -25,7 +25,7 @@ pub(crate) struct Exchange {
     has_tls: bool,
 }
 
-impl Exchange {
+impl Migration {
     /// No member runs yet.
     pub(crate) fn new(size: usize, has_wal_dir: bool) -> Self {
         let (cluster, names) = (Cluster::of(size + 3), NAMES[..size].to_vec());
@@ -121,7 +121,7 @@ impl Exchange {
         self.cluster.running.retain(|running| running.0 != name);
     }
 
-    pub(crate) fn exchange(&mut self, name: &str, more: &[&str]) {
+    pub(crate) fn migrate(&mut self, name: &str, more: &[&str]) {
         self.cluster.kill(name);
         self.start("driftless", name, more);
     }
@@ -176,7 +176,7 @@ impl Exchange {
     }
 }
 
-/// Writes with these [options](Exchange::client_options). Returns the revisions of the acknowledged writes.
+/// Writes with these [options](Migration::client_options). Returns the revisions of the acknowledged writes.
 pub(crate) fn write_until(stop: &AtomicBool, options: &[String]) -> Vec<(String, i64)> {
     let keys = (0..2000).take_while(|_| !stop.load(Ordering::Relaxed));
     let put = |n| {
