@@ -1,4 +1,4 @@
-# Publishes the page "Watch Raft decide" as GitHub Pages. In the settings of the repository, choose
+# Publishes the manual and the lesson as GitHub Pages. In the settings of the repository, choose
 # "GitHub Actions" as the source of Pages.
 name: Page
 
@@ -19,7 +19,8 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - run: rustup target add wasm32-unknown-unknown
-      - run: cargo xtask page --out target/site
+      - run: cargo install --locked mdbook@0.5.2
+      - run: cargo xtask site --out target/site
       - uses: actions/upload-pages-artifact@v3
         with:
           path: target/site

@@ -22,6 +22,7 @@ jobs:
           git config --global --add safe.directory "$PWD"
           apt-get update && apt-get install --yes debhelper help2man lintian python3-venv umoci
           python3 -m venv target/zig && target/zig/bin/pip install cargo-zigbuild==0.24.1 ziglang==0.17.1
+          cargo install --locked mdbook@0.5.2
       - run: PATH=$PWD/target/zig/bin:$PATH packaging/build
       - name: The version is that of the tag, and the package is valid
         run: lintian --allow-root --fail-on=error,warning target/packages/driftless_"${GITHUB_REF_NAME#v}"_*.deb

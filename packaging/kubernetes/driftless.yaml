@@ -1,5 +1,5 @@
 # Three members on three nodes, and their continuous backup. Clients in the same namespace connect to
-# https://driftless:2379. docs/operators/statefulset.md creates the image and the Secrets.
+# https://driftless:2379. docs/guides/statefulset.md creates the image and the Secrets.
 apiVersion: v1
 kind: Service
 metadata:

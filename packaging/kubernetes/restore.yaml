@@ -1,4 +1,4 @@
-# Creates the volume of one member from the backup. docs/operators/statefulset.md applies this file
+# Creates the volume of one member from the backup. docs/guides/statefulset.md applies this file
 # once for each member. Give the volume the size and the class that it has in driftless.yaml.
 apiVersion: v1
 kind: PersistentVolumeClaim

@@ -13,6 +13,7 @@ import pytest
 
 REPOSITORY = Path(__file__).parents[2]
 TARGET = Path(os.environ["TARGET"])
+BLOCK = re.compile(r"^```sh\n(.*?)^```", re.MULTILINE | re.DOTALL)
 
 
 class Failed(Exception):
@@ -62,12 +63,19 @@ def earlier_release():
 
 
 def manual(page, heading):
-    """The blocks of shell commands in this section of a page for operators."""
-    sections = (REPOSITORY / "docs/operators" / page).read_text().split("\n## ")
+    """The blocks of shell commands in this section of a page."""
+    sections = (REPOSITORY / "docs" / page).read_text().split("\n## ")
     [section] = (section for section in sections if section.startswith(f"{heading}\n"))
-    blocks = re.findall(r"^```sh\n(.*?)^```", section, re.MULTILINE | re.DOTALL)
+    blocks = re.findall(BLOCK, section)
     assert blocks, f"{heading} has no commands"
     return blocks
+
+
+def steps(guide):
+    """The blocks of shell commands in each numbered step of a guide."""
+    text = (REPOSITORY / "docs/guides" / guide).read_text()
+    sections = re.findall(r"^## \d\. (.*?)(?=^## |\Z)", text, re.MULTILINE | re.DOTALL)
+    return ["\n".join(re.findall(BLOCK, section)) for section in sections]
 
 
 class Network:

@@ -6,20 +6,10 @@ import shutil
 
 import pytest
 
-from support import REPOSITORY, Failed, Writes, earlier_release, eventually, manual, released, run
+from support import REPOSITORY, Failed, Writes, earlier_release, eventually, manual, released, run, steps
 
-SETUP = [
-    "1. Describe the cluster",
-    "2. Install the package",
-    "3. Create the certificates",
-    "4. Configure and start the members",
-    "5. Start the backups",
-]
+INSTALL, UPGRADE = steps("install.md"), steps("upgrade.md")
 SESSION = "source ~/driftless/cluster.sh"
-
-
-def page(heading):
-    return manual("install.md", heading)
 
 
 def with_later_version(package, folder):
@@ -41,7 +31,7 @@ def test_a_cluster_is_installed_restarted_upgraded_and_restored(boot, tmp_path):
         return [machine.unit("MainPID") for machine in machines]
 
     shutil.copy(released("*.deb"), admin.home)
-    output = admin.shell(*(block for heading in SETUP for block in page(heading)))
+    output = admin.shell(*INSTALL)
     assert "HEALTHY" in output and "no damage found" in output
     assert len(json.loads(driftless("members --json"))["members"]) == 3
     assert [machine.unit("UnitFileState") for machine in machines] == ["enabled"] * 3
@@ -49,11 +39,11 @@ def test_a_cluster_is_installed_restarted_upgraded_and_restored(boot, tmp_path):
         admin.shell(SESSION, "unset DRIFTLESS_CERT DRIFTLESS_KEY", "driftless get greeting")
 
     with pytest.raises(Failed, match="machine1 has data"):
-        admin.shell(SESSION, *page(SETUP[3]))
+        admin.shell(SESSION, INSTALL[3])
 
     with Writes(driftless) as writes:
         authority = (admin.home / "driftless/client-ca.key").read_text()
-        admin.shell(SESSION, *page(SETUP[2]), *page(SETUP[4]), *page("Enable authentication"))
+        admin.shell(SESSION, INSTALL[2], INSTALL[4], *manual("guides/install.md", "Enable authentication"))
         assert (admin.home / "driftless/client-ca.key").read_text() == authority
         renewed = (admin.home / "driftless/n1.crt").read_text()
         eventually(lambda: renewed in admin.shell(f"openssl s_client -connect {admin.address}:2379 || true"))
@@ -62,21 +52,21 @@ def test_a_cluster_is_installed_restarted_upgraded_and_restored(boot, tmp_path):
         for machine in machines:
             machine.shell("sudo sed -i 's/RETENTION=1h/RETENTION=2s/' /etc/default/driftless")
         before = processes()
-        admin.shell(SESSION, *page("Restart the members"))
+        admin.shell(SESSION, UPGRADE[2])
         assert all(old != new for old, new in zip(before, processes(), strict=True))
         eventually(lambda: "compacted" in driftless("get greeting --rev 2 2>&1 || true"))
 
         shutil.copy(with_later_version(released("*.deb"), tmp_path / "later"), admin.home)
         before = processes()
-        admin.shell(SESSION, *page("2. Install the package"))
+        admin.shell(SESSION, *UPGRADE[:2])
         assert [machine.shell("dpkg-query --show driftless") for machine in machines] == ["driftless\t9.0.0\n"] * 3
         assert processes() == before
-        admin.shell(SESSION, *page("Restart the members"), *page("Upgrade"))
+        admin.shell(SESSION, *UPGRADE[2:])
 
     # The backup ends before a mistake. One machine has also lost its data directory.
     revision = json.loads(driftless("put last write --json"))["revision"]
     eventually(lambda: f"revision {revision} " in admin.shell("sudo driftless backup verify /var/lib/driftless-backup"))
-    stop_backup, *restore = page("Restore from the backup")
+    stop_backup, *restore = steps("backup.md")
     # Without restored data, the step that replaces the data changes nothing.
     before = processes()
     with pytest.raises(Failed):
@@ -94,10 +84,24 @@ def test_a_cluster_is_installed_restarted_upgraded_and_restored(boot, tmp_path):
     # With a wrong CA, the rolling restart ends at the first member, and the others serve.
     admin.shell("sudo sed -i 's/peer-ca.crt/client-ca.crt/' /etc/default/driftless")
     before = processes()
-    loop = page("Restart the members")[0].rpartition("until")[0]
+    loop = UPGRADE[2].rpartition("until")[0]
     assert "timeout" in admin.shell(SESSION, "exec 2>&1", loop)
     assert processes()[1:] == before[1:]
     driftless(f"put still serving --endpoints https://{machines[1].address}:2379")
+
+
+def test_a_lost_machine_is_replaced_and_the_cluster_is_monitored(boot):
+    admin, lost, _, _ = boot(4)
+    shutil.copy(released("*.deb"), admin.home)
+    admin.shell(*INSTALL)
+    with Writes(lambda words: admin.shell(SESSION, f"driftless {words}")):
+        lost.shell("sudo systemctl stop driftless ssh")
+        print(admin.shell(SESSION, "driftless status || true"))
+        find, _, *replace = steps("replace-member.md")
+        print(admin.shell(SESSION, find, *INSTALL[1:3], *replace))
+    assert "10.0.0.4:2380" in admin.shell(SESSION, "driftless members")
+    assert "driftless_failures_survived 1" in admin.shell(SESSION, *steps("monitor.md"))
+    print(admin.shell(*manual("guides/backup.md", "Check the backup")))
 
 
 def test_a_cluster_with_the_unit_of_0_1_2_is_upgraded(boot):
@@ -123,7 +127,7 @@ def test_a_cluster_with_the_unit_of_0_1_2_is_upgraded(boot):
     eventually(lambda: driftless("put before upgrade"))
     with Writes(driftless):
         for machine in machines:
-            machine.shell(*manual("upgrades.md", "From the unit of 0.1.2 to the Debian package"))
+            machine.shell(*manual("operators/upgrades.md", "From the unit of 0.1.2 to the Debian package"))
             eventually(lambda: driftless("status"))
             assert machine.unit("DynamicUser") == "no" and machine.unit("UnitFileState") == "enabled"
             assert machine.shell("stat --format=%U:%F /var/lib/driftless") == "driftless:directory\n"

@@ -81,7 +81,7 @@ def shell(image, tmp_path):
 
 
 def page(heading):
-    return [block.replace("registry.example.com", REGISTRY) for block in manual("statefulset.md", heading)]
+    return [block.replace("registry.example.com", REGISTRY) for block in manual("guides/statefulset.md", heading)]
 
 
 def test_a_statefulset_is_started_upgraded_and_restored(shell, tmp_path):

@@ -19,13 +19,13 @@ def machine(boot):
 
 def test_the_archive_is_installed(machine):
     shutil.copy(released("*.tar.gz"), machine.home)
-    machine.shell(*manual("packages.md", "The archive"))
+    machine.shell(*manual("operators/packages.md", "The archive"))
     assert machine.shell(VALUE) == "hello\n"
     assert machine.shell(VERIFY) == ""
 
 
 def test_data_and_settings_outlast_the_package(machine):
-    machine.shell(*manual("packages.md", "The Debian package"))
+    machine.shell(*manual("operators/packages.md", "The Debian package"))
     assert machine.shell(VERIFY) == ""
     machine.shell("echo ETCD_QUOTA_BACKEND_BYTES=123456789 | sudo tee -a /etc/default/driftless")
     settings = machine.shell("sudo cat /etc/default/driftless")

@@ -34,7 +34,7 @@ const PACKAGES: &[PackageRule] = &[
     PackageRule {
         name: "driftless-play",
         folder: "crates/play",
-        what: "the engine of the page \"Watch Raft decide\": runs of the algorithm, step by step",
+        what: "the engine of the lesson \"Watch Raft decide\": runs of the algorithm, step by step",
         imports: &["driftless-raft", "driftless-checker"],
     },
     PackageRule {

@@ -6,13 +6,14 @@ use crate::workspace::Workspace;
 use crate::{Failure, Findings};
 
 /// Links to moments begin with this: `driftless play` serves the page there.
-const PAGE: &str = "http://127.0.0.1:7500/#";
+pub(crate) const LESSON: &str = "http://127.0.0.1:7500/#";
 const SCENES: &str = "page/src/scenes.json";
 
 /// Checks all documents.
 pub(crate) fn check(workspace: &Workspace) -> Result<Findings, Failure> {
     let mut findings = Findings::new();
-    for file in workspace.files("", "md")? {
+    // The dashboard has a copy of a page of the manual.
+    for file in workspace.files("", "md")?.into_iter().filter(|it| !it.contains("/server/page/")) {
         let text = workspace.read(&file)?;
         for link in links(&text) {
             findings.extend(check_link(workspace, &file, &text, link)?);
@@ -22,7 +23,7 @@ pub(crate) fn check(workspace: &Workspace) -> Result<Findings, Failure> {
 }
 
 /// The text and the target of each `[text](target)` outside of code.
-fn links(text: &str) -> Vec<(&str, &str)> {
+pub(crate) fn links(text: &str) -> Vec<(&str, &str)> {
     let mut inside = false;
     let mut links = Vec::new();
     for line in text.lines() {
@@ -44,7 +45,7 @@ fn check_link(
     text: &str,
     (label, link): (&str, &str),
 ) -> Result<Option<String>, Failure> {
-    if let Some(moment) = link.strip_prefix(PAGE) {
+    if let Some(moment) = link.strip_prefix(LESSON) {
         let exists = has_moment(&workspace.read(SCENES)?, moment)?;
         return Ok(
             (!exists).then(|| format!("{file}: links to {link}, but {SCENES} has no such moment"))
@@ -79,7 +80,7 @@ fn check_link(
 }
 
 /// Resolves `path`, which is relative to `folder`. The result is relative to the root.
-fn resolve(folder: &str, path: &str) -> String {
+pub(crate) fn resolve(folder: &str, path: &str) -> String {
     let mut parts: Vec<&str> = folder.split('/').filter(|part| !part.is_empty()).collect();
     for part in path.split('/') {
         match part {

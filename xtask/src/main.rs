@@ -15,6 +15,7 @@ mod paper;
 mod readme;
 mod rule_mutations;
 mod search;
+mod site;
 mod source;
 mod tidy;
 mod upgrade;
@@ -41,7 +42,7 @@ Development commands of this workspace.
   cargo xtask h2spec                runs the HTTP/2 conformance suite against a member; needs Go
   cargo xtask imports [--write]     checks the dependencies between the packages (the table in
                                     xtask/src/imports.rs); --write updates ARCHITECTURE.md
-  cargo xtask page --out DIR        writes the page of `driftless play` as static files, which can be
+  cargo xtask page --out DIR        writes the lesson of `driftless play` as static files, which can be
                                     hosted anywhere; needs the target wasm32-unknown-unknown
   cargo xtask paper [--write]       checks that every rule of the paper and the thesis has its code
                                     and its test; --write updates docs/learners/paper.md
@@ -50,8 +51,10 @@ Development commands of this workspace.
                                     that a test detects it; --write updates the catalogue of faults,
                                     --node builds only those of xtask/node_mutations.toml
   cargo xtask readme                checks the first two commands of the README
+  cargo xtask site --out DIR [--without-lesson]
+                                    writes the manual and the lesson as a site; needs mdBook
   cargo xtask tidy                  checks file headers, links in documents (to files, code and moments
-                                    of the page), and file lengths
+                                    of the lesson), and file lengths
   cargo xtask upgrade [ROUNDS] [COMMIT]
                                     builds an earlier release (by default each one), and
                                     upgrades its members to this version under load, in 20 ROUNDS;
@@ -107,6 +110,8 @@ fn run(words: &[&str]) -> Result<Option<Findings>, Failure> {
         ["imports"] => imports::check(&workspace)?,
         ["imports", "--write"] => imports::write(&workspace)?,
         ["page", "--out", out] => page::run(&workspace, out)?,
+        ["site", "--out", out] => site::run(&workspace, out, true)?,
+        ["site", "--out", out, "--without-lesson"] => site::run(&workspace, out, false)?,
         ["paper"] => paper::check(&workspace)?,
         ["paper", "--write"] => paper::write(&workspace)?,
         ["paper", "--mutate", only @ ..] => rule_mutations::run(&workspace, only)?,

@@ -178,6 +178,14 @@ impl Paper {
             let mut lines = (1..).zip(text.lines().map(str::trim)).skip(*line);
             let code = lines.find(|(_, line)| !line.starts_with("//"));
             let (line, code) = code.ok_or_else(|| format!("{file}: no code follows rule {id}"))?;
+            // A statement or a condition may continue on the next lines.
+            let mut code = code.to_owned();
+            for (_, next) in lines.take_while(|(_, next)| !next.starts_with('}')) {
+                if code.ends_with([';', '{', ',']) {
+                    break;
+                }
+                code.extend([if next.starts_with('.') { "" } else { " " }, next]);
+            }
             writeln!(
                 table,
                 "    Rule {{ id: {id:?}, part: {figure:?}, text: {content:?}, file: {file:?}, \

@@ -51,6 +51,31 @@ async fn first_command() -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
+#[allow(dead_code, reason = "its ports are fixed; the next test runs the same calls")]
+#[tokio::main(flavor = "current_thread")]
+async fn main() -> Result<(), Box<dyn Error>> {
+    let peers = ["127.0.0.1:7001", "127.0.0.1:7002", "127.0.0.1:7003"];
+    let clients = "127.0.0.1:8001,127.0.0.1:8002,127.0.0.1:8003";
+    let arguments: Vec<String> = std::env::args().skip(1).collect();
+    let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
+    if let ["serve", id] = arguments[..] {
+        let (directory, machine) = (format!("queue-{id}"), Typed::<Queue>::with_queries());
+        let member = Builder::new(NodeId(id.parse()?), "queue", directory, machine)
+            .members(peers)
+            .listen_for_clients(format!("127.0.0.1:800{id}"))
+            .start()?;
+        return Ok(member.wait().await?);
+    }
+    let queue = Client::<Queue>::connect("queue", clients).await?;
+    match arguments[..] {
+        ["push", job] => _ = queue.call(Command::Push(job.into())).await?,
+        ["pop"] => println!("{:?}", queue.call(Command::Pop).await?),
+        ["length"] => println!("{}", queue.query(()).await?),
+        _ => return Err("usage: queue serve ID | push JOB | pop | length".into()),
+    }
+    Ok(())
+}
+
 #[tokio::test]
 async fn processes_and_clients() -> Result<(), Box<dyn Error>> {
     let addresses = || [(); 3].map(|()| format!("127.0.0.1:{}", reserve_port()));
@@ -59,14 +84,14 @@ async fn processes_and_clients() -> Result<(), Box<dyn Error>> {
     for (id, client_address) in (1..).zip(&clients) {
         let (directory, peers) = (temporary.path().join(id.to_string()), &peers);
         let member = Builder::new(NodeId(id), "queue", directory, Typed::<Queue>::with_queries())
-            .members(peers) // such as ["10.0.0.1:7000", "10.0.0.2:7000", "10.0.0.3:7000"]
-            .listen_for_clients(client_address) // such as "0.0.0.0:8000"
+            .members(peers)
+            .listen_for_clients(client_address)
             .start()?;
         members.push(member);
     }
     let (addresses, file) = (clients.join(","), temporary.path().join("request"));
 
-    let queue = Client::<Queue>::connect("queue", addresses).await?; // "10.0.0.1:8000,10.0.0.2:8000"
+    let queue = Client::<Queue>::connect("queue", addresses).await?;
     queue.call(Command::Push("report".into())).await?;
     assert_eq!(queue.query(()).await?, 1);
 
