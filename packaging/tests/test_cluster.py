@@ -63,7 +63,7 @@ def test_a_cluster_is_installed_restarted_upgraded_and_restored(boot, tmp_path):
         assert processes() == before
         admin.shell(SESSION, *UPGRADE[2:])
 
-    # The backup ends before a mistake. One machine has also lost its data directory.
+    # The moment before a mistake is restored. One machine has also lost its data directory.
     revision = json.loads(driftless("put last write --json"))["revision"]
     eventually(lambda: f"revision {revision} " in admin.shell("sudo driftless backup verify /var/lib/driftless-backup"))
     stop_backup, *restore = steps("backup.md")
@@ -72,8 +72,10 @@ def test_a_cluster_is_installed_restarted_upgraded_and_restored(boot, tmp_path):
     with pytest.raises(Failed):
         admin.shell(SESSION, restore[1])
     assert processes() == before
-    admin.shell(SESSION, stop_backup)
+    restore[0] = restore[0].replace("2026-12-21 15:00", admin.shell("date -u +%FT%T.%NZ").strip())
     driftless("del --prefix load/")
+    eventually(lambda: f"revision {revision + 1} " in admin.shell(*manual("guides/backup.md", "Check the backup")))
+    admin.shell(SESSION, stop_backup)
     machines[2].shell("sudo systemctl stop driftless", "sudo rm -r /var/lib/driftless")
     assert "no damage found" in admin.shell(SESSION, *restore)
     writes.check()
@@ -96,12 +98,10 @@ def test_a_lost_machine_is_replaced_and_the_cluster_is_monitored(boot):
     admin.shell(*INSTALL)
     with Writes(lambda words: admin.shell(SESSION, f"driftless {words}")):
         lost.shell("sudo systemctl stop driftless ssh")
-        print(admin.shell(SESSION, "driftless status || true"))
         find, _, *replace = steps("replace-member.md")
-        print(admin.shell(SESSION, find, *INSTALL[1:3], *replace))
+        admin.shell(SESSION, find, *INSTALL[1:3], *replace)
     assert "10.0.0.4:2380" in admin.shell(SESSION, "driftless members")
     assert "driftless_failures_survived 1" in admin.shell(SESSION, *steps("monitor.md"))
-    print(admin.shell(*manual("guides/backup.md", "Check the backup")))
 
 
 def test_a_cluster_with_the_unit_of_0_1_2_is_upgraded(boot):

@@ -31,7 +31,7 @@ def test_etcd_is_migrated_and_rolled_back(boot):
     eventually(lambda: all(machine.unit("ActiveState", "etcd") == "active" for machine in machines))
     _, check, migrate, _, verify = steps("migrate.md")
     for machine in machines:
-        print(machine.shell(check))
+        machine.shell(check)
 
     def driftless(words):
         return machines[0].shell(f"driftless {words} --endpoints 10.0.0.1:2379,10.0.0.2:2379,10.0.0.3:2379")
