@@ -69,6 +69,7 @@ def shell(image, tmp_path):
         eventually(lambda: shell("kubectl label namespace default pod-security.kubernetes.io/enforce=restricted"))
         options = "--kubeconfig=.kube/config --leader-elect=false --secure-port=0"
         start(f"kube-controller-manager {options} --controllers={CONTROLLERS}")
+        eventually(lambda: shell("kubectl get serviceaccount default"))
         kubelet.start()
         yield shell
     finally:
