@@ -207,7 +207,9 @@ describe("the controls", { skip }, () => {
     );
     const [, file, line] = /^(.*), line (\d+)$/.exec(place) ?? [];
     const lines = readFileSync(new URL(`../../${file}`, import.meta.url), "utf8").split("\n");
-    assert.equal(lines[Number(line) - 1]?.trim(), code);
+    const source = lines.slice(Number(line) - 1).join("");
+    assert.ok(source.replace(/\s/g, "").startsWith(code.replace(/\s/g, "")), code);
+    assert.match(code, /;$/);
     await visitor.use("closeAnswer");
     await visitor.until(`!app.question && document.activeElement.dataset.control === "why"`);
   });
