@@ -97,8 +97,8 @@ impl fmt::Display for Message {
             }
             Self::DelegateReport { term, to, report } => match report {
                 DelegateReport::Progress { snapshot, received } => {
-                    let received = format_args!("{received} bytes up to {snapshot}");
-                    write!(f, "DelegateReport term {term}: S{to} has {received}")
+                    write!(f, "DelegateReport term {term}: S{to} has ")?;
+                    write!(f, "{received} bytes up to {snapshot}")
                 }
                 DelegateReport::Ended(outcome) => {
                     write!(f, "DelegateReport term {term}: {outcome:?} to S{to}")
