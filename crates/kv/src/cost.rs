@@ -1,9 +1,10 @@
 //! Estimates whether commands take long, before they are executed. The estimate only selects the
 //! thread that executes them, so it may differ between members.
 
-use crate::command::{Command, CompareTarget, PutRequest, RequestOp, TxnRequest};
+use crate::command::{Command, CompareTarget, PutRequest, RangeRequest, RequestOp, TxnRequest};
 use crate::key_value::RangeEnd;
 use crate::lease::LeaseCommand;
+use crate::range::Scan;
 use crate::store::index::Entry;
 use crate::store::value::Value;
 use crate::store::{At, StoreState};
@@ -14,6 +15,8 @@ use std::ops::ControlFlow;
 const KEYS_MAX: usize = 1024;
 /// Copying this many bytes takes as long as finding a key.
 pub(crate) const BYTES_PER_KEY: usize = 2 << 10;
+/// To count the keys of a range at the latest revision takes as long as finding this many.
+const COUNT_KEYS: usize = 8;
 /// To decode more than this can take long by itself.
 const ENCODED_BYTES_MAX: usize = 512 << 10;
 
@@ -21,6 +24,24 @@ const ENCODED_BYTES_MAX: usize = 512 << 10;
 pub(crate) fn is_small(commands: &[Bytes]) -> bool {
     commands.len() <= KEYS_MAX
         && commands.iter().map(Bytes::len).sum::<usize>() <= ENCODED_BYTES_MAX
+}
+
+/// Whether these ranges together read at most `keys_max` keys, where large values count as several.
+pub(crate) fn reads_at_most<'r>(
+    state: &StoreState,
+    ranges: impl IntoIterator<Item = &'r RangeRequest>,
+    keys_max: usize,
+) -> bool {
+    let mut budget = Budget { left: keys_max, ..Budget::new(state) };
+    ranges.into_iter().all(|range| {
+        let at = state.readable(range.revision).unwrap_or(At::Latest);
+        let spend = |entry| {
+            let location = state.versioned.visible(entry, at).filter(|_| !range.keys_only);
+            let bytes = location.map_or(0, |it| state.versioned.arena.record(it).payload_bytes());
+            budget.spend(1 + bytes / BYTES_PER_KEY)
+        };
+        Scan::new(range).preview(state, at, spend).and_then(|()| budget.spend(COUNT_KEYS)).is_some()
+    })
 }
 
 /// The number of keys that short work may still use. The methods return `None` when it is exceeded.
@@ -77,12 +98,19 @@ impl<'a> Budget<'a> {
             RequestOp::DeleteRange(delete) => {
                 self.keys(&delete.key, &delete.range_end, delete.prev_kv.then_some(At::Latest))
             }
-            RequestOp::Range(range) => {
-                let at = self.state.readable(range.revision).unwrap_or(At::Latest);
-                self.keys(&range.key, &range.range_end, (!range.count_only).then_some(at))
-            }
+            RequestOp::Range(range) => self.range(range),
             RequestOp::Txn(nested) => self.spend(1).and_then(|()| self.txn(nested)),
         })
+    }
+
+    fn range(&mut self, range: &RangeRequest) -> Option<()> {
+        let state = self.state;
+        let at = state.readable(range.revision).unwrap_or(At::Latest);
+        if range.range_end.is_empty() || range.limit <= 0 && !range.count_only || at != At::Latest {
+            return self.keys(&range.key, &range.range_end, (!range.count_only).then_some(at));
+        }
+        self.spend(COUNT_KEYS + self.all_puts)?;
+        Scan::new(range).preview(state, at, |entry| self.entry(entry, Some(at)))
     }
 
     fn put(&mut self, put: &PutRequest) -> Option<()> {
@@ -119,7 +147,7 @@ impl<'a> Budget<'a> {
 
     fn entry(&mut self, entry: Entry, values: Option<At>) -> Option<()> {
         let state = self.state;
-        let location = values.and_then(|at| state.visible(entry, at));
+        let location = values.and_then(|at| state.versioned.visible(entry, at));
         let value = location.and_then(|location| state.versioned.arena.record(location).value);
         let bytes = state.versioned.key(entry).len() + value.map_or(0, Value::len);
         self.spend(1 + bytes / BYTES_PER_KEY)?;

@@ -65,6 +65,16 @@ impl<'a> RangeEnd<'a> {
             _ => Self::Before(range_end),
         }
     }
+
+    /// Whether the range that begins at `from` contains `key`.
+    #[inline]
+    pub(crate) fn contains(self, from: &[u8], key: &[u8]) -> bool {
+        match self {
+            Self::Point => key == from,
+            Self::Before(end) => from <= key && key < end,
+            Self::Open => from <= key,
+        }
+    }
 }
 
 pub(crate) fn encode_kv(out: &mut Encoder, kv: &KeyValue) {

@@ -1,11 +1,13 @@
 //! Range requests, with all of etcd's options.
 //!
 //! A scan consists of limited steps, between which the writer can get the lock. Within a
-//! transaction it is a single step.
+//! transaction that writes, it is a single step. It visits only the keys that it needs for the response,
+//! and the index counts the others.
 
 use crate::command::{RangeRequest, SortOrder, SortTarget};
 use crate::key_value::{KeyValue, RangeEnd};
 use crate::reply::{RangeResponse, ReadError};
+use crate::store::index::Entry;
 use crate::store::record::Record;
 use crate::store::{At, Copier, StoreState};
 use std::ops::ControlFlow;
@@ -14,8 +16,6 @@ use std::ops::ControlFlow;
 const STEP_KEYS: usize = 512;
 /// Approximate number of bytes copied in a step.
 const STEP_BYTES: usize = 256 << 10;
-/// At the latest revision, counting this many keys costs as much as reading one.
-const COUNTED_PER_KEY: usize = 32;
 
 /// How much the ranges of a transaction may still return. A small transaction can read a large value any
 /// number of times, and every member builds the response.
@@ -30,14 +30,18 @@ impl ResponseSpace {
         Self { bytes, is_exceeded: false }
     }
 
-    /// Takes the space of these keys. Returns whether there is enough.
-    fn take(&mut self, kvs: &[KeyValue]) -> bool {
-        let bytes = kvs.iter().map(|kv| size_of::<KeyValue>() + kv.key.len() + kv.value.len());
-        match self.bytes.checked_sub(bytes.sum()) {
-            Some(left) => self.bytes = left,
-            None => self.is_exceeded = true,
+    /// Takes the space of the response of `read`. The result is empty if there is not enough.
+    pub(crate) fn read(&mut self, read: impl FnOnce() -> RangeResponse) -> RangeResponse {
+        if !self.is_exceeded {
+            let response = read();
+            let bytes = |kv: &KeyValue| size_of::<KeyValue>() + kv.key.len() + kv.value.len();
+            if let Some(left) = self.bytes.checked_sub(response.kvs.iter().map(bytes).sum()) {
+                self.bytes = left;
+                return response;
+            }
         }
-        !self.is_exceeded
+        self.is_exceeded = true;
+        RangeResponse::default()
     }
 }
 
@@ -55,28 +59,17 @@ impl StoreState {
         }
     }
 
-    /// Executes a range request of a transaction in a single step. `header_revision` is returned in the
-    /// response, which is empty if there is not enough space.
-    pub(crate) fn range(
-        &self,
-        request: &RangeRequest,
-        header_revision: i64,
-        space: &mut ResponseSpace,
-    ) -> Result<RangeResponse, ReadError> {
-        let at = self.readable(request.revision)?;
-        if space.is_exceeded {
-            return Ok(RangeResponse::default());
+    /// Executes a range request of a transaction in a single step. Its revision must be readable.
+    pub(crate) fn range(&self, request: &RangeRequest, header_revision: i64) -> RangeResponse {
+        let at = if request.revision > 0 { At::Revision(request.revision) } else { At::Latest };
+        if request.range_end.is_empty() {
+            return self.range_point(request, at, header_revision);
         }
-        let response = if request.range_end.is_empty() {
-            self.range_point(request, at, header_revision)
-        } else {
-            let mut scan = Scan::new(request);
-            while scan.step(self, at).is_continue() {
-                scan.end_step();
-            }
-            scan.finish(header_revision)
-        };
-        Ok(if space.take(&response.kvs) { response } else { RangeResponse::default() })
+        let mut scan = Scan::new(request);
+        while scan.step(self, at).is_continue() {
+            scan.end_step();
+        }
+        scan.finish(header_revision)
     }
 }
 
@@ -95,16 +88,12 @@ pub(crate) struct Scan<'a> {
     sort: Option<(SortTarget, SortOrder)>,
     kvs: Vec<KeyValue>,
     copier: Copier,
-    count: i64,
+    count: usize,
 }
 
 impl<'a> Scan<'a> {
     pub(crate) fn new(request: &'a RangeRequest) -> Self {
         let limit = usize::try_from(request.limit).unwrap_or(0);
-        let filtered = request.min_mod_revision != 0
-            || request.max_mod_revision != 0
-            || request.min_create_revision != 0
-            || request.max_create_revision != 0;
         // The keys are already in ascending order.
         let sort = match (request.sort_target, request.sort_order) {
             (SortTarget::Key, SortOrder::None | SortOrder::Ascend) => None,
@@ -113,7 +102,7 @@ impl<'a> Scan<'a> {
         };
         // Without an explicit order or a filter, etcd applies the limit before it sorts.
         // Otherwise it sorts all keys first.
-        let everything = filtered || request.sort_order != SortOrder::None;
+        let everything = is_filtered(request) || request.sort_order != SortOrder::None;
         let wanted = if request.count_only {
             0
         } else if limit == 0 || everything && sort.is_some() {
@@ -137,54 +126,150 @@ impl<'a> Scan<'a> {
     }
 
     /// Whether the range has too many keys for a single step. This costs much less than the step.
-    pub(crate) fn needs_steps(&self, state: &StoreState) -> bool {
-        if self.wanted <= STEP_KEYS {
-            return false;
+    pub(crate) fn needs_steps(&self, state: &StoreState, at: At) -> bool {
+        let mut keys = 0..STEP_KEYS;
+        self.wanted > STEP_KEYS && self.preview(state, at, |_| keys.next().map(drop)).is_none()
+    }
+
+    /// Calls `visitor` with the entries that the steps would read, until it returns `None`.
+    pub(crate) fn preview(
+        &self,
+        state: &StoreState,
+        at: At,
+        mut visitor: impl FnMut(Entry) -> Option<()>,
+    ) -> Option<()> {
+        if let Some((entries, _)) = self.in_queue(state, at) {
+            return entries.into_iter().try_for_each(visitor);
         }
-        let mut keys = 0;
-        state.index.visit(&state.versioned, &self.request.key, self.end, |entries| {
-            keys += entries.len();
-            if keys > STEP_KEYS { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
-        });
-        keys > STEP_KEYS
+        let is_limited = self.wanted != usize::MAX && !is_filtered(self.request);
+        let (mut found, mut result) = (0, Some(()));
+        state.index.visit_at(
+            &state.versioned,
+            self.first_key(state, at),
+            self.end,
+            at,
+            |entries| {
+                for entry in entries.iter().filter(|entry| at != At::Latest || !entry.is_deleted())
+                {
+                    if found == self.wanted {
+                        return ControlFlow::Break(());
+                    }
+                    found += usize::from(is_limited && state.versioned.exists(*entry, at));
+                    result = visitor(*entry);
+                    if result.is_none() {
+                        return ControlFlow::Break(());
+                    }
+                }
+                ControlFlow::Continue(())
+            },
+        );
+        result
+    }
+
+    /// The limit, if the scan must find the first keys in another order among all of the range.
+    fn sorted_limit(&self) -> Option<usize> {
+        usize::try_from(self.request.limit).ok().filter(|it| *it > 0 && self.wanted == usize::MAX)
+    }
+
+    /// The key at which the scan begins. A request for the last keys of a range skips most others.
+    fn first_key<'s>(&self, state: &'s StoreState, at: At) -> &'s [u8]
+    where
+        'a: 's,
+    {
+        let from = &self.request.key;
+        match (self.sorted_limit(), self.sort) {
+            (Some(limit), Some((SortTarget::Key, _))) if !is_filtered(self.request) => {
+                let keys = limit.saturating_add(1);
+                state.index.start_of_last(&state.versioned, from, self.end, at, keys)
+            }
+            _ => from,
+        }
+    }
+
+    /// For a request for the oldest or newest keys of a lock or an election: the entries that the response
+    /// may contain, in the order of their keys, and the number of all keys.
+    fn in_queue(&self, state: &StoreState, at: At) -> Option<(Vec<Entry>, usize)> {
+        let (request, prefix) = (self.request, &self.request.key[..]);
+        let limit = self.sorted_limit().filter(|limit| *limit < STEP_KEYS && at == At::Latest)?;
+        let Some((SortTarget::Create, order)) = self.sort else { return None };
+        let queue = state.leases.queues.get(prefix)?;
+        let has_whole_queue = match self.end {
+            RangeEnd::Point => false,
+            RangeEnd::Before(end) => prefix < end && !end.starts_with(prefix),
+            RangeEnd::Open => true,
+        };
+        if !has_whole_queue
+            || (request.min_mod_revision, request.max_mod_revision) != (0, 0)
+            || state.index.count(&state.versioned, prefix, self.end, at) != queue.len()
+        {
+            return None;
+        }
+        let newest = Some(request.max_create_revision).filter(|it| *it != 0).unwrap_or(i64::MAX);
+        let mut keys = queue.keys(request.min_create_revision..=newest);
+        let mut found: Vec<(i64, String)> = Vec::new();
+        // Keys of one transaction are sorted by their names, so the limit must not separate them.
+        while let Some(key) =
+            if order == SortOrder::Descend { keys.next_back() } else { keys.next() }
+            && found.get(limit).is_none_or(|last| last.0 == key.0)
+        {
+            found.push(key);
+        }
+        found.sort_unstable_by(|one, other| one.1.cmp(&other.1));
+        let entry = |(_, name): &(i64, String)| {
+            state.index.get(&state.versioned, &[prefix, name.as_bytes()].concat())
+        };
+        Some((found.iter().filter_map(entry).collect(), queue.len()))
     }
 
     /// Executes a step. Returns `Break` at the end.
     pub(crate) fn step(&mut self, state: &StoreState, at: At) -> ControlFlow<()> {
-        let from = self.next_key.take();
+        let StoreState { index, versioned, .. } = state;
+        let next_key = self.next_key.take();
+        let from = if let Some(next_key) = &next_key {
+            next_key
+        } else if let Some((entries, count)) = self.in_queue(state, at) {
+            for entry in entries {
+                self.copier
+                    .push(&versioned.arena.record(versioned.newest(entry)), self.with_values);
+            }
+            self.count = count;
+            return ControlFlow::Break(());
+        } else {
+            let first = self.first_key(state, at);
+            if first != self.request.key {
+                self.count = index.count(versioned, &self.request.key, RangeEnd::Before(first), at);
+            }
+            first
+        };
         let mut budget = STEP_KEYS;
         let mut stopped_at = None;
-        let from = from.as_deref().unwrap_or(&self.request.key);
-        let (copier, count) = (&mut self.copier, &mut self.count);
-        let collected = self.kvs.len();
-        let (request, wanted, with_values) = (self.request, self.wanted, self.with_values);
-        let step_bytes = self.step_bytes;
-        state.index.visit(&state.versioned, from, self.end, |entries| {
-            for (n, entry) in entries.iter().enumerate() {
-                if budget == 0 || copier.bytes() >= step_bytes {
-                    stopped_at = Some(*entry);
+        let wanted = self.wanted.saturating_sub(self.kvs.len());
+        index.visit_at(versioned, from, self.end, at, |entries| {
+            for entry in entries.iter().filter(|entry| at != At::Latest || !entry.is_deleted()) {
+                if budget == 0
+                    || self.copier.bytes() >= self.step_bytes
+                    || self.copier.len() >= wanted
+                {
+                    stopped_at = Some(versioned.key(*entry));
                     return ControlFlow::Break(());
                 }
-                if collected + copier.len() >= wanted && at == At::Latest {
-                    let rest = &entries[n..];
-                    *count += rest.iter().filter(|entry| !entry.is_deleted()).count() as i64;
-                    budget = budget.saturating_sub(rest.len().div_ceil(COUNTED_PER_KEY));
-                    return ControlFlow::Continue(());
-                }
                 budget -= 1;
-                let Some(location) = state.visible(*entry, at) else { continue };
-                *count += 1;
-                if collected + copier.len() < wanted {
-                    let record = state.versioned.arena.record(location);
-                    if matches_filters(request, &record) {
-                        copier.push(&record, with_values);
-                    }
+                let Some(location) = versioned.visible(*entry, at) else { continue };
+                self.count += 1;
+                let record = versioned.arena.record(location);
+                if matches_filters(self.request, &record) {
+                    self.copier.push(&record, self.with_values);
                 }
             }
             ControlFlow::Continue(())
         });
-        self.next_key = stopped_at.map(|entry| state.versioned.key(entry).to_vec());
-        if self.next_key.is_some() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        let Some(next_key) = stopped_at else { return ControlFlow::Break(()) };
+        if self.copier.len() >= wanted {
+            self.count += index.count(versioned, next_key, self.end, at);
+            return ControlFlow::Break(());
+        }
+        self.next_key = Some(next_key.to_vec());
+        ControlFlow::Continue(())
     }
 
     /// Adds the keys of the last step. To enlarge a list of a million keys takes 40 ms, so this is not
@@ -213,7 +298,7 @@ impl<'a> Scan<'a> {
 
     /// The number of keys that were visited so far, regardless of limit and filters.
     pub(crate) fn count(&self) -> i64 {
-        self.count
+        self.count as i64
     }
 
     /// Completes a step. To be called between steps, without the lock. From a sorted scan, it removes keys
@@ -257,8 +342,15 @@ impl<'a> Scan<'a> {
                 kv.value.clear();
             }
         }
-        RangeResponse { revision: header_revision, kvs: self.kvs, more, count: self.count }
+        RangeResponse { revision: header_revision, kvs: self.kvs, more, count: self.count as i64 }
     }
+}
+
+fn is_filtered(request: &RangeRequest) -> bool {
+    request.min_mod_revision != 0
+        || request.max_mod_revision != 0
+        || request.min_create_revision != 0
+        || request.max_create_revision != 0
 }
 
 pub(crate) fn matches_filters(request: &RangeRequest, record: &Record<'_>) -> bool {

@@ -2,20 +2,22 @@
 
 mod auth;
 mod eviction;
+mod hash;
 mod leases;
 
+pub use hash::StateHash;
+
+use crate::apply::Reads;
 use crate::auth::Caller;
 use crate::command::{MemberAttributes, RangeRequest, TxnRequest};
-use crate::cost::Budget;
-use crate::encoding::Encoder;
+use crate::cost::{self, Budget};
 use crate::key_value::{Event, KeyValue, RangeEnd};
 use crate::point::PointResponse;
 use crate::range::Scan;
 use crate::range_parts::RangeParts;
 use crate::reply::{RangeResponse, ReadError, TxnResponse};
-use crate::shared::{LOCK_TIMEOUT, RevisionHook, Shared};
+use crate::shared::{LOCK_TIMEOUT, Pin, RevisionHook, Shared};
 use crate::standby::StandbyStatus;
-use crate::store::record::Record;
 use crate::store::value::Value;
 use crate::store::{At, Copier, StoreState, read_at};
 use crate::unloaded::Unloaded;
@@ -23,20 +25,8 @@ use crate::watch::{self, Compacted, CopiedEvents, Events, Follower};
 use parking_lot::RwLockReadGuard;
 use std::collections::BTreeSet;
 use std::fmt;
-use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-
-/// The result of [`Reader::hash`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct StateHash {
-    /// A hash of all readable versions.
-    pub hash: u64,
-    /// The last revision in the hash.
-    pub revision: i64,
-    /// The compacted revision at that time; -1 before the first compaction.
-    pub compact_revision: i64,
-}
 
 /// The result of [`Reader::size`]: an estimate, which differs between members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -129,7 +119,7 @@ impl Reader {
         };
         let now = state.revision;
         let mut scan = Scan::new(request);
-        if scan.needs_steps(&state) || scan.step(&state, at).is_continue() {
+        if scan.needs_steps(&state, at) || scan.step(&state, at).is_continue() {
             return None;
         }
         drop(state);
@@ -186,21 +176,20 @@ impl Reader {
         {
             return Some(Ok(response));
         }
-        let mut scan = Scan::new(request);
-        let mut pin = None;
-        while scan.step(&state, read_at(&state, at)).is_continue() {
-            let pin = pin.get_or_insert_with(|| self.shared.pin(&state, at));
-            // With unfair unlocking, a long read would block the writer.
-            RwLockReadGuard::unlocked_fair(&mut state, || {
-                scan.end_step();
-                pause();
-            });
-            if pin.is_outdated() {
-                return None;
-            }
-        }
+        let pin = self.shared.pin(&state, at);
+        let scan = scan_in_steps(&mut state, &pin, request, at, pause)?;
         drop(state);
         Some(Ok(scan.finish(now)))
+    }
+
+    /// Whether these ranges together read at most `keys_max` keys, where each 2 KiB count as one more.
+    #[doc(hidden)]
+    pub fn reads_at_most<'r>(
+        &self,
+        ranges: impl IntoIterator<Item = &'r RangeRequest>,
+        keys_max: usize,
+    ) -> bool {
+        cost::reads_at_most(&self.shared.state.read(), ranges, keys_max)
     }
 
     /// Reads a range in parts of about `part_bytes`, all at one revision. See [`RangeParts`].
@@ -210,17 +199,34 @@ impl Reader {
         RangeParts::new(Arc::clone(&self.shared), caller, request, part_bytes)
     }
 
-    /// Executes a read-only transaction on a single state. `None` if one of its branches could
-    /// write, so that it must be replicated.
+    /// Executes a read-only transaction on a single state, in steps like [`Reader::range`]. `None` if one of
+    /// its branches could write, so that it must be replicated.
     pub fn txn(&self, txn: &TxnRequest) -> Option<Result<TxnResponse, ReadError>> {
-        self.txn_in(&self.shared.state.read(), txn)
+        loop {
+            let mut state = self.shared.state.read();
+            let reads = match self.decide(&state, txn)? {
+                Ok(reads) => reads,
+                Err(error) => return Some(Err(error)),
+            };
+            let (now, pin) = (state.revision, self.shared.pin(&state, state.compact_revision));
+            let response = reads.run(|range| {
+                let at = if range.revision > 0 { range.revision } else { now };
+                let scan = scan_in_steps(&mut state, &pin, range, at, &mut || {});
+                let finish = || scan.map(|scan| scan.finish(now)).unwrap_or_default();
+                RwLockReadGuard::unlocked_fair(&mut state, finish)
+            });
+            if !pin.is_outdated() {
+                return Some(response);
+            }
+        }
     }
 
     /// The same if it reads so little that it takes about a millisecond at most. `None` otherwise.
     pub fn txn_if_short(&self, txn: &TxnRequest) -> Option<Result<TxnResponse, ReadError>> {
         let state = self.shared.state.read();
         Budget::new(&state).txn(txn)?;
-        self.txn_in(&state, txn)
+        let reads = self.decide(&state, txn)?;
+        Some(reads.and_then(|reads| reads.run(|range| state.range(range, state.revision))))
     }
 
     /// The number of batches that the store has declined in
@@ -231,13 +237,14 @@ impl Reader {
         steps.is_multiple_of(2).then_some(steps / 2)
     }
 
-    fn txn_in(
+    /// `None` if the transaction could write.
+    fn decide<'t>(
         &self,
         state: &StoreState,
-        txn: &TxnRequest,
-    ) -> Option<Result<TxnResponse, ReadError>> {
+        txn: &'t TxnRequest,
+    ) -> Option<Result<Reads<'t>, ReadError>> {
         match state.rights(self.caller()).and_then(|rights| rights.txn(txn)) {
-            Ok(()) => state.read_txn(txn),
+            Ok(()) => txn.is_read_only().then(|| state.decide_reads(txn)),
             Err(error) => Some(Err(error.into())),
         }
     }
@@ -283,52 +290,6 @@ impl Reader {
         }
     }
 
-    /// A hash of all versions that are readable up to `revision` (0: the latest). It is equal
-    /// on all members with the same revision and compacted revision. It does not depend on
-    /// which obsolete versions have been removed, or on restored snapshots.
-    pub fn hash(&self, revision: i64) -> Result<StateHash, ReadError> {
-        loop {
-            if let Some(answer) = self.try_hash(revision, false) {
-                return answer;
-            }
-        }
-    }
-
-    /// A hash of the whole store: the versions in [`Reader::hash`], the leases, the users and roles, the
-    /// data about members, and the state of a standby.
-    pub fn hash_all(&self) -> Result<StateHash, ReadError> {
-        loop {
-            if let Some(answer) = self.try_hash(0, true) {
-                return answer;
-            }
-        }
-    }
-
-    fn try_hash(&self, revision: i64, is_whole: bool) -> Option<Result<StateHash, ReadError>> {
-        let mut state = self.shared.state.read();
-        let revision = match state.readable(revision) {
-            Ok(At::Latest) => state.revision,
-            Ok(At::Revision(revision)) => revision,
-            Err(error) => return Some(Err(error)),
-        };
-        let compact_revision = state.compact_revision;
-        let pin = self.shared.pin(&state, compact_revision);
-        let mut hashing = Hashing::new(compact_revision, revision);
-        if is_whole {
-            hashing.members(&state);
-            hashing.leases(&state);
-            hashing.auth(&state);
-            hashing.standby(&state);
-        }
-        while hashing.step(&state).is_continue() {
-            RwLockReadGuard::bump(&mut state);
-            if pin.is_outdated() {
-                return None;
-            }
-        }
-        Some(Ok(StateHash { hash: hashing.finish(), revision, compact_revision }))
-    }
-
     /// The events from `from_revision` on. Returns complete revisions in order: at least one
     /// if there is any, and at most `revisions_max` or about `bytes_max` of keys and values.
     ///
@@ -358,6 +319,19 @@ impl Reader {
         }
         let state = self.shared.state.read();
         watch::events(&state, from_revision, revisions_max, bytes_max).map(Unloaded::from)
+    }
+
+    /// The same for the keys of one range. A call is short, so it may return no events although some follow.
+    #[doc(hidden)]
+    pub fn range_events_unloaded(
+        &self,
+        key: &[u8],
+        range_end: &[u8],
+        from_revision: i64,
+        bytes_max: usize,
+    ) -> Result<Unloaded<Events>, Compacted> {
+        let (state, end) = (self.shared.state.read(), RangeEnd::from_range_end(range_end));
+        watch::range_events(&state, key, end, from_revision, bytes_max).map(Unloaded::from)
     }
 
     /// Reads all events from the current revision on.
@@ -400,129 +374,25 @@ impl Reader {
     }
 }
 
-/// A hash that is computed in several steps.
-struct Hashing {
-    compact_revision: i64,
+/// Scans a range at a pinned revision, and releases the lock between the steps. `None` if a snapshot was
+/// restored meanwhile.
+fn scan_in_steps<'r>(
+    state: &mut RwLockReadGuard<'_, StoreState>,
+    pin: &Pin,
+    request: &'r RangeRequest,
     revision: i64,
-    next_key: Vec<u8>,
-    /// The number of this key's versions that are in the hash.
-    hashed: usize,
-    hash: u64,
-}
-
-/// Approximate number of versions in a step.
-const STEP_VERSIONS: usize = 512;
-
-impl Hashing {
-    fn new(compact_revision: i64, revision: i64) -> Self {
-        let mut hashing =
-            Self { compact_revision, revision, next_key: Vec::new(), hashed: 0, hash: 0 };
-        hashing.word(compact_revision as u64);
-        hashing.word(revision as u64);
-        hashing
-    }
-
-    fn step(&mut self, state: &StoreState) -> ControlFlow<()> {
-        let from = std::mem::take(&mut self.next_key);
-        let mut budget = STEP_VERSIONS;
-        let mut stopped_at = None;
-        state.index.visit(&state.versioned, &from, RangeEnd::Open, |entries| {
-            for entry in entries {
-                if budget == 0 {
-                    stopped_at = Some(*entry);
-                    return ControlFlow::Break(());
-                }
-                budget -= 1;
-                // The retained versions do not change while the revision is pinned.
-                let retained =
-                    state.versioned.retained(*entry, self.compact_revision, self.revision);
-                for n in retained.skip(self.hashed) {
-                    if budget == 0 {
-                        stopped_at = Some(*entry);
-                        return ControlFlow::Break(());
-                    }
-                    budget -= 1;
-                    self.hashed += 1;
-                    let location = state.versioned.get(*entry, n);
-                    self.record(&state.versioned.arena.record(location));
-                }
-                self.hashed = 0;
-            }
-            ControlFlow::Continue(())
+    pause: &mut dyn FnMut(),
+) -> Option<Scan<'r>> {
+    let mut scan = Scan::new(request);
+    while !pin.is_outdated() {
+        if scan.step(state, read_at(state, revision)).is_break() {
+            return Some(scan);
+        }
+        // With unfair unlocking, a long read would block the writer.
+        RwLockReadGuard::unlocked_fair(state, || {
+            scan.end_step();
+            pause();
         });
-        match stopped_at {
-            Some(entry) => {
-                self.next_key = state.versioned.key(entry).to_vec();
-                ControlFlow::Continue(())
-            }
-            None => ControlFlow::Break(()),
-        }
     }
-
-    fn members(&mut self, state: &StoreState) {
-        for member in state.members.values() {
-            self.word(member.id);
-            self.bytes(&member.name);
-            member.client_urls.iter().for_each(|url| self.bytes(url));
-        }
-        state.learners.iter().for_each(|learner| self.word(*learner));
-    }
-
-    fn leases(&mut self, state: &StoreState) {
-        for (grant, lease) in state.leases.records.iter() {
-            self.word(grant.id as u64);
-            self.word(grant.number);
-            self.word(lease.ttl as u64);
-            self.word(lease.expiry_ms.unwrap_or(u64::MAX));
-        }
-    }
-
-    fn auth(&mut self, state: &StoreState) {
-        if !state.auth.table.is_unused() {
-            let mut encoded = Encoder::with_capacity(0);
-            state.auth.table.encode(&mut encoded);
-            self.bytes(&encoded.finish());
-        }
-    }
-
-    fn standby(&mut self, state: &StoreState) {
-        if let Some(standby) = &state.standby {
-            let mut encoded = Encoder::with_capacity(0);
-            standby.encode(&mut encoded);
-            self.bytes(&encoded.finish());
-        }
-    }
-
-    fn record(&mut self, record: &Record<'_>) {
-        self.word(record.main as u64);
-        self.word(record.sub as u64);
-        self.word(record.create_revision as u64);
-        self.word(record.version as u64);
-        self.word(record.lease as u64);
-        self.bytes(record.key);
-        self.word(u64::from(record.value.is_some()));
-        self.bytes(&record.value.unwrap_or_default().load());
-    }
-
-    fn word(&mut self, word: u64) {
-        self.hash = (self.hash ^ word).wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(31);
-    }
-
-    fn bytes(&mut self, bytes: &[u8]) {
-        self.word(bytes.len() as u64);
-        let (words, rest) = bytes.as_chunks::<8>();
-        for word in words {
-            self.word(u64::from_le_bytes(*word));
-        }
-        let mut last = [0; 8];
-        last[..rest.len()].copy_from_slice(rest);
-        self.word(u64::from_le_bytes(last));
-    }
-
-    fn finish(mut self) -> u64 {
-        self.word(0);
-        self.hash ^= self.hash >> 29;
-        self.word(0);
-        self.hash
-    }
+    None
 }

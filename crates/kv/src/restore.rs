@@ -259,7 +259,7 @@ impl Loading {
     fn index_keys(&mut self) -> Result<(), &'static str> {
         let StoreState { index, versioned, leases, live_keys, compact_revision, .. } =
             &mut self.state;
-        *index = std::mem::take(&mut self.unindexed).into_index(versioned);
+        *index = std::mem::take(&mut self.unindexed).into_index(versioned, *compact_revision);
         let mut result = Ok(());
         index.visit(versioned, &[], RangeEnd::Open, |entries| {
             for &entry in entries {
@@ -271,7 +271,7 @@ impl Loading {
                 }
                 if self.has_attached {
                     let newest = versioned.arena.record(versioned.newest(entry));
-                    leases.move_key(newest.key, 0, newest.attached_lease());
+                    leases.move_key(newest.key, 0, newest.attached_lease(), newest.create_revision);
                 }
             }
             ControlFlow::Continue(())

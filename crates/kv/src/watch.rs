@@ -1,12 +1,19 @@
 //! The events for watchers: all changes since the compacted revision, in order.
 
-use crate::key_value::{Event, EventKind};
+use crate::key_value::{Event, EventKind, RangeEnd};
 use crate::shared::{Pin, Shared};
-use crate::store::arena::Cursor;
+use crate::store::index::Entry;
+use crate::store::record::Record;
 use crate::store::{Copier, StoreState};
 use crate::unloaded::Unloaded;
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
 use std::fmt;
+use std::ops::ControlFlow;
 use std::sync::Arc;
+
+/// A call for the events of a range reads about this many records or keys at most.
+const STEP_RECORDS: usize = 4096;
 
 /// All changes of one revision, in order.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -112,10 +119,13 @@ pub(crate) fn events(
     revisions_max: usize,
     bytes_max: usize,
 ) -> Result<CopiedEvents, Compacted> {
-    if from_revision < state.compact_revision {
-        return Err(Compacted { compact_revision: state.compact_revision });
-    }
+    check_compacted(state, from_revision)?;
     Ok(events_left(state, from_revision, revisions_max, bytes_max))
+}
+
+fn check_compacted(state: &StoreState, revision: i64) -> Result<(), Compacted> {
+    let compact_revision = state.compact_revision;
+    if revision < compact_revision { Err(Compacted { compact_revision }) } else { Ok(()) }
 }
 
 /// The events from a revision on, which must not have been removed.
@@ -125,29 +135,60 @@ fn events_left(
     revisions_max: usize,
     bytes_max: usize,
 ) -> CopiedEvents {
-    // This is the next revision unless some events are left.
-    let mut next_revision = from_revision.max(state.revision + 1);
-    let mut heads: Vec<(i64, Vec<EventKind>)> = Vec::new();
-    let mut copier = Copier::default();
-    let mut cursor: Cursor = state.versioned.arena.seek(from_revision);
-    while let Some((_, record, next)) = state.versioned.arena.log_record(cursor) {
-        cursor = next;
-        let kind = if record.value.is_some() { EventKind::Put } else { EventKind::Delete };
-        match heads.last_mut() {
-            Some((revision, kinds)) if *revision == record.main => kinds.push(kind),
-            _ => {
-                if !heads.is_empty()
-                    && (heads.len() >= revisions_max || copier.bytes() >= bytes_max)
-                {
-                    next_revision = record.main;
-                    break;
-                }
-                heads.push((record.main, vec![kind]));
+    let mut events = CopiedEvents::none(from_revision.max(state.revision + 1));
+    for record in log_from(state, from_revision) {
+        if events.add(&record, revisions_max, bytes_max).is_break() {
+            break;
+        }
+    }
+    events
+}
+
+fn log_from(state: &StoreState, revision: i64) -> impl Iterator<Item = Record<'_>> {
+    let arena = &state.versioned.arena;
+    let first = arena.log_record(arena.seek(revision));
+    std::iter::successors(first, |(.., next)| arena.log_record(*next)).map(|(_, record, _)| record)
+}
+
+/// The events of one range.
+///
+/// They can be found among all changes since the revision, or among the versions of the keys. This reads
+/// the changes for as long as the keys would take, so it costs at most twice as much as the better way.
+pub(crate) fn range_events(
+    state: &StoreState,
+    key: &[u8],
+    end: RangeEnd<'_>,
+    from_revision: i64,
+    bytes_max: usize,
+) -> Result<CopiedEvents, Compacted> {
+    check_compacted(state, from_revision)?;
+    let mut entries = Vec::new();
+    state.index.visit(&state.versioned, key, end, |some| {
+        entries.extend_from_slice(some);
+        if entries.len() > STEP_RECORDS {
+            ControlFlow::Break(())
+        } else {
+            ControlFlow::Continue(())
+        }
+    });
+    let mut events = CopiedEvents::none(from_revision.max(state.revision + 1));
+    for (read, record) in log_from(state, from_revision).enumerate() {
+        if read >= entries.len() && events.last_revision() != Some(record.main) {
+            if entries.len() <= STEP_RECORDS {
+                events.add_versions(state, &entries, record.main, bytes_max);
+                break;
+            }
+            if record.main > from_revision {
+                events.next_revision = record.main;
+                break;
             }
         }
-        copier.push(&record, true);
+        if end.contains(key, record.key) && events.add(&record, STEP_RECORDS, bytes_max).is_break()
+        {
+            break;
+        }
     }
-    CopiedEvents { heads, copier, next_revision }
+    Ok(events)
 }
 
 /// Events that were copied under the lock.
@@ -160,6 +201,48 @@ pub(crate) struct CopiedEvents {
 impl CopiedEvents {
     pub(crate) fn none(next_revision: i64) -> Self {
         Self { heads: Vec::new(), copier: Copier::default(), next_revision }
+    }
+
+    fn last_revision(&self) -> Option<i64> {
+        self.heads.last().map(|(revision, _)| *revision)
+    }
+
+    /// Adds the next record, unless it begins a revision beyond the limits.
+    fn add(
+        &mut self,
+        record: &Record<'_>,
+        revisions_max: usize,
+        bytes_max: usize,
+    ) -> ControlFlow<()> {
+        let kind = if record.value.is_some() { EventKind::Put } else { EventKind::Delete };
+        let is_full = self.heads.len() >= revisions_max || self.copier.bytes() >= bytes_max;
+        match self.heads.last_mut() {
+            Some((revision, kinds)) if *revision == record.main => kinds.push(kind),
+            Some(_) if is_full => {
+                self.next_revision = record.main;
+                return ControlFlow::Break(());
+            }
+            _ => self.heads.push((record.main, vec![kind])),
+        }
+        self.copier.push(record, true);
+        ControlFlow::Continue(())
+    }
+
+    /// Adds the versions of these keys from a revision on, in the order in which they were written.
+    fn add_versions(&mut self, state: &StoreState, entries: &[Entry], from: i64, bytes_max: usize) {
+        let versioned = &state.versioned;
+        let version = |key: usize, n| versioned.arena.record(versioned.get(entries[key], n));
+        let next = |key: usize, n: usize| {
+            let record = (n < versioned.len(entries[key])).then(|| version(key, n))?;
+            Some(Reverse((record.main, record.sub, key, n)))
+        };
+        let first = |key| next(key, versioned.partition_point(entries[key], |it| it.main < from));
+        let mut oldest: BinaryHeap<_> = (0..entries.len()).filter_map(first).collect();
+        while let Some(Reverse((.., key, n))) = oldest.pop()
+            && self.add(&version(key, n), STEP_RECORDS, bytes_max).is_continue()
+        {
+            oldest.extend(next(key, n + 1));
+        }
     }
 }
 

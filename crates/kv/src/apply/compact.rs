@@ -55,6 +55,10 @@ impl StoreState {
             budget -= 1;
             key.clear();
             key.extend_from_slice(record.key);
+            // Only a key's first version and its deletion change the counts.
+            if record.version <= 1 {
+                self.index.forget_counts(&key, horizon);
+            }
             self.trim(&key, horizon);
             cursor = next;
         }

@@ -6,6 +6,7 @@ mod standby;
 mod txn;
 
 pub(crate) use compact::Pinned;
+pub(crate) use txn::Reads;
 
 use crate::auth::Caller;
 use crate::command::Command;

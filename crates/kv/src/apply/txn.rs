@@ -5,12 +5,13 @@
 //! and only then it is executed as a whole. Its reads see its own earlier writes.
 
 use crate::command::{
-    Compare, CompareResult, CompareTarget, DeleteRangeRequest, PutRequest, RequestOp, TxnRequest,
+    Compare, CompareResult, CompareTarget, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp,
+    TxnRequest,
 };
 use crate::key_value::RangeEnd;
 use crate::range::ResponseSpace;
 use crate::reply::{
-    ApplyError, DeleteRangeResponse, PutResponse, ReadError, ResponseOp, TxnResponse,
+    ApplyError, DeleteRangeResponse, PutResponse, RangeResponse, ReadError, ResponseOp, TxnResponse,
 };
 use crate::store::record::Record;
 use crate::store::{At, Copier, Revision, StoreState, key_value};
@@ -53,7 +54,7 @@ impl StoreState {
         self.check_ranges(txn, &mut path.iter())?;
         let mut revision = self.begin();
         let mut space = ResponseSpace::new(RESPONSE_BYTES_MAX);
-        let mut response = self.run_txn(&mut revision, txn, &mut path.iter(), &mut space)?;
+        let mut response = self.run_txn(&mut revision, txn, &mut path.iter(), &mut space);
         self.operations.add_txn(txn, &response);
         self.commit(revision);
         if space.is_exceeded {
@@ -63,22 +64,12 @@ impl StoreState {
         Ok(response)
     }
 
-    /// Executes a read-only transaction; `None` if it could write.
-    pub(crate) fn read_txn(&self, txn: &TxnRequest) -> Option<Result<TxnResponse, ReadError>> {
-        if !txn.is_read_only() {
-            return None;
-        }
+    /// Decides a read-only transaction, and checks that its reads can be executed.
+    pub(crate) fn decide_reads<'t>(&self, txn: &'t TxnRequest) -> Result<Reads<'t>, ReadError> {
         let mut path = Vec::new();
         self.decide(txn, &mut path);
-        Some(self.check_ranges(txn, &mut path.iter()).and_then(|()| {
-            let mut space = ResponseSpace::new(RESPONSE_BYTES_MAX);
-            let mut response = self.run_reads(txn, &mut path.iter(), &mut space)?;
-            if space.is_exceeded {
-                return Err(ReadError::ResponseTooLarge);
-            }
-            response.revision = self.revision;
-            Ok(response)
-        }))
+        self.check_ranges(txn, &mut path.iter())?;
+        Ok(Reads { txn, path, revision: self.revision })
     }
 
     /// Determines which branch each transaction takes, in the order in which they are
@@ -98,9 +89,9 @@ impl StoreState {
         let mut empty = true;
         let mut holds = true;
         let end = RangeEnd::from_range_end(&compare.range_end);
-        self.index.visit(&self.versioned, &compare.key, end, |entries| {
+        self.index.visit_at(&self.versioned, &compare.key, end, At::Latest, |entries| {
             for entry in entries {
-                if let Some(location) = self.visible(*entry, At::Latest) {
+                if let Some(location) = self.versioned.visible(*entry, At::Latest) {
                     empty = false;
                     if !is_satisfied(compare, &self.versioned.arena.record(location)) {
                         holds = false;
@@ -184,7 +175,7 @@ impl StoreState {
         txn: &TxnRequest,
         path: &mut impl Iterator<Item = &'p bool>,
         space: &mut ResponseSpace,
-    ) -> Result<TxnResponse, ApplyError> {
+    ) -> TxnResponse {
         let succeeded = next(path);
         let ops = branch(txn, succeeded);
         let mut responses = Vec::with_capacity(ops.len());
@@ -192,42 +183,18 @@ impl StoreState {
             responses.push(match op {
                 RequestOp::Range(range) => {
                     let now = self.revision + i64::from(revision.subs > 0);
-                    ResponseOp::Range(self.range(range, now, space)?)
+                    ResponseOp::Range(space.read(|| self.range(range, now)))
                 }
                 RequestOp::Put(put) => ResponseOp::Put(self.run_put(revision, put)),
                 RequestOp::DeleteRange(delete) => {
                     ResponseOp::DeleteRange(self.run_delete_range(revision, delete))
                 }
                 RequestOp::Txn(nested) => {
-                    ResponseOp::Txn(self.run_txn(revision, nested, path, space)?)
+                    ResponseOp::Txn(self.run_txn(revision, nested, path, space))
                 }
             });
         }
-        Ok(TxnResponse { revision: 0, succeeded, responses })
-    }
-
-    fn run_reads<'p>(
-        &self,
-        txn: &TxnRequest,
-        path: &mut impl Iterator<Item = &'p bool>,
-        space: &mut ResponseSpace,
-    ) -> Result<TxnResponse, ReadError> {
-        let succeeded = next(path);
-        let mut responses = Vec::new();
-        for op in branch(txn, succeeded) {
-            match op {
-                RequestOp::Range(range) => {
-                    responses.push(ResponseOp::Range(self.range(range, self.revision, space)?));
-                }
-                RequestOp::Txn(nested) => {
-                    responses.push(ResponseOp::Txn(self.run_reads(nested, path, space)?));
-                }
-                RequestOp::Put(_) | RequestOp::DeleteRange(_) => {
-                    unreachable!("the transaction is read-only")
-                }
-            }
-        }
-        Ok(TxnResponse { revision: 0, succeeded, responses })
+        TxnResponse { revision: 0, succeeded, responses }
     }
 
     fn run_put(&mut self, revision: &mut Revision, put: &PutRequest) -> PutResponse {
@@ -265,6 +232,45 @@ impl StoreState {
         let revision = self.revision + i64::from(revision.subs > 0);
         DeleteRangeResponse { revision, deleted, prev_kvs }
     }
+}
+
+/// A read-only transaction whose conditions were evaluated.
+pub(crate) struct Reads<'t> {
+    txn: &'t TxnRequest,
+    path: Vec<bool>,
+    revision: i64,
+}
+
+impl Reads<'_> {
+    /// Executes it. `read` must read the state in which it was decided.
+    pub(crate) fn run(
+        self,
+        mut read: impl FnMut(&RangeRequest) -> RangeResponse,
+    ) -> Result<TxnResponse, ReadError> {
+        let mut space = ResponseSpace::new(RESPONSE_BYTES_MAX);
+        let mut read = |range: &RangeRequest| space.read(|| read(range));
+        let response = run_reads(self.txn, &mut self.path.iter(), &mut read);
+        if space.is_exceeded {
+            return Err(ReadError::ResponseTooLarge);
+        }
+        Ok(TxnResponse { revision: self.revision, ..response })
+    }
+}
+
+fn run_reads<'p>(
+    txn: &TxnRequest,
+    path: &mut impl Iterator<Item = &'p bool>,
+    read: &mut impl FnMut(&RangeRequest) -> RangeResponse,
+) -> TxnResponse {
+    let succeeded = next(path);
+    let responses = branch(txn, succeeded).iter().map(|op| match op {
+        RequestOp::Range(range) => ResponseOp::Range(read(range)),
+        RequestOp::Txn(nested) => ResponseOp::Txn(run_reads(nested, path, read)),
+        RequestOp::Put(_) | RequestOp::DeleteRange(_) => {
+            unreachable!("the transaction is read-only")
+        }
+    });
+    TxnResponse { revision: 0, succeeded, responses: responses.collect() }
 }
 
 fn branch(txn: &TxnRequest, succeeded: bool) -> &[RequestOp] {

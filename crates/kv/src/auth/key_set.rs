@@ -56,9 +56,12 @@ impl KeySet {
             }
     }
 
-    /// Whether the set contains all these keys. The time depends on the number of ranges, and hardly on
-    /// the number of keys.
+    /// Whether the set contains all these keys. The time depends on the number of ranges or of keys,
+    /// whichever is lower.
     pub(crate) fn contains_all(&self, keys: &BTreeSet<Box<[u8]>>) -> bool {
+        if keys.len() < self.0.len() {
+            return keys.iter().all(|key| self.contains(key, RangeEnd::Point));
+        }
         let is_free =
             |gap: (Bound<&[u8]>, Bound<&[u8]>)| keys.range::<[u8], _>(gap).next().is_none();
         let mut gap_from = Bound::Unbounded;

@@ -11,6 +11,7 @@ use crate::encoding::{DecodeError, Decoder, Encoder};
 use crate::key_value::RangeEnd;
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{Hash, Hasher};
+use std::ops::Range;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
@@ -28,6 +29,8 @@ pub struct AuthTable {
     revision: u64,
     users: BTreeMap<String, Arc<User>>,
     roles: BTreeMap<String, Arc<Role>>,
+    /// Each role with each user that has it. Derived from `users`.
+    holders: BTreeSet<(String, String)>,
 }
 
 /// A user.
@@ -82,6 +85,7 @@ impl Default for AuthTable {
             revision: FIRST_REVISION,
             users: BTreeMap::new(),
             roles: BTreeMap::new(),
+            holders: BTreeSet::new(),
         }
     }
 }
@@ -124,7 +128,7 @@ impl AuthTable {
             (name, Arc::new(User { password, roles, since: revision, keys: OnceLock::new() }))
         };
         let users = users.map(user).collect();
-        Self { token_key, revision, users, roles }
+        Self { token_key, revision, holders: holders(&users), users, roles }
     }
 
     /// Whether authentication is enabled.
@@ -212,7 +216,9 @@ impl AuthTable {
                 if self.is_enabled() && name == ROOT {
                     return Err(AuthError::InvalidManagement);
                 }
-                self.users.remove(&name).ok_or(AuthError::UserNotFound)?;
+                for role in &self.users.remove(&name).ok_or(AuthError::UserNotFound)?.roles {
+                    self.holders.remove(&(role.clone(), name.clone()));
+                }
             }
             AuthCommand::ChangePassword { name, password } => {
                 let since = self.revision + 1;
@@ -223,26 +229,28 @@ impl AuthTable {
                 }
                 user.since = since;
             }
-            AuthCommand::GrantRole { user, role } => {
-                self.user(&user)?;
+            AuthCommand::GrantRole { user: name, role } => {
+                self.user(&name)?;
                 if role != ROOT {
                     self.role(&role)?;
                 }
-                let user = self.user_mut(&user)?;
-                if !user.roles.insert(role) {
+                let user = self.user_mut(&name)?;
+                if !user.roles.insert(role.clone()) {
                     return Ok(());
                 }
                 user.keys = OnceLock::new();
+                self.holders.insert((role, name));
             }
-            AuthCommand::RevokeRole { user, role } => {
-                if self.is_enabled() && user == ROOT && role == ROOT {
+            AuthCommand::RevokeRole { user: name, role } => {
+                if self.is_enabled() && name == ROOT && role == ROOT {
                     return Err(AuthError::InvalidManagement);
                 }
-                let user = self.user_mut(&user)?;
+                let user = self.user_mut(&name)?;
                 if !user.roles.remove(&role) {
                     return Err(AuthError::RoleNotGranted);
                 }
                 user.keys = OnceLock::new();
+                self.holders.remove(&(role, name));
             }
             AuthCommand::AddRole { name } => {
                 if name.is_empty() {
@@ -259,9 +267,8 @@ impl AuthTable {
             }
             AuthCommand::RevokePermission { role, key, range_end } => {
                 let permissions = &mut self.role_mut(&role)?.permissions;
-                let before = permissions.len();
-                permissions.retain(|known| known.key != key || known.range_end != range_end);
-                if permissions.len() == before {
+                let is_revoked = |known: &mut Permission| known.range_end == range_end;
+                if permissions.extract_if(with_key(permissions, &key), is_revoked).count() == 0 {
                     return Err(AuthError::PermissionNotGranted);
                 }
                 self.forget_rights(&role);
@@ -313,9 +320,11 @@ impl AuthTable {
             return Err(AuthError::InvalidManagement);
         }
         self.roles.remove(name).ok_or(AuthError::RoleNotFound)?;
-        self.forget_rights(name);
-        for user in self.users.values_mut().filter(|user| user.roles.contains(name)) {
-            Arc::make_mut(user).roles.remove(name);
+        for holder in self.holders_of(name) {
+            let user = self.user_mut(&holder)?;
+            user.roles.remove(name);
+            user.keys = OnceLock::new();
+            self.holders.remove(&(name.to_owned(), holder));
         }
         Ok(())
     }
@@ -330,12 +339,12 @@ impl AuthTable {
             return Err(AuthError::InvalidManagement);
         }
         let permissions = &mut self.role_mut(role)?.permissions;
-        let same = |known: &&mut Permission| known.key == *key && known.range_end == *range_end;
-        if let Some(known) = permissions.iter_mut().find(same) {
+        let same_key = with_key(permissions, key);
+        let same = |known: &&mut Permission| known.range_end == *range_end;
+        if let Some(known) = permissions[same_key.clone()].iter_mut().find(same) {
             known.access = permission.access;
         } else {
-            let position = permissions.partition_point(|known| known.key <= *key);
-            permissions.insert(position, permission);
+            permissions.insert(same_key.end, permission);
         }
         self.forget_rights(role);
         Ok(())
@@ -343,9 +352,16 @@ impl AuthTable {
 
     /// The permissions of a role have changed.
     fn forget_rights(&mut self, role: &str) {
-        for user in self.users.values_mut().filter(|user| user.roles.contains(role)) {
-            Arc::make_mut(user).keys = OnceLock::new();
+        for holder in self.holders_of(role) {
+            if let Ok(user) = self.user_mut(&holder) {
+                user.keys = OnceLock::new();
+            }
         }
+    }
+
+    fn holders_of(&self, role: &str) -> Vec<String> {
+        let from_first = self.holders.range((role.to_owned(), String::new())..);
+        from_first.take_while(|(held, _)| held == role).map(|(_, user)| user.clone()).collect()
     }
 
     fn user_mut(&mut self, name: &str) -> Result<&mut User, AuthError> {
@@ -392,8 +408,20 @@ impl AuthTable {
             Ok((name, Arc::new(Role { permissions })))
         })?;
         let (users, roles) = (users.into_iter().collect(), roles.into_iter().collect());
-        Ok(Self { token_key, revision, users, roles })
+        Ok(Self { token_key, revision, holders: holders(&users), users, roles })
     }
+}
+
+fn holders(users: &BTreeMap<String, Arc<User>>) -> BTreeSet<(String, String)> {
+    let pairs =
+        users.iter().flat_map(|(name, user)| user.roles.iter().map(move |role| (role, name)));
+    pairs.map(|(role, name)| (role.clone(), name.clone())).collect()
+}
+
+/// The positions of the permissions for this key, in a list that is sorted by key.
+fn with_key(permissions: &[Permission], key: &[u8]) -> Range<usize> {
+    permissions.partition_point(|it| it.key[..] < *key)
+        ..permissions.partition_point(|it| it.key[..] <= *key)
 }
 
 impl PartialEq for User {

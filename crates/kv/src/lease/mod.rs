@@ -35,6 +35,7 @@ mod clock;
 mod command;
 mod lessor;
 mod pace;
+mod queues;
 mod shared_map;
 pub(crate) mod table;
 
@@ -44,3 +45,6 @@ pub use clock::LeaseClock;
 pub use command::{Checkpoint, Expire, GrantId, LeaseCommand, TTL_MAX};
 pub use lessor::{Lessor, LessorOptions, NumberedCommand, Renewal};
 pub use table::LeaseCounts;
+
+#[doc(hidden)]
+pub use queues::name as name_in_queue;

@@ -2,6 +2,7 @@
 
 use super::changes::{ChangeQueue, LeaseChange, LeaseState};
 use super::command::{Checkpoint, GrantId, TTL_MAX, decode_expiry, encode_expiry};
+use super::queues::Queues;
 use super::shared_map::SharedMap;
 use crate::encoding::{DecodeError, Decoder, Encoder};
 use std::collections::{BTreeMap, BTreeSet};
@@ -54,6 +55,7 @@ pub(crate) struct LeaseTable {
     /// version names its lease.
     attached: BTreeMap<i64, BTreeSet<Box<[u8]>>>,
     attached_bytes: usize,
+    pub(crate) queues: Queues,
     /// Receives the changes while a lessor needs them.
     pub(crate) changes: Weak<ChangeQueue>,
     pub(crate) counts: LeaseCounts,
@@ -124,7 +126,10 @@ impl LeaseTable {
             self.report(LeaseChange::Ended(GrantId { id, number: lease.number }));
         }
         let keys = self.attached.remove(&id).unwrap_or_default();
-        self.attached_bytes -= keys.iter().map(|key| attached_bytes(key)).sum::<usize>();
+        for key in &keys {
+            self.attached_bytes -= attached_bytes(key);
+            self.queues.remove(key, id);
+        }
         keys
     }
 
@@ -134,9 +139,15 @@ impl LeaseTable {
         }
     }
 
-    /// The newest version of a key has another lease than the previous one; 0 is none.
+    /// A key has a new version, which may have another lease than the previous one; 0 is none.
     #[inline]
-    pub(crate) fn move_key(&mut self, key: &[u8], from: i64, to: i64) {
+    pub(crate) fn move_key(&mut self, key: &[u8], from: i64, to: i64, create_revision: i64) {
+        if from != 0 {
+            self.queues.remove(key, from);
+        }
+        if to != 0 {
+            self.queues.insert(key, to, create_revision);
+        }
         if from == to {
             return;
         }

@@ -9,6 +9,7 @@
 //! rarely reads a record of another key, which would be a cache miss.
 
 mod bulk;
+mod counts;
 mod prefetch;
 mod separator;
 mod versions;
@@ -17,6 +18,7 @@ pub(crate) use bulk::Unindexed;
 pub(crate) use versions::{Entry, Packing, Versioned, Versions};
 
 use crate::key_value::RangeEnd;
+use counts::Blocks;
 use separator::{Separator, common_bytes};
 use std::collections::BTreeMap;
 use std::ops::{Bound, ControlFlow};
@@ -38,14 +40,16 @@ pub(crate) struct Index {
     /// always exists and has the empty key.
     leaves: BTreeMap<Separator, Leaf>,
     entries: usize,
+    blocks: Blocks,
 }
 
 #[derive(Default)]
 pub(crate) struct Leaf(Vec<Entry>);
 
 impl Index {
-    pub(crate) fn new() -> Self {
-        Self { leaves: BTreeMap::from([(Separator::new(&[]), Leaf::default())]), entries: 0 }
+    pub(crate) fn new(segment_bytes: usize) -> Self {
+        let leaves = BTreeMap::from([(Separator::new(&[]), Leaf::default())]);
+        Self { leaves, entries: 0, blocks: Blocks::new(segment_bytes, -1) }
     }
 
     /// The approximate size.
@@ -69,6 +73,20 @@ impl Index {
 
     /// Changes the entry of a key: `change` gets the current entry and returns the new one.
     pub(crate) fn update<R>(
+        &mut self,
+        versioned: &mut Versioned,
+        key: &[u8],
+        change: impl FnOnce(&mut Versioned, Option<Entry>) -> (Option<Entry>, R),
+    ) -> R {
+        let (old, new, result) = self.update_leaf(versioned, key, |versioned, old| {
+            let (new, result) = change(versioned, old);
+            (new, (old, new, result))
+        });
+        self.count_change(versioned, key, old, new);
+        result
+    }
+
+    fn update_leaf<R>(
         &mut self,
         versioned: &mut Versioned,
         key: &[u8],

@@ -14,7 +14,7 @@ use crate::command::{MemberAttributes, MemberIntent};
 use crate::key_value::{KeyValue, RangeEnd};
 use crate::lease::table::LeaseTable;
 use crate::standby::StandbyState;
-use arena::{Kind, Location};
+use arena::Kind;
 use bytes::Bytes;
 use index::{Entry, Index, Versioned, Versions};
 use record::Record;
@@ -88,7 +88,7 @@ pub(crate) fn read_at(state: &StoreState, revision: i64) -> At {
 impl StoreState {
     pub(crate) fn new(segment_bytes: usize) -> Self {
         Self {
-            index: Index::new(),
+            index: Index::new(segment_bytes),
             versioned: Versioned::new(segment_bytes),
             revision: 1,
             compact_revision: -1,
@@ -146,20 +146,7 @@ impl StoreState {
 
     pub(crate) fn get(&self, key: &[u8], at: At) -> Option<Record<'_>> {
         let entry = self.index.get(&self.versioned, key)?;
-        self.visible(entry, at).map(|location| self.versioned.arena.record(location))
-    }
-
-    /// The readable version of a key, unless it is a deletion.
-    #[inline]
-    pub(crate) fn visible(&self, entry: Entry, at: At) -> Option<Location> {
-        match at {
-            At::Latest => (!entry.is_deleted()).then(|| self.versioned.newest(entry)),
-            At::Revision(revision) => {
-                let seen = self.versioned.partition_point(entry, |r| r.main <= revision);
-                let location = self.versioned.get(entry, seen.checked_sub(1)?);
-                self.versioned.arena.record(location).value.is_some().then_some(location)
-            }
-        }
+        self.versioned.visible(entry, at).map(|location| self.versioned.arena.record(location))
     }
 
     /// Writes a version of a key. Key and value are copied, so that the original buffer can be
@@ -168,26 +155,27 @@ impl StoreState {
         let (main, sub) = (revision.main, revision.subs);
         revision.subs += 1;
         self.written += 1;
-        let old_lease = self.index.update(&mut self.versioned, key, |versioned, entry| {
-            let previous = entry
-                .filter(|entry| !entry.is_deleted())
-                .map(|entry| versioned.arena.record(versioned.newest(entry)));
-            let (create_revision, version) = match previous {
-                Some(previous) => (previous.create_revision, previous.version + 1),
-                None => (main, 1),
-            };
-            let old_lease = previous.map(|previous| previous.lease);
-            let value = Some(Value::Resident(value));
-            let record = Record { main, sub, create_revision, version, lease, key, value };
-            let location = versioned.arena.append(Kind::Log, &record);
-            let entry = match entry {
-                Some(entry) => versioned.push(entry, location, false),
-                None => Entry::new(key, Versions::One(location), false),
-            };
-            (Some(entry), old_lease)
-        });
+        let (old_lease, created) =
+            self.index.update(&mut self.versioned, key, |versioned, entry| {
+                let previous = entry
+                    .filter(|entry| !entry.is_deleted())
+                    .map(|entry| versioned.arena.record(versioned.newest(entry)));
+                let (create_revision, version) = match previous {
+                    Some(previous) => (previous.create_revision, previous.version + 1),
+                    None => (main, 1),
+                };
+                let old_lease = previous.map(|previous| previous.lease);
+                let value = Some(Value::Resident(value));
+                let record = Record { main, sub, create_revision, version, lease, key, value };
+                let location = versioned.arena.append(Kind::Log, &record);
+                let entry = match entry {
+                    Some(entry) => versioned.push(entry, location, false),
+                    None => Entry::new(key, Versions::One(location), false),
+                };
+                (Some(entry), (old_lease, create_revision))
+            });
         self.live_keys += usize::from(old_lease.is_none());
-        self.leases.move_key(key, old_lease.unwrap_or(0), lease);
+        self.leases.move_key(key, old_lease.unwrap_or(0), lease, created);
     }
 
     /// Deletes the keys of a range. Calls `visitor` with each one first.
@@ -199,7 +187,7 @@ impl StoreState {
         mut visitor: impl FnMut(&Record<'_>),
     ) -> i64 {
         let mut deleted = Vec::new();
-        self.index.visit(&self.versioned, key, end, |entries| {
+        self.index.visit_at(&self.versioned, key, end, At::Latest, |entries| {
             let live = entries.iter().filter(|entry| !entry.is_deleted());
             deleted.extend(live.map(|entry| self.versioned.newest(*entry)));
             ControlFlow::Continue(())
@@ -212,7 +200,7 @@ impl StoreState {
             key.extend_from_slice(record.key);
             let lease = record.lease;
             self.write_tombstone(revision, &key);
-            self.leases.move_key(&key, lease, 0);
+            self.leases.move_key(&key, lease, 0, 0);
         }
         deleted.len() as i64
     }
@@ -256,7 +244,8 @@ impl StoreState {
         });
         self.live_keys = self.live_keys.saturating_add_signed(added);
         if in_order {
-            self.leases.move_key(record.key, old_lease, record.attached_lease());
+            let lease = record.attached_lease();
+            self.leases.move_key(record.key, old_lease, lease, record.create_revision);
         }
         in_order
     }

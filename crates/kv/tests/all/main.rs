@@ -16,6 +16,7 @@ mod leases;
 mod lessor;
 mod lessor_world;
 mod long_batches;
+mod many_keys;
 mod model;
 mod quirks;
 mod random;

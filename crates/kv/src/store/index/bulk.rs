@@ -1,7 +1,7 @@
 //! Builds an index from all records at once. To insert keys in a random order costs about ten cache
 //! misses for each; to sort them first costs one or two.
 
-use super::{Entry, Index, LEAF_MAX, Leaf, Separator, Versioned, Versions, common_bytes};
+use super::{Blocks, Entry, Index, LEAF_MAX, Leaf, Separator, Versioned, Versions, common_bytes};
 use crate::store::arena::Location;
 use crate::store::record::Record;
 use std::collections::BTreeMap;
@@ -39,7 +39,7 @@ impl Unindexed {
     }
 
     /// Builds the index, and the histories of keys with several versions.
-    pub(crate) fn into_index(mut self, versioned: &mut Versioned) -> Index {
+    pub(crate) fn into_index(mut self, versioned: &mut Versioned, compact_revision: i64) -> Index {
         self.sort(versioned);
         let mut leaves = Vec::new();
         let (mut separator, mut leaf) = (Separator::new(&[]), Vec::with_capacity(LEAF_MAX));
@@ -57,7 +57,10 @@ impl Unindexed {
             entries += 1;
         }
         leaves.push((separator, Leaf(leaf)));
-        Index { leaves: BTreeMap::from_iter(leaves), entries }
+        let blocks = Blocks::new(versioned.arena.segment_bytes(), compact_revision);
+        let mut index = Index { leaves: BTreeMap::from_iter(leaves), entries, blocks };
+        index.recount(versioned, &Separator::new(&[]));
+        index
     }
 
     /// Sorts by key, and the versions of a key by age. Each pass sorts a group by the first bytes in
@@ -117,7 +120,7 @@ mod tests {
                 unindexed.push(&record, location);
                 expected.entry(key).or_default().push(location);
             }
-            let index = unindexed.into_index(&mut versioned);
+            let index = unindexed.into_index(&mut versioned, -1);
             let mut found = Vec::new();
             index.visit(&versioned, &[], RangeEnd::Open, |entries| {
                 found.extend_from_slice(entries);

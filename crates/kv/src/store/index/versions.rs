@@ -1,5 +1,6 @@
 //! The entries of the index, and the versions of a key that an entry refers to.
 
+use crate::store::At;
 use crate::store::arena::{Arena, LOCATION_BITS, Location};
 use crate::store::record::Record;
 use std::collections::{BTreeSet, VecDeque};
@@ -108,6 +109,25 @@ impl Versioned {
     pub(super) fn prefetch<'a>(&self, entries: impl Iterator<Item = &'a Entry>) {
         let bytes = entries.map(|entry| self.arena.first_byte(self.newest(*entry)));
         std::hint::black_box(bytes.fold(0, |all, byte| all ^ byte));
+    }
+
+    /// The readable version of a key, unless it is a deletion.
+    #[inline]
+    pub(crate) fn visible(&self, entry: Entry, at: At) -> Option<Location> {
+        match at {
+            At::Latest => (!entry.is_deleted()).then(|| self.newest(entry)),
+            At::Revision(revision) => {
+                let seen = self.partition_point(entry, |r| r.main <= revision);
+                let location = self.get(entry, seen.checked_sub(1)?);
+                self.arena.record(location).value.is_some().then_some(location)
+            }
+        }
+    }
+
+    /// Whether a key has such a version.
+    #[inline]
+    pub(crate) fn exists(&self, entry: Entry, at: At) -> bool {
+        if at == At::Latest { !entry.is_deleted() } else { self.visible(entry, at).is_some() }
     }
 
     /// The number of versions.

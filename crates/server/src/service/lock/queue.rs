@@ -16,6 +16,7 @@ use crate::service::call::{Call, wait_until_true};
 use crate::status::{Code, Status};
 use bytes::Bytes;
 use driftless_api::{self as pb, request_op::Request, response_op::Response};
+use driftless_kv::lease::name_in_queue;
 use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
@@ -123,7 +124,7 @@ impl Locks {
         call: Call,
     ) -> Result<(Place, Option<pb::ResponseHeader>, Option<Turn>), Status> {
         let prefix = Bytes::from([name, b"/"].concat());
-        let key = Bytes::from([&prefix[..], lease_name(lease).as_bytes()].concat());
+        let key = Bytes::from([&prefix[..], name_in_queue(lease).as_bytes()].concat());
         let put = pb::PutRequest {
             key: key.clone(),
             value,
@@ -300,22 +301,5 @@ fn turn(before: pb::RangeResponse, header: Option<pb::ResponseHeader>) -> Turn {
     match before.kvs.into_iter().next() {
         Some(kv) => Turn::After(kv.key, header.map_or(0, |header| header.revision)),
         None => Turn::Own(header),
-    }
-}
-
-/// The ID of a lease in the name of a key, as Go formats it.
-fn lease_name(lease: i64) -> String {
-    let sign = if lease < 0 { "-" } else { "" };
-    format!("{sign}{:x}", lease.unsigned_abs())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::lease_name;
-
-    #[test]
-    fn leases_are_named_as_by_clients_in_go() {
-        let names = [0x7c9f, i64::MAX, -5, i64::MIN].map(lease_name);
-        assert_eq!(names, ["7c9f", "7fffffffffffffff", "-5", "-8000000000000000"]);
     }
 }
