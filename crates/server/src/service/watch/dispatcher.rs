@@ -56,7 +56,7 @@ impl Dispatcher<'_> {
     async fn catch_up(&mut self) -> Result<(), Status> {
         let mut revision = self.hub.reader.revision();
         loop {
-            if let Some(events) = self.hub.read(DELIVERIES_PER_TURN, CHUNK_BYTES) {
+            if let Some(events) = self.hub.read(CHUNK_BYTES) {
                 self.dispatch(events).await?;
             }
             {
@@ -78,6 +78,7 @@ impl Dispatcher<'_> {
 
     async fn dispatch(&mut self, events: Unloaded<Events>) -> Result<(), Status> {
         let HubShared { reader, metrics, state, .. } = self.hub;
+        let mut turn_left = DELIVERIES_PER_TURN;
         for revision in &load(events).await?.revisions {
             let with_previous = state.lock().find(revision, self.matches);
             if self.matches.is_empty() {
@@ -85,14 +86,19 @@ impl Dispatcher<'_> {
             }
             let shared = SharedRevision::read(revision, &with_previous, reader).await?;
             let mut rest = &self.matches[..];
-            loop {
+            while !rest.is_empty() {
                 {
                     let mut state = state.lock();
-                    rest = state.deliver(&shared, rest, DELIVERIES_PER_TURN, metrics);
+                    let before = rest.len();
+                    rest = state.deliver(&shared, rest, turn_left, metrics);
+                    turn_left = turn_left.saturating_sub(before - rest.len());
                     if rest.is_empty() {
                         state.undelivered = Some(revision.revision + 1);
-                        break;
                     }
+                    if turn_left > 0 {
+                        continue;
+                    }
+                    turn_left = DELIVERIES_PER_TURN;
                     state.wakes.send();
                 }
                 if self.since.elapsed() >= DISPATCH_TIME_MAX {

@@ -12,18 +12,17 @@ use std::sync::OnceLock;
 /// The range of keys of a watcher.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Range {
-    key: Bytes,
-    end: End,
+    pub(super) key: Bytes,
+    pub(super) end: End,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
-enum End {
-    /// Only one key.
-    Point,
-    /// All keys from the first one on.
+/// The end of a range. Later ends are greater.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum End {
+    /// Only the range of a single key includes its end.
+    At { key: Bytes, is_included: bool },
+    /// The range has all keys from the first one on.
     Open,
-    /// All keys from the first one to before this one.
-    Before(Bytes),
 }
 
 impl Range {
@@ -32,10 +31,10 @@ impl Range {
         // The smallest key.
         let key = if key.is_empty() { Bytes::from_static(b"\0") } else { key };
         let end = match &range_end[..] {
-            b"" => End::Point,
+            b"" => End::At { key: key.clone(), is_included: true },
             b"\0" => End::Open,
             end if end <= &key[..] => return None,
-            _ => End::Before(range_end),
+            _ => End::At { key: range_end, is_included: false },
         };
         Some(Self { key, end })
     }
@@ -43,44 +42,21 @@ impl Range {
     /// The first key, and the `range_end` of a range request for the same keys.
     pub(super) fn as_request(&self) -> (&[u8], &[u8]) {
         let range_end = match &self.end {
-            End::Point => &b""[..],
+            End::At { is_included: true, .. } => &b""[..],
+            End::At { key, .. } => key,
             End::Open => b"\0",
-            End::Before(end) => end,
         };
         (&self.key, range_end)
     }
-
-    pub(super) fn point(&self) -> Option<&Bytes> {
-        (self.end == End::Point).then_some(&self.key)
-    }
-
-    /// The prefix, if this is the range of all keys with one prefix. The empty prefix is the
-    /// range of all keys.
-    pub(super) fn prefix(&self) -> Option<Bytes> {
-        match &self.end {
-            End::Open if self.key[..] == *b"\0" => Some(Bytes::new()),
-            End::Before(end) if ends_prefix(&self.key, end) => Some(self.key.clone()),
-            End::Point | End::Open | End::Before(_) => None,
-        }
-    }
-
-    pub(super) fn contains(&self, key: &[u8]) -> bool {
-        match &self.end {
-            End::Point => key == self.key,
-            End::Open => key >= &self.key[..],
-            End::Before(end) => key >= &self.key[..] && key < &end[..],
-        }
-    }
 }
 
-/// Whether `end` is the first key after all keys with this prefix.
-fn ends_prefix(prefix: &[u8], end: &[u8]) -> bool {
-    // A last byte of 255 has no successor, so the end is shorter.
-    let kept = prefix.iter().rposition(|byte| *byte != u8::MAX);
-    let Some((last, before)) = kept.and_then(|last| prefix[..=last].split_last()) else {
-        return false;
-    };
-    end.split_last() == Some((&(last + 1), before))
+impl End {
+    pub(super) fn is_after(&self, other: &[u8]) -> bool {
+        match self {
+            Self::At { key, is_included } => (other, true) <= (key, *is_included),
+            Self::Open => true,
+        }
+    }
 }
 
 /// The encoded events of a revision.
@@ -130,10 +106,6 @@ impl SharedEvent {
         self.event.kind
     }
 
-    pub(super) fn key(&self) -> &Bytes {
-        &self.event.kv.key
-    }
-
     /// The event as a field of a [`pb::WatchResponse`]. With `prev_kv`, it includes the previous
     /// version if that was [read](SharedRevision::read).
     pub(super) fn field(&self, prev_kv: bool) -> &Bytes {
@@ -172,11 +144,7 @@ mod tests {
     fn ranges_match_etcd() {
         let bytes = |s: &'static [u8]| Bytes::from_static(s);
         let all = Range::new(bytes(b""), bytes(b"\0")).unwrap();
-        assert!(all.contains(b"\0") && all.contains(b"\xff\xff"));
-        let point = Range::new(bytes(b"a"), bytes(b"")).unwrap();
-        assert!(point.contains(b"a") && !point.contains(b"a\0"));
-        let prefix = Range::new(bytes(b"a"), bytes(b"b")).unwrap();
-        assert!(prefix.contains(b"a") && prefix.contains(b"a\xff") && !prefix.contains(b"b"));
+        assert_eq!(all.as_request(), (&b"\0"[..], &b"\0"[..]));
         assert_eq!(Range::new(bytes(b"b"), bytes(b"a")), None);
         assert_eq!(Range::new(bytes(b"b"), bytes(b"b")), None);
     }

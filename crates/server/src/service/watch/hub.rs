@@ -20,7 +20,7 @@ use std::sync::atomic::{AtomicI64, Ordering::SeqCst};
 use tokio::sync::Notify;
 
 /// The approximate number of events that are read at once.
-pub(super) const CHUNK_REVISIONS: usize = 1024;
+const CHUNK_REVISIONS: usize = 1024;
 
 /// The limits of a stream's queue.
 const QUEUE_EVENTS_MAX: usize = 4096;
@@ -412,14 +412,13 @@ impl HubShared {
     }
 
     /// Reads the next revisions, which are then undelivered. `None` if there is no watcher to get them.
-    pub(super) fn read(&self, deliveries_max: usize, bytes_max: usize) -> Option<Unloaded<Events>> {
+    pub(super) fn read(&self, bytes_max: usize) -> Option<Unloaded<Events>> {
         let mut state = self.state.lock();
         if self.skip_if_unwatched(&mut state) {
             return None;
         }
         let next = state.follower.next_revision();
-        let revisions_max = (deliveries_max / state.watchers.len()).clamp(1, CHUNK_REVISIONS);
-        let events = state.follower.read_unloaded(revisions_max, bytes_max).ok();
+        let events = state.follower.read_unloaded(CHUNK_REVISIONS, bytes_max).ok();
         match events {
             Some(_) => state.undelivered = Some(next),
             // The store was replaced by a snapshot without these events.

@@ -1,93 +1,123 @@
-//! Finds the watchers of a key.
+//! Finds the watchers of a key, in a time that hardly depends on the number of other watchers.
 //!
-//! Nearly all watchers watch a key, a prefix, or everything (the empty prefix). They are found
-//! by the key, and by its prefixes of each watched length. Only watchers of other ranges are
-//! checked one by one.
+//! This is an interval tree (Cormen et al., Introduction to Algorithms, 14.3): a search tree that is ordered
+//! by the first keys of the ranges, in which each node knows the highest end below it. It is balanced as a
+//! treap: a node is above those with a lower random priority.
 
-use super::event::Range;
+use super::event::{End, Range};
 use bytes::Bytes;
-use std::collections::BTreeMap;
+use std::cmp::Ordering;
+use std::hash::{BuildHasher as _, Hash, RandomState};
 
 /// The watchers, ordered by their ranges.
 pub(super) struct Index<K> {
-    points: BTreeMap<Bytes, Vec<K>>,
-    prefixes: BTreeMap<Bytes, Vec<K>>,
-    /// The number of different prefixes of each length.
-    prefix_lengths: BTreeMap<usize, usize>,
-    others: BTreeMap<K, Range>,
+    root: Tree<K>,
+    priorities: RandomState,
 }
 
-impl<K: Copy + Ord> Index<K> {
+type Tree<K> = Option<Box<Node<K>>>;
+
+struct Node<K> {
+    range: Range,
+    watcher: K,
+    priority: u64,
+    /// The highest end of this range and of those below.
+    end_max: End,
+    left: Tree<K>,
+    right: Tree<K>,
+}
+
+impl<K: Copy + Ord + Hash> Index<K> {
     pub(super) fn new() -> Self {
-        Self {
-            points: BTreeMap::new(),
-            prefixes: BTreeMap::new(),
-            prefix_lengths: BTreeMap::new(),
-            others: BTreeMap::new(),
-        }
+        Self { root: None, priorities: RandomState::new() }
     }
 
     /// Adds a watcher.
     pub(super) fn insert(&mut self, watcher: K, range: &Range) {
-        if let Some(point) = range.point() {
-            self.points.entry(point.clone()).or_default().push(watcher);
-        } else if let Some(prefix) = range.prefix() {
-            let watchers = self.prefixes.entry(prefix.clone()).or_default();
-            if watchers.is_empty() {
-                *self.prefix_lengths.entry(prefix.len()).or_default() += 1;
-            }
-            watchers.push(watcher);
-        } else {
-            self.others.insert(watcher, range.clone());
-        }
+        let (priority, end_max) = (self.priorities.hash_one(watcher), range.end.clone());
+        let (left, right) = (None, None);
+        let node = Node { range: range.clone(), watcher, priority, end_max, left, right };
+        let (before, after) = split(self.root.take(), node.order());
+        self.root = merge(merge(before, Some(Box::new(node))), after);
     }
 
     /// Removes a watcher that was added with this range.
     pub(super) fn remove(&mut self, watcher: K, range: &Range) {
-        if let Some(point) = range.point() {
-            take_out(&mut self.points, point, watcher);
-        } else if let Some(prefix) = range.prefix() {
-            if take_out(&mut self.prefixes, &prefix, watcher)
-                && let Some(count) = self.prefix_lengths.get_mut(&prefix.len())
-            {
-                *count -= 1;
-                if *count == 0 {
-                    self.prefix_lengths.remove(&prefix.len());
-                }
-            }
-        } else {
-            self.others.remove(&watcher);
-        }
+        remove(&mut self.root, (&range.key, watcher));
     }
 
     /// Calls `visitor` once for each watcher of this key.
     pub(super) fn visit(&self, key: &[u8], mut visitor: impl FnMut(K)) {
-        if let Some(watchers) = self.points.get(key) {
-            watchers.iter().copied().for_each(&mut visitor);
-        }
-        for length in self.prefix_lengths.keys() {
-            let Some(prefix) = key.get(..*length) else { break };
-            if let Some(watchers) = self.prefixes.get(prefix) {
-                watchers.iter().copied().for_each(&mut visitor);
-            }
-        }
-        for (watcher, range) in &self.others {
-            if range.contains(key) {
-                visitor(*watcher);
-            }
+        visit(self.root.as_deref(), key, &mut visitor);
+    }
+}
+
+impl<K: Copy> Node<K> {
+    fn order(&self) -> (&Bytes, K) {
+        (&self.range.key, self.watcher)
+    }
+
+    /// To be called after a change of the children.
+    fn update(&mut self) {
+        let children = [&self.left, &self.right].into_iter().flatten();
+        let end_max = children.map(|child| &child.end_max).fold(&self.range.end, Ord::max);
+        if *end_max != self.end_max {
+            self.end_max = end_max.clone();
         }
     }
 }
 
-/// Removes a watcher. Returns whether it was the last one of its key.
-fn take_out<K: Copy + Ord>(map: &mut BTreeMap<Bytes, Vec<K>>, key: &Bytes, watcher: K) -> bool {
-    let Some(watchers) = map.get_mut(key) else { return false };
-    watchers.retain(|other| *other != watcher);
-    if watchers.is_empty() {
-        map.remove(key);
-        return true;
+/// The nodes before `order`, and the others.
+fn split<K: Copy + Ord>(tree: Tree<K>, order: (&Bytes, K)) -> (Tree<K>, Tree<K>) {
+    let Some(mut node) = tree else { return (None, None) };
+    let other;
+    if node.order() < order {
+        (node.right, other) = split(node.right.take(), order);
+        node.update();
+        (Some(node), other)
+    } else {
+        (other, node.left) = split(node.left.take(), order);
+        node.update();
+        (other, Some(node))
     }
-    false
+}
+
+/// All nodes of `left` must be before those of `right`.
+fn merge<K: Copy>(left: Tree<K>, right: Tree<K>) -> Tree<K> {
+    let mut root = match (left, right) {
+        (None, tree) | (tree, None) => return tree,
+        (Some(mut left), Some(right)) if left.priority > right.priority => {
+            left.right = merge(left.right.take(), Some(right));
+            left
+        }
+        (left, Some(mut right)) => {
+            right.left = merge(left, right.left.take());
+            right
+        }
+    };
+    root.update();
+    Some(root)
+}
+
+fn remove<K: Copy + Ord>(tree: &mut Tree<K>, order: (&Bytes, K)) {
+    let Some(node) = tree else { return };
+    match order.cmp(&node.order()) {
+        Ordering::Less => remove(&mut node.left, order),
+        Ordering::Greater => remove(&mut node.right, order),
+        Ordering::Equal => return *tree = merge(node.left.take(), node.right.take()),
+    }
+    node.update();
+}
+
+fn visit<K: Copy>(tree: Option<&Node<K>>, key: &[u8], visitor: &mut impl FnMut(K)) {
+    let Some(node) = tree.filter(|node| node.end_max.is_after(key)) else { return };
+    visit(node.left.as_deref(), key, visitor);
+    if node.range.key <= key {
+        if node.range.end.is_after(key) {
+            visitor(node.watcher);
+        }
+        visit(node.right.as_deref(), key, visitor);
+    }
 }
 
 #[cfg(test)]
@@ -109,6 +139,14 @@ mod tests {
         keys.into_iter().map(Bytes::from).collect()
     }
 
+    fn contains(range: &Range, key: &[u8]) -> bool {
+        match range.as_request() {
+            (first, b"") => key == first,
+            (first, b"\0") => key >= first,
+            (first, end) => key >= first && key < end,
+        }
+    }
+
     /// Compares the index with a check of all watchers, for every range between two keys.
     #[test]
     fn the_index_finds_the_same_watchers_as_a_scan() {
@@ -118,8 +156,6 @@ mod tests {
         for key in &keys {
             ranges.extend(keys.iter().filter_map(|end| Range::new(key.clone(), end.clone())));
         }
-        let prefixes = ranges.iter().filter(|range| range.prefix().is_some()).count();
-        assert!(prefixes > 20, "only {prefixes} prefixes");
         let mut index = Index::new();
         for (watcher, range) in ranges.iter().enumerate() {
             index.insert(watcher, range);
@@ -135,12 +171,11 @@ mod tests {
                 index.visit(key, |watcher| found.push(watcher));
                 found.sort_unstable();
                 let expected: Vec<usize> = (0..ranges.len())
-                    .filter(|watcher| left(*watcher) && ranges[*watcher].contains(key))
+                    .filter(|watcher| left(*watcher) && contains(&ranges[*watcher], key))
                     .collect();
                 assert_eq!(found, expected, "{key:?}");
             }
         }
-        assert!(index.points.is_empty() && index.prefixes.is_empty() && index.others.is_empty());
-        assert!(index.prefix_lengths.is_empty());
+        assert!(index.root.is_none());
     }
 }

@@ -1,91 +1,81 @@
-//! Watchers that lag read the history by themselves, until the hub accepts them again.
+//! Watchers that lag read the history of their ranges by themselves, until the hub accepts them again.
 
 use super::{BATCH_BYTES, Batch, WatchStream, Watcher};
 use crate::backend::Backend;
 use crate::service::call::load;
 use crate::service::watch::event::SharedRevision;
-use crate::service::watch::hub::CHUNK_REVISIONS;
 use crate::status::Status;
 use driftless_api as pb;
+use std::time::{Duration, Instant};
+
+/// After this time, the stream handles requests again, and other tasks have their turn.
+const TURN_TIME: Duration = Duration::from_micros(500);
 
 impl<B: Backend> WatchStream<'_, B> {
-    /// Reads a part of the history for the watchers that lag most. Returns whether any still
-    /// lags.
-    pub(super) async fn catch_up(&mut self) -> Result<bool, Status> {
-        let furthest = self.watchers.values().filter_map(|w| Some(w.behind.as_ref()?.next)).min();
-        let Some(from) = furthest else { return Ok(false) };
-        let events = match self.hub.reader().events_unloaded(from, CHUNK_REVISIONS, BATCH_BYTES) {
-            Ok(events) => load(events).await?,
-            Err(compacted) => {
-                self.cancel_compacted(compacted.compact_revision).await?;
-                return Ok(self.watchers.values().any(|watcher| watcher.behind.is_some()));
+    /// Lets the watchers that lag read a part of their history, one after the other.
+    pub(super) async fn catch_up(&mut self) -> Result<(), Status> {
+        let mut began = None;
+        while let Some(watch_id) = self.lagging.pop_front() {
+            let began = began.get_or_insert_with(Instant::now);
+            self.send_history(watch_id).await?;
+            if began.elapsed() >= TURN_TIME {
+                break;
             }
-        };
-        let ids: Vec<i64> = self
-            .watchers
-            .iter()
-            .filter(|(_, w)| w.behind.as_ref().is_some_and(|b| b.next < events.next_revision))
-            .map(|(id, _)| *id)
-            .collect();
-        let with_previous: Vec<&Watcher> =
-            ids.iter().map(|id| &self.watchers[id]).filter(|watcher| watcher.prev_kv).collect();
-        let mut revisions = Vec::with_capacity(events.revisions.len());
-        for revision in &events.revisions {
-            let is_wanted = |n: &usize| {
-                let event = &revision.events[*n];
-                with_previous.iter().any(|watcher| watcher.accepts(&event.kv.key, event.kind))
-            };
-            let wanted: Vec<usize> = (0..revision.events.len()).filter(is_wanted).collect();
-            revisions.push(SharedRevision::read(revision, &wanted, self.hub.reader()).await?);
-        }
-        self.check_users().await?;
-        for watch_id in ids {
-            let Some(watcher) = self.watchers.get_mut(&watch_id) else { continue };
-            let Some(behind) = &mut watcher.behind else { continue };
-            let next = std::mem::replace(&mut behind.next, events.next_revision);
-            let mut batch = Batch { revision: events.next_revision - 1, ..Batch::default() };
-            let unseen = revisions.iter().filter(|revision| revision.revision >= next);
-            for event in unseen.flat_map(|revision| &revision.events) {
-                if watcher.accepts(event.key(), event.kind()) {
-                    batch.push(event.field(watcher.prev_kv).clone());
-                }
-            }
-            self.send_events(watch_id, batch).await?;
-        }
-        let mut behind_still = false;
-        for (watch_id, watcher) in &mut self.watchers {
-            if let Some(behind) = &watcher.behind {
-                let Watcher { range, filters, prev_kv, .. } = &*watcher;
-                if self.hub.add_watcher(*watch_id, range, *filters, *prev_kv, behind.next) {
-                    watcher.behind = None;
-                } else {
-                    behind_still = true;
-                }
-            }
-        }
-        Ok(behind_still)
-    }
-
-    /// Cancels the watchers whose next events have been compacted.
-    async fn cancel_compacted(&mut self, compact_revision: i64) -> Result<(), Status> {
-        let compacted_ids: Vec<i64> = self
-            .watchers
-            .iter()
-            .filter(|(_, w)| w.behind.as_ref().is_some_and(|b| b.next < compact_revision))
-            .map(|(id, _)| *id)
-            .collect();
-        for watch_id in compacted_ids {
-            self.watchers.remove(&watch_id);
-            self.send(pb::WatchResponse {
-                // etcd returns no revision here.
-                header: Some(self.member.header(0)),
-                watch_id,
-                canceled: true,
-                compact_revision,
-                ..pb::WatchResponse::default()
-            })
-            .await?;
         }
         Ok(())
+    }
+
+    async fn send_history(&mut self, watch_id: i64) -> Result<(), Status> {
+        let Some(Watcher { range, filters, prev_kv, behind: Some(behind), .. }) =
+            self.watchers.get(&watch_id)
+        else {
+            return Ok(());
+        };
+        let ((key, range_end), reader) = (range.as_request(), self.hub.reader());
+        let events = match reader.range_events_unloaded(key, range_end, behind.next, BATCH_BYTES) {
+            Ok(events) => load(events).await?,
+            Err(compacted) => {
+                return self.cancel_compacted(watch_id, compacted.compact_revision).await;
+            }
+        };
+        let next = events.next_revision;
+        let mut batch = Batch { revision: next - 1, ..Batch::default() };
+        for revision in &events.revisions {
+            let is_accepted = |n: &usize| filters.accept(revision.events[*n].kind);
+            let accepted: Vec<usize> = (0..revision.events.len()).filter(is_accepted).collect();
+            let with_previous = if *prev_kv { &accepted[..] } else { &[] };
+            let shared = SharedRevision::read(revision, with_previous, reader).await?;
+            for n in accepted {
+                batch.push(shared.events[n].field(*prev_kv).clone());
+            }
+        }
+        self.check_users().await?;
+        let Some(watcher) = self.watchers.get_mut(&watch_id) else { return Ok(()) };
+        // Before the stream waits for a slow client, because the hub moves on meanwhile.
+        if self.hub.add_watcher(watch_id, &watcher.range, watcher.filters, watcher.prev_kv, next) {
+            watcher.behind = None;
+        } else if let Some(behind) = &mut watcher.behind {
+            behind.next = next;
+            self.lagging.push_back(watch_id);
+        }
+        self.send_events(watch_id, batch).await
+    }
+
+    /// Cancels a watcher whose next events have been compacted.
+    async fn cancel_compacted(
+        &mut self,
+        watch_id: i64,
+        compact_revision: i64,
+    ) -> Result<(), Status> {
+        self.remove(watch_id);
+        self.send(pb::WatchResponse {
+            // etcd returns no revision here.
+            header: Some(self.member.header(0)),
+            watch_id,
+            canceled: true,
+            compact_revision,
+            ..pb::WatchResponse::default()
+        })
+        .await
     }
 }

@@ -15,9 +15,9 @@ use crate::service::member::LocalMember;
 use crate::status::Status;
 use bytes::Bytes;
 use driftless_api::{self as pb, watch_request::RequestUnion};
-use driftless_kv::{EventKind, Reader};
+use driftless_kv::Reader;
 use smallvec::SmallVec;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use tokio::sync::{Notify, watch};
@@ -46,6 +46,10 @@ pub(super) struct WatchStream<'a, B> {
     hub: HubStream,
     wake: Arc<Notify>,
     watchers: BTreeMap<i64, Watcher>,
+    /// The watchers that are `behind`, in the order of their turns. Some may have been cancelled.
+    lagging: VecDeque<i64>,
+    /// The start revisions that clients have requested, each with its watcher.
+    starts: BTreeSet<(i64, i64)>,
     next_id: i64,
     /// Whether the client waits for the answer to a progress request.
     progress_requested: bool,
@@ -93,6 +97,8 @@ impl<'a, B: Backend> WatchStream<'a, B> {
             hub: hub.open(Arc::clone(&wake)),
             wake,
             watchers: BTreeMap::new(),
+            lagging: VecDeque::new(),
+            starts: BTreeSet::new(),
             next_id: 0,
             progress_requested: false,
             sent_revision: 0,
@@ -125,8 +131,8 @@ impl<'a, B: Backend> WatchStream<'a, B> {
         let mut half_closed = false;
         loop {
             self.send_queued().await?;
-            let behind = self.catch_up().await?;
-            if self.progress_requested && !behind {
+            self.catch_up().await?;
+            if self.progress_requested && self.lagging.is_empty() {
                 self.answer_progress().await?;
             }
             self.output.flush().await?;
@@ -136,7 +142,7 @@ impl<'a, B: Backend> WatchStream<'a, B> {
                     None => half_closed = true,
                 },
                 () = wake.notified() => {}
-                () = tokio::task::yield_now(), if behind => {}
+                () = tokio::task::yield_now(), if !self.lagging.is_empty() => {}
                 _ = progress_round.tick() => self.notify_progress().await?,
                 () = responses.closed() => return Err(CANCELED),
                 () = wait_until_true(&mut stopping) => return Err(Status::STOPPED),
@@ -216,6 +222,9 @@ impl<'a, B: Backend> WatchStream<'a, B> {
             _watchers: Count::one(metrics, |metrics| &metrics.watchers),
         };
         self.watchers.insert(watch_id, watcher);
+        self.lagging.extend((!joined).then_some(watch_id));
+        self.starts
+            .extend((create.start_revision > 0).then_some((create.start_revision, watch_id)));
         self.send(pb::WatchResponse {
             header: Some(self.member.header(revision)),
             watch_id,
@@ -239,10 +248,9 @@ impl<'a, B: Backend> WatchStream<'a, B> {
     }
 
     async fn cancel(&mut self, watch_id: i64) -> Result<(), Status> {
-        if self.watchers.remove(&watch_id).is_none() {
+        if !self.remove(watch_id) {
             return Ok(());
         }
-        self.hub.remove_watcher(watch_id);
         self.send(pb::WatchResponse {
             header: Some(self.member.header(self.hub.reader().revision())),
             watch_id,
@@ -250,6 +258,14 @@ impl<'a, B: Backend> WatchStream<'a, B> {
             ..pb::WatchResponse::default()
         })
         .await
+    }
+
+    /// Returns whether the watcher existed.
+    fn remove(&mut self, watch_id: i64) -> bool {
+        let Some(watcher) = self.watchers.remove(&watch_id) else { return false };
+        self.starts.remove(&(watcher.start_revision, watch_id));
+        self.hub.remove_watcher(watch_id);
+        true
     }
 
     /// Cancels the watchers whose users may no longer read their keys. To be called between reading
@@ -274,8 +290,7 @@ impl<'a, B: Backend> WatchStream<'a, B> {
             }
         }
         for (watch_id, error) in refused {
-            self.watchers.remove(&watch_id);
-            self.hub.remove_watcher(watch_id);
+            self.remove(watch_id);
             self.send(pb::WatchResponse {
                 header: Some(self.member.header(self.hub.reader().revision())),
                 watch_id,
@@ -295,6 +310,7 @@ impl<'a, B: Backend> WatchStream<'a, B> {
         self.check_users().await?;
         for lagging in queued.lagging {
             if let Some(watcher) = self.watchers.get_mut(&lagging.watch_id) {
+                self.lagging.push_back(lagging.watch_id);
                 watcher.behind = Some(lagging);
             }
         }
@@ -354,12 +370,6 @@ impl<'a, B: Backend> WatchStream<'a, B> {
 
     async fn send(&mut self, response: pb::WatchResponse) -> Result<(), Status> {
         self.output.push(&response, &[]).await
-    }
-}
-
-impl Watcher {
-    fn accepts(&self, key: &[u8], kind: EventKind) -> bool {
-        self.range.contains(key) && self.filters.accept(kind)
     }
 }
 

@@ -16,7 +16,8 @@ impl<B: Backend> WatchStream<'_, B> {
             self.wake.notify_one();
             return Ok(());
         }
-        if !self.watchers.values().all(|watcher| watcher.is_through(revision)) {
+        let starts_later = self.starts.last().is_some_and(|(start, _)| *start > revision);
+        if starts_later || !self.lagging.is_empty() {
             return Ok(());
         }
         self.progress_requested = false;
