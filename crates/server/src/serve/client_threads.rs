@@ -13,6 +13,9 @@ use tokio::sync::oneshot;
 /// waits for one turn of each, which takes at most about a millisecond.
 const SHARED_PLACES: usize = 64;
 
+/// How many threads each client thread may start for long reads, reads of the disk and password hashes.
+const BLOCKING_THREADS_MAX: usize = 8;
+
 /// The threads that serve clients. They stop when this is dropped.
 pub(super) struct ClientThreads {
     threads: Vec<ClientThread>,
@@ -50,7 +53,10 @@ impl ClientThreads {
 
 impl ClientThread {
     fn start(number: usize) -> io::Result<Self> {
-        let runtime = Builder::new_current_thread().enable_all().max_blocking_threads(4).build()?;
+        let runtime = Builder::new_current_thread()
+            .enable_all()
+            .max_blocking_threads(BLOCKING_THREADS_MAX)
+            .build()?;
         let handle = runtime.handle().clone();
         let (end, ended) = oneshot::channel();
         std::thread::Builder::new().name(format!("clients-{number}")).spawn(move || {

@@ -5,6 +5,7 @@
 //! `store` argument: the reader of the store with the rights of its user. Only `dispatch.rs` creates that
 //! argument, after its checks.
 
+mod admission;
 pub(crate) mod auth;
 mod call;
 mod cluster;

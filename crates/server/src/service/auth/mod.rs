@@ -163,8 +163,8 @@ impl<B: Backend> Auth<B> {
     ) -> Result<Reader, Status> {
         let call = self.member.message_call();
         let store = self.member.backend().reader();
-        let table = store.auth();
         let stream_user = stream_user.filter(|user| {
+            let table = store.auth();
             table.token_key() == Some(user.token_key)
                 && table.check_user(Some(&user.caller)).is_ok()
         });
@@ -294,6 +294,8 @@ impl<B: Backend> Auth<B> {
                 return Err(Status::AUTH_NOT_ENABLED);
             }
             let hash = table.user(&request.name).ok().and_then(|user| user.password().cloned());
+            // While it is held, a change of the users must copy all of them.
+            drop(table);
             let password = request.password.clone();
             if !self.passwords.verify(password, hash.clone(), call).await? {
                 let name: String = request.name.chars().take(LOGGED_CHARS_MAX).collect();
@@ -301,11 +303,8 @@ impl<B: Backend> Auth<B> {
                 return Err(Status::AUTH_FAILED);
             }
             // The password may have changed meanwhile.
-            let now = self.member.backend().reader().auth();
-            let is_unchanged =
-                now.user(&request.name).is_ok_and(|user| user.password() == hash.as_ref());
-            table = now;
-            if is_unchanged {
+            table = self.member.backend().reader().auth();
+            if table.user(&request.name).is_ok_and(|user| user.password() == hash.as_ref()) {
                 break;
             }
         }

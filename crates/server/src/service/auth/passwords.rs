@@ -1,34 +1,28 @@
 //! Hashes passwords with bcrypt, which takes a large part of a second on purpose.
 //!
-//! This never runs on a thread that serves requests, and only a few passwords are hashed at the same
-//! time, at a low priority. Many clients that authenticate at once wait for each other, not the others
-//! for them.
+//! This never runs on a thread that serves requests, and uses a quarter of the cores at most. Many clients
+//! that authenticate at once wait for each other, not the others for them. The threads have a normal
+//! priority, because a busy member would otherwise let every login time out.
 
-use crate::metrics::{Phase, Waiting};
-use crate::service::call::Call;
+use crate::service::admission::Admission;
+use crate::service::call::{Call, off_thread};
 use crate::status::{Code, Status};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use driftless::RequestError;
 use driftless_kv::auth::PasswordHash;
 use std::num::NonZero;
 use std::sync::{Arc, OnceLock};
 use std::thread::available_parallelism;
-use tokio::sync::{Semaphore, oneshot};
-use tokio::time::timeout_at;
+use std::time::Duration;
 
-/// How many clients may wait for their turn. Each takes little memory, and the last ones would not get
-/// an answer in time.
-const WAITING_MAX: usize = 512;
+/// About how long a round of bcrypt takes. A hash of cost `n` has `2^n` rounds.
+const ROUND_TIME: Duration = Duration::from_micros(60);
 
 /// Bcrypt ignores further bytes.
 const PASSWORD_BYTES_MAX: usize = 72;
 
 /// Hashes from clients may cost at most this much, or as much as those of this member.
 const FOREIGN_COST_MAX: u32 = 14;
-
-/// Added to the nice value of the threads. Under load, they get about a tenth of the CPU time of others.
-const NICE: i32 = 10;
 
 const TOO_LONG: Status = Status::new(Code::Unknown, "bcrypt: password length exceeds 72 bytes");
 const INVALID_HASH: Status = Status::new(
@@ -39,8 +33,7 @@ const INVALID_HASH: Status = Status::new(
 
 pub(super) struct Passwords {
     cost: u32,
-    waiting: Arc<Semaphore>,
-    running: Arc<Semaphore>,
+    threads: Admission,
     /// The hash of no user's password.
     decoy: Arc<OnceLock<String>>,
 }
@@ -50,8 +43,7 @@ impl Passwords {
         let cores = available_parallelism().map_or(1, NonZero::get);
         Self {
             cost,
-            waiting: Arc::new(Semaphore::new(WAITING_MAX)),
-            running: Arc::new(Semaphore::new((cores / 4).max(1))),
+            threads: Admission::new(cores / 4, ROUND_TIME * 2_u32.saturating_pow(cost)),
             decoy: Arc::default(),
         }
     }
@@ -69,7 +61,8 @@ impl Passwords {
         if password.len() > PASSWORD_BYTES_MAX {
             return Err(TOO_LONG);
         }
-        let cost = self.cost;
+        // The command that follows has the timeout of a request.
+        let (cost, call) = (self.cost, Call { client_deadline: Some(call.deadline), ..call });
         let hash = self.run(call, move || bcrypt::hash(password, cost)).await?;
         let failed = |error| Status::with(Code::Unknown, format!("bcrypt: {error}"));
         hash.map(PasswordHash).map_err(failed)
@@ -122,45 +115,16 @@ impl Passwords {
         call: Call,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, Status> {
-        let _place = self.waiting.try_acquire().map_err(|_| Status::TOO_MANY_REQUESTS)?;
-        let waiting = Waiting::begin(Phase::Queue);
-        let turn = timeout_at(call.deadline, Arc::clone(&self.running).acquire_owned()).await;
-        drop(waiting);
-        let turn = turn.map_err(|_| call.refusal(RequestError::TimedOut))?;
+        let turn = self.threads.enter(1, call).await?;
         // The work continues if the client stops waiting, so it owns its permit.
-        let (result, _turn) = at_low_priority(move || (work(), turn)).await?;
-        Ok(result)
+        Ok(off_thread(move || (work(), turn)).await?.0)
     }
-}
-
-/// Runs `work` on a new thread with a low priority. A thread of the runtime would keep the priority, and
-/// later serve reads that hold the lock of the store.
-async fn at_low_priority<T: Send + 'static>(
-    work: impl FnOnce() -> T + Send + 'static,
-) -> Result<T, Status> {
-    let (sender, result) = oneshot::channel();
-    let run = move || {
-        // On Linux, this concerns only the calling thread. An error is harmless.
-        let _ = rustix::process::nice(NICE);
-        // The client may have stopped waiting.
-        let _ = sender.send(work());
-    };
-    let thread = std::thread::Builder::new().name("passwords".to_owned());
-    thread.spawn(run).map_err(|_| Status::TOO_MANY_REQUESTS)?;
-    result.await.map_err(|_| Status::STOPPED)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::grpc::CallMetadata;
-    use crate::service::limits::Limits;
-    use std::time::Duration;
-
-    fn call(timeout: Duration) -> Call {
-        let metadata = CallMetadata { timeout: Some(timeout), ..CallMetadata::default() };
-        Call::new(&metadata, &Limits::default())
-    }
+    use crate::service::admission::tests::call;
 
     #[tokio::test]
     async fn passwords_are_hashed_and_verified() {
@@ -179,28 +143,5 @@ mod tests {
         for wrong in ["?", "YWJj", &expensive] {
             assert_eq!(passwords.hash(String::new(), wrong, call).await, Err(INVALID_HASH));
         }
-    }
-
-    #[tokio::test]
-    async fn the_number_of_waiting_clients_is_limited() {
-        let passwords = Arc::new(Passwords::new(4));
-        let turns = passwords.running.available_permits() as u32;
-        let turns = Arc::clone(&passwords.running).acquire_many_owned(turns).await.unwrap();
-        let hash = |timeout| {
-            let passwords = Arc::clone(&passwords);
-            tokio::spawn(async move { passwords.hash("p".into(), "", call(timeout)).await })
-        };
-        let first = hash(Duration::from_secs(60));
-        let waiting: Vec<_> = (1..WAITING_MAX).map(|_| hash(Duration::from_millis(300))).collect();
-        while passwords.waiting.available_permits() > 0 {
-            tokio::task::yield_now().await;
-        }
-        let refused = hash(Duration::from_secs(60)).await.unwrap();
-        assert_eq!(refused, Err(Status::TOO_MANY_REQUESTS));
-        for waiting in waiting {
-            assert_eq!(waiting.await.unwrap(), Err(Status::DEADLINE_EXCEEDED));
-        }
-        drop(turns);
-        assert!(first.await.unwrap().is_ok());
     }
 }

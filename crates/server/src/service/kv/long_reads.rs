@@ -1,68 +1,93 @@
 //! Reads of many keys. They must not delay other requests, or heartbeats: they run on threads of
 //! their own, a few at a time, and the memory for their responses is limited. These threads have a normal
 //! priority: consensus would have to wait for one that is suspended while it holds the lock of the store.
+//!
+//! Pages and whole lists have separate threads and memory, so a page never waits for a large list.
 
-use crate::metrics::{Phase, Waiting};
+use crate::service::admission::{Admission, Permit};
 use crate::service::call::{Call, off_thread};
 use crate::status::Status;
 use bytes::Bytes;
-use driftless::RequestError;
+use driftless_kv::{RangeRequest, Reader};
 use std::num::NonZero;
 use std::sync::Arc;
 use std::thread::available_parallelism;
 use std::time::Duration;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tokio::time::{Instant, timeout_at};
 
-/// The memory for large responses that clients have not received yet. A single response may be
-/// larger, and each running read uses memory besides.
-const RESPONSES_KIB: usize = 512 << 10;
+/// A page reads this many keys at most, where each 2 KiB count as one more.
+const PAGE_KEYS_MAX: usize = 2048;
 
-/// How long a read waits for its turn if the client has set no deadline.
-const QUEUE_TIMEOUT: Duration = Duration::from_secs(60);
+/// Responses up to this size are not counted, like those of short reads.
+const UNCOUNTED_BYTES_MAX: usize = 256 << 10;
+
+/// The memory for responses that clients have not received yet. A single response may be larger, and each
+/// running read uses memory besides.
+const PAGES_KIB: usize = 256 << 10;
+const LISTS_KIB: usize = 512 << 10;
 
 pub(super) struct LongReads {
-    running: Arc<Semaphore>,
-    responses_kib: Arc<Semaphore>,
+    pages: Lane,
+    lists: Lane,
+}
+
+/// The threads and the memory for the reads of one size.
+pub(super) struct Lane {
+    threads: Admission,
+    memory_kib: Admission,
 }
 
 impl LongReads {
     pub(super) fn new() -> Self {
-        let cores = available_parallelism().map_or(1, NonZero::get);
-        Self {
-            running: Arc::new(Semaphore::new((cores / 2).max(1))),
-            responses_kib: Arc::new(Semaphore::new(RESPONSES_KIB)),
-        }
+        Self { pages: Lane::new(PAGES_KIB), lists: Lane::new(LISTS_KIB) }
     }
 
-    /// Runs `read`, which returns a framed response, when it is its turn.
+    /// The lane for a call that reads these ranges.
+    pub(super) fn lane<'r>(
+        &self,
+        store: &Reader,
+        ranges: impl IntoIterator<Item = &'r RangeRequest>,
+    ) -> &Lane {
+        if store.reads_at_most(ranges, PAGE_KEYS_MAX) { &self.pages } else { &self.lists }
+    }
+}
+
+impl Lane {
+    fn new(memory_kib: usize) -> Self {
+        let cores = available_parallelism().map_or(1, NonZero::get);
+        let [threads, memory_kib] =
+            [cores / 2, memory_kib].map(|it| Admission::new(it, Duration::ZERO));
+        Self { threads, memory_kib }
+    }
+
+    /// Runs `read`, which returns a framed response, when it is its turn. If slow clients hold the memory for
+    /// that response, it is dropped, and read again when there is enough. Other reads continue meanwhile.
     pub(super) async fn run(
         &self,
         call: Call,
-        read: impl FnOnce() -> Result<Bytes, Status> + Send + 'static,
+        read: impl Fn() -> Result<Bytes, Status> + Send + Sync + 'static,
     ) -> Result<Bytes, Status> {
-        let late = |_| call.refusal(RequestError::TimedOut);
-        let deadline = call.client_deadline.unwrap_or_else(|| Instant::now() + QUEUE_TIMEOUT);
-        let turn = Arc::clone(&self.running).acquire_owned();
-        let waiting = Waiting::begin(Phase::Queue);
-        let turn = timeout_at(deadline, turn).await.map_err(late)?;
-        drop(waiting);
-        // The read continues if the client stops waiting, so it owns its permit.
-        let (frame, _turn) = off_thread(move || (read(), turn)).await?;
-        let frame = frame?;
-        let kib = u32::try_from(frame.len() >> 10).unwrap_or(u32::MAX).min(RESPONSES_KIB as u32);
-        let memory = Arc::clone(&self.responses_kib).acquire_many_owned(kib);
-        let _waiting = Waiting::begin(Phase::Queue);
-        let memory = timeout_at(deadline, memory).await.map_err(late)?;
-        let memory = memory.map_err(|_| Status::STOPPED)?;
-        Ok(Bytes::from_owner(LargeFrame { frame, _memory: memory }))
+        let (read, mut reserved) = (Arc::new(read), None);
+        loop {
+            let (read, turn) = (Arc::clone(&read), self.threads.enter(1, call).await?);
+            // The read continues if the client stops waiting, so it owns its permit.
+            let frame = off_thread(move || (read(), turn)).await?.0?;
+            if frame.len() <= UNCOUNTED_BYTES_MAX {
+                return Ok(frame);
+            }
+            let kib = frame.len() >> 10;
+            if let Some(memory) = reserved.or_else(|| self.memory_kib.try_enter(kib)) {
+                return Ok(Bytes::from_owner(LargeFrame { frame, _memory: memory }));
+            }
+            drop(frame);
+            reserved = Some(self.memory_kib.enter(kib, call).await?);
+        }
     }
 }
 
 /// A response whose memory is counted until it is sent.
 struct LargeFrame {
     frame: Bytes,
-    _memory: OwnedSemaphorePermit,
+    _memory: Permit,
 }
 
 impl AsRef<[u8]> for LargeFrame {
@@ -74,27 +99,28 @@ impl AsRef<[u8]> for LargeFrame {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::grpc::CallMetadata;
-    use crate::service::limits::Limits;
-    use std::time::Duration;
-
-    fn call(timeout: Duration) -> Call {
-        let metadata = CallMetadata { timeout: Some(timeout), ..CallMetadata::default() };
-        Call::new(&metadata, &Limits::default())
-    }
+    use crate::service::admission::tests::call;
+    use tokio::sync::mpsc::unbounded_channel;
 
     #[tokio::test]
-    async fn unsent_responses_block_further_large_reads() {
-        let reads = LongReads::new();
-        let large = || Ok(Bytes::from(vec![0; RESPONSES_KIB << 10]));
+    async fn unsent_responses_delay_only_other_large_ones() {
+        let lane = Arc::new(Lane::new(1024));
+        let (has_read, mut reads) = unbounded_channel();
+        let large = move || {
+            has_read.send(()).unwrap();
+            Ok(Bytes::from(vec![0; 2 << 20]))
+        };
         let patient = call(Duration::from_secs(60));
-        let first = reads.run(patient, large).await.unwrap();
-        let refused = reads.run(call(Duration::from_millis(50)), large).await;
-        assert_eq!(refused, Err(Status::DEADLINE_EXCEEDED));
-        // Small ones still have space, and the turn was returned.
-        let small = reads.run(patient, || Ok(Bytes::from_static(b"small"))).await;
+        let first = lane.run(patient, large.clone()).await.unwrap();
+        let waiting = Arc::clone(&lane);
+        let second = tokio::spawn(async move { waiting.run(patient, large).await });
+        for _ in 0..2 {
+            reads.recv().await;
+        }
+        let small = lane.run(patient, || Ok(Bytes::from_static(b"small"))).await;
         assert_eq!(small, Ok(Bytes::from_static(b"small")));
+        assert!(!second.is_finished());
         drop(first);
-        assert!(reads.run(patient, large).await.is_ok());
+        assert!(second.await.unwrap().is_ok());
     }
 }

@@ -78,13 +78,13 @@ impl<B: Backend> Kv<B> {
         call: Call,
     ) -> Result<Bytes, Status> {
         // A single value that is on the disk does not wait for the lists of other clients.
-        let is_long = !range.range_end.is_empty();
+        let lane = (!range.range_end.is_empty()).then(|| self.long_reads.lane(store, [&range]));
         let (member, store) = (Arc::clone(&self.member), store.clone());
         let read = move || {
             let pause = || yield_to_consensus(member.backend());
             range_frame(&member, &store.range_with_pauses(&range, pause)?)
         };
-        if is_long { self.long_reads.run(call, read).await } else { off_thread(read).await? }
+        if let Some(lane) = lane { lane.run(call, read).await } else { off_thread(read).await? }
     }
 
     pub(crate) async fn put(
@@ -157,13 +157,13 @@ impl<B: Backend> Kv<B> {
         if let Some(response) = store.txn_if_short(&txn) {
             return read_txn_frame(&self.member, &txn, response?);
         }
-        let is_long = is_long(&txn);
+        let lane = is_long(&txn).then(|| self.long_reads.lane(store, reads(&txn)));
         let (member, store) = (Arc::clone(&self.member), store.clone());
         let read = move || match store.txn(&txn) {
             Some(response) => read_txn_frame(&member, &txn, response?),
             None => unreachable!("the store answers read-only transactions"),
         };
-        if is_long { self.long_reads.run(call, read).await } else { off_thread(read).await? }
+        if let Some(lane) = lane { lane.run(call, read).await } else { off_thread(read).await? }
     }
 
     pub(crate) async fn compact(
@@ -258,7 +258,7 @@ fn is_long(txn: &TxnRequest) -> bool {
     const KEYS_MAX: i64 = 100;
     let keys_max = |range: &RangeRequest| match range.limit {
         _ if range.range_end.is_empty() => 1,
-        // At an earlier revision, counting the remaining keys takes long too.
+        // At an earlier revision, many keys may not exist yet.
         limit if limit > 0 && range.revision <= 0 => limit,
         _ => i64::MAX,
     };

@@ -47,6 +47,7 @@ impl<B: Backend> Kv<B> {
         self.member.metrics().count_range();
         if !RangeParts::supports(&range) {
             // A target without an order means ascending. Sorting needs all keys at once.
+            let lane = self.long_reads.lane(store, [&range]);
             let (member, store) = (Arc::clone(&self.member), store.clone());
             let read = move || {
                 let whole = store.range(&range)?;
@@ -54,7 +55,7 @@ impl<B: Backend> Kv<B> {
                 let frame = framed(convert::range_response(whole, header));
                 check_response_size(frame.len()).map(|()| frame)
             };
-            let _ = responses.send(self.long_reads.run(call, read).await?).await;
+            let _ = responses.send(lane.run(call, read).await?).await;
             return Ok(());
         }
         let mut parts = store.range_parts(&range, PART_BYTES);

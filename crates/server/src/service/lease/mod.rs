@@ -9,7 +9,7 @@ mod manager;
 use super::auth::{Auth, Credentials, Requirement};
 use crate::backend::Backend;
 use crate::grpc::encode;
-use crate::service::call::{Call, Requests, Responses, decode, wait_until_true};
+use crate::service::call::{Call, Requests, Responses, decode, off_thread, wait_until_true};
 use crate::service::member::LocalMember;
 use crate::service::member::mismatched;
 use crate::status::{Code, Status};
@@ -96,7 +96,11 @@ impl<B: Backend> Leases<B> {
         self.member.read_barrier(call).await?;
         let id = request.id;
         // Fails without permission, also if the lease is about to end.
-        let keys = if request.keys { store.lease_keys(id)? } else { Vec::new() };
+        let mut keys = Vec::new();
+        if request.keys {
+            let store = store.clone();
+            keys = off_thread(move || store.lease_keys(id)).await??;
+        }
         let mut response = pb::LeaseTimeToLiveResponse { id, ttl: -1, ..Default::default() };
         if let Some(lease) = store.lease(id) {
             let query = LeaseQuery { ids: vec![id], renew: false };
@@ -117,7 +121,9 @@ impl<B: Backend> Leases<B> {
     ) -> Result<pb::LeaseLeasesResponse, Status> {
         self.member.wait_for_version(STORE_VERSION, call, Status::LEASES_NOT_AGREED).await?;
         self.member.read_barrier(call).await?;
-        let leases = store.lease_ids()?.into_iter().map(|id| pb::LeaseStatus { id }).collect();
+        let reader = store.clone();
+        let ids = off_thread(move || reader.lease_ids()).await??;
+        let leases = ids.into_iter().map(|id| pb::LeaseStatus { id }).collect();
         Ok(pb::LeaseLeasesResponse { header: Some(self.member.header(store.revision())), leases })
     }
 
