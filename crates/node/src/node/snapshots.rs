@@ -1,15 +1,15 @@
 //! Taking, sending and receiving snapshots: the node's part of Figure 13.
 //!
-//! The leader or its delegate sends one chunk at a time. The receiver acknowledges how much it
+//! The leader or its delegate sends a window of chunks. The receiver acknowledges how much it
 //! has, so an interrupted transfer continues where it stopped. The algorithm learns of a received
 //! snapshot only when all of it is durable.
 
 use crate::apply::sidecar;
 use crate::node::Node;
 use crate::port::{Action, LogJob, Report, SnapshotChunk, SnapshotDone, SnapshotJob, StopReason};
-use crate::snapshots::{ChunkAck, ChunkSender, SnapshotRequest};
+use crate::snapshots::{ChunkAck, ChunkSender, SnapshotRequest, Window};
 use bytes::Bytes;
-use driftless_codec::PeerFrame;
+use driftless_codec::{PeerFrame, Version, Versions};
 use driftless_log::SnapshotMeta;
 use driftless_raft::{Index, Input, Message, Moment, NodeId, Position, SnapshotOutcome, Term};
 
@@ -32,7 +32,7 @@ impl Node {
         request: SnapshotRequest,
         actions: &mut Vec<Action>,
     ) {
-        let SnapshotRequest { to, term, least, resume, .. } = request;
+        let SnapshotRequest { to, term, least, .. } = request;
         let has = self.snapshots.can_send(least);
         // The receiver must be able to acknowledge the chunks. It has a link to its leader, but
         // may not have dialled members that it does not know yet.
@@ -43,8 +43,7 @@ impl Node {
         }
         self.snapshots.begin_sending(moment.now, request);
         if has {
-            let (snapshot, offset) = resume.unwrap_or_default();
-            self.read_chunk(to, snapshot, offset, actions);
+            self.read_chunk(to, actions);
         } else {
             self.advance_state_machine(actions);
         }
@@ -64,7 +63,7 @@ impl Node {
         for SnapshotRequest { to, term, least, .. } in self.snapshots.waiting() {
             if self.snapshots.can_send(least) {
                 self.snapshots.end_waiting(moment.now, to);
-                self.read_chunk(to, Position::ZERO, 0, actions);
+                self.read_chunk(to, actions);
             } else {
                 let why = "there is no snapshot that is recent enough".into();
                 self.sending_failed(moment, to, term, why, actions);
@@ -72,8 +71,10 @@ impl Node {
         }
     }
 
-    /// Reads the first chunk for a follower.
-    fn read_chunk(&self, to: NodeId, snapshot: Position, offset: u64, actions: &mut Vec<Action>) {
+    /// Reads the next chunk for a follower, if its window has room.
+    fn read_chunk(&mut self, to: NodeId, actions: &mut Vec<Action>) {
+        let next = self.snapshots.window(to).and_then(Window::begin_read);
+        let Some((snapshot, offset)) = next else { return };
         let bytes_max = self.options.snapshot_chunk_bytes;
         actions.push(Action::Snapshot(SnapshotJob::ReadChunk { to, snapshot, offset, bytes_max }));
     }
@@ -109,7 +110,6 @@ impl Node {
         // While a transfer waits for its snapshot, acknowledgements belong to an earlier one.
         let Some(sending) = self.snapshots.sending_chunks_to(from) else { return };
         let (ours, leader) = (sending.term, sending.leader);
-        let bytes_max = self.snapshots.next_chunk_bytes(moment.now, from, received, &self.options);
         let is_crossed = self.snapshots.acknowledged(moment.now, from, received);
         if term > ours {
             let why = format!("the follower is already in term {term}");
@@ -124,9 +124,13 @@ impl Node {
             let outcome = SnapshotOutcome::Delivered;
             self.step(moment, Input::SnapshotSent { to: from, term: ours, outcome }, actions);
         } else {
-            let job =
-                SnapshotJob::ReadChunk { to: from, snapshot: last, offset: received, bytes_max };
-            actions.push(Action::Snapshot(job));
+            let has_window = |it: Versions| it.protocol >= Version::SNAPSHOT_WINDOW;
+            let has_window = self.peers.versions_of(from).is_some_and(has_window);
+            let delay_us = has_window.then_some(self.options.raft.heartbeat_interval_us / 4);
+            if let Some(window) = self.snapshots.window(from) {
+                window.acknowledge(moment.now, (last, received), delay_us);
+            }
+            self.read_chunk(from, actions);
             let input = Input::SnapshotProgress { to: from, term: ours, snapshot: last, received };
             self.step(moment, input, actions);
         }
@@ -140,7 +144,7 @@ impl Node {
         chunk: SnapshotChunk,
         actions: &mut Vec<Action>,
     ) {
-        let SnapshotChunk { meta, maker, offset, bytes, done } = chunk;
+        let (meta, offset) = (&chunk.meta, chunk.offset);
         let current_term = self.raft.term();
         self.storage.repair.defer_request(moment.now, self.options.raft.snapshot_stall_us);
         if sender.term < current_term {
@@ -153,8 +157,9 @@ impl Node {
         {
             // This member already has all entries that the snapshot covers. The algorithm reports
             // this to the leader.
-            self.snapshot_arrived(moment, sender, &meta, offset, actions);
-        } else if self.snapshots.begin_writing(sender, meta.last) {
+            self.snapshot_arrived(moment, sender, meta, offset, actions);
+        } else if self.snapshots.begin_writing(sender, &chunk) {
+            let SnapshotChunk { meta, maker, offset, bytes, done } = chunk;
             // `SnapshotPort` follows the rules IS.2, IS.3 and IS.5, which concern the file.
             let job = SnapshotJob::WriteChunk { meta, maker, offset, bytes, done };
             actions.push(Action::Snapshot(job));
@@ -255,6 +260,11 @@ impl Node {
             }
             Ok(chunk) => {
                 let SnapshotMeta { last, membership } = chunk.meta;
+                let bytes = chunk.bytes.len() as u64;
+                let end = (last, chunk.offset + bytes);
+                let window = self.snapshots.window(to);
+                let is_next =
+                    window.is_some_and(|it| it.end_read(moment.now, end, bytes, chunk.done));
                 let frame = PeerFrame::SnapshotChunk {
                     term,
                     leader,
@@ -265,7 +275,10 @@ impl Node {
                     done: chunk.done,
                     bytes: chunk.bytes,
                 };
-                self.peers.send(to, &frame, actions);
+                if is_next {
+                    self.peers.send(to, &frame, actions);
+                }
+                self.read_chunk(to, actions);
             }
             Err(why) => {
                 if self.snapshots.lose_newest() {

@@ -201,7 +201,7 @@ pub struct NodeOptions {
     /// 10,000 (but no more than `raft.catch_up_entries_max`). While the disk has space, the entries that
     /// are written while a follower receives a snapshot are kept too.
     pub retained_entries: u64,
-    /// The size of a snapshot chunk, in bytes. On a fast link, the chunks of a large snapshot grow up to 4 MiB.
+    /// The size of a snapshot chunk, in bytes. As many are on their way as keep the link full, up to 8 MiB.
     pub snapshot_chunk_bytes: usize,
 }
 
@@ -220,7 +220,7 @@ impl NodeOptions {
             snapshot_every_bytes: 256 << 20,
             snapshot_every_entries: 1_000_000,
             retained_entries: 10_000,
-            snapshot_chunk_bytes: 256 << 10,
+            snapshot_chunk_bytes: 128 << 10,
         }
     }
 }

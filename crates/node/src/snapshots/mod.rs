@@ -1,13 +1,16 @@
 //! Snapshots: when they are taken, and the state of their transfers (Figure 13, chunk by chunk).
 
 pub(crate) mod snapshot_port;
+mod window;
 
-use crate::port::NodeOptions;
+use crate::port::{NodeOptions, SnapshotChunk};
 use driftless_log::SnapshotMeta;
 use driftless_machine::StateMachine;
 use driftless_raft::{Index, NodeId, Position, Term, Time};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, OnceLock};
+use window::WINDOW_BYTES_MAX;
+pub(crate) use window::Window;
 
 /// A failed snapshot is retried after this time. It doubles with each further failure, up to six
 /// times.
@@ -24,18 +27,6 @@ const SMALL_STATE_BYTES: u64 = 16 << 20;
 /// What an entry counts besides its payload. It limits the entries that a restart applies.
 const ENTRY_BYTES: u64 = 128;
 
-/// Chunks grow only after this much of a snapshot, because a link may allow a short burst.
-const STEADY_BYTES: u64 = 8 << 20;
-const GROWN_CHUNK_BYTES_MAX: u64 = 4 << 20;
-
-/// One chunk is sent at a time, so a fast link needs large ones. But heartbeats wait behind a chunk: it
-/// grows only as far as it is acknowledged within a quarter of their interval.
-fn chunk_bytes_after(bytes: u64, took_us: u64, options: &NodeOptions) -> usize {
-    let in_time = bytes.saturating_mul(options.raft.heartbeat_interval_us / 4) / took_us.max(1);
-    let grown = in_time.min(bytes.saturating_mul(2)).min(GROWN_CHUNK_BYTES_MAX);
-    options.snapshot_chunk_bytes.max(grown as usize)
-}
-
 /// A request to send a snapshot.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct SnapshotRequest {
@@ -50,7 +41,7 @@ pub(crate) struct SnapshotRequest {
     pub(crate) resume: Option<(Position, u64)>,
 }
 
-/// A snapshot that is being sent to a follower, one chunk at a time.
+/// A snapshot that is being sent to a follower.
 #[derive(Debug)]
 struct Sending {
     request: SnapshotRequest,
@@ -61,6 +52,17 @@ struct Sending {
     is_requested: bool,
     /// The number of bytes that the receiver has acknowledged.
     received: u64,
+    window: Window,
+}
+
+/// The received chunks that wait to be written.
+#[derive(Debug)]
+struct Writing {
+    sender: ChunkSender,
+    /// Their sizes, in order.
+    chunks: VecDeque<u64>,
+    bytes: u64,
+    has_last_chunk: bool,
 }
 
 /// The acknowledgement of a chunk: its receiver has `received` bytes of the snapshot up to `last`.
@@ -95,8 +97,7 @@ pub(crate) struct Snapshots {
     /// The snapshot that the state machine is loading. A newer one may already be waiting.
     loading: Option<SnapshotMeta>,
     sending: BTreeMap<NodeId, Sending>,
-    /// The sender of the chunk that is being written.
-    writing: Option<ChunkSender>,
+    writing: Option<Writing>,
     /// A chunk that was not accepted, because a snapshot or another sender's chunk was being
     /// written: its sender, and the last entry of its snapshot.
     refused_chunk: Option<(ChunkSender, Position)>,
@@ -351,7 +352,9 @@ impl Snapshots {
         if waits {
             self.wanted = !self.saving;
         }
-        let sending = Sending { request, last_ack: now, waits, is_requested: false, received: 0 };
+        let window = Window::new(request.resume.filter(|_| !waits).unwrap_or_default());
+        let sending =
+            Sending { request, last_ack: now, waits, is_requested: false, received: 0, window };
         self.sending.insert(request.to, sending);
     }
 
@@ -396,64 +399,44 @@ impl Snapshots {
         is_crossed
     }
 
-    /// The size of the next chunk for a receiver that now has `received` bytes.
-    pub(crate) fn next_chunk_bytes(
-        &self,
-        now: Time,
-        to: NodeId,
-        received: u64,
-        options: &NodeOptions,
-    ) -> usize {
-        let (bytes, took_us) = self.sending.get(&to).map_or((0, 0), |sending| {
-            (received.saturating_sub(sending.received), now.since(sending.last_ack))
-        });
-        chunk_bytes_after(if received < STEADY_BYTES { 0 } else { bytes }, took_us, options)
+    /// The chunks on their way to `to`.
+    pub(crate) fn window(&mut self, to: NodeId) -> Option<&mut Window> {
+        self.sending.get_mut(&to).map(|sending| &mut sending.window)
     }
 
     pub(crate) fn end_sending(&mut self, to: NodeId) -> Option<SnapshotRequest> {
         self.sending.remove(&to).map(|sending| sending.request)
     }
 
-    /// Returns whether a received chunk of the snapshot up to `last` can be written now.
-    pub(crate) fn begin_writing(&mut self, sender: ChunkSender, last: Position) -> bool {
-        let is_free = self.writing.is_none() && !self.saving;
-        if is_free {
-            self.writing = Some(sender);
-        } else if self.saving || self.writing != Some(sender) {
-            self.refused_chunk = Some((sender, last));
+    /// Returns whether a received chunk can be written after those that wait for it.
+    pub(crate) fn begin_writing(&mut self, sender: ChunkSender, chunk: &SnapshotChunk) -> bool {
+        if self.saving || self.writing.as_ref().is_some_and(|writing| writing.sender != sender) {
+            self.refused_chunk = Some((sender, chunk.meta.last));
+            return false;
         }
-        is_free
+        let none = Writing { sender, chunks: VecDeque::new(), bytes: 0, has_last_chunk: false };
+        let writing = self.writing.get_or_insert(none);
+        // A chunk that is dropped here is a repeated one. The others are still acknowledged.
+        let is_accepted = !writing.has_last_chunk && writing.bytes <= WINDOW_BYTES_MAX;
+        if is_accepted {
+            writing.chunks.push_back(chunk.bytes.len() as u64);
+            writing.bytes += chunk.bytes.len() as u64;
+            writing.has_last_chunk = chunk.done;
+        }
+        is_accepted
     }
 
+    /// The first waiting chunk was written. Returns its sender.
     pub(crate) fn end_writing(&mut self) -> Option<ChunkSender> {
-        self.writing.take()
+        let writing = self.writing.as_mut()?;
+        writing.bytes -= writing.chunks.pop_front()?;
+        let sender = writing.sender;
+        self.writing.take_if(|writing| writing.chunks.is_empty());
+        Some(sender)
     }
 
     /// The chunk that was not accepted, if it can be accepted now.
     pub(crate) fn take_refused_chunk(&mut self) -> Option<(ChunkSender, Position)> {
-        self.refused_chunk.take_if(|_| !self.saving)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn chunks_grow_only_while_they_do_not_delay_heartbeats() {
-        let options = NodeOptions::new(NodeId(1));
-        // The round trip, the bytes in a microsecond, and the size at which the chunks settle.
-        for (round_trip_us, rate, expected) in [
-            (500, 1_000, GROWN_CHUNK_BYTES_MAX..GROWN_CHUNK_BYTES_MAX + 1),
-            (500, 50, 1_100_000..1_250_000),
-            (500, 1, 256 << 10..(256 << 10) + 1),
-            (30_000, 1_000, 256 << 10..(256 << 10) + 1),
-        ] {
-            let next = |bytes: u64, _| {
-                chunk_bytes_after(bytes, round_trip_us + bytes / rate, &options) as u64
-            };
-            let settled = (0..20).fold(256 << 10, next);
-            assert!(expected.contains(&settled), "{round_trip_us} {rate}: {settled}");
-        }
+        self.refused_chunk.take_if(|_| !self.saving && self.writing.is_none())
     }
 }

@@ -3,6 +3,7 @@
 use super::cluster::{Cluster, elected, options};
 use crate::Node;
 use crate::envelope::OpenSession;
+use crate::port::SnapshotChunk;
 use crate::port::{
     Action, Answer, ClientRequest, Event, LogDone, NodeOptions, Report, RequestError, RequestToken,
     SnapshotDone, SnapshotJob,
@@ -354,14 +355,16 @@ fn a_chunk_refused_while_another_is_written_is_requested_again() {
     let node =
         |cluster: &mut Cluster| cluster.members.get_mut(&follower).and_then(|m| m.node.take());
     let mut busy = node(&mut cluster).expect("it runs");
-    assert!(busy.snapshots.begin_writing(sender, Position::new(1, 9)));
+    let meta = SnapshotMeta { last: Position::new(1, 9), membership: Membership::default() };
+    let bytes = "a chunk".into();
+    let chunk = SnapshotChunk { meta: meta.clone(), maker: 0, offset: 0, bytes, done: false };
+    assert!(busy.snapshots.begin_writing(sender, &chunk));
     cluster.members.get_mut(&follower).expect("a member").node = Some(busy);
     cluster.advance(300_000);
     assert_eq!(cluster.members[&follower].loads, 0, "it is writing the other chunk");
 
     let mut done = node(&mut cluster).expect("it runs");
     let (moment, mut actions) = (cluster.moment(), Vec::new());
-    let meta = SnapshotMeta { last: Position::new(1, 9), membership: Membership::default() };
     let written = SnapshotDone::Written { meta, received: 7, done: false };
     done.handle(moment, Event::Snapshot(written), &mut actions);
     cluster.members.get_mut(&follower).expect("a member").node = Some(done);
