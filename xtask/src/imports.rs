@@ -178,7 +178,7 @@ const PACKAGES: &[PackageRule] = &[
         name: "driftless-bench",
         folder: "crates/bench",
         what: "the load of `driftless bench`",
-        imports: &["driftless-api", "driftless-client", "driftless-server"],
+        imports: &["driftless-api", "driftless-client", "driftless-http2", "driftless-server"],
     },
     PackageRule {
         name: "driftless-cli",

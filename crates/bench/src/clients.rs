@@ -1,6 +1,6 @@
 //! The clients of a benchmark.
 
-use crate::connection::Connection;
+use crate::connection::{Connection, PAUSE_AFTER_ERROR, RANGE};
 use crate::cpu::CpuTimes;
 use crate::results::{Reply, Results};
 use crate::snapshots::{self, DuringSnapshots};
@@ -12,19 +12,13 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tokio::time::{Instant, sleep, sleep_until};
 use tonic::Status;
-
-/// The timeout of a request.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// A client waits for this time after an error.
-const PAUSE_AFTER_ERROR: Duration = Duration::from_millis(20);
 
 /// The tasks that send requests.
 #[derive(Default)]
 pub(crate) struct Tasks {
-    running: JoinSet<Result<(), Status>>,
+    pub(crate) running: JoinSet<Result<(), Status>>,
     is_finishing: Rc<Cell<bool>>,
 }
 
@@ -45,10 +39,7 @@ pub(crate) async fn measure(
     let mut opened = Vec::new();
     for number in 0..*connections as usize {
         let endpoint = &endpoints[number % endpoints.len()];
-        let opening = Connection::open(endpoint, connector, REQUEST_TIMEOUT);
-        let unreachable = |reason| BenchError::Unreachable { endpoint: endpoint.clone(), reason };
-        let connection = opening.await.map_err(unreachable)?;
-        opened.push(Rc::new(connection));
+        opened.push(Rc::new(Connection::open(endpoint, connector).await?));
     }
     if load.writes_keys_first {
         write_keys(load, &opened, &mut tasks.running, on_progress).await?;
@@ -112,12 +103,12 @@ impl Client {
     ) -> Result<(), Status> {
         while !is_finishing.get() {
             let sent_at = Instant::now();
-            let answer = in_time(self.run_request()).await;
+            let answer = self.run_request().await;
             let error = answer.as_ref().err().map(Status::code);
             results.borrow_mut().count(sent_at, answer);
             if let Some(error) = error.filter(|_| !is_finishing.get()) {
                 sleep(PAUSE_AFTER_ERROR).await;
-                self.connection.reconnect(error, REQUEST_TIMEOUT).await;
+                self.connection.reconnect(error).await;
             }
         }
         Ok(())
@@ -142,17 +133,11 @@ impl Client {
     }
 }
 
-const RANGE: &str = "/etcdserverpb.KV/Range";
 const PUT: &str = "/etcdserverpb.KV/Put";
 
 async fn put(connection: &Connection, key: Bytes, value: Bytes) -> Result<(), Status> {
     let request = pb::PutRequest { key, value, ..Default::default() };
     connection.call::<pb::PutResponse>(PUT, &request).await.map(drop)
-}
-
-async fn in_time<T>(call: impl Future<Output = Result<T, Status>>) -> Result<T, Status> {
-    let answer = timeout(REQUEST_TIMEOUT, call).await;
-    answer.unwrap_or_else(|_| Err(Status::deadline_exceeded("no answer")))
 }
 
 fn key(prefix: &str, number: u64) -> Bytes {
@@ -173,7 +158,7 @@ async fn write_keys(
         }
         let connection = opened[number as usize % opened.len()].clone();
         let (key, value) = (key(&load.key_prefix, number), value.clone());
-        writes.spawn_local(async move { in_time(put(&connection, key, value)).await });
+        writes.spawn_local(async move { put(&connection, key, value).await });
         if number % 1_000 == 0 {
             on_progress(Stage::Loading { written: number });
         }
@@ -184,7 +169,7 @@ async fn write_keys(
     Ok(())
 }
 
-fn loaded(
+pub(crate) fn loaded(
     written: Option<Result<Result<(), Status>, tokio::task::JoinError>>,
 ) -> Result<(), BenchError> {
     match written {

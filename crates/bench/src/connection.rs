@@ -1,12 +1,15 @@
-//! A connection for many concurrent unary calls. It uses little CPU time, because that would
+//! A connection for many concurrent calls. It uses little CPU time, because that would
 //! reduce the measured throughput.
 
-use bytes::{Buf as _, Bytes};
+use crate::BenchError;
+use bytes::Bytes;
 use driftless_api::client::Login;
 use driftless_client::{Connector, Endpoint, describe, root_cause};
+use driftless_http2::grpc::{Encoding, MessageBuffer, MessageFormat};
 use driftless_server::Wire;
-use driftless_server::grpc::{encode, unframe_unary};
+use driftless_server::grpc::encode;
 use h2::client::SendRequest;
+use h2::{RecvStream, SendStream};
 use http::uri::Scheme;
 use http::{HeaderMap, HeaderValue, Request, Uri, header};
 use prost::Message;
@@ -15,6 +18,14 @@ use std::future::poll_fn;
 use std::time::Duration;
 use tokio::time::timeout;
 use tonic::{Code, Status};
+
+/// The timeout of a request.
+pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// A client waits for this time after an error.
+pub(super) const PAUSE_AFTER_ERROR: Duration = Duration::from_millis(20);
+
+pub(super) const RANGE: &str = "/etcdserverpb.KV/Range";
 
 /// Large enough for every reply of a benchmark.
 const WINDOW_BYTES: u32 = 16 << 20;
@@ -32,15 +43,17 @@ impl Connection {
     pub(super) async fn open(
         endpoint: &Endpoint,
         connector: &Connector,
-        within: Duration,
-    ) -> Result<Self, String> {
-        let requests = RefCell::new(open(endpoint, connector, within).await?);
-        let token = RefCell::new(token(endpoint, connector, within).await?);
+    ) -> Result<Self, BenchError> {
+        let unreachable = |reason| BenchError::Unreachable { endpoint: endpoint.clone(), reason };
+        let requests = open(endpoint, connector, REQUEST_TIMEOUT).await.map_err(unreachable)?;
+        let token = token(endpoint, connector, REQUEST_TIMEOUT).await.map_err(unreachable)?;
+        let (requests, token) = (RefCell::new(requests), RefCell::new(token));
         Ok(Self { endpoint: endpoint.clone(), connector: connector.clone(), requests, token })
     }
 
     /// After `error`, reconnects if the connection is broken, and replaces a token that was refused.
-    pub(super) async fn reconnect(&self, error: Code, within: Duration) {
+    pub(super) async fn reconnect(&self, error: Code) {
+        let within = REQUEST_TIMEOUT;
         // A token from before a change of the users is an invalid argument.
         if matches!(error, Code::Unauthenticated | Code::InvalidArgument)
             && let Ok(token) = token(&self.endpoint, &self.connector, within).await
@@ -56,12 +69,30 @@ impl Connection {
         }
     }
 
-    /// Calls the method at `path`.
+    /// Calls the unary method at `path`.
     pub(super) async fn call<A: Message + Default>(
         &self,
         path: &'static str,
         message: &impl Message,
     ) -> Result<A, Status> {
+        let call = async {
+            let mut responses = self.start(path, message, true).await?;
+            match responses.next().await? {
+                Some(response) if responses.next::<A>().await?.is_none() => Ok(response),
+                _ => Err(internal("the reply does not have exactly one message")),
+            }
+        };
+        let answer = timeout(REQUEST_TIMEOUT, call).await;
+        answer.unwrap_or_else(|_| Err(Status::deadline_exceeded("no answer")))
+    }
+
+    /// Starts a call with its first message, which may be the last one.
+    pub(super) async fn start(
+        &self,
+        path: &'static str,
+        message: &impl Message,
+        is_last: bool,
+    ) -> Result<Responses, Status> {
         let mut requests = self.requests.borrow().clone();
         poll_fn(|context| requests.poll_ready(context)).await.map_err(broken)?;
         let uses_tls = self.connector.uses_tls(&self.endpoint);
@@ -76,20 +107,34 @@ impl Connection {
             request.headers_mut().insert("token", token.clone());
         }
         let (response, mut body) = requests.send_request(request, false).map_err(broken)?;
-        body.send_data(encode(message), true).map_err(broken)?;
+        body.send_data(encode(message), is_last).map_err(broken)?;
+        let (head, responses) = response.await.map_err(broken)?.into_parts();
+        let buffer = MessageBuffer::new(MessageFormat::new(Encoding::Identity, i32::MAX as usize));
+        Ok(Responses { _requests: body, headers: head.headers, body: responses, buffer })
+    }
+}
 
-        let (head, mut body) = response.await.map_err(broken)?.into_parts();
-        let mut frame = Bytes::new();
-        while let Some(piece) = body.data().await {
-            let piece = piece.map_err(broken)?;
-            body.flow_control().release_capacity(piece.len()).map_err(broken)?;
-            let length = frame.len() + piece.len();
-            frame = frame.chain(piece).copy_to_bytes(length);
+/// The responses of a call. It is cancelled when this is dropped.
+pub(super) struct Responses {
+    _requests: SendStream<Bytes>,
+    headers: HeaderMap,
+    body: RecvStream,
+    buffer: MessageBuffer,
+}
+
+impl Responses {
+    /// The next message. `None` after the last one of a successful call.
+    pub(super) async fn next<A: Message + Default>(&mut self) -> Result<Option<A>, Status> {
+        loop {
+            if let Some(message) = self.buffer.next_message().map_err(|it| internal(it.message))? {
+                return A::decode(message).map(Some).map_err(internal);
+            }
+            let Some(piece) = self.body.data().await.transpose().map_err(broken)? else { break };
+            self.body.flow_control().release_capacity(piece.len()).map_err(broken)?;
+            self.buffer.push(piece);
         }
-        let trailers = body.trailers().await.map_err(broken)?;
-        status(trailers.as_ref().unwrap_or(&head.headers))?;
-        let message = unframe_unary(&frame).map_err(|status| internal(status.message))?;
-        A::decode(frame.slice_ref(message)).map_err(internal)
+        let trailers = self.body.trailers().await.map_err(broken)?;
+        status(trailers.as_ref().unwrap_or(&self.headers)).map(|()| None)
     }
 }
 

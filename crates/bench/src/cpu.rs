@@ -1,6 +1,8 @@
 //! CPU time of other processes, from `/proc`.
 
 use crate::BenchError;
+use std::collections::BTreeMap;
+use std::ffi::OsString;
 use std::time::Duration;
 
 /// The CPU time that processes have used, in user and kernel mode.
@@ -10,13 +12,11 @@ pub(crate) struct CpuTimes(Vec<(u32, Duration)>);
 impl CpuTimes {
     /// The current values.
     pub(crate) fn read(pids: &[u32]) -> Result<Self, BenchError> {
-        let ticks_per_second = rustix::param::clock_ticks_per_second().max(1);
         let mut times = Vec::with_capacity(pids.len());
         for &pid in pids {
             let text = std::fs::read_to_string(format!("/proc/{pid}/stat"));
             let text = text.map_err(|error| BenchError::NoProcess(pid, error))?;
-            let ticks = ticks(&text).ok_or(BenchError::UnknownFormat(pid))?;
-            times.push((pid, Duration::from_micros(ticks * 1_000_000 / ticks_per_second)));
+            times.push((pid, cpu_time(&text).ok_or(BenchError::UnknownFormat(pid))?));
         }
         Ok(Self(times))
     }
@@ -26,6 +26,33 @@ impl CpuTimes {
         let used = self.0.iter().zip(&before.0);
         used.map(|((pid, now), (_, then))| (*pid, now.saturating_sub(*then))).collect()
     }
+}
+
+/// The CPU time that each thread of some processes has used, by its ID.
+pub(crate) struct ThreadTimes(BTreeMap<OsString, Duration>);
+
+impl ThreadTimes {
+    /// The current values. A thread may end meanwhile.
+    pub(crate) fn read(pids: &[u32]) -> Self {
+        let folders =
+            pids.iter().filter_map(|pid| std::fs::read_dir(format!("/proc/{pid}/task")).ok());
+        let threads = folders.flatten().flatten().filter_map(|thread| {
+            let stat = std::fs::read_to_string(thread.path().join("stat")).ok()?;
+            Some((thread.file_name(), cpu_time(&stat)?))
+        });
+        Self(threads.collect())
+    }
+
+    /// The CPU time of the busiest thread since `before`.
+    pub(crate) fn busiest_since(&self, before: &Self) -> Option<Duration> {
+        let then = |id| before.0.get(id).copied().unwrap_or_default();
+        self.0.iter().map(|(id, now)| now.saturating_sub(then(id))).max()
+    }
+}
+
+fn cpu_time(stat: &str) -> Option<Duration> {
+    let ticks_per_second = rustix::param::clock_ticks_per_second().max(1);
+    Some(Duration::from_micros(ticks(stat)? * 1_000_000 / ticks_per_second))
 }
 
 /// `utime` and `stime` of `/proc/PID/stat`: fields 14 and 15. The second field is the

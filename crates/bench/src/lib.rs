@@ -1,9 +1,10 @@
-//! The load of `driftless bench`: clients in a closed loop, on one thread. Each sends its next request
-//! after the reply to the last one. Unlike the command, this package is optimised in every release build.
+//! The load of `driftless bench`: on one thread: clients in a closed loop, each of which sends its next request
+//! after the reply to the last one, or the [`kubernetes`] workload. Unlike the command, this package is optimised in every release build.
 
 mod clients;
 mod connection;
 mod cpu;
+pub mod kubernetes;
 mod results;
 mod snapshots;
 
@@ -100,10 +101,18 @@ pub fn run(
     stop: Pin<Box<dyn Future<Output = ()> + '_>>,
     on_progress: &mut dyn FnMut(Stage),
 ) -> Result<Results, BenchError> {
+    until_stopped(runtime, stop, async |tasks| clients::measure(load, tasks, on_progress).await)
+}
+
+fn until_stopped<T>(
+    runtime: &Runtime,
+    stop: Pin<Box<dyn Future<Output = ()> + '_>>,
+    measure: impl AsyncFnOnce(&mut clients::Tasks) -> Result<T, BenchError>,
+) -> Result<T, BenchError> {
     tokio::task::LocalSet::new().block_on(runtime, async {
         let mut tasks = clients::Tasks::default();
         let measured = tokio::select! {
-            measured = clients::measure(load, &mut tasks, on_progress) => measured,
+            measured = measure(&mut tasks) => measured,
             () = stop => Err(BenchError::Stopped),
         };
         tasks.finish().await;

@@ -1,5 +1,6 @@
 //! `driftless bench`: measures the speed of a cluster.
 
+mod kubernetes;
 mod own_keys;
 mod report;
 
@@ -9,6 +10,7 @@ use crate::failure::{Context as _, Failure};
 use crate::output::notify;
 use clap::builder::RangedU64ValueParser;
 use clap::{Args, ValueEnum};
+use driftless_bench::kubernetes::ControlPlane;
 use driftless_bench::{BenchError, Load, Requests, Stage};
 use driftless_client::{Candidates, Cluster, Endpoint, Error};
 use report::{BenchReport, Progress};
@@ -18,9 +20,12 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 /// Measure the speed of a cluster
 #[derive(Args)]
 #[command(after_help = "\
-One thread of this process creates all load, in a closed loop. On the same machine it competes
+One thread of this process creates all load. On the same machine it competes
 with the members for CPU time. The members' CPU time per operation (--pids) varies less than
 the throughput.
+
+Each client sends its next request after the reply to the last one. Only `kubernetes` sends at a fixed
+rate, which follows from --nodes. It compacts the history, so it needs a cluster without other keys.
 
 A run that writes uses a new prefix under bench/, and deletes its keys at the end, also after Ctrl-C.
 Their history remains until the next compaction. A run that only reads uses the keys of --keep-keys.
@@ -29,6 +34,7 @@ Examples:
   driftless bench put --clients 256 --connections 32 --seconds 10
   driftless bench get --load --keyspace 10000
   driftless bench mixed --read-percent 95 --pids 4711,4712,4713 --json
+  driftless bench kubernetes --nodes 5000 --seconds 10m
   driftless bench put --load --keyspace 1000000 --value-size 1024 --seconds 60 \\
     --during-snapshots                   if members take snapshots meanwhile, see
                                          `driftless serve --help` for --snapshot-count")]
@@ -74,6 +80,17 @@ pub(crate) struct BenchArguments {
     /// Separate the latencies while a member writes a snapshot
     #[arg(long)]
     during_snapshots: bool,
+    /// For `kubernetes`: the number of nodes, each with ten pods
+    #[arg(
+        long,
+        required_if_eq("workload", "kubernetes"),
+        conflicts_with_all = ["clients", "connections", "value_size", "keyspace", "read_percent", "load", "during_snapshots"],
+        value_parser = clap::value_parser!(u32).range(1..=1_000_000)
+    )]
+    nodes: Option<u32>,
+    /// For `kubernetes`: the time between compactions, or 0 for none [default: 5m]
+    #[arg(long, requires = "nodes", value_name = "TIME", value_parser = kubernetes::interval)]
+    compaction_interval: Option<Duration>,
     #[command(flatten)]
     connection: Connection,
 }
@@ -88,6 +105,8 @@ enum Workload {
     GetSerializable,
     /// Linearizable reads and puts
     Mixed,
+    /// The writes, watches, lists and compactions of a Kubernetes control plane
+    Kubernetes,
 }
 
 /// Above the limit of any server.
@@ -99,11 +118,15 @@ pub(crate) fn run(arguments: &BenchArguments) -> Result<(), Failure> {
     if cfg!(debug_assertions) {
         notify("this is an unoptimised build, which is several times slower: build with --release");
     }
+    let plane = arguments.control_plane()?;
     let cluster = connection.cluster()?;
     let endpoints = runtime.block_on(members(&cluster, connection.names_endpoints()?))?;
     let mut load = arguments.to_load(endpoints, &cluster);
     let has_own_keys = load.writes() && !arguments.keep_keys;
-    if has_own_keys {
+    if plane.as_ref().is_some_and(|plane| plane.compaction_interval.is_some()) {
+        runtime.block_on(kubernetes::check_may_compact(&cluster))?;
+    }
+    if has_own_keys || plane.is_some() {
         load.key_prefix = runtime.block_on(own_keys::unused_prefix(&cluster))?;
     }
     let mut signals =
@@ -111,15 +134,26 @@ pub(crate) fn run(arguments: &BenchArguments) -> Result<(), Failure> {
     let mut interruption = None;
     let stop = Box::pin(async { interruption = Some(signals.next().await) });
     let mut progress = Progress::new(connection.json, arguments.seconds);
-    let measured = driftless_bench::run(&runtime, &load, stop, &mut |stage| match stage {
-        Stage::Loading { written } => progress.show_load(written, load.keys),
+    let keys = plane.as_ref().map_or(load.keys, ControlPlane::keys);
+    let show = &mut |stage| match stage {
+        Stage::Loading { written } => progress.show_load(written, keys),
         Stage::Measuring { elapsed, answered } => progress.show(elapsed, answered),
-    });
+    };
+    let measured = match &plane {
+        Some(plane) => {
+            driftless_bench::kubernetes::run(&runtime, &load, plane, stop, show).map(|outcome| {
+                progress.clear();
+                kubernetes::print_report(plane, arguments.seconds, &outcome, connection.json)
+            })
+        }
+        None => driftless_bench::run(&runtime, &load, stop, show).map(|results| {
+            progress.clear();
+            BenchReport::new(arguments, load.connections, results).print(connection.json)
+        }),
+    };
     progress.clear();
     let reported = match measured {
-        Ok(results) => {
-            BenchReport::new(arguments, load.connections, results).print(connection.json)
-        }
+        Ok(reported) => reported,
         Err(error @ BenchError::Unreachable { .. }) => {
             Err(Failure::Unreachable(format!("bench: {error}")))
         }
@@ -162,13 +196,25 @@ async fn members(cluster: &Cluster, takes_all: bool) -> Result<Vec<Endpoint>, Fa
 }
 
 impl BenchArguments {
+    fn control_plane(&self) -> Result<Option<ControlPlane>, Failure> {
+        let Some(nodes) = self.nodes else { return Ok(None) };
+        if self.workload != Workload::Kubernetes {
+            return Err(Failure::usage("--nodes is an option of `driftless bench kubernetes`"));
+        }
+        let interval = self.compaction_interval.unwrap_or(kubernetes::COMPACTION_INTERVAL);
+        Ok(Some(ControlPlane {
+            nodes,
+            compaction_interval: Some(interval).filter(|it| !it.is_zero()),
+        }))
+    }
+
     fn to_load(&self, endpoints: Vec<Endpoint>, cluster: &Cluster) -> Load {
         Load {
             endpoints,
             connector: cluster.connector().clone(),
             key_prefix: own_keys::SHARED_PREFIX.to_owned(),
             requests: match self.workload {
-                Workload::Put => Requests::Put,
+                Workload::Put | Workload::Kubernetes => Requests::Put,
                 Workload::Get => Requests::Get,
                 Workload::GetSerializable => Requests::GetSerializable,
                 Workload::Mixed => Requests::Mixed { read_percent: self.read_percent },

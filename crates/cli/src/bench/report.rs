@@ -190,7 +190,7 @@ fn json_name(quantile: &str) -> String {
     format!("{}_us", quantile.replace('.', ""))
 }
 
-fn latencies_json(us: &Histogram<u64>) -> Value {
+pub(super) fn latencies_json(us: &Histogram<u64>) -> Value {
     let mut object = json!({ "operations": us.len(), "max_us": us.max() });
     for (name, quantile) in QUANTILES {
         object[json_name(name)] = us.value_at_quantile(quantile).into();
@@ -199,11 +199,13 @@ fn latencies_json(us: &Histogram<u64>) -> Value {
 }
 
 fn snapshots_text(during: &DuringSnapshots) -> String {
-    let headings = ["", "OPERATIONS", "P50", "P90", "P99", "P99.9", "MAX"];
-    let mut table = Table::new(headings);
     let begun = format!("during {} snapshots", during.begun);
-    for (name, us) in [(begun.as_str(), &during.latencies_us), ("otherwise", &during.otherwise_us)]
-    {
+    latencies_text(&[(&begun, &during.latencies_us), ("otherwise", &during.otherwise_us)])
+}
+
+pub(super) fn latencies_text(rows: &[(&str, &Histogram<u64>)]) -> String {
+    let mut table = Table::new(["", "OPERATIONS", "P50", "P90", "P99", "P99.9", "MAX"]);
+    for &(name, us) in rows {
         let [p50, p90, p99, p999] =
             QUANTILES.map(|(_, quantile)| format!("{} µs", us.value_at_quantile(quantile)));
         let (count, max) = (us.len().to_string(), format!("{} µs", us.max()));

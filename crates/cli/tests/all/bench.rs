@@ -38,3 +38,27 @@ fn a_run_deletes_its_keys_and_no_others() {
     client.run(&[&short[..], &["--user=root:secret", "--keep-keys"]].concat());
     assert_eq!(client.exec(&[&all[..], &["--count"]].concat()), "3\n");
 }
+
+#[test]
+fn the_kubernetes_workload_checks_its_events_and_spares_other_keys() {
+    let cluster = Cluster::of_one();
+    let client = cluster.client();
+    let bench = ["bench", "kubernetes", "--nodes=400", "--seconds=2", "--timeout=1m", "--json"];
+    let run = |interval: &str| -> serde_json::Value {
+        let output = client.exec(&[&bench[..], &["--compaction-interval", interval]].concat());
+        serde_json::from_str(&output).unwrap()
+    };
+    // A slow machine delays the requests, but does not change their number.
+    let report = run("1m");
+    let writes = report["writes"]["operations"].as_u64().unwrap();
+    assert!((110..=122).contains(&writes), "80 renewals and 4 pods of 9 writes: {report}");
+    assert_eq!(report["events"]["operations"], 3 * writes, "{report}");
+    assert_eq!(client.exec(&["get", "--prefix", "", "--count"]), "0\n");
+
+    client.exec(&["put", "of the user", "v"]);
+    assert!(failed(&client.run(&bench), 1).contains("--compaction-interval 0"));
+    assert_eq!(run("0")["compactions"], 0);
+    for wrong in [&["bench", "kubernetes"][..], &["bench", "put", "--nodes=5"]] {
+        assert!(failed(&client.run(wrong), 2).contains("--nodes"));
+    }
+}
