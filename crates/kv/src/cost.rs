@@ -93,7 +93,13 @@ impl<'a> Budget<'a> {
             let values = matches!(compare.target, CompareTarget::Value(_)).then_some(At::Latest);
             self.keys(&compare.key, &compare.range_end, values)?;
         }
-        txn.success.iter().chain(&txn.failure).try_for_each(|op| match op {
+        let mut failure = &txn.failure[..];
+        if self.swaps(txn) {
+            // It fails only after an earlier write of this batch, whose value is in memory.
+            self.spend(self.largest_put)?;
+            failure = &[];
+        }
+        txn.success.iter().chain(failure).try_for_each(|op| match op {
             RequestOp::Put(put) => self.put(put),
             RequestOp::DeleteRange(delete) => {
                 self.keys(&delete.key, &delete.range_end, delete.prev_kv.then_some(At::Latest))
@@ -101,6 +107,18 @@ impl<'a> Budget<'a> {
             RequestOp::Range(range) => self.range(range),
             RequestOp::Txn(nested) => self.spend(1).and_then(|()| self.txn(nested)),
         })
+    }
+
+    /// Whether this is a compare-and-swap that succeeds now, and otherwise gets its key: each update of
+    /// Kubernetes. To count that get would read the old value, which may be evicted.
+    fn swaps(&self, txn: &TxnRequest) -> bool {
+        let ([compare], [RequestOp::Range(get)]) = (&txn.compare[..], &txn.failure[..]) else {
+            return false;
+        };
+        matches!(compare.target, CompareTarget::ModRevision(_))
+            && (get.key == compare.key && get.revision == 0)
+            && (get.range_end.is_empty() && compare.range_end.is_empty())
+            && self.state.holds(compare)
     }
 
     fn range(&mut self, range: &RangeRequest) -> Option<()> {

@@ -152,8 +152,9 @@ fn log_from(state: &StoreState, revision: i64) -> impl Iterator<Item = Record<'_
 
 /// The events of one range.
 ///
-/// They can be found among all changes since the revision, or among the versions of the keys. This reads
-/// the changes for as long as the keys would take, so it costs at most twice as much as the better way.
+/// They can be found among all changes since the revision, or among the versions of the keys near which
+/// something was written since. This reads the changes for as long as those keys would take, and then the
+/// keys. If there are too many for one step, it reads only the changes.
 pub(crate) fn range_events(
     state: &StoreState,
     key: &[u8],
@@ -163,7 +164,7 @@ pub(crate) fn range_events(
 ) -> Result<CopiedEvents, Compacted> {
     check_compacted(state, from_revision)?;
     let mut entries = Vec::new();
-    state.index.visit(&state.versioned, key, end, |some| {
+    state.index.visit_written(&state.versioned, key, end, from_revision, |some| {
         entries.extend_from_slice(some);
         if entries.len() > STEP_RECORDS {
             ControlFlow::Break(())

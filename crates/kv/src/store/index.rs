@@ -44,7 +44,11 @@ pub(crate) struct Index {
 }
 
 #[derive(Default)]
-pub(crate) struct Leaf(Vec<Entry>);
+pub(crate) struct Leaf {
+    entries: Vec<Entry>,
+    /// None of its keys was written after this revision.
+    written: i64,
+}
 
 impl Index {
     pub(crate) fn new(segment_bytes: usize) -> Self {
@@ -54,12 +58,12 @@ impl Index {
 
     /// The approximate size.
     pub(crate) fn bytes(&self) -> usize {
-        self.entries * 11 + self.leaves.len() * 64
+        self.entries * 11 + self.leaves.len() * 128
     }
 
     pub(crate) fn get(&self, versioned: &Versioned, key: &[u8]) -> Option<Entry> {
         let leaf = self.leaf_of(key);
-        leaf.find(versioned, key).map(|at| leaf.0[at])
+        leaf.find(versioned, key).map(|at| leaf.entries[at])
     }
 
     /// The leaf that contains `key`, if any does.
@@ -94,7 +98,7 @@ impl Index {
     ) -> R {
         // Many applications add keys in order.
         let last = self.leaves.last_entry().expect("the first leaf always exists");
-        let last_key = last.get().0.last().map(|entry| versioned.key(*entry));
+        let last_key = last.get().entries.last().map(|entry| versioned.key(*entry));
         let is_after_all = last_key.is_some_and(|last_key| last_key < key);
         let leaf = if is_after_all {
             last.into_mut()
@@ -107,25 +111,27 @@ impl Index {
         };
         let found = if is_after_all { None } else { leaf.find(versioned, key) };
         if let Some(at) = found {
-            let (entry, result) = change(versioned, Some(leaf.0[at]));
+            let (entry, result) = change(versioned, Some(leaf.entries[at]));
             if let Some(entry) = entry {
-                leaf.0[at] = entry;
+                leaf.entries[at] = entry;
+                leaf.written = leaf.written.max(versioned.revision(entry));
             } else {
-                leaf.0.remove(at);
+                leaf.entries.remove(at);
                 self.entries -= 1;
-                if leaf.0.len() < LEAF_LOW {
+                if leaf.entries.len() < LEAF_LOW {
                     self.join(key);
                 }
             }
             return result;
         }
-        let at = if is_after_all { leaf.0.len() } else { leaf.lower_bound(versioned, key) };
+        let at = if is_after_all { leaf.entries.len() } else { leaf.lower_bound(versioned, key) };
         let (entry, result) = change(versioned, None);
         if let Some(entry) = entry {
             self.entries += 1;
-            if leaf.0.len() < LEAF_MAX {
+            leaf.written = leaf.written.max(versioned.revision(entry));
+            if leaf.entries.len() < LEAF_MAX {
                 if is_after_all {
-                    leaf.0.reserve_exact(LEAF_MAX - leaf.0.len());
+                    leaf.entries.reserve_exact(LEAF_MAX - leaf.entries.len());
                 }
                 leaf.insert(at, entry);
             } else {
@@ -141,15 +147,16 @@ impl Index {
         let mut below = self.leaves.range_mut::<[u8], _>(up_to(key));
         let (separator, small) = below.next_back().expect("the first leaf is before every key");
         if let Some((_, before)) = below.next_back()
-            && before.0.len() + small.0.len() <= JOINED_MAX
+            && before.entries.len() + small.entries.len() <= JOINED_MAX
         {
-            before.0.reserve_exact(small.0.len());
-            before.0.append(&mut small.0);
+            before.entries.reserve_exact(small.entries.len());
+            before.written = before.written.max(small.written);
+            before.entries.append(&mut small.entries);
             let separator = separator.clone();
             self.leaves.remove(&separator);
             return;
         }
-        small.0.shrink_to(small.0.len() + LEAF_STEP);
+        small.entries.shrink_to(small.entries.len() + LEAF_STEP);
     }
 
     /// Calls `visitor` with the entries from `from` to `end` in order, one leaf at a time.
@@ -158,6 +165,18 @@ impl Index {
         versioned: &Versioned,
         from: &[u8],
         end: RangeEnd<'_>,
+        visitor: impl FnMut(&[Entry]) -> ControlFlow<()>,
+    ) {
+        self.visit_written(versioned, from, end, 0, visitor);
+    }
+
+    /// The same, but it may skip keys that were last written before `revision`.
+    pub(crate) fn visit_written(
+        &self,
+        versioned: &Versioned,
+        from: &[u8],
+        end: RangeEnd<'_>,
+        revision: i64,
         mut visitor: impl FnMut(&[Entry]) -> ControlFlow<()>,
     ) {
         if end == RangeEnd::Point {
@@ -183,13 +202,13 @@ impl Index {
             // If a leaf is completely in the range, its keys need not be read.
             let (until, last) = match (end, leaves.peek()) {
                 (RangeEnd::Before(end), Some((next, _))) if next.bytes() < end => {
-                    (leaf.0.len(), false)
+                    (leaf.entries.len(), false)
                 }
                 (RangeEnd::Before(end), _) => (leaf.lower_bound(versioned, end), true),
-                (RangeEnd::Open | RangeEnd::Point, next) => (leaf.0.len(), next.is_none()),
+                (RangeEnd::Open | RangeEnd::Point, next) => (leaf.entries.len(), next.is_none()),
             };
-            let slice = &leaf.0[start..until.max(start)];
-            if !slice.is_empty() && visitor(slice).is_break() || last {
+            let slice = &leaf.entries[start..until.max(start)];
+            if !slice.is_empty() && leaf.written >= revision && visitor(slice).is_break() || last {
                 return;
             }
         }
@@ -203,7 +222,7 @@ fn up_to(key: &[u8]) -> (Bound<&[u8]>, Bound<&[u8]>) {
 impl Leaf {
     fn find(&self, versioned: &Versioned, key: &[u8]) -> Option<usize> {
         let hash = hash(key);
-        self.0
+        self.entries
             .iter()
             .enumerate()
             .filter(|(_, entry)| entry.hash() == hash)
@@ -216,41 +235,41 @@ impl Leaf {
         // Each step of a binary search would wait for a cache miss. This waits once for the last key of
         // every group, and once for the keys of one group.
         let is_before = |entry: &Entry| versioned.key(*entry) < key;
-        let lasts = || self.0.iter().skip(SEARCH_GROUP - 1).step_by(SEARCH_GROUP);
+        let lasts = || self.entries.iter().skip(SEARCH_GROUP - 1).step_by(SEARCH_GROUP);
         versioned.prefetch(lasts());
         let from = lasts().take_while(|last| is_before(last)).count() * SEARCH_GROUP;
-        let group = &self.0[from..self.0.len().min(from + SEARCH_GROUP - 1)];
+        let group = &self.entries[from..self.entries.len().min(from + SEARCH_GROUP - 1)];
         versioned.prefetch(group.iter());
         from + group.partition_point(is_before)
     }
 
     fn insert(&mut self, at: usize, entry: Entry) {
-        if self.0.len() == self.0.capacity() {
-            self.0.reserve_exact(LEAF_STEP);
+        if self.entries.len() == self.entries.capacity() {
+            self.entries.reserve_exact(LEAF_STEP);
         }
-        self.0.insert(at, entry);
+        self.entries.insert(at, entry);
     }
 
     /// Inserts an entry into a full leaf. Returns the new leaf after it, and the key that
     /// separates them.
     fn split(&mut self, versioned: &Versioned, at: usize, entry: Entry) -> (Separator, Self) {
-        let mut right = Self::default();
-        if at == self.0.len() {
+        let mut right = Self { entries: Vec::new(), written: self.written };
+        if at == self.entries.len() {
             // Keys that are added in order result in full leaves.
             right.insert(0, entry);
         } else {
-            let half = self.0.len() / 2;
-            right.0.reserve_exact(half + LEAF_STEP);
-            right.0.extend(self.0.drain(half..));
-            self.0.shrink_to(half + LEAF_STEP);
+            let half = self.entries.len() / 2;
+            right.entries.reserve_exact(half + LEAF_STEP);
+            right.entries.extend(self.entries.drain(half..));
+            self.entries.shrink_to(half + LEAF_STEP);
             if at <= half {
                 self.insert(at, entry);
             } else {
                 right.insert(at - half, entry);
             }
         }
-        let below = versioned.key(*self.0.last().expect("half of a full leaf"));
-        let above = versioned.key(*right.0.first().expect("half of a full leaf"));
+        let below = versioned.key(*self.entries.last().expect("half of a full leaf"));
+        let above = versioned.key(*right.entries.first().expect("half of a full leaf"));
         (Separator::between(below, above), right)
     }
 }

@@ -114,9 +114,12 @@ fn a_watcher_of_many_keys_passes_long_stretches_without_events() {
         |prefix: &str| (0..5_000).map(|n| put(&format!("{prefix}{n}"), "v")).collect::<Vec<_>>();
     apply(&mut store, Command::Txn(then(puts("a").into_iter().map(RequestOp::Put).collect())))
         .unwrap();
-    for put in puts("b").into_iter().chain([put("a", "last")]) {
+    for put in puts("b") {
         apply(&mut store, Command::Put(put)).unwrap();
     }
+    let quiet = store.reader().range_events_unloaded(b"a", b"b", 3, 1 << 20).unwrap().load();
+    assert_eq!((quiet.revisions.len(), quiet.next_revision), (0, 5_003), "in one step");
+    apply(&mut store, Command::DeleteRange(delete("a", "b"))).unwrap();
     let read =
         |from| store.reader().range_events_unloaded(b"a", b"b", from, 1 << 20).unwrap().load();
     let first = read(3);

@@ -50,13 +50,13 @@ impl Unindexed {
             });
             if let Some(last) = leaf.get(LEAF_MAX - 1) {
                 let next = Separator::between(versioned.key(*last), versioned.key(entry));
-                leaves.push((separator, Leaf(leaf)));
+                leaves.push((separator, Leaf::of(versioned, leaf)));
                 (separator, leaf) = (next, Vec::with_capacity(LEAF_MAX));
             }
             leaf.push(entry);
             entries += 1;
         }
-        leaves.push((separator, Leaf(leaf)));
+        leaves.push((separator, Leaf::of(versioned, leaf)));
         let blocks = Blocks::new(versioned.arena.segment_bytes(), compact_revision);
         let mut index = Index { leaves: BTreeMap::from_iter(leaves), entries, blocks };
         index.recount(versioned, &Separator::new(&[]));
@@ -86,6 +86,13 @@ impl Unindexed {
                 }
             }
         }
+    }
+}
+
+impl Leaf {
+    fn of(versioned: &Versioned, entries: Vec<Entry>) -> Self {
+        let written = entries.iter().map(|entry| versioned.revision(*entry)).max().unwrap_or(0);
+        Self { entries, written }
     }
 }
 

@@ -198,7 +198,7 @@ impl Index {
         block.keys = block.keys + usize::from(exists) - usize::from(existed);
         if let Some(new) = new.filter(|_| existed != exists) {
             let revisions = if exists { &mut block.created } else { &mut block.deleted };
-            revisions.push_back(versioned.arena.record(versioned.newest(new)).main);
+            revisions.push_back(versioned.revision(new));
         }
         let entries = block.entries;
         if entries > entries_max {

@@ -21,7 +21,7 @@ impl Index {
             let mut leaves: [(&[Entry], u64); GROUP_KEYS] = [(&[], 0); GROUP_KEYS];
             let mut count = 0;
             for key in keys.by_ref().take(GROUP_KEYS) {
-                leaves[count] = (&self.leaf_of(key).0, hash(key));
+                leaves[count] = (&self.leaf_of(key).entries, hash(key));
                 count += 1;
             }
             if count > 1 {

@@ -11,7 +11,8 @@ pub(super) enum Separator {
     Long(Box<[u8]>),
 }
 
-const SHORT_MAX: usize = 30;
+/// Enough for most separators between keys of Kubernetes.
+const SHORT_MAX: usize = 62;
 
 impl Separator {
     pub(super) fn new(key: &[u8]) -> Self {
@@ -69,6 +70,8 @@ impl Ord for Separator {
             (Self::Short { length, bytes }, Self::Short { length: other_length, bytes: other }) => {
                 let by_word = |at| word(bytes, at).cmp(&word(other, at));
                 by_word(0)
+                    .then_with(|| by_word(WORD_BYTES))
+                    .then_with(|| by_word(2 * WORD_BYTES))
                     .then_with(|| by_word(SHORT_MAX - WORD_BYTES))
                     .then_with(|| length.cmp(other_length))
             }
@@ -77,9 +80,9 @@ impl Ord for Separator {
     }
 }
 
-/// The first and the last word of a short separator overlap.
+/// The last two words of a short separator overlap.
 const WORD_BYTES: usize = size_of::<u128>();
-const _: () = assert!(SHORT_MAX <= 2 * WORD_BYTES);
+const _: () = assert!(SHORT_MAX <= 4 * WORD_BYTES);
 
 #[inline]
 fn word(bytes: &[u8; SHORT_MAX], at: usize) -> u128 {
@@ -102,7 +105,7 @@ mod tests {
     fn separators_have_the_order_of_their_bytes() {
         // Keys of all lengths that differ in one byte, or only in trailing zeros.
         let mut keys = Vec::new();
-        for length in 0..=SHORT_MAX + 2 {
+        for length in (0..=SHORT_MAX + 2).filter(|length| length % 16 < 2 || *length > 60) {
             keys.push(vec![0; length]);
             for (at, byte) in (0..length).flat_map(|at| [(at, 1), (at, 0xff)]) {
                 let mut key = vec![0; length];

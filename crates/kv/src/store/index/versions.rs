@@ -101,6 +101,11 @@ impl Versioned {
         }
     }
 
+    /// The revision of that version.
+    pub(super) fn revision(&self, entry: Entry) -> i64 {
+        self.arena.record(self.newest(entry)).main
+    }
+
     pub(crate) fn key(&self, entry: Entry) -> &[u8] {
         self.arena.key(self.newest(entry))
     }
