@@ -13,8 +13,9 @@ use tokio::sync::oneshot;
 /// waits for one turn of each, which takes at most about a millisecond.
 const SHARED_PLACES: usize = 64;
 
-/// How many threads each client thread may start for long reads, reads of the disk and password hashes.
-const BLOCKING_THREADS_MAX: usize = 8;
+/// The threads that each client thread may start for reads of the disk. Long reads and password hashes have
+/// their own limits, which together are below two threads for each core.
+const DISK_THREADS: usize = 4;
 
 /// The threads that serve clients. They stop when this is dropped.
 pub(super) struct ClientThreads {
@@ -53,9 +54,10 @@ impl ClientThreads {
 
 impl ClientThread {
     fn start(number: usize) -> io::Result<Self> {
+        let blocking_max = DISK_THREADS + 2 * available_parallelism().map_or(1, NonZero::get);
         let runtime = Builder::new_current_thread()
             .enable_all()
-            .max_blocking_threads(BLOCKING_THREADS_MAX)
+            .max_blocking_threads(blocking_max)
             .build()?;
         let handle = runtime.handle().clone();
         let (end, ended) = oneshot::channel();

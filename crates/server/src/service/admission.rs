@@ -7,7 +7,7 @@
 use super::call::Call;
 use crate::metrics::{Phase, Waiting};
 use crate::status::Status;
-use driftless::RequestError;
+use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
@@ -24,15 +24,22 @@ pub(super) struct Admission {
     free: Arc<Semaphore>,
     /// The amount that calls wait for.
     wanted: AtomicU64,
+    pace: Arc<Mutex<Pace>>,
+}
+
+struct Pace {
     /// The moving average of the time for which a permit is held.
-    held_us: Arc<AtomicU64>,
+    held: Duration,
+    /// When a permit was last returned, or the resource was last unused. Clients that do not read
+    /// their responses return none.
+    moved: Instant,
 }
 
 /// A part of the resource, until this is dropped.
 pub(super) struct Permit {
     _amount: OwnedSemaphorePermit,
     since: Instant,
-    held_us: Arc<AtomicU64>,
+    pace: Arc<Mutex<Pace>>,
 }
 
 /// The place of a call in the queue, until this is dropped.
@@ -46,7 +53,7 @@ impl Admission {
             capacity: capacity as u32,
             free: Arc::new(Semaphore::new(capacity)),
             wanted: AtomicU64::new(0),
-            held_us: Arc::new(AtomicU64::new(held.as_micros() as u64)),
+            pace: Arc::new(Mutex::new(Pace { held, moved: Instant::now() })),
         }
     }
 
@@ -65,16 +72,18 @@ impl Admission {
         let deadline = call.client_deadline.into_iter().fold(now + WAIT_MAX, Instant::min);
         let place = Place(&self.wanted, amount.into());
         let wanted = self.wanted.fetch_add(place.1, Relaxed) + place.1;
-        let held = Duration::from_micros(self.held_us.load(Relaxed));
+        let held = {
+            let pace = self.pace.lock();
+            pace.held.max(now.saturating_duration_since(pace.moved))
+        };
         let turns = 1.0 + wanted as f64 / f64::from(self.capacity);
         if held.mul_f64(turns * MARGIN) > deadline.saturating_duration_since(now) {
             return Err(Status::TOO_MANY_REQUESTS);
         }
         let _waiting = Waiting::begin(Phase::Queue);
-        match timeout_at(deadline - held, Arc::clone(&self.free).acquire_many_owned(amount)).await {
-            Ok(taken) => Ok(self.permit(taken.map_err(|_| Status::STOPPED)?)),
-            Err(_) => Err(call.refusal(RequestError::TimedOut)),
-        }
+        let taken = timeout_at(deadline - held, Arc::clone(&self.free).acquire_many_owned(amount));
+        let taken = taken.await.map_err(|_| Status::TOO_MANY_REQUESTS)?;
+        Ok(self.permit(taken.map_err(|_| Status::STOPPED)?))
     }
 
     fn limited(&self, amount: usize) -> u32 {
@@ -82,14 +91,18 @@ impl Admission {
     }
 
     fn permit(&self, amount: OwnedSemaphorePermit) -> Permit {
-        Permit { _amount: amount, since: Instant::now(), held_us: Arc::clone(&self.held_us) }
+        let since = Instant::now();
+        if amount.num_permits() + self.free.available_permits() == self.capacity as usize {
+            self.pace.lock().moved = since;
+        }
+        Permit { _amount: amount, since, pace: Arc::clone(&self.pace) }
     }
 }
 
 impl Drop for Permit {
     fn drop(&mut self) {
-        let (mean, last) = (self.held_us.load(Relaxed), self.since.elapsed().as_micros() as u64);
-        self.held_us.store((3 * mean + last) / 4, Relaxed);
+        let mut pace = self.pace.lock();
+        *pace = Pace { held: (3 * pace.held + self.since.elapsed()) / 4, moved: Instant::now() };
     }
 }
 
@@ -110,6 +123,16 @@ pub(super) mod tests {
     pub(in crate::service) fn call(timeout: Duration) -> Call {
         let metadata = CallMetadata { timeout: Some(timeout), ..CallMetadata::default() };
         Call::new(&metadata, &Limits::default())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_resource_that_is_never_returned_refuses_at_once() {
+        let admission = Admission::new(1, Duration::ZERO);
+        let _stalled = admission.try_enter(1);
+        sleep(Duration::from_secs(5)).await;
+        let began = Instant::now();
+        let refused = admission.enter(1, call(Duration::from_secs(5))).await.err();
+        assert_eq!((refused, began.elapsed()), (Some(Status::TOO_MANY_REQUESTS), Duration::ZERO));
     }
 
     /// Clients repeat work of 100 ms on one thread for a minute, which allows 600 successes.

@@ -15,7 +15,7 @@ use std::thread::available_parallelism;
 use std::time::Duration;
 
 /// A page reads this many keys at most, where each 2 KiB count as one more.
-const PAGE_KEYS_MAX: usize = 2048;
+const PAGE_KEYS_MAX: usize = 4096;
 
 /// Responses up to this size are not counted, like those of short reads.
 const UNCOUNTED_BYTES_MAX: usize = 256 << 10;

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 const TURN_TIME: Duration = Duration::from_micros(500);
 
 impl<B: Backend> WatchStream<'_, B> {
-    /// Lets the watchers that lag read a part of their history, one after the other.
+    /// Lets the watchers that lag read a part of their history, one at a time.
     pub(super) async fn catch_up(&mut self) -> Result<(), Status> {
         let mut began = None;
         while let Some(watch_id) = self.lagging.pop_front() {
