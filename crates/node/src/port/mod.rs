@@ -201,7 +201,7 @@ pub struct NodeOptions {
     /// 10,000 (but no more than `raft.catch_up_entries_max`). While the disk has space, the entries that
     /// are written while a follower receives a snapshot are kept too.
     pub retained_entries: u64,
-    /// The size of a snapshot chunk, in bytes. As many are on their way as keep the link full, up to 8 MiB.
+    /// The size of a snapshot chunk, in bytes. Up to 8 MiB of chunks are in flight, to keep the link full.
     pub snapshot_chunk_bytes: usize,
 }
 

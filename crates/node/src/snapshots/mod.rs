@@ -399,7 +399,7 @@ impl Snapshots {
         is_crossed
     }
 
-    /// The chunks on their way to `to`.
+    /// The chunks in flight to `to`.
     pub(crate) fn window(&mut self, to: NodeId) -> Option<&mut Window> {
         self.sending.get_mut(&to).map(|sending| &mut sending.window)
     }
@@ -410,20 +410,19 @@ impl Snapshots {
 
     /// Returns whether a received chunk can be written after those that wait for it.
     pub(crate) fn begin_writing(&mut self, sender: ChunkSender, chunk: &SnapshotChunk) -> bool {
-        if self.saving || self.writing.as_ref().is_some_and(|writing| writing.sender != sender) {
+        let is_busy = |writing: &Writing| {
+            writing.sender != sender || writing.has_last_chunk || writing.bytes > WINDOW_BYTES_MAX
+        };
+        if self.saving || self.writing.as_ref().is_some_and(is_busy) {
             self.refused_chunk = Some((sender, chunk.meta.last));
             return false;
         }
         let none = Writing { sender, chunks: VecDeque::new(), bytes: 0, has_last_chunk: false };
         let writing = self.writing.get_or_insert(none);
-        // A chunk that is dropped here is a repeated one. The others are still acknowledged.
-        let is_accepted = !writing.has_last_chunk && writing.bytes <= WINDOW_BYTES_MAX;
-        if is_accepted {
-            writing.chunks.push_back(chunk.bytes.len() as u64);
-            writing.bytes += chunk.bytes.len() as u64;
-            writing.has_last_chunk = chunk.done;
-        }
-        is_accepted
+        writing.chunks.push_back(chunk.bytes.len() as u64);
+        writing.bytes += chunk.bytes.len() as u64;
+        writing.has_last_chunk = chunk.done;
+        true
     }
 
     /// The first waiting chunk was written. Returns its sender.

@@ -1,13 +1,13 @@
-//! The chunks of a snapshot that are on their way to its receiver.
+//! The chunks of a snapshot that are in flight to its receiver.
 //!
-//! To keep a link full, a round trip's worth of chunks must be on their way. More of them would only wait in
+//! To keep a link full, a round trip's worth of chunks must be in flight. More of them would only wait in
 //! a queue, and heartbeats behind them. So the window follows the time that each chunk takes, compared to
 //! the shortest one.
 
 use driftless_raft::{Position, Time};
 use std::collections::VecDeque;
 
-/// The most that a sender has on its way, and that a receiver holds in memory, besides one chunk.
+/// The most that a sender has in flight, and that a receiver holds in memory, besides one chunk.
 pub(super) const WINDOW_BYTES_MAX: u64 = 8 << 20;
 
 #[derive(Debug)]
@@ -16,7 +16,7 @@ pub(crate) struct Window {
     next: Option<(Position, u64)>,
     read: Read,
     sent: VecDeque<Sent>,
-    /// How many chunks may be on their way.
+    /// How many chunks may be in flight.
     size: u64,
     shortest_us: u64,
     /// The position in the last acknowledgement.
@@ -40,7 +40,7 @@ struct Sent {
     end: (Position, u64),
     bytes: u64,
     at: Time,
-    /// The chunks that were on their way then, including this one.
+    /// The chunks that were in flight then, including this one.
     in_flight: u64,
 }
 
