@@ -134,7 +134,7 @@ impl Ledger {
     /// A missing event counts as a minute.
     pub(super) fn close(mut self) -> Outcome {
         let missing_events = self.missing_events();
-        self.outcome.events_us.saturating_record_n(LATENCY_US_MAX, missing_events);
+        (0..missing_events).for_each(|_| self.outcome.events_us.saturating_record(LATENCY_US_MAX));
         Outcome { missing_events, ..self.outcome }
     }
 }

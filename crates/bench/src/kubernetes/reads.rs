@@ -67,7 +67,7 @@ impl World {
         Ok(())
     }
 
-    /// Lists the pods again and again, at one API server after the other.
+    /// Lists the pods again and again, at each API server in turn.
     pub(super) async fn list_pods(self: Rc<Self>, mut due: Instant) {
         let prefix = self.objects.prefix(Resource::Pods);
         let pages = self.objects.count(Resource::Pods).div_ceil(PAGE_KEYS);
@@ -83,7 +83,6 @@ impl World {
             loop {
                 sleep_until(due).await;
                 let page = connection.call::<pb::RangeResponse>(RANGE, &request).await;
-                let mut ledger = self.ledger.borrow_mut();
                 let page = match page {
                     Ok(page) => page,
                     // After a compaction, the list continues at the latest revision.
@@ -92,12 +91,16 @@ impl World {
                         continue;
                     }
                     Err(status) => {
-                        ledger.failed(&status);
-                        due = Instant::now() + PAUSE_AFTER_ERROR;
+                        self.ledger.borrow_mut().failed(&status);
+                        sleep(PAUSE_AFTER_ERROR).await;
                         continue;
                     }
                 };
-                ledger.listed(due, Instant::now(), left.is_none_or(|left| left == page.count));
+                self.ledger.borrow_mut().listed(
+                    due,
+                    Instant::now(),
+                    left.is_none_or(|left| left == page.count),
+                );
                 due += LIST_TIME / pages as u32;
                 let Some(last) = page.kvs.last().filter(|_| page.more) else { break };
                 request.key = [&last.key[..], b"\0"].concat().into();

@@ -4,7 +4,7 @@ use super::own_keys::SHARED_PREFIX;
 use super::report::{latencies_json, latencies_text};
 use crate::duration;
 use crate::failure::Failure;
-use crate::output::{Table, print, print_json};
+use crate::output::{Table, notify, print, print_json};
 use driftless_api as pb;
 use driftless_api::client::KvClient;
 use driftless_bench::kubernetes::{ControlPlane, Outcome};
@@ -28,7 +28,10 @@ pub(super) async fn check_may_compact(cluster: &Cluster) -> Result<(), Failure> 
         let answer = cluster.read("bench", async |channel| {
             KvClient::new(channel).range(cluster.request(request.clone())).await
         });
-        if answer.await?.into_inner().count > 0 {
+        let answer = answer.await.inspect_err(|_| {
+            notify("bench: a compaction needs the role root; --compaction-interval 0 turns it off");
+        });
+        if answer?.into_inner().count > 0 {
             return Err(Failure::new(
                 "bench: the cluster has keys outside of bench/, and a compaction would remove their \
                  history. Use an empty cluster, or --compaction-interval 0",
@@ -90,7 +93,7 @@ pub(super) fn print_report(
         let rows =
             [("writes", writes_us), ("watch events", events_us), ("pages of lists", pages_us)];
         let (figures, latencies) = (table.render("  "), latencies_text(&rows));
-        print(&format!("kubernetes, {nodes} nodes, {seconds} s\n\n{figures}{latencies}"))?;
+        print(&format!("kubernetes, nodes: {nodes}, {seconds} s\n\n{figures}{latencies}"))?;
     }
     if missing_events + wrong_answers > 0 {
         return Err(Failure::new(format!(

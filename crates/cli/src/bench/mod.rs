@@ -25,7 +25,8 @@ with the members for CPU time. The members' CPU time per operation (--pids) vari
 the throughput.
 
 Each client sends its next request after the reply to the last one. Only `kubernetes` sends at a fixed
-rate, which follows from --nodes. It compacts the history, so it needs a cluster without other keys.
+rate, which follows from --nodes. This workload compacts the history, so it needs a cluster without
+other keys. With --keep-keys, it leaves its leases and pods under a new prefix.
 
 A run that writes uses a new prefix under bench/, and deletes its keys at the end, also after Ctrl-C.
 Their history remains until the next compaction. A run that only reads uses the keys of --keep-keys.
@@ -89,7 +90,7 @@ pub(crate) struct BenchArguments {
     )]
     nodes: Option<u32>,
     /// For `kubernetes`: the time between compactions, or 0 for none [default: 5m]
-    #[arg(long, requires = "nodes", value_name = "TIME", value_parser = kubernetes::interval)]
+    #[arg(long, value_name = "TIME", value_parser = kubernetes::interval)]
     compaction_interval: Option<Duration>,
     #[command(flatten)]
     connection: Connection,
@@ -197,15 +198,18 @@ async fn members(cluster: &Cluster, takes_all: bool) -> Result<Vec<Endpoint>, Fa
 
 impl BenchArguments {
     fn control_plane(&self) -> Result<Option<ControlPlane>, Failure> {
-        let Some(nodes) = self.nodes else { return Ok(None) };
-        if self.workload != Workload::Kubernetes {
-            return Err(Failure::usage("--nodes is an option of `driftless bench kubernetes`"));
+        if self.workload != Workload::Kubernetes
+            && (self.nodes.is_some() || self.compaction_interval.is_some())
+        {
+            let text =
+                "--nodes and --compaction-interval are options of `driftless bench kubernetes`";
+            return Err(Failure::usage(text));
         }
         let interval = self.compaction_interval.unwrap_or(kubernetes::COMPACTION_INTERVAL);
-        Ok(Some(ControlPlane {
-            nodes,
-            compaction_interval: Some(interval).filter(|it| !it.is_zero()),
-        }))
+        // The first compaction comes after half an interval.
+        let compaction_interval =
+            Some(interval).filter(|it| !it.is_zero() && *it / 2 < self.seconds);
+        Ok(self.nodes.map(|nodes| ControlPlane { nodes, compaction_interval }))
     }
 
     fn to_load(&self, endpoints: Vec<Endpoint>, cluster: &Cluster) -> Load {

@@ -49,14 +49,18 @@ fn the_kubernetes_workload_checks_its_events_and_spares_other_keys() {
         serde_json::from_str(&output).unwrap()
     };
     // A slow machine delays the requests, but does not change their number.
-    let report = run("1m");
+    let report = run("3");
     let writes = report["writes"]["operations"].as_u64().unwrap();
     assert!((110..=122).contains(&writes), "80 renewals and 4 pods of 9 writes: {report}");
     assert_eq!(report["events"]["operations"], 3 * writes, "{report}");
+    assert!(report["events"]["max_us"].as_u64().unwrap() < 60_000_000, "{report}");
     assert_eq!(client.exec(&["get", "--prefix", "", "--count"]), "0\n");
 
     client.exec(&["put", "of the user", "v"]);
-    assert!(failed(&client.run(&bench), 1).contains("--compaction-interval 0"));
+    assert!(
+        failed(&client.run(&[&bench[..], &["--compaction-interval=3"]].concat()), 1)
+            .contains("--compaction-interval 0")
+    );
     assert_eq!(run("0")["compactions"], 0);
     for wrong in [&["bench", "kubernetes"][..], &["bench", "put", "--nodes=5"]] {
         assert!(failed(&client.run(wrong), 2).contains("--nodes"));
