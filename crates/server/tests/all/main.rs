@@ -8,6 +8,7 @@ mod connections;
 mod elections;
 mod evicted_values;
 mod gateway;
+mod growth;
 mod http;
 mod http2;
 mod kv;
