@@ -36,10 +36,17 @@ def wait_for(what: str, condition: Callable[[], object], seconds: float = 120) -
 
 
 class Cluster(ExitStack):
-    """One member on each host, without data. Member i serves clients at port 2470i. `wrapper` runs the members."""
+    """One member on each host, without data. Member i serves clients at port 2470i. `wrapper` runs the members.
 
-    def __init__(self, server: Server, hosts: list[Host], *options: str, wrapper: Sequence[str] = ()) -> None:
+    With `tls`, a certificate and its key in one file, peers use mutual TLS, and so do the clients at port 2471i.
+    """
+
+    def __init__(
+        self, server: Server, hosts: list[Host], *options: str, wrapper: Sequence[str] = (), tls: str = ""
+    ) -> None:
         super().__init__()
+        self.tls = tls
+        self.tls_endpoints = [f"https://{host.address}:2471{i}" for i, host in enumerate(hosts)]
         self.server, self.hosts, self.options, self.wrapper = server, hosts, options, wrapper
         self.clients = [host.install(server.client, "client") for host in hosts]
         self.endpoints = [f"{host.address}:2470{i}" for i, host in enumerate(hosts)]
@@ -62,12 +69,17 @@ class Cluster(ExitStack):
                 raise
 
     def start(self, i: int) -> None:
-        host, peers = self.hosts[i], [f"http://{host.address}:2480{i}" for i, host in enumerate(self.hosts)]
+        scheme, urls = "https" if self.tls else "http", f"http://{self.endpoints[i]}"
+        host, peers = self.hosts[i], [f"{scheme}://{host.address}:2480{i}" for i, host in enumerate(self.hosts)]
+        tls = [f"--{side}{file}-file={self.tls}" for side in ("", "peer-") for file in ("cert", "key", "trusted-ca")]
+        if self.tls:
+            urls += f",{self.tls_endpoints[i]}"
         command = [
             *("sh", "-c", 'exec "$@" >>"$0" 2>&1', f"{host.folder}/m{i}.log", *self.wrapper),
             *(host.install(self.server.program, f"server-{self.server.name}"), *self.server.arguments, *self.options),
             *(f"--name=m{i}", f"--data-dir={host.folder}/m{i}", "--quota-backend-bytes=8589934592"),
-            *(f"--{option}-client-urls=http://{self.endpoints[i]}" for option in ("listen", "advertise")),
+            *(f"--{option}-client-urls={urls}" for option in ("listen", "advertise")),
+            *([*tls, "--client-cert-auth", "--peer-client-cert-auth"] if self.tls else []),
             *(f"--{option}-peer-urls={peers[i]}" for option in ("listen", "initial-advertise")),
             "--initial-cluster=" + ",".join(f"m{i}={peer}" for i, peer in enumerate(peers)),
         ]

@@ -13,12 +13,16 @@ from pathlib import Path
 from statistics import median
 from typing import NamedTuple
 
+import control_plane
 from cluster import Cluster, Server, wait_for
 from places import NARROW_BYTES_PER_SECOND, Network, machine, own_device
 
 
 def positive(name: str, default: int) -> int:
-    text = os.environ.get(name, "").strip() or str(default)
+    return parse_positive(name, os.environ.get(name, "").strip() or str(default))
+
+
+def parse_positive(name: str, text: str) -> int:
     if not text.isdecimal() or int(text) == 0:
         sys.exit(f"{name}: {text!r} is not a positive whole number")
     return int(text)
@@ -28,6 +32,9 @@ HOSTS = [host for host in os.environ.get("HOSTS", "").split(",") if host]
 ETCD = os.environ.get("ETCD") or "etcd"
 REPETITIONS = positive("REPETITIONS", 3)
 KEYS = positive("KEYS", 100_000)
+NODES = sorted(
+    parse_positive("NODES", word) for word in (os.environ.get("NODES") or "2500 5000 10000 25000 50000 100000").split()
+)
 RUN = [f"--keyspace={KEYS}", f"--seconds={os.environ.get('DURATION') or 2}", "--warmup=0.5"]
 # Reads come first, so that all servers have the same data for them.
 WORKS = os.environ.get("WORKS") or "get:1 get:64 get:256 get-serializable:256 mixed:256 put:1 put:64 put:256"
@@ -36,6 +43,17 @@ WORKLOADS = {
     "get": "linearizable get",
     "get-serializable": "serializable get",
     "mixed": "90% gets, 10% puts",
+}
+# The smaller size of each work of interop/go/growth.
+GROWTH = {
+    "streams": 10_000,
+    "watches": 5_000,
+    "resume": 100,
+    "pages": 25_000,
+    "leases": 5_000,
+    "lock": 300,
+    "users": 100,
+    "connections": 500,
 }
 SLOW_DISK = (
     "strace -D -f -qq -o /dev/null --seccomp-bpf -e trace=fsync,fdatasync -e inject=fsync,fdatasync:delay_exit=2000"
@@ -217,6 +235,35 @@ def replace_two(cluster: Cluster) -> float:
     return max(first[0][1], second[0][1]) - start
 
 
+def growth(server: Server, stack: ExitStack) -> Figures:
+    host = stack.enter_context(machine())
+    client = f"{host.folder}/growth"
+    host.run("go", "-C", str(Path(__file__).parents[1] / "go"), "build", "-o", client, "./growth")
+    for work, smaller in GROWTH.items():
+        steps = []
+        for size in (smaller, 10 * smaller):
+            with Cluster(server, [host]).running() as cluster:
+                lines = host.run(client, work, str(size), cluster.endpoints[0], str(cluster.pids[0])).splitlines()
+            steps.append([Figure(f"{line.partition(' ')[2]} | {size:,}", float(line.split()[0])) for line in lines])
+        for pair in zip(*steps, strict=True):
+            yield from pair
+
+
+def restart(server: Server, stack: ExitStack) -> Figures:
+    cluster = stack.enter_context(control_plane.cluster_with_tls(server))
+    control_plane.bench(cluster, 100_000, "--seconds=10ms", "--warmup=1ms", "--compaction-interval=0")
+    follower = (cluster.leader() + 1) % 3
+    get = partial(cluster.http, follower, "/v3/kv/range", {"key": "a2V5"})
+    wait_for("the follower", get)
+    cluster.hosts[follower].run("sync")
+    for _ in range(3):
+        cluster.kill(follower)
+        start = time.monotonic()
+        cluster.start(follower)
+        wait_for("a get at the follower", get)
+        yield Figure("a killed follower answers a linearizable get again, s", time.monotonic() - start)
+
+
 class Table(NamedTuple):
     measure: Callable[[Server, ExitStack], Figures]
     heading: str
@@ -232,7 +279,10 @@ TABLES = {
     "loss": Table(loss, "figure", NAMESPACES),
     "written": Table(written, "figure", "mkfs.ext4 -V && losetup --find", repetitions=1),
     "takeover": Table(takeover, "etcd's database | figure", repetitions=1),
+    "growth": Table(growth, "CPU time, s | N", "go version", repetitions=1),
+    "restart": Table(restart, "figure", "openssl version", repetitions=1),
 }
+NEEDS = {**{name: table.needs for name, table in TABLES.items()}, "kubernetes": "openssl version"}
 
 
 def cell(value: float) -> str:
@@ -251,7 +301,7 @@ def print_table(name: str, servers: list[Server]) -> None:
     print(f"\n{name}:\n\n| {table.heading} |", *(f"{s.name} |" for s in servers), f"{servers[1].name} ÷ etcd | limit |")
     print(
         "|"
-        + "".join("--:|" if word == "clients" else "---|" for word in table.heading.split(" | "))
+        + "".join("--:|" if word in ("clients", "N") else "---|" for word in table.heading.split(" | "))
         + "--:|" * (len(servers) + 2)
     )
     for label, columns in rows.items():
@@ -275,8 +325,8 @@ def main() -> None:
         if not shutil.which(program):
             sys.exit(f"there is no program {program}")
     chosen = os.environ.get("TABLES", "").replace(",", " ").split()
-    if unknown := set(chosen) - set(TABLES):
-        sys.exit(f"TABLES: there is no table {min(unknown)}; choose from: {' '.join(TABLES)}")
+    if unknown := set(chosen) - set(NEEDS):
+        sys.exit(f"TABLES: there is no table {min(unknown)}; choose from: {' '.join(NEEDS)}")
     for work in WORKS.split():
         workload, _, clients = work.partition(":")
         if workload not in WORKLOADS or not clients.isdecimal():
@@ -284,8 +334,8 @@ def main() -> None:
     if HOSTS and (len(HOSTS) != 3 or len(set(HOSTS)) != 3):
         sys.exit(f"HOSTS: {','.join(HOSTS)} are not three different machines")
     has_skipped = False
-    for name in chosen or TABLES:
-        failed, output = subprocess.getstatusoutput(TABLES[name].needs)
+    for name in chosen or NEEDS:
+        failed, output = subprocess.getstatusoutput(NEEDS[name])
         if HOSTS and name != "requests":
             failed, output = True, "it does not run on HOSTS"
         elif name in ("distant", "loss", "written") and os.geteuid() != 0:
@@ -293,6 +343,8 @@ def main() -> None:
         if failed:
             print(f"SKIPPED: {name}: {output}", file=sys.stderr)
             has_skipped = True
+        elif name == "kubernetes":
+            control_plane.print_table(servers, NODES, positive("WINDOW", 120), os.environ.get("CHART", ""))
         else:
             print_table(name, servers)
     sys.exit(1 if chosen and has_skipped else 0)
