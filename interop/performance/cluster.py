@@ -38,7 +38,7 @@ def wait_for(what: str, condition: Callable[[], object], seconds: float = 120) -
 class Cluster(ExitStack):
     """One member on each host, without data. Member i serves clients at port 2470i. `wrapper` runs the members.
 
-    With `tls`, a certificate and its key in one file, peers use mutual TLS, and so do the clients at port 2471i.
+    With the files `tls`.crt and `tls`.key, peers use mutual TLS, and so do the clients at port 2471i.
     """
 
     def __init__(
@@ -71,7 +71,8 @@ class Cluster(ExitStack):
     def start(self, i: int) -> None:
         scheme, urls = "https" if self.tls else "http", f"http://{self.endpoints[i]}"
         host, peers = self.hosts[i], [f"{scheme}://{host.address}:2480{i}" for i, host in enumerate(self.hosts)]
-        tls = [f"--{side}{file}-file={self.tls}" for side in ("", "peer-") for file in ("cert", "key", "trusted-ca")]
+        files = {"cert": "crt", "key": "key", "trusted-ca": "crt"}
+        tls = [f"--{side}{file}-file={self.tls}.{files[file]}" for side in ("", "peer-") for file in files]
         if self.tls:
             urls += f",{self.tls_endpoints[i]}"
         command = [

@@ -34,13 +34,14 @@ class Run(NamedTuple):
 def cluster_with_tls(server: Server) -> Iterator[Cluster]:
     """Three members with the options of kubeadm."""
     with machine() as host:
-        pem = f"{host.folder}/tls.pem"
+        tls = f"{host.folder}/tls"
         host.run(
-            *("sh", "-c", 'openssl "$@" 2>/dev/null >"$0"', pem, "req", "-x509", "-newkey", "rsa:2048", "-nodes"),
-            *("-subj", "/CN=bench", "-addext", f"subjectAltName=IP:{host.address}", "-keyout", "-"),
+            *("sh", "-c", 'openssl "$@" 2>/dev/null', "sh", "req", "-x509", "-newkey", "rsa:2048", "-nodes"),
+            *("-subj", "/CN=bench", "-addext", f"subjectAltName=IP:{host.address}"),
+            *("-keyout", f"{tls}.key", "-out", f"{tls}.crt"),
         )
         options = "--snapshot-count=10000", "--watch-progress-notify-interval=5s"
-        with Cluster(server, [host] * 3, *options, tls=pem).running() as cluster:
+        with Cluster(server, [host] * 3, *options, tls=tls).running() as cluster:
             yield cluster
 
 
@@ -48,7 +49,7 @@ def bench(cluster: Cluster, nodes: int, *options: str) -> Any:
     """The command also prints a report if it fails because events are missing."""
     command = [
         *(cluster.clients[0], "bench", "kubernetes", f"--nodes={nodes}", "--json", "--keep-keys", *options),
-        *(f"--{option}={cluster.tls}" for option in ("cacert", "cert", "key")),
+        *(f"--cacert={cluster.tls}.crt", f"--cert={cluster.tls}.crt", f"--key={cluster.tls}.key"),
         *("--endpoints=" + ",".join(cluster.tls_endpoints), "--pids=" + ",".join(map(str, cluster.pids))),
     ]
     output = subprocess.run(command, stdout=subprocess.PIPE, check=False).stdout
