@@ -79,6 +79,10 @@ fn boundary() {
 }
 
 async fn measure<T>(what: &str, operations: usize, work: impl Future<Output = T>) -> T {
+    // What the setup has left is not counted: timers that are due, and the small blocks that malloc merges
+    // at the next large allocation.
+    tokio::time::sleep(Duration::from_millis(1)).await;
+    drop(std::hint::black_box(Vec::<u8>::with_capacity(64 << 10)));
     boundary();
     let result = work.await;
     boundary();
@@ -238,10 +242,12 @@ async fn resumed_watchers(count: usize) {
     .await;
     let revision = server.backend.reader().revision();
     apply(&server, (0..50 * count).map(|_| put_command("x", "v")));
-    measure("resume a watcher of many idle keys", 1, async {
-        let mut stream = Stream::open(&server, Method::Watch);
-        stream.watch("w", "x", revision + 1).await;
-        stream.ask_watch(RequestUnion::ProgressRequest(pb::WatchProgressRequest {})).await;
+    measure("resume a watcher of many idle keys", 40, async {
+        for _ in 0..40 {
+            let mut stream = Stream::open(&server, Method::Watch);
+            stream.watch("w", "x", revision + 1).await;
+            stream.ask_watch(RequestUnion::ProgressRequest(pb::WatchProgressRequest {})).await;
+        }
     })
     .await;
 }
