@@ -8,14 +8,20 @@ use serde::{Deserialize, Serialize};
 /// The number of seconds that rates and durations cover.
 pub const WINDOW_S: usize = 10;
 
+/// The number of seconds for which failovers and restarts are remembered.
+pub const MEMORY_S: u64 = 300;
+
 /// The state of a member, and its measurements of the last [`WINDOW_S`] seconds.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
+#[expect(clippy::struct_excessive_bools, reason = "independent fields of the JSON")]
 pub struct Facts {
     /// The time since the member reported these facts.
     pub age_ms: u64,
     /// The time since its start.
     pub uptime_s: u64,
+    /// The time of its start, in milliseconds since 1970.
+    pub started_ms: u64,
     /// Whether it refuses calls, because its store may be older than before its start.
     pub is_starting: bool,
     /// Whether the cluster may be quiesced. The member then sends no facts, and expects no messages.
@@ -37,6 +43,10 @@ pub struct Facts {
     pub waits_for: Option<String>,
     /// Its heartbeat interval.
     pub heartbeat_ms: u64,
+    /// The hash of its zone. `None` for an earlier release.
+    pub zone: Option<String>,
+    /// The number of zones in which an entry must be stored.
+    pub commit_zones: u32,
     /// The end of its log.
     pub log: Log,
     /// Its connections to the other members.
@@ -45,18 +55,47 @@ pub struct Facts {
     pub round_trip_ms: Option<f64>,
     /// The number of round trips of which that is the shortest.
     pub round_trips: u32,
+    /// How many of those took much longer, as after the loss of a packet.
+    pub slow_round_trips: u32,
+    /// How many of its last reports in a row the leader has not answered.
+    pub unanswered: u32,
     /// Its disk.
     pub disk: Disk,
     /// In how many of the seconds it had to wait long for a core.
     pub starved_s: u32,
+    /// The number of cores that it has used, on average. `None` for an earlier release.
+    pub cpu_cores: Option<f64>,
     /// The requests of its clients.
     pub requests: Requests,
+    /// What has been failing for its clients for several seconds.
+    pub failing: Vec<Service>,
+    /// Whether it accepts no more connections of clients.
+    pub is_at_connection_limit: bool,
     /// Its store.
     pub store: Store,
     /// Its certificates.
     pub certificates: Vec<Certificate>,
     /// The last changes of leader that it has seen, the oldest first.
     pub elections: Vec<Election>,
+    /// The terms of the last [`MEMORY_S`] seconds that began because a leader had failed.
+    pub failovers: Vec<u64>,
+}
+
+/// Something that a member does for its clients.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Service {
+    /// Reads of keys.
+    Reads,
+    /// Writes of keys and leases.
+    Writes,
+    /// Logins with a password.
+    Logins,
+    /// The events of watches. They fail if they arrive seconds late.
+    Watches,
+    /// One that a later version knows.
+    #[serde(other)]
+    Other,
 }
 
 /// The end of a member's log.
@@ -75,6 +114,8 @@ pub struct Log {
     pub applied: u64,
     /// `committed` at each of the last seconds, the newest first.
     pub committed_before: Vec<u64>,
+    /// `last_index` at the same times.
+    pub last_before: Vec<u64>,
 }
 
 /// The connection from one member to another.
@@ -91,6 +132,10 @@ pub struct Link {
     pub probed_ms: Option<u64>,
     /// How long connecting has been failing.
     pub failing_ms: u64,
+    /// On the leader: the last entry that the other member has stored.
+    pub stored: Option<u64>,
+    /// How often it has started again in the last [`MEMORY_S`] seconds.
+    pub restarts: u32,
 }
 
 /// The result of connecting to a member.
@@ -162,6 +207,7 @@ pub struct Share {
 /// The store of a member.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
+#[expect(clippy::struct_excessive_bools, reason = "independent fields of the JSON")]
 pub struct Store {
     /// Its size, as the quota counts it.
     pub bytes: u64,
@@ -173,6 +219,10 @@ pub struct Store {
     pub keys: u64,
     /// The number of revisions since the last compaction.
     pub revisions: u64,
+    /// About how much a compaction would free. `None` for an earlier release.
+    pub history_bytes: Option<u64>,
+    /// Whether a client has raised an alarm, which refuses writes.
+    pub has_alarm: bool,
     /// Whether history is being compacted, by the member or by a client.
     pub is_compacted: bool,
     /// The members whose states differ from that of the majority.

@@ -12,7 +12,7 @@ mod report;
 mod verdict;
 
 pub use facts::*;
-pub use judge::{duration, judge};
+pub use judge::{Refusal, duration, judge, may_stop};
 pub use report::*;
 pub use verdict::*;
 

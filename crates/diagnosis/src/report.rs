@@ -44,6 +44,8 @@ pub struct Member {
     pub contact: Contact,
     /// Its last facts, which may be old. `None` if none have arrived.
     pub facts: Option<Facts>,
+    /// Whether it could be part of a quorum now: it votes, follows the leader, and stores its entries.
+    pub is_working: bool,
     /// The number of committed entries that it has not applied.
     pub lag: Option<u64>,
     /// The time since the leader heard from it; without a leader, since any member did.

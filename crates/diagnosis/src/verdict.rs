@@ -58,10 +58,14 @@ pub enum Cause {
     CutOff,
     /// There is no leader, and no other problem explains it.
     NoLeader,
+    /// An alarm that a client has raised refuses writes.
+    Alarm,
     /// The disk of a member is nearly full.
     FullDisk,
     /// The store has reached its quota, or nearly.
     Quota,
+    /// A member accepts no more connections of clients.
+    ConnectionLimit,
     /// The disk of a member is slow, or does not respond.
     SlowDisk,
     /// A member waits for a core.
@@ -72,12 +76,21 @@ pub enum Cause {
     SlowNetwork,
     /// Requests are slow because of the load of clients.
     Overloaded,
+    /// Clients are not served, and no other problem explains it.
+    Failing,
+    /// The leader has failed, or a member has restarted, several times in the last minutes.
+    Unstable,
+    /// An endpoint belongs to another cluster.
+    OtherCluster,
     /// History fills the store, and nobody compacts it.
     NeverCompacted,
     /// A certificate expires soon, or has expired.
     Certificate,
     /// The members run different versions.
     MixedVersions,
+    /// A cause that a later version knows.
+    #[serde(other)]
+    Unknown,
 }
 
 /// The page of the manual that has a section for each cause.
@@ -113,6 +126,33 @@ impl Cause {
             Self::NeverCompacted => "never-compacted",
             Self::Certificate => "certificate",
             Self::MixedVersions => "mixed-versions",
+            Self::Alarm => "alarm",
+            Self::ConnectionLimit => "connection-limit",
+            Self::Failing => "failing",
+            Self::Unstable => "unstable",
+            Self::OtherCluster => "other-cluster",
+            Self::Unknown => "unknown",
+        }
+    }
+}
+
+impl Problem {
+    pub(crate) fn new(cause: Cause, member: Option<&str>, text: String, remedy: String) -> Self {
+        let link = format!("{MANUAL}#{}", cause.name());
+        Self { cause, member: member.map(str::to_owned), text, remedy, link }
+    }
+}
+
+impl Verdict {
+    /// Adds that the server at `endpoint`, which the observer was given too, is no member of this cluster.
+    pub fn add_stranger(&mut self, endpoint: &str) {
+        let text = format!("{endpoint} belongs to another cluster, whose data is separate.");
+        let remedy = "Check the endpoints. If the members were meant to be one cluster, stop the \
+                      clients, and compare their --initial-cluster.";
+        self.problems.push(Problem::new(Cause::OtherCluster, None, text, remedy.to_owned()));
+        self.problems.sort_by_key(|problem| problem.cause);
+        if self.state == State::Healthy {
+            self.state = State::Degraded;
         }
     }
 }

@@ -290,6 +290,16 @@ impl Reader {
         }
     }
 
+    /// About how much a compaction of all history would free.
+    #[doc(hidden)]
+    pub fn history_bytes(&self) -> u64 {
+        /// The usual size of a record besides its key and value.
+        const HEAD_BYTES: usize = 12;
+        let state = self.shared.state.read();
+        let latest = state.index.latest_bytes + state.live_keys * HEAD_BYTES;
+        state.versioned.arena.bytes().1.saturating_sub(latest) as u64
+    }
+
     /// The events from `from_revision` on. Returns complete revisions in order: at least one
     /// if there is any, and at most `revisions_max` or about `bytes_max` of keys and values.
     ///

@@ -134,6 +134,12 @@ pub trait Backend: Clone + Send + Sync + 'static {
 
     /// The counters of this member since its start.
     fn metrics(&self) -> driftless::Metrics;
+
+    /// How far the other members have stored the log, if this one leads.
+    #[doc(hidden)]
+    fn followers(&self) -> Option<Vec<driftless::Follower>> {
+        None
+    }
 }
 
 thread_local! {
@@ -238,6 +244,10 @@ impl Backend for Handle<Store> {
 
     fn metrics(&self) -> driftless::Metrics {
         Self::metrics(self)
+    }
+
+    fn followers(&self) -> Option<Vec<driftless::Follower>> {
+        Self::followers(self)
     }
 }
 

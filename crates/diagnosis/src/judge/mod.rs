@@ -1,40 +1,50 @@
 //! Derives the verdict from the facts.
 //!
-//! One fault has many symptoms: a slow disk makes its member lag, and requests slow. So the rules are
-//! tried in the order of `Cause`, and a symptom is reported only if nothing before explains it.
+//! The state and the failures that are survived follow from outcomes: whether entries are committed, and
+//! which voters store them (`quorum.rs`), and whether clients are served (`symptoms.rs`). The other rules
+//! explain those. One fault has many symptoms: a slow disk makes its member lag, and requests slow. So the
+//! rules are tried in order, and a symptom is reported only if nothing before explains it.
 
 #[cfg(test)]
 mod model_tests;
 mod presence;
+mod quorum;
 mod resources;
+mod symptoms;
 #[cfg(test)]
 mod tests;
 mod upkeep;
 
-use crate::{Cause, Facts, Link, MANUAL, Member, Problem, State, Verdict};
+pub use quorum::{Refusal, may_stop};
+
+use crate::{Cause, Facts, Link, Member, Problem, State, Verdict};
 
 /// Facts are exchanged each second, and pass through the leader. Older ones are not used.
 const FRESH_MS: u64 = 3_500;
 
-/// The verdict for these members. Also sets their `lag` and `last_contact_ms`.
+/// The verdict for these members. Also sets their `is_working`, `lag` and `last_contact_ms`.
 pub fn judge(members: &mut [Member]) -> Verdict {
     let mut case = Case { members, findings: Vec::new() };
     case.differing();
     case.absent();
     case.cut_off();
-    let has_leader = case.leader_known();
+    case.advise_on_loss();
     case.disks();
     case.store();
+    case.connections();
     case.cores();
     case.behind();
     case.network();
     case.overload();
+    case.failing();
+    case.unstable();
     case.certificates();
     case.versions();
-    let verdict = case.verdict(has_leader);
-    let distances: Vec<_> = case.members.iter().map(|member| case.distance(member)).collect();
-    for (member, (lag, last_contact_ms)) in members.iter_mut().zip(distances) {
-        (member.lag, member.last_contact_ms) = (lag, last_contact_ms);
+    let verdict = case.verdict();
+    let derive = |member| (case.is_working(member), case.distance(member));
+    let derived: Vec<_> = case.members.iter().map(derive).collect();
+    for (member, derived) in members.iter_mut().zip(derived) {
+        (member.is_working, (member.lag, member.last_contact_ms)) = derived;
     }
     verdict
 }
@@ -128,37 +138,19 @@ impl<'a> Case<'a> {
         (lag.filter(|_| !member.is_witness), heard.min().filter(|_| !leads))
     }
 
-    fn verdict(&mut self, has_leader: bool) -> Verdict {
+    fn verdict(&mut self) -> Verdict {
         let voters = || self.members.iter().filter(|member| member.votes);
-        let (total, running) = (voters().count(), voters().filter(|it| self.runs(it)).count());
-        let majority = total / 2 + 1;
-        let is_stalled = |member: &Member| member.fresh().is_some_and(|it| it.disk.is_stalled);
-        let failed = [Cause::Down, Cause::Hung, Cause::CutOff, Cause::Differs, Cause::FullDisk];
-        let working = voters().filter(|it| !self.has(it, &failed) && !is_stalled(it)).count();
-        let survives = if has_leader { working.saturating_sub(majority) as u32 } else { 0 };
-        let can_write = voters().filter(|it| self.runs(it) && !is_stalled(it)).count();
-        let is_full =
-            |(_, facts): (&Member, &Facts)| facts.refuses_writes || facts.store.is_over_quota;
-        let outage = if running < majority {
-            Some(format!(
-                "A majority needs {majority} of {total} voters, but only {running} can be reached."
-            ))
-        } else if !has_leader {
-            Some("No member leads.".to_owned())
-        } else if can_write < majority {
-            Some("No majority can write to its disks.".to_owned())
-        } else {
-            self.leader()
-                .is_some_and(is_full)
-                .then(|| "Writes are refused for lack of space.".into())
-        };
-        if !has_leader
-            && working >= majority
-            && !self.findings.iter().any(|it| it.cause <= Cause::CutOff)
-        {
+        let (total, working) =
+            (voters().count(), voters().filter(|it| self.is_working(it)).count());
+        let survives = quorum::spare(self.members, |it| self.is_working(it)).unwrap_or(0);
+        let outage = self.outage();
+        let has_absent = self.findings.iter().any(|it| it.cause <= Cause::CutOff);
+        if !self.leader_known() && !has_absent {
             let text = "The members run, but have elected no leader.".to_owned();
             let remedy = "An election takes a few seconds. If this lasts, read the members' logs.";
             self.add(Cause::NoLeader, None, text, remedy);
+        } else if let Some(text) = outage.clone().filter(|_| self.findings.is_empty()) {
+            self.add(Cause::Failing, None, text, symptoms::UNKNOWN_CAUSE);
         }
         let state = match outage {
             Some(_) => State::Unavailable,
@@ -172,15 +164,16 @@ impl<'a> Case<'a> {
             n => format!("The cluster survives the failure of {n}{more} voters."),
         });
         self.findings.sort_by_key(|finding| finding.cause);
-        let problem = |finding: &Finding<'_>| Problem {
-            cause: finding.cause,
-            member: finding.member.map(|member| member.label().to_owned()),
-            text: finding.text.clone(),
-            remedy: finding.remedy.clone(),
-            link: format!("{MANUAL}#{}", finding.cause.name()),
+        let problem = |Finding { cause, member, text, remedy }: &Finding<'_>| {
+            Problem::new(*cause, member.map(Member::label), text.clone(), remedy.clone())
         };
-        Verdict { state, survives, summary, problems: self.findings.iter().map(problem).collect() }
+        let problems = self.findings.iter().map(problem).collect();
+        Verdict { state, survives: survives as u32, summary, problems }
     }
+}
+
+fn majority(members: &[Member]) -> usize {
+    members.iter().filter(|member| member.votes).count() / 2 + 1
 }
 
 /// What a member had committed at least `ms` before its report. `None` if it did not run then.

@@ -46,7 +46,7 @@ impl Model {
             contact: Contact::Connected,
             heard_ms: Some(if talk { random.u64(..150) } else { 900_000 }),
             probed_ms: Some(random.u64(..5_000)),
-            failing_ms: 0,
+            ..Link::default()
         };
         let silent = Link {
             heard_ms: working.heard_ms.map(|ms| ms + LASTS_MS),
@@ -132,7 +132,8 @@ fn each_fault_is_named_and_nothing_else() {
         expected.sort();
         found.sort();
         assert_eq!(found, expected, "seed {seed}");
-        let failed = expected.iter().filter(|(cause, _)| *cause <= Cause::FullDisk).count();
+        let has_failed = |cause| cause <= Cause::FullDisk || cause == Cause::Behind;
+        let failed = expected.iter().filter(|(cause, _)| has_failed(*cause)).count();
         assert_eq!(verdict.survives as usize, (size - 1) / 2 - failed, "seed {seed}");
         assert_eq!(verdict.state == State::Healthy, expected.is_empty(), "seed {seed}");
     }

@@ -1,6 +1,6 @@
 //! Members that are down, hung or cut off.
 
-use super::{Case, FRESH_MS, duration, list};
+use super::{Case, FRESH_MS, duration, list, majority};
 use crate::{Cause, Contact, Facts, Link, Member};
 
 /// Connections fail for a moment whenever a member starts.
@@ -18,9 +18,24 @@ fn fails(contact: Contact) -> bool {
 fn silence(facts: &Facts, link: &Link) -> Option<u64> {
     let expects = facts.role != "follower" || facts.leader.as_ref() == Some(&link.to);
     let silent_ms = link.heard_ms.unwrap_or(facts.uptime_s * 1000);
-    // A candidate asks again only after an election timeout.
-    let silence_ms_max = if facts.leader.is_some() { 15 } else { 40 } * facts.heartbeat_ms.max(100);
-    (expects && !facts.is_idle && silent_ms > silence_ms_max).then_some(silent_ms)
+    let is_silent = if facts.is_idle {
+        // A quiesced cluster sends only probes.
+        link.probed_ms.is_some_and(|ms| ms.min(silent_ms) > PROBED_MS)
+    } else {
+        // A candidate asks again only after an election timeout.
+        silent_ms > if facts.leader.is_some() { 15 } else { 40 } * facts.heartbeat_ms.max(100)
+    };
+    (expects && is_silent).then_some(silent_ms)
+}
+
+/// Whether a member cannot exchange messages with another one.
+pub(super) fn is_broken(facts: &Facts, link: &Link) -> bool {
+    silence(facts, link).is_some() || fails(link.contact) && link.failing_ms >= SETTLED_MS
+}
+
+/// Whether a member is known to run, but to accept no connections of clients.
+fn is_full(member: &Member) -> bool {
+    member.fresh().is_some_and(|facts| facts.is_at_connection_limit)
 }
 
 impl<'a> Case<'a> {
@@ -54,20 +69,38 @@ impl<'a> Case<'a> {
                     Cause::Down,
                     Some(member),
                     format!("{name} is down: it was added, but has not started."),
-                    "Start it, or remove it with `driftless member remove`.",
+                    "Start it.",
                 ),
                 Some(Contact::Refused) => self.add(
                     Cause::Down,
                     Some(member),
                     format!("{name} is down: nothing listens at its address.{since}"),
-                    "Read the end of its log, and start it again. If it is lost for good, replace it.",
+                    "Read the end of its log, and start it again.",
                 ),
                 Some(_) => self.add(
                     Cause::Down,
                     Some(member),
                     format!("{name} is down or out of reach: connections to it fail.{since}"),
-                    "Check its machine, its process and the network. If it is lost for good, replace it.",
+                    "Check its machine, its process and the network.",
                 ),
+            }
+        }
+    }
+
+    /// Adds to the remedies what to do if a member is lost for good.
+    pub(super) fn advise_on_loss(&mut self) {
+        let running = self.members.iter().filter(|it| it.votes && self.runs(it)).count();
+        let if_lost = if running < majority(self.members) {
+            " If a majority is lost for good, see docs/operators/recovery.md."
+        } else if self.has_majority() {
+            " If it is lost for good, remove it with `driftless member remove`, and add another."
+        } else {
+            return;
+        };
+        let needed: Vec<_> = self.members.iter().filter(|it| self.is_needed(it)).collect();
+        for finding in self.findings.iter_mut().filter(|it| it.cause == Cause::Down) {
+            if finding.member.is_some_and(|member| !needed.contains(&member)) {
+                finding.remedy += if_lost;
             }
         }
     }
@@ -90,7 +123,7 @@ impl<'a> Case<'a> {
     /// How a member fails to answer; `None` if it runs.
     fn absence(&self, member: &Member) -> Option<Contact> {
         let is_observer = member.facts.as_ref().is_some_and(|facts| facts.age_ms == 0);
-        if member.contact == Contact::Silent {
+        if member.contact == Contact::Silent && !is_full(member) {
             return Some(Contact::Silent);
         }
         if member.contact == Contact::Connected || is_observer {
@@ -161,6 +194,7 @@ impl<'a> Case<'a> {
         }
         for member in self.members {
             if fails(member.contact)
+                && !is_full(member)
                 && !self.has(member, &[Cause::Down, Cause::Hung, Cause::CutOff])
             {
                 let text = format!("{} runs, but cannot be reached from here.", member.label());
@@ -188,7 +222,17 @@ impl<'a> Case<'a> {
                     && !facts.is_idle
                     && link.heard_ms.is_some_and(|ms| ms <= FRESH_MS)
                     && link.probed_ms.unwrap_or(facts.uptime_s * 1000) > 2 * PROBED_MS;
-                if is_deaf || fails(link.contact) && link.failing_ms >= SETTLED_MS && is_current {
+                // Followers need each other only in an election. Until then, they send only probes.
+                let follows = |it: &Facts| it.role == "follower" && it.leader.is_some();
+                let is_unprobed = follows(facts)
+                    && to
+                        .fresh()
+                        .is_some_and(|it| follows(it) && it.uptime_s * 1000 > 2 * PROBED_MS)
+                    && link.probed_ms.is_some_and(|ms| ms > 2 * PROBED_MS);
+                if is_deaf
+                    || is_unprobed
+                    || fails(link.contact) && link.failing_ms >= SETTLED_MS && is_current
+                {
                     cuts.push((from, to));
                 } else if let Some(silent_ms) = silence(facts, link) {
                     // The connections are open, but something on the way drops their packets.

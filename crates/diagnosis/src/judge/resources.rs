@@ -1,5 +1,6 @@
 //! What makes a cluster slow: disks, cores, the network, and load.
 
+use super::symptoms::UNKNOWN_CAUSE;
 use super::{Case, committed_before, duration};
 use crate::{Cause, Facts, Member, Share, WINDOW_S};
 
@@ -9,6 +10,12 @@ const SECONDS_MIN: u32 = 4;
 /// A round trip is slow if it exceeds this, and half the heartbeat interval. A busy machine alone causes
 /// shorter ones.
 const SLOW_TRIP_MS: f64 = 50.0;
+
+/// Packets are lost if this many of the last ten round trips were much longer than the shortest.
+const SLOW_TRIPS_MIN: u32 = 3;
+
+/// Load cannot be what slows down a member that uses less of a core.
+const BUSY_CORES: f64 = 0.15;
 
 /// A member is behind if it has not applied what was committed this long ago.
 const BEHIND_MS: u64 = 3_000;
@@ -89,35 +96,71 @@ impl<'a> Case<'a> {
             let text = format!("The network of {name} is slow: a round trip takes {took}.");
             self.add(Cause::SlowNetwork, Some(member), text, remedy);
         }
+        self.packet_loss();
+    }
+
+    /// Members that are busy, or wait for a core or a disk, also answer late now and then.
+    fn packet_loss(&mut self) {
+        use Cause::{Behind, CutOff, Differs, SlowDisk, SlowNetwork};
+        let is_calm = |case: &Self, (member, facts): (&Member, &Facts)| {
+            !is_busy(facts)
+                && facts.starved_s < SLOW_TRIPS_MIN
+                && !case.has(member, &[Behind, CutOff, Differs, SlowDisk, SlowNetwork])
+        };
+        let Some((leader, _)) = self.leader().filter(|leader| is_calm(self, *leader)) else {
+            return;
+        };
+        for (member, facts) in self.reporting() {
+            if facts.slow_round_trips >= SLOW_TRIPS_MIN && is_calm(self, (member, facts)) {
+                let text = format!(
+                    "The network between {} and {} seems to lose packets: {} of {} round trips were slow.",
+                    member.label(),
+                    leader.label(),
+                    facts.slow_round_trips,
+                    facts.round_trips
+                );
+                let remedy = "Measure the loss with `ping` between their machines.";
+                self.add(Cause::SlowNetwork, Some(member), text, remedy);
+            }
+        }
     }
 
     pub(super) fn behind(&mut self) {
         use Cause::{CutOff, Differs, FullDisk, LittleCpu, SlowDisk};
-        let Some((_, of_leader)) = self.leader() else { return };
-        for member in self.members.iter().filter(|member| !member.is_witness) {
-            let explained = [CutOff, Differs, FullDisk, LittleCpu, SlowDisk];
-            let Some(facts) =
-                member.fresh().filter(|_| self.runs(member) && !self.has(member, &explained))
-            else {
+        let explained = [CutOff, Differs, FullDisk, LittleCpu, SlowDisk];
+        for member in self.members {
+            if !self.leader_known() || !self.runs(member) || self.has(member, &explained) {
                 continue;
-            };
-            let ago_ms = (BEHIND_MS + facts.age_ms).saturating_sub(of_leader.age_ms);
-            if committed_before(of_leader, ago_ms).is_some_and(|index| facts.log.applied < index) {
-                let lag = of_leader.log.committed.saturating_sub(facts.log.applied);
-                let entries = if lag == 1 { "entry" } else { "entries" };
-                let text = format!("{} is {lag} {entries} behind.", member.label());
-                let remedy = "Wait if it has just started. If the lag grows, check the bandwidth of its \
-                              network, or reduce the load.";
-                self.add(Cause::Behind, Some(member), text, remedy);
             }
+            let name = member.label();
+            let text = match (self.unapplied(member), self.lack(member)) {
+                (Some(1), _) => format!("{name} is 1 entry behind."),
+                (Some(lag), _) => format!("{name} is {lag} entries behind."),
+                (None, Some(lack)) => format!("{name} {lack}."),
+                (None, None) => continue,
+            };
+            let remedy = "Wait if it has just started. If this lasts, check the bandwidth and the MTU of \
+                          its network, or reduce the load.";
+            self.add(Cause::Behind, Some(member), text, remedy);
         }
+    }
+
+    /// The lag of a member that has not applied what was committed seconds ago.
+    fn unapplied(&self, member: &Member) -> Option<u64> {
+        let ((_, of_leader), facts) =
+            (self.leader()?, member.fresh().filter(|_| !member.is_witness)?);
+        let ago_ms = (BEHIND_MS + facts.age_ms).saturating_sub(of_leader.age_ms);
+        let lag = of_leader.log.committed.saturating_sub(facts.log.applied);
+        (facts.log.applied < committed_before(of_leader, ago_ms)?).then_some(lag)
     }
 
     pub(super) fn overload(&mut self) {
         let slowing =
             [Cause::FullDisk, Cause::Quota, Cause::SlowDisk, Cause::LittleCpu, Cause::SlowNetwork];
-        let is_explained =
-            self.leader().is_none() || self.findings.iter().any(|it| slowing.contains(&it.cause));
+        let is_explained = self.leader().is_none()
+            || self.outage().is_some()
+            || self.findings.iter().any(|it| slowing.contains(&it.cause));
+        let is_leader_busy = self.leader().is_some_and(|(_, facts)| is_busy(facts));
         for (member, facts) in self.reporting().into_iter().filter(|_| !is_explained) {
             let requests = &facts.requests;
             if requests.slow_s < SECONDS_MIN
@@ -125,11 +168,14 @@ impl<'a> Case<'a> {
             {
                 continue;
             }
-            let mut text = format!(
-                "{} is overloaded: its requests take {} on average.",
-                member.label(),
-                duration(requests.mean_ms.unwrap_or_default())
-            );
+            let (name, mean) = (member.label(), duration(requests.mean_ms.unwrap_or_default()));
+            if !is_busy(facts) && !is_leader_busy {
+                let text =
+                    format!("At {name}, requests take {mean} on average, under a light load.");
+                self.add(Cause::Failing, Some(member), text, UNKNOWN_CAUSE);
+                continue;
+            }
+            let mut text = format!("{name} is overloaded: its requests take {mean} on average.");
             if let Some((client, percent)) = dominant(&requests.clients) {
                 text = format!("{text} The client {client} causes {percent}% of its load.");
             }
@@ -141,6 +187,10 @@ impl<'a> Case<'a> {
             self.add(Cause::Overloaded, Some(member), text, remedy);
         }
     }
+}
+
+fn is_busy(facts: &Facts) -> bool {
+    facts.cpu_cores.is_none_or(|cores| cores >= BUSY_CORES)
 }
 
 /// The one that has more than half of the load, and its percentage. Durations do not count, because

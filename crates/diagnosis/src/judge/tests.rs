@@ -11,7 +11,8 @@ fn healthy() -> Vec<Member> {
             contact: Contact::Connected,
             heard_ms: Some(if leads || to == "n1" { 50 } else { 60_000 }),
             probed_ms: Some(4_000),
-            failing_ms: 0,
+            stored: leads.then_some(900),
+            ..Link::default()
         };
         let facts = Facts {
             age_ms: if leads { 0 } else { 600 },
@@ -24,6 +25,7 @@ fn healthy() -> Vec<Member> {
                 committed: 900,
                 applied: 900,
                 committed_before: vec![900; 11],
+                last_before: vec![900; 11],
                 ..Log::default()
             },
             links: ["n1", "n2", "n3"].into_iter().filter(|to| *to != id).map(link).collect(),
@@ -94,13 +96,18 @@ fn a_silent_member_is_hung_unless_it_answers_probes() {
 }
 
 #[test]
-fn silence_means_nothing_in_a_quiesced_cluster() {
+fn only_probes_count_in_a_quiesced_cluster() {
     let quiesced = |all: &mut [Member]| {
         facts(all, 1).is_idle = true;
         (all[1].facts, facts(all, 3).age_ms) = (None, 60_000);
         link(all, 1, 3).heard_ms = Some(60_000);
     };
     assert_eq!(verdict(quiesced), "healthy 1");
+    let hung = |all: &mut [Member]| {
+        quiesced(all);
+        link(all, 1, 3).probed_ms = Some(8_000);
+    };
+    assert_eq!(verdict(hung), "degraded 0 hung:n3");
 }
 
 #[test]
@@ -157,7 +164,7 @@ fn a_long_round_trip_is_not_always_a_slow_network() {
     };
     assert_eq!(with(|it| it.round_trips = 4), "healthy 1");
     assert_eq!(with(|it| (it.heartbeat_ms, it.round_trip_ms) = (20, Some(40.0))), "healthy 1");
-    assert_eq!(with(|it| it.log.applied = 100), "degraded 1 behind:n2");
+    assert_eq!(with(|it| it.log.applied = 100), "degraded 0 behind:n2");
 }
 
 #[test]
@@ -166,7 +173,7 @@ fn lag_and_slow_requests_are_reported_only_without_another_cause() {
         facts(all, 2).log.applied = 100;
         facts(all, 1).requests.slow_s = 9;
     };
-    assert_eq!(verdict(symptoms), "degraded 1 behind:n2 overloaded:n1");
+    assert_eq!(verdict(symptoms), "degraded 0 behind:n2 overloaded:n1");
     let with = |cause: fn(&mut Facts)| {
         verdict(|all| {
             symptoms(all);
@@ -231,4 +238,107 @@ fn the_older_version_is_named() {
         "degraded 1 mixed-versions:n1 mixed-versions:n3"
     );
     assert_eq!(verdict(|all| all[2].facts = None), "degraded 1 mixed-versions:n3");
+}
+
+#[test]
+fn only_voters_that_store_entries_are_survived_or_let_others_stop() {
+    let faults: [fn(&mut [Member]); 3] = [
+        |all| link(all, 1, 3).stored = Some(899),
+        |all| facts(all, 3).is_starting = true,
+        |all| facts(all, 3).unanswered = 2,
+    ];
+    for fault in faults {
+        assert_eq!(verdict(fault), "degraded 0 behind:n3");
+        let mut all = healthy();
+        fault(&mut all);
+        judge(&mut all);
+        let allowed: Vec<bool> = all.iter().map(|it| may_stop(&all, it).is_ok()).collect();
+        assert_eq!(allowed, [false, false, true]);
+    }
+    // Without the leader, the followers could not elect another one.
+    assert_eq!(verdict(|all| link(all, 2, 3).probed_ms = Some(20_000)), "degraded 0 cut-off:n3");
+}
+
+#[test]
+fn a_quorum_has_data_in_enough_zones() {
+    let locate = |all: &mut [Member], zones: [&str; 3]| {
+        for (number, zone) in (1..).zip(zones) {
+            let facts = facts(all, number);
+            (facts.zone, facts.commit_zones) = (Some(zone.into()), 2);
+        }
+    };
+    assert_eq!(verdict(|all| locate(all, ["a", "b", "c"])), "healthy 1");
+    assert_eq!(verdict(|all| locate(all, ["a", "a", "a"])), "healthy 1");
+    let mut all = healthy();
+    locate(&mut all, ["a", "a", "b"]);
+    assert_eq!(judge(&mut all).survives, 0);
+    let answers: Vec<_> =
+        all.iter().map(|it| may_stop(&all, it).map_err(|no| no.is_final)).collect();
+    assert_eq!(answers, [Ok(()), Ok(()), Err(true)]);
+    fail(&mut all, 1, 3, 40);
+    assert_eq!(judge(&mut all).state, State::Unavailable);
+}
+
+#[test]
+fn a_cluster_that_commits_nothing_is_unavailable_whatever_the_cause() {
+    let waiting = |all: &mut [Member]| {
+        facts(all, 1).log.last_before = vec![901; 11];
+        (2..=3).for_each(|to| link(all, 1, to).stored = Some(901));
+    };
+    assert_eq!(verdict(waiting), "unavailable 1 failing:");
+    assert_eq!(verdict(|all| facts(all, 2).store.has_alarm = true), "unavailable 1 alarm:");
+    let alone = |all: &mut [Member]| {
+        (2..=3).for_each(|to| link(all, 1, to).heard_ms = Some(4_000));
+        (2..=3).for_each(|number| all[number - 1].contact = Contact::Connected);
+    };
+    assert!(verdict(alone).starts_with("unavailable 0"), "{}", verdict(alone));
+}
+
+#[test]
+fn clients_are_blamed_only_at_a_busy_member() {
+    let slow = |cpu_cores, slow_round_trips| {
+        verdict(|all| {
+            (1..=3).for_each(|number| facts(all, number).cpu_cores = Some(cpu_cores));
+            facts(all, 2).requests.slow_s = 9;
+            facts(all, 2).slow_round_trips = slow_round_trips;
+        })
+    };
+    assert_eq!(slow(0.9, 5), "degraded 1 overloaded:n2");
+    assert_eq!(slow(0.01, 5), "degraded 1 slow-network:n2");
+    assert_eq!(slow(0.01, 0), "degraded 1 failing:n2");
+    let logins = |all: &mut [Member]| facts(all, 3).failing = vec![Service::Logins];
+    assert_eq!(verdict(logins), "degraded 1 failing:n3");
+}
+
+#[test]
+fn repeated_failures_are_remembered_but_not_a_rolling_restart() {
+    let rolled = |all: &mut [Member]| {
+        (2..=3).for_each(|to| link(all, 1, to).restarts = 1);
+        (1..=3).for_each(|number| facts(all, number).failovers = vec![2, 3, 4]);
+    };
+    assert_eq!(verdict(rolled), "healthy 1");
+    assert_eq!(verdict(|all| link(all, 1, 2).restarts = 3), "degraded 1 unstable:n2");
+    let failing = |all: &mut [Member]| {
+        rolled(all);
+        facts(all, 2).failovers.push(5);
+    };
+    assert_eq!(verdict(failing), "degraded 1 unstable:");
+}
+
+#[test]
+fn a_remedy_is_given_only_if_it_helps() {
+    let remedy = |change: &dyn Fn(&mut [Member])| {
+        let mut all = healthy();
+        change(&mut all);
+        judge(&mut all).problems.swap_remove(0).remedy
+    };
+    assert!(remedy(&|all| fail(all, 1, 3, 40)).contains("member remove"));
+    assert!(!remedy(&|all| (2..=3).for_each(|to| fail(all, 1, to, 40))).contains("member remove"));
+    let full = |history_bytes| {
+        let (history_bytes, revisions) = (Some(history_bytes), 900);
+        let store =
+            Store { bytes: 950, quota_bytes: 1_000, revisions, history_bytes, ..Store::default() };
+        remedy(&|all| facts(all, 1).store = store.clone())
+    };
+    assert!(full(800).contains("driftless compact") && full(2).starts_with("Raise"));
 }

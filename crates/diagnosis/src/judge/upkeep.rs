@@ -1,7 +1,7 @@
 //! What needs an operator even if the cluster is fast: the store, certificates and versions.
 
 use super::{Case, duration, list};
-use crate::{Cause, Certificate, Contact, Facts, Member};
+use crate::{Cause, Certificate, Contact, Facts, Member, Store};
 use std::collections::BTreeMap;
 
 /// Without a quota, history is measured against etcd's default.
@@ -31,24 +31,44 @@ impl Case<'_> {
     }
 
     pub(super) fn store(&mut self) {
+        if self.reporting().iter().any(|(_, facts)| facts.store.has_alarm) {
+            let text = "A client has raised an alarm, which lasts until it is disarmed.".to_owned();
+            let remedy =
+                "Find out why. `etcdctl alarm list` shows it, and `etcdctl alarm disarm` ends it.";
+            self.add(Cause::Alarm, None, text, remedy);
+        }
         let Some((_, facts)) = self.leader() else { return };
         let store = &facts.store;
         let quota = if store.quota_bytes == 0 { USUAL_QUOTA } else { store.quota_bytes };
-        let mut size = format!("{:.1} MiB", store.bytes as f64 / f64::from(1 << 20));
-        if store.quota_bytes > 0 {
-            size =
-                format!("{size}, {:.0}% of its quota", 100.0 * store.bytes as f64 / quota as f64);
-        }
-        if !store.is_compacted && store.bytes >= quota / 2 && store.revisions / 2 > store.keys {
-            let (revisions, keys) = (store.revisions, store.keys);
+        let is_history = match store.history_bytes {
+            Some(bytes) => bytes >= store.bytes / 2,
+            None => store.revisions / 2 > store.keys,
+        };
+        if !store.is_compacted && store.bytes >= quota / 2 && is_history {
+            let (revisions, keys, size) = (store.revisions, store.keys, size(store));
             let text = format!(
                 "History is never compacted: {revisions} revisions of {keys} keys take {size}."
             );
-            let remedy = "Run `driftless compact`, and set --auto-compaction-retention=1h.";
+            let remedy = "Run `driftless compact`, which removes all history, and set \
+                          --auto-compaction-retention=1h.";
             self.add(Cause::NeverCompacted, None, text, remedy);
         } else if store.is_over_quota || store.quota_bytes > 0 && store.bytes >= quota / 10 * 9 {
-            let remedy = "Delete keys and compact, or raise --quota-backend-bytes.";
-            self.add(Cause::Quota, None, format!("The store has {size}."), remedy);
+            let remedy = if is_history {
+                "Most of it is history. Compact more often, or raise --quota-backend-bytes."
+            } else {
+                "Raise --quota-backend-bytes, or delete keys and then compact."
+            };
+            self.add(Cause::Quota, None, format!("The store has {}.", size(store)), remedy);
+        } else {
+            for (member, facts) in
+                self.reporting().into_iter().filter(|it| it.1.store.is_over_quota)
+            {
+                let (name, size) = (member.label(), size(&facts.store));
+                let text =
+                    format!("{name} refuses the writes of its clients: its store has {size}.");
+                let remedy = "Give it the same --quota-backend-bytes as the leader.";
+                self.add(Cause::Quota, Some(member), text, remedy);
+            }
         }
     }
 
@@ -106,6 +126,14 @@ impl Case<'_> {
                     && link.heard_ms.is_some_and(|ms| ms < 1000)
                     && link.probed_ms.is_some()
             })
+    }
+}
+
+fn size(store: &Store) -> String {
+    let size = format!("{:.1} MiB", store.bytes as f64 / f64::from(1 << 20));
+    match store.quota_bytes {
+        0 => size,
+        quota => format!("{size}, {:.0}% of its quota", 100.0 * store.bytes as f64 / quota as f64),
     }
 }
 

@@ -41,6 +41,8 @@ pub(crate) struct Index {
     leaves: BTreeMap<Separator, Leaf>,
     entries: usize,
     blocks: Blocks,
+    /// The size of the keys and values at the latest revision.
+    pub(crate) latest_bytes: usize,
 }
 
 #[derive(Default)]
@@ -53,7 +55,7 @@ pub(crate) struct Leaf {
 impl Index {
     pub(crate) fn new(segment_bytes: usize) -> Self {
         let leaves = BTreeMap::from([(Separator::new(&[]), Leaf::default())]);
-        Self { leaves, entries: 0, blocks: Blocks::new(segment_bytes, -1) }
+        Self { leaves, entries: 0, blocks: Blocks::new(segment_bytes, -1), latest_bytes: 0 }
     }
 
     /// The approximate size.
@@ -82,10 +84,12 @@ impl Index {
         key: &[u8],
         change: impl FnOnce(&mut Versioned, Option<Entry>) -> (Option<Entry>, R),
     ) -> R {
-        let (old, new, result) = self.update_leaf(versioned, key, |versioned, old| {
+        let (old, new, old_bytes, result) = self.update_leaf(versioned, key, |versioned, old| {
+            let old_bytes = versioned.latest_bytes(old);
             let (new, result) = change(versioned, old);
-            (new, (old, new, result))
+            (new, (old, new, old_bytes, result))
         });
+        self.latest_bytes = self.latest_bytes + versioned.latest_bytes(new) - old_bytes;
         self.count_change(versioned, key, old, new);
         result
     }

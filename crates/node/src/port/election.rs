@@ -78,6 +78,16 @@ impl Election {
         }
     }
 
+    /// Whether this member knows that the previous leader had failed, or could not go on.
+    #[doc(hidden)]
+    pub fn is_failover(&self) -> bool {
+        use ElectionReason::{Earlier, HandedOver, Missed, Removed, Start};
+        let is_planned =
+            matches!(self.reason, Removed(_) | HandedOver(_, Some(HandOver::Requested)));
+        !is_planned
+            && !matches!(self.reason, Start(_) | Earlier(_) | Missed(_) | HandedOver(_, None))
+    }
+
     /// Whether this member was the leader, and its application asked for a transfer.
     pub fn was_requested(&self) -> bool {
         matches!(self.reason, ElectionReason::HandedOver(_, Some(HandOver::Requested)))

@@ -7,7 +7,7 @@ use super::{Diagnosis, SECOND, millis};
 use crate::backend::Backend;
 use bytes::Bytes;
 use driftless::{MemberKind, NodeId};
-use driftless_diagnosis::{Facts, WINDOW_S};
+use driftless_diagnosis::{Facts, MEMORY_S, WINDOW_S};
 use prost::Message;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -15,6 +15,9 @@ use tokio::time::{Instant, sleep_until};
 
 /// A reply may wait behind entries on a narrow link. The next facts must be sent before these are old.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// A lost packet delays an exchange by TCP's retransmission timeout, which is 200 ms at least.
+const RETRANSMISSION: Duration = Duration::from_millis(190);
 
 /// A request or a reply. Field 1 belongs to `service/lease/leader_requests.rs`.
 #[derive(Clone, PartialEq, Message)]
@@ -38,6 +41,10 @@ pub(super) struct Others {
     /// With the time of their arrival.
     facts: BTreeMap<u64, (Instant, Facts)>,
     round_trips: VecDeque<(NodeId, Duration)>,
+    /// The leader that has not answered the last reports, and their number.
+    unanswered: Option<(NodeId, u32)>,
+    /// When other members were found to have started again.
+    restarts: VecDeque<(Instant, u64)>,
 }
 
 impl Others {
@@ -48,11 +55,31 @@ impl Others {
         self.facts.iter().map(aged).collect()
     }
 
-    /// The shortest recent round trip, because a busy member answers late now and then; and their number.
-    pub(super) fn round_trip(&self, leader: Option<NodeId>) -> (Option<Duration>, u32) {
-        let to_leader = self.round_trips.iter().filter(|(to, _)| Some(*to) == leader);
-        (to_leader.clone().map(|(_, time)| *time).min(), to_leader.count() as u32)
+    /// The recent round trips to the leader.
+    pub(super) fn round_trips(&self, leader: Option<NodeId>) -> RoundTrips {
+        let times = self.round_trips.iter().filter(|(to, _)| Some(*to) == leader).map(|it| it.1);
+        let shortest = times.clone().min();
+        let is_slow = |time: &Duration| shortest.is_some_and(|it| *time >= it + RETRANSMISSION);
+        let unanswered = self.unanswered.filter(|(to, _)| Some(*to) == leader).map_or(0, |it| it.1);
+        let (slow, count) = (times.clone().filter(is_slow).count() as u32, times.count() as u32);
+        RoundTrips { shortest, count, slow, unanswered }
     }
+
+    pub(super) fn restarts(&self, id: u64) -> u32 {
+        self.restarts.iter().filter(|(at, of)| *of == id && is_remembered(*at)).count() as u32
+    }
+}
+
+pub(super) struct RoundTrips {
+    /// Only the shortest one shows the distance, because a busy member answers late now and then.
+    pub(super) shortest: Option<Duration>,
+    pub(super) count: u32,
+    pub(super) slow: u32,
+    pub(super) unanswered: u32,
+}
+
+fn is_remembered(at: Instant) -> bool {
+    at.elapsed().as_secs() < MEMORY_S
 }
 
 fn age_ms((arrived, facts): &(Instant, Facts)) -> u64 {
@@ -71,7 +98,9 @@ impl<B: Backend> Diagnosis<B> {
             };
             let asked = async {
                 if self.is_idle() {
-                    self.others.lock().round_trips.clear();
+                    let mut others = self.others.lock();
+                    others.round_trips.clear();
+                    others.unanswered = None;
                 } else if let Some(leader) = leader.filter(|leader| *leader != own) {
                     self.ask(own, leader).await;
                 }
@@ -88,12 +117,19 @@ impl<B: Backend> Diagnosis<B> {
         let request = encode(&[(own.0, self.own_facts())].into());
         let began = Instant::now();
         let reply = self.member.backend().ask_leader(request, began + REPLY_TIMEOUT).await;
-        let Ok(reply) = reply else { return };
+        let Ok(reply) = reply else {
+            let mut others = self.others.lock();
+            // The leader of an earlier release refuses the request at once.
+            let count = others.round_trips(Some(leader)).unanswered + 1;
+            others.unanswered = (began.elapsed() >= SECOND).then_some((leader, count));
+            return;
+        };
         let took = began.elapsed();
         self.keep(decode(&reply).unwrap_or_default());
-        let round_trips = &mut self.others.lock().round_trips;
-        round_trips.push_front((leader, took));
-        round_trips.truncate(WINDOW_S);
+        let mut others = self.others.lock();
+        others.unanswered = None;
+        others.round_trips.push_front((leader, took));
+        others.round_trips.truncate(WINDOW_S);
     }
 
     /// The leader's reply. `None` if the request is of another kind.
@@ -118,9 +154,14 @@ impl<B: Backend> Diagnosis<B> {
     /// Keeps the newest facts of each current member.
     fn keep(&self, received: BTreeMap<u64, Facts>) {
         let members = self.member.backend().members().members;
-        let known = &mut self.others.lock().facts;
+        let Others { facts: known, restarts, .. } = &mut *self.others.lock();
+        restarts.retain(|(at, _)| is_remembered(*at));
         for (id, facts) in received {
-            if known.get(&id).is_none_or(|known| facts.age_ms < age_ms(known)) {
+            let before = known.get(&id);
+            if before.is_none_or(|before| facts.age_ms < age_ms(before)) {
+                if before.is_some_and(|(_, before)| before.started_ms < facts.started_ms) {
+                    restarts.push_back((Instant::now(), id));
+                }
                 known.insert(id, (Instant::now(), facts));
             }
         }

@@ -4,9 +4,11 @@ use super::window::Sample;
 use super::{Diagnosis, Setup, millis, now_ms};
 use crate::backend::Backend;
 use crate::metrics::{Label, Load, OutOfSpace};
-use driftless::{DialFailure, NodeId, PeerContact, Role};
+use driftless::{DialFailure, NodeId, PeerContact, PeerMetrics, Role};
 use driftless_api::escape::readable;
 use driftless_diagnosis::{Certificate, Contact, Disk, Facts, Link, Log, Requests, Share, Store};
+use rustix::time::{ClockId, clock_gettime};
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 /// The number of clients, and of prefixes, in the facts.
@@ -16,14 +18,18 @@ impl<B: Backend> Diagnosis<B> {
     pub(super) fn sample(&self, core_wait: Duration) -> Sample {
         let (backend, threshold) = (self.member.backend(), self.setup.get());
         let threshold = threshold.map_or(Duration::MAX, |setup| setup.slow_request);
-        let node = backend.metrics();
+        let (status, node) = (backend.status(), backend.metrics());
         Sample {
             at: Instant::now(),
             calls: self.member.metrics().call_totals(threshold),
-            proposals: node.proposals,
+            tallies: self.member.metrics().tallies(),
+            cpu_time: clock_gettime(ClockId::ProcessCPUTime).try_into().unwrap_or_default(),
+            is_at_connection_limit: self.member.metrics().full_listeners.load(Relaxed) > 0,
             log_writes: node.commit_us.count(),
             log_write_us: node.commit_us.sum,
-            committed: backend.status().commit_index.0,
+            last_index: status.last.index.0,
+            committed: status.commit_index.0,
+            revision: backend.reader().revision(),
             compact_revision: backend.reader().compact_revision(),
             core_wait,
         }
@@ -37,13 +43,19 @@ impl<B: Backend> Diagnosis<B> {
         let supported = backend.versions().supported;
         let heaviest = self.member.metrics().load.heaviest(SHARES);
         let store = self.store();
-        let (round_trip, round_trips) = self.others.lock().round_trip(status.leader);
-        let links = node.peers.iter().map(|(id, peer)| self.link(*id, peer.contact)).collect();
+        let round_trips = self.others.lock().round_trips(status.leader);
+        let followers = backend.followers().unwrap_or_default();
+        let link = |(id, peer): (&NodeId, &PeerMetrics)| Link {
+            stored: followers.iter().find(|it| it.id == *id).map(|it| it.match_index.0),
+            ..self.link(*id, peer.contact)
+        };
+        let links = node.peers.iter().map(link).collect();
         let is_idle = self.is_idle();
         let window = self.window.lock();
         Facts {
             age_ms: 0,
             uptime_s: window.began.elapsed().as_secs(),
+            started_ms: self.started_ms,
             is_starting: self.member.is_starting(),
             is_idle,
             version: env!("CARGO_PKG_VERSION").to_owned(),
@@ -54,6 +66,8 @@ impl<B: Backend> Diagnosis<B> {
             leader: status.leader.map(hex),
             waits_for: setup.donor.filter(|_| status.last.index.0 == 0).map(hex),
             heartbeat_ms: millis(setup.heartbeat),
+            zone: Some(format!("{:x}", setup.zone)),
+            commit_zones: setup.commit_zones,
             log: Log {
                 last_index: status.last.index.0,
                 last_term: status.last.term.0,
@@ -61,16 +75,22 @@ impl<B: Backend> Diagnosis<B> {
                 committed: status.commit_index.0,
                 applied: status.applied_index.0,
                 committed_before: window.committed_before(),
+                last_before: window.last_before(),
             },
             links,
-            round_trip_ms: round_trip.map(|time| time.as_micros() as f64 / 1e3),
-            round_trips,
+            round_trip_ms: round_trips.shortest.map(|time| time.as_micros() as f64 / 1e3),
+            round_trips: round_trips.count,
+            slow_round_trips: round_trips.slow,
+            unanswered: round_trips.unanswered,
             disk: Disk {
                 is_stalled: node.is_disk_stalled,
                 is_full: status.low_space,
                 ..window.disk()
             },
             starved_s: window.starved_s(),
+            cpu_cores: Some(window.cpu_cores()),
+            failing: window.failing(),
+            is_at_connection_limit: window.is_at_connection_limit(),
             requests: Requests {
                 clients: shares(&heaviest.clients),
                 prefixes: shares(&heaviest.prefixes),
@@ -80,6 +100,7 @@ impl<B: Backend> Diagnosis<B> {
             store: Store { is_compacted: setup.compacts || window.is_compacted(), ..store },
             certificates: certificates(setup),
             elections: self.member.elections(),
+            failovers: self.member.failovers(),
         }
     }
 
@@ -98,6 +119,8 @@ impl<B: Backend> Diagnosis<B> {
             heard_ms: since(contact.heard_at),
             probed_ms: since(contact.probed_at),
             failing_ms: since(contact.lost_at).filter(|_| !is_reached).unwrap_or(0),
+            stored: None,
+            restarts: self.others.lock().restarts(to.0),
         }
     }
 
@@ -114,6 +137,8 @@ impl<B: Backend> Diagnosis<B> {
             is_over_quota: self.member.refuses_writes() == Some(OutOfSpace::Quota),
             keys: reader.key_count(),
             revisions: (reader.revision() - reader.compact_revision().max(0)).max(0) as u64,
+            history_bytes: Some(reader.history_bytes()),
+            has_alarm: !reader.alarms().is_empty(),
             is_compacted: false,
             differing: comparison.differing.into_iter().map(hex).collect(),
             is_undecided: comparison.is_undecided,

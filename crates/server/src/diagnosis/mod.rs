@@ -37,6 +37,8 @@ pub(crate) struct Setup {
     /// Whether this member compacts automatically.
     pub(crate) compacts: bool,
     pub(crate) quiesces: bool,
+    pub(crate) zone: u64,
+    pub(crate) commit_zones: u32,
     /// The member that has created the state from the files of etcd, if this one has yet to receive it.
     pub(crate) donor: Option<driftless::NodeId>,
     pub(crate) tls: Vec<(&'static TlsOptionNames, Tls)>,
@@ -45,6 +47,7 @@ pub(crate) struct Setup {
 /// The measurements of this member, and the last facts of the others.
 pub(crate) struct Diagnosis<B> {
     member: Arc<LocalMember<B>>,
+    started_ms: u64,
     setup: OnceLock<Setup>,
     window: Mutex<Window>,
     others: Mutex<Others>,
@@ -54,7 +57,14 @@ pub(crate) struct Diagnosis<B> {
 impl<B: Backend> Diagnosis<B> {
     pub(crate) fn new(member: Arc<LocalMember<B>>) -> Self {
         let (others, history) = Default::default();
-        Self { member, setup: OnceLock::new(), window: Mutex::new(Window::new()), others, history }
+        Self {
+            member,
+            started_ms: now_ms(),
+            setup: OnceLock::new(),
+            window: Mutex::new(Window::new()),
+            others,
+            history,
+        }
     }
 
     pub(crate) fn set_up(&self, setup: Setup) {
@@ -74,6 +84,7 @@ impl<B: Backend> Diagnosis<B> {
             seconds.tick().await;
             let sample = self.sample(core_wait.take());
             self.window.lock().add(sample);
+            self.member.metrics().outcomes.set_late_revision(self.window.lock().late_revision());
             if second > 0 && second % WINDOW_S == 0 {
                 let all = self.all_facts();
                 self.history.lock().add(now_ms(), all.values());

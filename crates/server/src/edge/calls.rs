@@ -34,8 +34,9 @@ pub(super) async fn unary<B: Backend>(
     let mut end = EndTimer { services, timer, code: Code::Canceled };
     let mut answer = pin!(services.unary(method, message, call, token));
     let answer = poll_fn(|context| end.timer.around_poll(|| answer.as_mut().poll(context))).await;
-    if let Ok(frame) = &answer {
-        end.timer.sent(frame);
+    match &answer {
+        Ok(frame) => end.timer.sent(frame),
+        Err(status) => end.timer.count_error(Some(status)),
     }
     end.code = answer.as_ref().map_or_else(|status| status.code, |_| Code::Ok);
     answer
@@ -50,6 +51,9 @@ struct EndTimer<'a, B: Backend> {
 
 impl<B: Backend> Drop for EndTimer<'_, B> {
     fn drop(&mut self) {
+        if self.code == Code::Canceled {
+            self.timer.count_error(None);
+        }
         self.services.end_timer(self.timer, self.code);
     }
 }

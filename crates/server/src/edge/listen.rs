@@ -8,7 +8,7 @@ use super::opening::{Opened, open};
 use super::runtimes::{FastPath, Runtimes};
 use super::socket::{ClientPort, Encryption, Socket};
 use crate::backend::Backend;
-use crate::metrics::Client;
+use crate::metrics::{Client, Count};
 use crate::service::Services;
 use crate::service::auth::Account;
 use crate::yielding::yielding_to_consensus;
@@ -27,6 +27,9 @@ use tokio::time::{sleep, timeout};
 
 /// How long an HTTP/1.1 connection may be idle: longer than the interval of monitoring systems.
 const HTTP1_PAUSE_MAX: Duration = Duration::from_secs(3600);
+
+const AT_LIMIT: &str = "the limit of client connections is reached, so new clients wait. Raise the limit of \
+                        open files, or find the client that leaks connections";
 
 const OUT_OF_MEMORY: &str =
     "unauthenticated connections hold too much memory: closing the largest ones";
@@ -58,10 +61,16 @@ pub(crate) async fn serve_connections_on<B: Backend>(
     let mut connections = JoinSet::new();
     let mut accepted_count = 0;
     loop {
+        let is_full = slots.available_permits() == 0 && !limits.operator_only;
+        let full = is_full.then(|| {
+            failures.log(AT_LIMIT.to_owned());
+            Count::one(services.metrics(), |metrics| &metrics.full_listeners)
+        });
         let slot = tokio::select! {
             slot = Arc::clone(&slots).acquire_owned() => slot,
             _ = stop.wait_for(|stop| *stop) => break,
         };
+        drop(full);
         let Ok(slot) = slot else { break };
         let accepted = tokio::select! {
             accepted = listener.accept() => accepted,

@@ -70,6 +70,13 @@ impl CallCounters {
         totals
     }
 
+    /// The number of calls that have ended.
+    pub(super) fn ended(&self, method: Method) -> u64 {
+        (0..=LATENCY_BOUNDS_US.len())
+            .map(|bucket| self.sum_of(method, |it| &it.latency[bucket]))
+            .sum()
+    }
+
     pub(super) fn started(&self, method: Method) {
         self.of_thread().methods[method as usize].started.add(1);
     }
@@ -164,7 +171,9 @@ impl CallCounters {
             for (bucket, bound) in LATENCY_BOUNDS_US.iter().enumerate() {
                 below += self.sum_of(method, |it| &it.latency[bucket]);
                 let bound = *bound as f64 / 1e6;
-                let _ = writeln!(text.0, "{name}_bucket{{{labels},le=\"{bound}\"}} {below}");
+                if !is_slow_by_design(method) {
+                    let _ = writeln!(text.0, "{name}_bucket{{{labels},le=\"{bound}\"}} {below}");
+                }
             }
             below += self.sum_of(method, |it| &it.latency[LATENCY_BOUNDS_US.len()]);
             let _ = writeln!(text.0, "{name}_bucket{{{labels},le=\"+Inf\"}} {below}");
@@ -173,6 +182,12 @@ impl CallCounters {
             let _ = writeln!(text.0, "{name}_count{{{labels}}} {below}");
         }
     }
+}
+
+/// These calls wait for other clients. Their histograms have no buckets, because etcd's alert on slow requests
+/// would otherwise fire.
+fn is_slow_by_design(method: Method) -> bool {
+    matches!(method, Method::Lock | Method::Campaign)
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use crate::grpc::{AuthToken, Method, PREFIX_BYTES};
 use crate::metrics::access_log::{AccessRecord, AccessSender};
 use crate::metrics::client::Client;
 use crate::metrics::load::{Label, Load};
-use crate::status::Code;
+use crate::status::{Code, Status};
 use bytes::Bytes;
 use driftless_kv::auth::Caller;
 use std::sync::Arc;
@@ -216,6 +216,11 @@ impl CallTimer {
         {
             self.user = TokenUser::Known(caller);
         }
+    }
+
+    /// Counts the error of a unary call; `None` if its client has cancelled it.
+    pub(crate) fn count_error(&self, status: Option<&Status>) {
+        self.meter.metrics.outcomes.add_error(self.method, status, self.begun.elapsed());
     }
 
     /// Sets the status of the call.

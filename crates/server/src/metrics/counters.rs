@@ -3,7 +3,9 @@
 use super::access_log::AccessSender;
 use super::call_counters::CallCounters;
 use super::load::LoadTables;
+use super::outcomes::{Outcomes, SERVICES, Tally};
 use super::slow_requests::SlowRequests;
+use crate::grpc::Method;
 use driftless_kv::{Operations, Store, TxnRequest, TxnResponse};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering::Relaxed};
@@ -19,7 +21,12 @@ pub struct Metrics {
     pub(crate) watchers: AtomicI64,
     pub(crate) slow_watchers: AtomicI64,
     pub(crate) fast_path_connections: AtomicI64,
+    /// The listeners for clients that may accept no more connections.
+    pub(crate) full_listeners: AtomicI64,
     pub(crate) events: AtomicU64,
+    pub(crate) outcomes: Outcomes,
+    pub(crate) slow_read_indexes: AtomicU64,
+    pub(crate) failed_read_indexes: AtomicU64,
     /// Renewals by this member as the leader.
     pub(crate) leases_renewed: AtomicU64,
     /// Reads outside of the log. The store counts the operations that it applies.
@@ -40,7 +47,11 @@ impl Default for Metrics {
             watchers: AtomicI64::new(0),
             slow_watchers: AtomicI64::new(0),
             fast_path_connections: AtomicI64::new(0),
+            full_listeners: AtomicI64::new(0),
             events: AtomicU64::new(0),
+            outcomes: Outcomes::default(),
+            slow_read_indexes: AtomicU64::new(0),
+            failed_read_indexes: AtomicU64::new(0),
             leases_renewed: AtomicU64::new(0),
             ranges: AtomicU64::new(0),
             read_txns: AtomicU64::new(0),
@@ -84,6 +95,17 @@ impl Metrics {
     /// Calls count as slow above about `threshold`.
     pub(crate) fn call_totals(&self, threshold: Duration) -> super::CallTotals {
         self.calls.totals(u64::try_from(threshold.as_micros()).unwrap_or(u64::MAX))
+    }
+
+    /// The outcomes of [`SERVICES`] since the start.
+    pub(crate) fn tallies(&self) -> [Tally; SERVICES.len()] {
+        use Method::{Authenticate, DeleteRange, LeaseGrant, LeaseRevoke, Put, Range, Txn};
+        let ended =
+            |methods: &[Method]| methods.iter().map(|it| self.calls.ended(*it)).sum::<u64>();
+        let reading_txns = self.outcomes.reading_txns.load(Relaxed);
+        let writes =
+            ended(&[Put, DeleteRange, Txn, LeaseGrant, LeaseRevoke]).saturating_sub(reading_txns);
+        self.outcomes.tallies([ended(&[Range]) + reading_txns, writes, ended(&[Authenticate])])
     }
 
     pub(crate) fn count_range(&self) {

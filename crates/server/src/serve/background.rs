@@ -30,6 +30,8 @@ pub(super) fn spawn<B: Backend>(
         slow_request: config.slow_request,
         compacts: config.auto_compaction != AutoCompaction::Off,
         quiesces: config.quiesce_after.is_some(),
+        zone: config.zone,
+        commit_zones: config.commit_zones,
         donor,
         tls: clients.into_iter().chain([(&PEER_OPTIONS, tls.peers.clone())]).collect(),
     });

@@ -1,6 +1,7 @@
 //! `status`: the verdict, and the state of each member.
 
 mod load;
+mod may_stop;
 mod survey;
 mod text;
 
@@ -13,12 +14,14 @@ use driftless_api as pb;
 use driftless_diagnosis::{Contact, Member, State, judge};
 use load::Load;
 use serde_json::{Value, json};
-use survey::{Answer, Reported, survey};
+use std::time::Duration;
+use survey::{Answer, Reported, Survey, survey};
 
 /// Say whether the cluster is healthy, what is wrong, and what to do
 #[derive(Args)]
 #[command(after_help = "\
-Asks all members. The exit code is 1 if a member does not answer, knows no leader or has an alarm.
+Asks all members. Without --check and --may-stop, the exit code is 1 if a member does not answer,
+knows no leader or has an alarm.
 
 LAG counts the committed entries that a member has not applied. CONTACT is the time since the
 leader heard from it. SYNC is the mean time of its writes to the log in the last 10 s, and
@@ -34,18 +37,34 @@ requests.
 Examples:
   driftless status
   driftless status --check || echo \"see docs/operators/troubleshooting.md\"
+  driftless status --may-stop n1 --wait 10m && ssh n1 sudo systemctl restart driftless
   driftless status --endpoints 10.0.0.1:2379 --json")]
 pub(crate) struct StatusArguments {
     /// Exit with the verdict: 0 healthy, 6 degraded, 7 unavailable
     #[arg(long)]
     check: bool,
+    /// Say whether the others keep a quorum if this member stops: exit with 0 if so, otherwise with 6
+    #[arg(long, value_name = "MEMBER", conflicts_with = "check")]
+    may_stop: Option<String>,
+    /// With --may-stop: wait for up to this long until the member may stop, such as 10m
+    #[arg(long, value_name = "TIME", requires = "may_stop", value_parser = crate::duration::seconds)]
+    wait: Option<Duration>,
     #[command(flatten)]
     connection: Connection,
 }
 
 pub(super) async fn run(arguments: &StatusArguments) -> Result<(), Failure> {
-    let (answers, mut members) = survey(&arguments.connection.cluster()?).await?;
-    let verdict = judge(&mut members);
+    if let Some(name) = &arguments.may_stop {
+        return may_stop::run(&arguments.connection, name, arguments.wait.unwrap_or_default())
+            .await;
+    }
+    let cluster = arguments.connection.cluster()?;
+    let Survey { answers, mut members, strangers } =
+        survey(&arguments.connection, &cluster).await?;
+    let mut verdict = judge(&mut members);
+    for endpoint in strangers {
+        verdict.add_stranger(endpoint.as_str());
+    }
     let load = Load::of(answers.iter().map(|answer| &answer.load));
     if arguments.connection.json {
         let members: Vec<Value> = answers.iter().zip(&members).map(answer_json).collect();
@@ -122,6 +141,7 @@ fn answer_json((answer, judged): (&Answer, &Member)) -> Value {
         Ok(Reported::Witness(role)) => object["role"] = (*role).into(),
         Err(reason) => object["silent"] = reason.clone().into(),
     }
+    object["is_working"] = judged.is_working.into();
     object["lag"] = judged.lag.into();
     object["last_contact_ms"] = judged.last_contact_ms.into();
     object["facts"] = json!(judged.facts);

@@ -3,6 +3,7 @@
 //! Each member is asked for its page `/status` first. That needs no login and no leader, so a member
 //! that does not answer it at once is in trouble.
 
+use crate::client::Connection;
 use crate::client::inspect::{is_witness, member_list};
 use crate::failure::Failure;
 use crate::output::readable;
@@ -13,7 +14,7 @@ use driftless_diagnosis::{Contact, Facts, Log, Member, Share, StatusReport};
 use std::io::ErrorKind;
 use std::time::Duration;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 /// How long a member may take, unless the others say that it runs.
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(750);
@@ -44,8 +45,16 @@ struct Caller {
     timeout: Duration,
 }
 
-/// The answer of each member, and what is known of it from all answers.
-pub(super) async fn survey(cluster: &Cluster) -> Result<(Vec<Answer>, Vec<Member>), Failure> {
+pub(super) struct Survey {
+    /// The answer of each member.
+    pub(super) answers: Vec<Answer>,
+    /// What is known of each from all answers.
+    pub(super) members: Vec<Member>,
+    /// The endpoints at which a member of another cluster has answered.
+    pub(super) strangers: Vec<Endpoint>,
+}
+
+pub(super) async fn survey(connection: &Connection, cluster: &Cluster) -> Result<Survey, Failure> {
     let caller = Caller { connector: cluster.connector().clone(), timeout: cluster.timeout() };
     let began = Instant::now();
     let first = first_report(&caller, cluster.endpoints(), ANSWER_TIMEOUT).await;
@@ -67,14 +76,31 @@ pub(super) async fn survey(cluster: &Cluster) -> Result<(Vec<Answer>, Vec<Member
     let urls = members.iter().flat_map(|member| &member.client_urls);
     let everyone: Vec<Endpoint> = urls.filter_map(|url| url.parse().ok()).collect();
     let ask = |member| tokio::spawn(ask(caller.clone(), member, everyone.clone(), answer_timeout));
+    // The default ports may belong to unrelated clusters.
+    let named = if connection.names_endpoints()? { cluster.endpoints() } else { &[] };
+    let unlisted = named.iter().filter(|endpoint| !everyone.contains(endpoint));
+    let mut others = reports(&caller, &unlisted.cloned().collect::<Vec<_>>());
+    let others_end = Instant::now() + answer_timeout;
     let mut answers = Vec::new();
     for asking in members.into_iter().map(ask).collect::<Vec<_>>() {
         answers.push(asking.await.map_err(|error| Failure::new(error.to_string()))?);
     }
+    let mut strangers = Vec::new();
+    while let Ok(Some(answer)) = timeout_at(others_end, others.join_next()).await {
+        // A member that is joining knows no members yet.
+        let is_listed = |id: &String| answers.iter().any(|it| format!("{:x}", it.member.id) == *id);
+        if let Ok(Some((endpoint, report))) = answer
+            && observer(&report).is_some()
+            && !report.members.iter().any(|member| is_listed(&member.id))
+        {
+            strangers.push(endpoint);
+        }
+    }
+    strangers.sort_by(|one, other| one.as_str().cmp(other.as_str()));
     let reports =
         || answers.iter().filter_map(|it| it.report.as_ref()).chain(first.iter().map(|it| &it.1));
     let members = answers.iter().map(|answer| known(answer, reports())).collect();
-    Ok((answers, members))
+    Ok(Survey { answers, members, strangers })
 }
 
 /// The first report that arrives from a voter with data. Others do not list the members.

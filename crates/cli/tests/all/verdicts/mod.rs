@@ -8,6 +8,7 @@ mod load;
 mod machines;
 mod network;
 mod processes;
+mod promises;
 mod slow_sync;
 mod store;
 

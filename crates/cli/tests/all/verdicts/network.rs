@@ -77,7 +77,7 @@ fn behind() {
     let (cluster, network, [_, _, n3]) = three();
     let _writes = Repeated::writes(&cluster, "n1", 30_000);
     network.impair(Connections::To(n3), Fault::Narrow(30_000));
-    cluster.expect(&Expected::degraded(Behind, "n3", 1));
+    cluster.expect(&Expected::degraded(Behind, "n3", 0));
     network.heal();
     cluster.expect(&Expected::healthy());
 }

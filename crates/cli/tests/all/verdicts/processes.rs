@@ -1,17 +1,66 @@
 //! Members that are down, hung, or of another release.
 
 use super::expectation::{Expected, client_of_all};
-use super::{TIMING, run_by, three, three_with, together};
-use crate::common::{DRIFTLESS, Process, eventually, report_skipped, signal};
-use driftless_diagnosis::Cause::{Down, Hung, MixedVersions};
+use super::{NAMES, TIMING, run_by, three, three_with, together};
+use crate::common::cluster::Cluster;
+use crate::common::{Client, DRIFTLESS, Process, eventually, failed, report_skipped, signal};
+use driftless_diagnosis::Cause::{Down, Hung, MixedVersions, Unstable};
 use rustix::process::Signal;
 use std::path::Path;
+use std::thread;
 use std::time::{Duration, Instant};
 
 #[test]
 #[ignore = "long: .ci/run runs it"]
 fn faults_of_processes_are_named() {
     together!(down, never_started, hung_follower, hung_leader, mixed_versions);
+    together!(rolling_restart, crash_loop, separate_clusters);
+}
+
+/// As in the guide for upgrades.
+fn rolling_restart() {
+    let mut cluster = three(&[]);
+    let client = client_of_all(&cluster);
+    for name in NAMES {
+        client.exec(&["status", "--may-stop", name, "--wait=2m"]);
+        cluster.stop(name);
+        let other = if name == "n1" { "n2" } else { "n1" };
+        let refused = client.run(&["status", "--may-stop", other]);
+        assert_eq!(refused.status.code(), Some(6), "{refused:?}");
+        cluster.restart(name, &TIMING);
+    }
+    cluster.expect(&Expected::healthy());
+    assert!(failed(&client.run(&["status", "--may-stop", "n9"]), 1).contains("member list"));
+}
+
+fn crash_loop() {
+    let mut cluster = three(&[]);
+    for _ in 0..3 {
+        cluster.kill("n3");
+        cluster.restart("n3", &TIMING);
+        cluster.expect_ready("n3");
+        // Its first report is on its way.
+        thread::sleep(Duration::from_secs(3));
+    }
+    cluster.expect(&Expected::degraded(Unstable, "n3", 1));
+}
+
+fn separate_clusters() {
+    let clusters = [Cluster::of_one(), Cluster::of_one()];
+    let endpoints = clusters.each_ref().map(|cluster| cluster.endpoint("n1")).join(",");
+    eventually("the other cluster is named", || {
+        let output = Client { endpoints: endpoints.clone() }.run(&["status", "--check"]);
+        let is_named = String::from_utf8_lossy(&output.stdout).contains("#other-cluster");
+        (is_named && output.status.code() == Some(6)).then_some(())
+    });
+    // Waiting would not help.
+    let alone = Client { endpoints: clusters[0].endpoint("n1") };
+    let refused = alone.run(&["status", "--may-stop=n1", "--wait=1h"]);
+    assert_eq!(refused.status.code(), Some(6), "{refused:?}");
+    eventually("the question is refused", || {
+        let output = Client { endpoints: endpoints.clone() }.run(&["status", "--may-stop=n1"]);
+        String::from_utf8_lossy(&output.stderr).contains("another cluster").then_some(())
+    });
 }
 
 fn down() {

@@ -43,7 +43,7 @@ impl Unindexed {
         self.sort(versioned);
         let mut leaves = Vec::new();
         let (mut separator, mut leaf) = (Separator::new(&[]), Vec::with_capacity(LEAF_MAX));
-        let mut entries = 0;
+        let (mut entries, mut latest_bytes) = (0, 0);
         for versions in self.items.chunk_by(|_, next| next.digit == SAME_KEY) {
             let entry = versions[1..].iter().fold(versions[0].entry, |entry, next| {
                 versioned.push(entry, versioned.newest(next.entry), next.entry.is_deleted())
@@ -55,10 +55,12 @@ impl Unindexed {
             }
             leaf.push(entry);
             entries += 1;
+            latest_bytes += versioned.latest_bytes(Some(entry));
         }
         leaves.push((separator, Leaf::of(versioned, leaf)));
         let blocks = Blocks::new(versioned.arena.segment_bytes(), compact_revision);
-        let mut index = Index { leaves: BTreeMap::from_iter(leaves), entries, blocks };
+        let mut index =
+            Index { leaves: BTreeMap::from_iter(leaves), entries, blocks, latest_bytes };
         index.recount(versioned, &Separator::new(&[]));
         index
     }

@@ -101,6 +101,12 @@ impl Versioned {
         }
     }
 
+    /// The size of its key and value, unless it is a deletion.
+    pub(super) fn latest_bytes(&self, entry: Option<Entry>) -> usize {
+        let newest = entry.and_then(|entry| self.visible(entry, At::Latest));
+        newest.map_or(0, |location| self.arena.record(location).payload_bytes())
+    }
+
     /// The revision of that version.
     pub(super) fn revision(&self, entry: Entry) -> i64 {
         self.arena.record(self.newest(entry)).main

@@ -108,6 +108,16 @@ fn operations(text: &mut Text, reader: &Reader, metrics: &Metrics) {
         applied.put_bytes,
     );
     text.counter(
+        "etcd_server_slow_read_indexes_total",
+        "Linearizable reads that waited more than 500 ms for the leader or for its entries.",
+        metrics.slow_read_indexes.load(Relaxed),
+    );
+    text.counter(
+        "etcd_server_read_indexes_failed_total",
+        "Linearizable reads that the leader did not confirm in time.",
+        metrics.failed_read_indexes.load(Relaxed),
+    );
+    text.counter(
         "etcd_server_slow_apply_total",
         "Batches of writes that exceeded --warning-apply-duration. etcd also counts slow reads.",
         metrics.slow_applies.load(Relaxed),

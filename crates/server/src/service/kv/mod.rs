@@ -23,6 +23,7 @@ use driftless_kv::{
 use long_reads::LongReads;
 use prost::Message;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -152,6 +153,7 @@ impl<B: Backend> Kv<B> {
                 other => Err(mismatched(&other)),
             };
         }
+        self.member.metrics().outcomes.reading_txns.fetch_add(1, Relaxed);
         let revision = reads(&txn).map(|range| range.revision).max().unwrap_or(0);
         self.prepare_read(is_serializable(&txn), revision, call).await?;
         if let Some(response) = store.txn_if_short(&txn) {

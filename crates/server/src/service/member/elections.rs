@@ -4,9 +4,9 @@ use super::LocalMember;
 use crate::backend::Backend;
 use driftless::NodeId;
 use driftless_api::escape::escape_controls;
-use driftless_diagnosis::Election;
+use driftless_diagnosis::{Election, MEMORY_S};
 use std::sync::atomic::Ordering::Relaxed;
-use std::time::UNIX_EPOCH;
+use std::time::{SystemTime, UNIX_EPOCH};
 
 impl<B: Backend> LocalMember<B> {
     /// The latest changes of leader that this member has seen, oldest first.
@@ -19,6 +19,16 @@ impl<B: Backend> LocalMember<B> {
             reason: self.reason_of(&election, &name),
         });
         elections.collect()
+    }
+
+    /// The recent terms that began because a leader had failed.
+    pub(crate) fn failovers(&self) -> Vec<u64> {
+        let is_recent = |at: &SystemTime| at.elapsed().is_ok_and(|age| age.as_secs() < MEMORY_S);
+        let elections = self.backend().elections().into_iter();
+        elections
+            .filter(|(at, it)| it.is_failover() && is_recent(at))
+            .map(|(_, it)| it.term.0)
+            .collect()
     }
 
     /// Why there was an election.

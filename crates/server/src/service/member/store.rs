@@ -7,11 +7,15 @@ use crate::status::{Code, Status};
 use driftless_kv::auth::AuthError;
 use driftless_kv::lease::LeaseCommand;
 use driftless_kv::{Command, Reader, Reply, Response};
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 use tokio::time::Instant;
 
 /// How long a refused call waits for changes that this member has not applied.
 const CATCH_UP_MAX: Duration = Duration::from_secs(1);
+
+/// As in etcd.
+const SLOW_READ: Duration = Duration::from_millis(500);
 
 impl<B: Backend> LocalMember<B> {
     /// Replicates a command with the rights of the user of `store`.
@@ -44,7 +48,15 @@ impl<B: Backend> LocalMember<B> {
     }
 
     pub(crate) async fn read_barrier(&self, call: Call) -> Result<(), Status> {
-        self.backend().read_barrier(call.deadline).await.map_err(|error| call.refusal(error))
+        let began = Instant::now();
+        let confirmed = self.backend().read_barrier(call.deadline).await;
+        if began.elapsed() > SLOW_READ {
+            self.metrics().slow_read_indexes.fetch_add(1, Relaxed);
+        }
+        confirmed.map_err(|error| {
+            self.metrics().failed_read_indexes.fetch_add(1, Relaxed);
+            call.refusal(error)
+        })
     }
 
     /// Another member may have confirmed a change that allows the call, such as a new user. Without a

@@ -19,11 +19,17 @@ pub(super) struct Output {
     responses: Responses,
     stopping: watch::Receiver<bool>,
     buffer: BytesMut,
+    has_waited: bool,
 }
 
 impl Output {
     pub(super) fn new(responses: Responses, stopping: watch::Receiver<bool>) -> Self {
-        Self { responses, stopping, buffer: BytesMut::new() }
+        Self { responses, stopping, buffer: BytesMut::new(), has_waited: false }
+    }
+
+    /// Whether responses have had to wait for the client since the last call.
+    pub(super) fn take_has_waited(&mut self) -> bool {
+        std::mem::take(&mut self.has_waited)
     }
 
     /// Adds a response. `events` are encoded fields of it.
@@ -46,6 +52,7 @@ impl Output {
             return Ok(());
         }
         let frames = self.buffer.split().freeze();
+        self.has_waited |= self.responses.capacity() == 0;
         tokio::select! {
             biased;
             sent = self.responses.send(frames) => sent.map_err(|_| CANCELED),

@@ -55,6 +55,8 @@ pub(super) struct WatchStream<'a, B> {
     progress_requested: bool,
     /// The highest revision of a response with events.
     sent_revision: i64,
+    /// The revision of the store when the stream last had to wait for its client.
+    waited_at: i64,
     stopping: watch::Receiver<bool>,
     _streams: Count,
 }
@@ -68,6 +70,8 @@ struct Watcher {
     progress_notify: bool,
     /// The revision that the client requested; 0: the current one.
     start_revision: i64,
+    /// The revision of the store at its creation.
+    created_at: i64,
     /// Checks whether its user may still read the range. `None` if it was created without a user.
     reader: Option<Box<Reader>>,
     /// Whether no events were sent to it since the last progress notification.
@@ -102,6 +106,7 @@ impl<'a, B: Backend> WatchStream<'a, B> {
             next_id: 0,
             progress_requested: false,
             sent_revision: 0,
+            waited_at: 0,
             stopping,
             _streams: Count::one(member.metrics(), |metrics| &metrics.watch_streams),
             member,
@@ -216,6 +221,7 @@ impl<'a, B: Backend> WatchStream<'a, B> {
             fragment: create.fragment,
             progress_notify: create.progress_notify,
             start_revision: create.start_revision,
+            created_at: revision,
             reader,
             quiet: true,
             behind: (!joined).then(|| Lagging::new(watch_id, next, metrics)),
@@ -341,6 +347,13 @@ impl<'a, B: Backend> WatchStream<'a, B> {
         watcher.quiet = false;
         self.sent_revision = self.sent_revision.max(batch.revision);
         let fragment = watcher.fragment;
+        // Events are not late if the client has asked for history, or does not read fast enough.
+        if self.output.take_has_waited() {
+            self.waited_at = self.member.backend().reader().revision();
+        }
+        if batch.revision > watcher.created_at.max(self.waited_at) {
+            self.member.metrics().outcomes.add_events(batch.revision);
+        }
         self.member.metrics().events.fetch_add(batch.events.len() as u64, Relaxed);
         let mut head = pb::WatchResponse {
             header: Some(self.member.header(batch.revision)),

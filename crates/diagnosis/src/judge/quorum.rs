@@ -1,0 +1,144 @@
+//! Whether entries are committed, and which voters could form a quorum now.
+
+use super::presence::is_broken;
+use super::{Case, list, majority};
+use crate::{Cause, Facts, Member};
+use std::collections::BTreeMap;
+
+/// An entry must be stored and committed by this sample of the leader's log, which is two or three seconds old.
+const OVERDUE_SAMPLE: usize = 2;
+
+/// A follower whose reports were lost this often in a row cannot exchange large messages with the leader.
+const UNANSWERED_MAX: u32 = 2;
+
+impl Case<'_> {
+    /// Why no write can succeed.
+    pub(super) fn outage(&self) -> Option<String> {
+        let voters = || self.members.iter().filter(|member| member.votes);
+        let (total, majority) = (voters().count(), majority(self.members));
+        let running = voters().filter(|it| self.runs(it)).count();
+        if running < majority {
+            return Some(format!(
+                "A majority needs {majority} of {total} voters, but only {running} can be reached."
+            ));
+        }
+        let leader = self.leader().map(|(_, facts)| facts);
+        let has_alarm = self.reporting().iter().any(|(_, facts)| facts.store.has_alarm);
+        let reason = if !self.leader_known() {
+            "No member leads."
+        } else if voters().filter(|it| self.runs(it) && !is_stalled(it)).count() < majority {
+            "No majority can write to its disks."
+        } else if !self.has_majority() {
+            "The leader reaches no majority."
+        } else if spare(self.members, |it| self.is_reached(it)).is_none() {
+            "The voters that the leader reaches are in too few zones."
+        } else if leader.is_some_and(|it| it.refuses_writes || it.store.is_over_quota) {
+            "Writes are refused for lack of space."
+        } else if has_alarm {
+            "An alarm refuses writes."
+        } else if leader.is_some_and(commits_nothing) {
+            "No entry has been committed for seconds."
+        } else {
+            return None;
+        };
+        Some(reason.to_owned())
+    }
+
+    /// Whether a leader reaches a majority, which a change of the membership needs.
+    pub(super) fn has_majority(&self) -> bool {
+        let reached = self.members.iter().filter(|it| it.votes && self.is_reached(it));
+        self.leader_known() && reached.count() >= majority(self.members)
+    }
+
+    /// Whether the leader exchanges messages with this member, as far as it reports that.
+    fn is_reached(&self, member: &Member) -> bool {
+        let Some((_, facts)) = self.leader() else { return true };
+        let mut links = facts.links.iter();
+        self.runs(member) && !links.any(|link| link.to == member.id && is_broken(facts, link))
+    }
+
+    /// Whether a member could be part of a quorum now.
+    pub(super) fn is_working(&self, member: &Member) -> bool {
+        use Cause::{Behind, CutOff, Differs, FullDisk};
+        member.votes
+            && self.leader_known()
+            && self.is_reached(member)
+            && !self.has(member, &[CutOff, Differs, FullDisk, Behind])
+            && !is_stalled(member)
+            && self.lack(member).is_none()
+    }
+
+    /// What a member that runs lacks to follow the leader, as the rest of a sentence.
+    pub(super) fn lack(&self, member: &Member) -> Option<&'static str> {
+        let own = member.fresh();
+        if own.is_some_and(|facts| facts.is_starting) {
+            return Some("has started, but does not serve yet");
+        }
+        let (_, leader) = self.leader()?;
+        let stored = leader.links.iter().find(|link| link.to == member.id)?.stored;
+        let overdue = leader.log.last_before.get(OVERDUE_SAMPLE);
+        if stored.zip(overdue).is_some_and(|(stored, overdue)| stored < *overdue) {
+            return Some("has not stored the entries of the last seconds");
+        }
+        let is_unanswered = own.is_some_and(|facts| facts.unanswered >= UNANSWERED_MAX);
+        is_unanswered.then_some("gets no answers from the leader")
+    }
+}
+
+fn is_stalled(member: &Member) -> bool {
+    member.fresh().is_some_and(|facts| facts.disk.is_stalled)
+}
+
+/// Whether entries wait, and none was committed meanwhile.
+fn commits_nothing(leader: &Facts) -> bool {
+    let log = &leader.log;
+    log.committed_before.get(OVERDUE_SAMPLE) == Some(&log.committed)
+        && log.last_before.get(OVERDUE_SAMPLE).is_some_and(|last| *last > log.committed)
+}
+
+/// How many of the voters that count may fail before they are no quorum. `None` if they are none now.
+///
+/// A quorum is a majority with data in enough zones. As in the algorithm, an unknown zone is a separate one.
+pub(super) fn spare(members: &[Member], counts: impl Fn(&Member) -> bool) -> Option<usize> {
+    let voters = || members.iter().filter(|it| it.votes);
+    let mut zones = BTreeMap::new();
+    for member in voters().filter(|it| !it.is_witness) {
+        let zone = member.facts.as_ref().and_then(|facts| facts.zone.as_ref()).ok_or(&member.id);
+        *zones.entry(zone).or_insert(0) += usize::from(counts(member));
+    }
+    let configured = voters().filter_map(|it| Some(it.facts.as_ref()?.commit_zones)).max();
+    let needed = (configured.unwrap_or(0) as usize).min(zones.len()).max(1);
+    let mut sizes: Vec<usize> = zones.into_values().collect();
+    sizes.sort_unstable();
+    // Without these voters, only the largest zones are left, and they are one too few.
+    let decisive: usize = sizes.iter().rev().skip(needed - 1).sum();
+    let beyond_majority =
+        voters().filter(|it| counts(it)).count().checked_sub(majority(members))?;
+    Some(beyond_majority.min(decisive.checked_sub(1)?))
+}
+
+/// Why a member must not stop.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Refusal {
+    /// The reason, as a clause.
+    pub reason: String,
+    /// Whether that holds even if all other members work.
+    pub is_final: bool,
+}
+
+/// Whether the cluster still has a quorum after `member` stops. `members` must have been
+/// [judged](crate::judge).
+pub fn may_stop(members: &[Member], member: &Member) -> Result<(), Refusal> {
+    let is_other = |it: &Member| it.id != member.id;
+    if !member.votes || spare(members, |it| is_other(it) && it.is_working).is_some() {
+        return Ok(());
+    }
+    let is_final = spare(members, is_other).is_none();
+    let reason = if is_final {
+        "every quorum of this cluster includes it".to_owned()
+    } else {
+        let missing = members.iter().filter(|it| it.votes && is_other(it) && !it.is_working);
+        format!("the others have no quorum without {}", list(missing.map(Member::label)))
+    };
+    Err(Refusal { reason, is_final })
+}

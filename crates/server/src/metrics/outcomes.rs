@@ -1,0 +1,95 @@
+//! Whether clients are served: the outcomes of their calls, without their own mistakes.
+
+use crate::grpc::Method;
+use crate::status::{Code, Status};
+use driftless_diagnosis::Service;
+use std::sync::atomic::{AtomicI64, AtomicU64, Ordering::Relaxed};
+use std::time::Duration;
+
+/// The services that are counted.
+pub(crate) const SERVICES: [Service; 4] =
+    [Service::Reads, Service::Writes, Service::Logins, Service::Watches];
+
+/// A client that gives up sooner may simply have a short timeout.
+const GIVING_UP_MIN: Duration = Duration::from_millis(900);
+
+/// The number of all outcomes of a service, and of its failures.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Tally {
+    pub(crate) all: u64,
+    pub(crate) failed: u64,
+}
+
+/// What the counters of calls do not know. Only rare events are counted here, or whole responses of watches.
+#[derive(Debug, Default)]
+pub(crate) struct Outcomes {
+    /// By the positions in [`SERVICES`].
+    failed: [AtomicU64; SERVICES.len()],
+    /// Transactions that only read.
+    pub(crate) reading_txns: AtomicU64,
+    watch_responses: AtomicU64,
+    /// Events up to this revision are late.
+    late_revision: AtomicI64,
+}
+
+impl Outcomes {
+    /// Counts a call that has ended with this error, or that its client has cancelled.
+    pub(crate) fn add_error(&self, method: Method, status: Option<&Status>, took: Duration) {
+        use Method::{Authenticate, DeleteRange, LeaseGrant, LeaseRevoke, Put, Range, Txn};
+        let service = match method {
+            Range => Service::Reads,
+            Put | DeleteRange | Txn | LeaseGrant | LeaseRevoke => Service::Writes,
+            Authenticate => Service::Logins,
+            _ => return,
+        };
+        let is_failure = match status {
+            None | Some(Status { code: Code::DeadlineExceeded, .. }) => took >= GIVING_UP_MIN,
+            Some(status) if *status == Status::WITNESS => false,
+            Some(Status { code: Code::Unavailable | Code::DataLoss, .. }) => true,
+            Some(status) => [Status::NO_SPACE, Status::TOO_MANY_REQUESTS].contains(status),
+        };
+        if is_failure {
+            self.failed[service as usize].fetch_add(1, Relaxed);
+        }
+    }
+
+    /// Counts a response to a watcher, with events up to `revision`.
+    pub(crate) fn add_events(&self, revision: i64) {
+        self.watch_responses.fetch_add(1, Relaxed);
+        if revision <= self.late_revision.load(Relaxed) {
+            self.failed[Service::Watches as usize].fetch_add(1, Relaxed);
+        }
+    }
+
+    pub(crate) fn set_late_revision(&self, revision: i64) {
+        self.late_revision.store(revision, Relaxed);
+    }
+
+    /// The tallies of [`SERVICES`], given the numbers of all reads, writes and logins.
+    pub(super) fn tallies(&self, [reads, writes, logins]: [u64; 3]) -> [Tally; SERVICES.len()] {
+        let all = [reads, writes, logins, self.watch_responses.load(Relaxed)];
+        std::array::from_fn(|n| Tally { all: all[n], failed: self.failed[n].load(Relaxed) })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn mistakes_of_clients_are_no_failures() {
+        let fails = |status: Option<Status>, ms| {
+            let outcomes = Outcomes::default();
+            outcomes.add_error(Method::Authenticate, status.as_ref(), Duration::from_millis(ms));
+            outcomes.tallies([0; 3])[Service::Logins as usize].failed == 1
+        };
+        for status in
+            [Status::AUTH_FAILED, Status::COMPACTED, Status::REQUEST_TOO_LARGE, Status::STANDBY]
+        {
+            assert!(!fails(Some(status), 5_000));
+        }
+        assert!(!fails(None, 10) && !fails(Some(Status::DEADLINE_EXCEEDED), 10));
+        assert!(fails(None, 2_000) && fails(Some(Status::TOO_MANY_REQUESTS), 0));
+        assert!(fails(Some(Status::TIMED_OUT), 0) && fails(Some(Status::NO_SPACE), 0));
+    }
+}
