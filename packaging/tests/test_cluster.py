@@ -86,8 +86,8 @@ def test_a_cluster_is_installed_restarted_upgraded_and_restored(boot, tmp_path):
     # With a wrong CA, the rolling restart ends at the first member, and the others serve.
     admin.shell("sudo sed -i 's/peer-ca.crt/client-ca.crt/' /etc/default/driftless")
     before = processes()
-    loop = UPGRADE[2].rpartition("until")[0]
-    assert "timeout" in admin.shell(SESSION, "exec 2>&1", loop)
+    with pytest.raises(Failed, match="timeout"):
+        admin.shell(SESSION, UPGRADE[2])
     assert processes()[1:] == before[1:]
     driftless(f"put still serving --endpoints https://{machines[1].address}:2379")
 
