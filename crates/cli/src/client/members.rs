@@ -8,9 +8,10 @@ use clap::{Args, Subcommand};
 use driftless_api as pb;
 use driftless_api::client::{ClusterClient, MaintenanceClient};
 use driftless_api::escape::escape_controls;
-use driftless_client::{Cluster, Endpoint};
+use driftless_client::{Cluster, Endpoint, Error};
 use serde_json::{Value, json};
-use tonic::Response;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
 
 /// List, add, remove, promote or move members of the cluster
 #[derive(Subcommand)]
@@ -276,25 +277,37 @@ pub(super) async fn move_leader(arguments: &MoveLeaderArguments) -> Result<(), F
     let cluster = connection.cluster()?;
     let members = member_list(&cluster, WHAT).await?;
     let to = find_in(&members, WHAT, &arguments.member)?;
-    let status = cluster
-        .read(WHAT, async |channel| {
-            let request = cluster.request(pb::StatusRequest {});
-            MaintenanceClient::new(channel).status(request).await
-        })
-        .await;
-    let leader_id = status.map(Response::into_inner)?.leader;
-    let leader = members.iter().find(|member| member.id == leader_id).ok_or_else(|| {
+    let find_leader = async || {
+        let status = cluster.read(WHAT, async |channel| {
+            MaintenanceClient::new(channel).status(cluster.request(pb::StatusRequest {})).await
+        });
+        let id = status.await?.into_inner().leader;
+        Ok::<_, Failure>(members.iter().find(|member| member.id == id))
+    };
+    let leader = find_leader().await?.ok_or_else(|| {
         Failure::new(format!("{WHAT}: there is no leader. Is a majority of the members up?"))
     })?;
-    let endpoints = leader.client_urls.iter().filter_map(|url| url.parse::<Endpoint>().ok());
-    let connector = cluster.connector().clone();
-    let at_leader = Cluster::new(endpoints.collect(), connector, cluster.timeout());
-    let request = pb::MoveLeaderRequest { target_id: to.id };
-    at_leader
-        .write(WHAT, async |channel| {
+    let (mut asked, deadline) = (leader, Instant::now() + cluster.timeout());
+    loop {
+        let endpoints = asked.client_urls.iter().filter_map(|url| url.parse::<Endpoint>().ok());
+        let connector = cluster.connector().clone();
+        let at_leader = Cluster::new(endpoints.collect(), connector, cluster.timeout());
+        let request = pb::MoveLeaderRequest { target_id: to.id };
+        let moved = at_leader.write(WHAT, async |channel| {
             MaintenanceClient::new(channel).move_leader(cluster.request(request)).await
-        })
-        .await?;
+        });
+        match moved.await {
+            // There was an election meanwhile.
+            Err(Error::Refused { status, .. })
+                if status.message() == "etcdserver: not leader" && Instant::now() < deadline =>
+            {
+                sleep(Duration::from_millis(100)).await;
+                asked = find_leader().await?.unwrap_or(asked);
+            }
+            Err(error) => return Err(error.into()),
+            Ok(_) => break,
+        }
+    }
     if connection.json {
         return print_json(&json!({ "from": member_json(leader), "to": member_json(to) }));
     }
