@@ -85,8 +85,12 @@ fn an_invalid_peer_url_and_a_newer_version_are_refused_while_etcd_can_start() {
     }
     let mut migration = Migration::of_etcd(1, false);
     migration.etcdctl("n1", &["put", "key", "v"]);
-    migration.stop("n1");
     let database = migration.cluster.data_dir("n1").join("member/snap/db");
+    driftless_harness::eventually("etcd has stored the version of its files", || {
+        let bytes = fs::read(&database).unwrap();
+        String::from_utf8_lossy(&bytes).contains("storageVersion3.7.0").then_some(())
+    });
+    migration.stop("n1");
     let original = fs::read(&database).unwrap();
     for (from, to, cause) in [
         ("[\"http://", "[\"1111111", "invalid peer URL"),
