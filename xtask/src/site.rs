@@ -32,7 +32,9 @@ pub(crate) fn run(workspace: &Workspace, out: &str, has_lesson: bool) -> Result<
     let (summary, mut files) = contents(workspace)?;
     write("book.toml", SETTINGS.as_bytes())?;
     write("src/SUMMARY.md", summary.as_bytes())?;
-    files.extend(workspace.files("docs/images", "png")?);
+    for extension in ["png", "svg"] {
+        files.extend(workspace.files("docs/images", extension)?);
+    }
     for file in &files {
         let mut content = fs::read(workspace.path(file))?;
         if let Ok(text) = str::from_utf8(&content) {
