@@ -323,6 +323,15 @@ fn repeated_failures_are_remembered_but_not_a_rolling_restart() {
         facts(all, 2).failovers.push(5);
     };
     assert_eq!(verdict(failing), "degraded 1 unstable:");
+    // In a rolling restart of five voters, each may be killed while it leads.
+    let is_unstable = |failovers| {
+        let mut all = healthy();
+        let voter = |id: &str| Member { id: id.into(), votes: true, ..Member::default() };
+        all.extend(["n4", "n5"].map(voter));
+        facts(&mut all, 1).failovers = (0..failovers).collect();
+        judge(&mut all).problems.iter().any(|problem| problem.cause == Cause::Unstable)
+    };
+    assert_eq!([5, 6].map(is_unstable), [false, true]);
 }
 
 #[test]
