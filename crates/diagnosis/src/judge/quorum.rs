@@ -2,7 +2,7 @@
 
 use super::presence::is_broken;
 use super::{Case, list, majority};
-use crate::{Cause, Facts, Member};
+use crate::{Cause, Facts, Member, Service};
 use std::collections::BTreeMap;
 
 /// An entry must be stored and committed by this sample of the leader's log, which is two or three seconds old.
@@ -59,8 +59,12 @@ impl Case<'_> {
 
     /// Whether a member could be part of a quorum now.
     pub(super) fn is_working(&self, member: &Member) -> bool {
-        use Cause::{Behind, CutOff, Differs, FullDisk};
+        use Cause::{Behind, CutOff, Differs, Failing, FullDisk};
+        // The unknown cause may be its link or its disk.
+        let fails_writes = self.has(member, &[Failing])
+            && member.fresh().is_some_and(|facts| facts.failing.contains(&Service::Writes));
         member.votes
+            && !fails_writes
             && self.leader_known()
             && self.is_reached(member)
             && !self.has(member, &[CutOff, Differs, FullDisk, Behind])

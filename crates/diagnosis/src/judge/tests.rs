@@ -311,6 +311,14 @@ fn clients_are_blamed_only_at_a_busy_member() {
 }
 
 #[test]
+fn no_failure_is_survived_if_writes_fail_for_an_unknown_cause() {
+    let writes = |all: &mut [Member]| {
+        (1..=3).for_each(|number| facts(all, number).failing = vec![Service::Writes]);
+    };
+    assert_eq!(verdict(writes), "degraded 0 failing:n1 failing:n2 failing:n3");
+}
+
+#[test]
 fn repeated_failures_are_remembered_but_not_a_rolling_restart() {
     let rolled = |all: &mut [Member]| {
         (2..=3).for_each(|to| link(all, 1, to).restarts = 1);

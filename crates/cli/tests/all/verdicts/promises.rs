@@ -1,7 +1,7 @@
 //! Random faults and pairs of faults. Clients judge the verdict, and no cause is expected:
 //!
 //! - While the puts at a member that runs have been failing for seconds, the cluster is not healthy.
-//! - If the verdict says that a failure is survived, writes continue after any voter is killed.
+//! - If the verdict says that a failure is survived, the writes that succeed continue after any voter is killed.
 //!
 //! `DRIFTLESS_TEST_SEEDS=0..100` runs other seeds.
 
@@ -90,8 +90,9 @@ fn trial(seed: u64) {
     story = format!("{story}: {failing} writers fail, and the verdict is {verdict:?}");
     println!("{story}");
     assert!(failing == 0 || verdict.state != State::Healthy, "{story}");
-    if verdict.survives > 0 && verdict.state != State::Unavailable {
-        let victim = answering[random.usize(..answering.len())];
+    let victim = answering[random.usize(..answering.len())];
+    let is_served = answering.iter().zip(&writers).any(|(name, it)| *name != victim && !it.fails());
+    if verdict.survives > 0 && is_served {
         cluster.kill(victim);
         let killed = Instant::now();
         let continues = || writers.iter().any(|it| it.success() > killed).then_some(());
