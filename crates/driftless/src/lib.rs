@@ -53,6 +53,7 @@
 //! | time, timers and random numbers | [`Context`] |
 //! | members with disks and sockets | [`Builder`], [`Handle`] |
 //! | clients in other processes | [`Builder::listen_for_clients`], [`Client`], [`Queries`] |
+//! | waiting for a job, a lock or a change | [`Events`], [`Subscription`] |
 //! | tests with crashes and power cuts | `driftless_sim::simulate` |
 //! | a rolling upgrade | [`App::VERSION`], [`App::since`] |
 //! | your own encoding or disk | [`StateMachine`](machine::StateMachine) |
@@ -118,7 +119,7 @@ pub use driftless_node::{
 #[cfg(feature = "tls")]
 pub use driftless_tls::{LoadError, Tls, TlsOptions};
 pub use driftless_typed::{
-    App, CallError, Context, InvalidRequestId, Queries, Reader, RequestId, TimerId, Typed,
+    App, CallError, Context, Events, InvalidRequestId, Queries, Reader, RequestId, TimerId, Typed,
 };
 pub use error::{NodeFailure, StartError};
 #[doc(hidden)]
@@ -152,6 +153,7 @@ pub use storage::restore::Restoring;
 pub use storage::restore::{RestoreMemberError, restore_member};
 pub use typed::client::Client;
 pub use typed::options::ClientPort;
+pub use typed::subscription::{Notice, Subscription};
 
 /// The log target of changes of the leader.
 pub const LEADERSHIP_LOG_TARGET: &str = "driftless::leadership";

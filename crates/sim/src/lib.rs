@@ -54,6 +54,7 @@ mod clock;
 mod disk;
 mod distance;
 mod divergence;
+mod emitted;
 mod event_text;
 mod expected_log;
 mod fault;

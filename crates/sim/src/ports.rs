@@ -14,9 +14,12 @@ use driftless_node::machine::StateMachine;
 use driftless_node::raft::{NodeId, Time};
 use driftless_node::{Answer, ClientRequest, Event, Members, Node, RequestError, RequestToken};
 use driftless_typed::CallError;
-use driftless_typed::internal::{Admitted, ClientAddress, Origin};
+use driftless_typed::internal::{Admitted, ClientAddress, Cursor, Origin};
 use driftless_typed::internal::{Host, Port, Stage, TICK_INTERVAL, Ticket};
 use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::task::Wake;
 
 /// The port of one process.
 pub(crate) struct SimPort {
@@ -24,6 +27,17 @@ pub(crate) struct SimPort {
     /// The client of each connection of the port, with that client's number for it.
     connections: BTreeMap<u64, Pipe>,
     tickets: BTreeMap<RequestToken, Ticket>,
+    has_events: Arc<HasEvents>,
+}
+
+/// Whether clients that wait at a port have events.
+#[derive(Default)]
+struct HasEvents(AtomicBool);
+
+impl Wake for HasEvents {
+    fn wake(self: Arc<Self>) {
+        self.0.store(true, Relaxed);
+    }
 }
 
 /// One direction of a connection.
@@ -40,6 +54,7 @@ pub(crate) struct Pipe {
 #[derive(Debug)]
 pub(crate) enum PortEvent {
     Tick,
+    HasEvents,
     /// Bytes of a client; none if it has closed the connection. The first ones open it.
     Arrives(Pipe, Bytes),
     Answered(Ticket, Result<Bytes, RequestError>),
@@ -83,6 +98,10 @@ impl<M: StateMachine> Host for SimHost<'_, M> {
         self.app.count_steps(&self.reader)
     }
 
+    fn cursor(&self, topic: &[u8], after: Option<u64>) -> Cursor {
+        self.app.cursor(&self.reader, topic, after)
+    }
+
     fn request(&mut self, ticket: Ticket, entry: Option<Bytes>, deadline: Time) {
         self.requests.push((ticket, entry, deadline));
     }
@@ -96,8 +115,9 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
     /// Opens the port of a process that has started.
     pub(crate) fn open_port(&mut self, process: Process) {
         if let Some(remote) = &mut self.remote {
-            let (port, (connections, tickets)) = (Port::new(remote.limits), Default::default());
-            remote.ports.insert(process, SimPort { port, connections, tickets });
+            let (connections, tickets, has_events) = Default::default();
+            let port = Port::new(remote.limits, Arc::<HasEvents>::clone(&has_events).into());
+            remote.ports.insert(process, SimPort { port, connections, tickets, has_events });
             self.after(0, SimEvent::Node(process, ToNode::Port(PortEvent::Tick)));
         }
     }
@@ -109,6 +129,14 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
         };
         for mut pipe in port.connections.into_values() {
             self.send_to_client(&mut pipe, Bytes::new());
+        }
+    }
+
+    /// The state machine of a process has changed, which may have woken its port.
+    pub(crate) fn wake_port(&mut self, process: Process) {
+        let port = self.remote.as_ref().and_then(|remote| remote.ports.get(&process));
+        if port.is_some_and(|port| port.has_events.0.swap(false, Relaxed)) {
+            self.after(1, SimEvent::Node(process, ToNode::Port(PortEvent::HasEvents)));
         }
     }
 
@@ -132,6 +160,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
         };
         match event {
             PortEvent::Tick => sim.port.tick(now, &mut host),
+            PortEvent::HasEvents => sim.port.deliver(now, &mut host),
             PortEvent::Answered(ticket, answer) => {
                 sim.port.answered(now, ticket, answer, &mut host);
             }

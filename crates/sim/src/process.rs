@@ -88,10 +88,15 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
         let Some(running) = &mut member.running else { return Ok(()) };
         let mut actions = Vec::new();
         let input = StepInput::of(&event);
-        if matches!(event, Event::Applied { .. } | Event::Snapshot(SnapshotDone::Loaded { .. })) {
+        let has_changed_machine =
+            matches!(event, Event::Applied { .. } | Event::Snapshot(SnapshotDone::Loaded { .. }));
+        if has_changed_machine {
             running.node.observe_machine(&running.machine, &mut actions);
         }
         running.node.handle(moment, event, &mut actions);
+        if has_changed_machine {
+            self.wake_port(process);
+        }
         self.observe_step(process, input, &actions);
         self.after_step(process, actions)?;
         // Usually the batch is this one event; sometimes several are combined.

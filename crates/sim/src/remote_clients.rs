@@ -1,8 +1,9 @@
 //! The clients of a typed state machine in other processes, with the code that `driftless` runs.
 //!
-//! They send bursts and single calls with all kinds of timeouts, repeat request IDs, and are replaced by
-//! new clients. The application judges each result.
+//! They send bursts and single calls with all kinds of timeouts, repeat request IDs, subscribe to events,
+//! and are replaced by new clients. The application judges each result.
 
+use crate::emitted::EventLog;
 use crate::network::Process;
 use crate::ports::{Pipe, PortEvent, SimPort};
 use crate::property::{Breach, Property, ensure};
@@ -14,7 +15,7 @@ use driftless_node::codec::Versions;
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::{NodeId, Time};
 use driftless_typed::internal::{Admitted, ClientAddress, Origin, reply_in, unavailable};
-use driftless_typed::internal::{Caller, Done, Limits, Wish};
+use driftless_typed::internal::{Caller, Cursor, Delivery, Done, Limits, Wish};
 use driftless_typed::{CallError, RequestId};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -26,6 +27,9 @@ const TURNS: u64 = 30;
 const TIMEOUTS_US: [u64; 5] = [3_000, 100_000, 1_000_000, 5_000_000, 10_000_000];
 /// The timeout of the last call of each client, which must succeed.
 const LAST_TIMEOUT_US: u64 = 120_000_000;
+const SUBSCRIPTIONS_MAX: usize = 3;
+/// How late an event may be after all faults. It is less than the time after which a port ends a waiter.
+const EVENT_LATE_US: u64 = 20_000_000;
 
 /// What the clients and the ports need of a typed state machine.
 pub(crate) trait RemoteApp<M: StateMachine> {
@@ -35,6 +39,8 @@ pub(crate) trait RemoteApp<M: StateMachine> {
     fn announced(&self, reader: &M::Reader, member: NodeId) -> Option<ClientAddress>;
     /// The result of every query: the number of commands and timers that the member has applied.
     fn count_steps(&self, reader: &M::Reader) -> Result<Bytes, CallError>;
+    fn cursor(&self, reader: &M::Reader, topic: &[u8], after: Option<u64>) -> Cursor;
+    fn with_events(&self, read: &mut dyn FnMut(&EventLog));
     /// A member has applied an agreement on these versions.
     fn observe_agreement(&self, agreed: Versions);
     /// Checks the result of a command. Returns the number of the step that has given its reply.
@@ -65,6 +71,10 @@ struct RemoteClient {
     wake_at: Option<Time>,
     /// The key of the call after all faults.
     last_call: Option<u64>,
+    /// The topic and the last step of each subscription, by the key of its wait.
+    waits: BTreeMap<u64, (Bytes, u64)>,
+    /// After the last call: the first step whose events have not arrived, and since when.
+    missing: Option<(u64, Time)>,
 }
 
 /// An event for a client.
@@ -80,7 +90,18 @@ impl RemoteClient {
     fn new(members: u64) -> Self {
         let caller = Caller::new(CLUSTER, (1..=members).map(|id| id.to_string()).collect());
         let (calls, submitted, connection, wake_at, last_call) = Default::default();
-        Self { caller, calls, submitted, connection, wake_at, last_call }
+        let (waits, missing) = Default::default();
+        Self { caller, calls, submitted, connection, wake_at, last_call, waits, missing }
+    }
+
+    fn wait(&mut self, now: Time, topic: Bytes, after: u64) {
+        self.caller.submit(now, self.submitted, Wish::Wait(after, topic.clone()), Time(u64::MAX));
+        self.waits.insert(self.submitted, (topic, after));
+        self.submitted += 1;
+    }
+
+    fn is_done(&self) -> bool {
+        self.last_call.is_some() && self.calls.is_empty()
     }
 
     fn submit(&mut self, now: Time, wish: Wish, timeout_us: u64, acknowledged: u64) {
@@ -115,10 +136,11 @@ impl<'a, M: StateMachine, W: Workload<M>> World<'a, M, W> {
         self.remote.as_mut().expect("only typed simulations have these events")
     }
 
-    /// Whether each client has ended its last call.
+    /// Whether each client has ended its last call, and has all events.
     pub(crate) fn are_remote_clients_done(&self) -> bool {
-        let mut clients = self.remote.iter().flat_map(|remote| &remote.clients);
-        clients.all(|client| client.last_call.is_some() && client.calls.is_empty())
+        self.remote.iter().all(|remote| {
+            remote.clients.iter().all(|it| it.is_done() && remote.first_missing(it).is_none())
+        })
     }
 
     pub(crate) fn on_remote_event(&mut self, event: RemoteEvent) -> Result<(), Breach> {
@@ -147,8 +169,9 @@ impl<'a, M: StateMachine, W: Workload<M>> World<'a, M, W> {
         };
         for done in self.remote().clients[index].caller.advance(now) {
             self.log(|| format!("remote client {index}: {done:?}"));
-            self.remote().check(index, &done)?;
+            self.remote().check(now, index, &done)?;
         }
+        self.remote().check_wake_ups(now, index)?;
         self.carry_output(index);
         let client = &mut self.remote().clients[index];
         if let Some(at) =
@@ -168,7 +191,9 @@ impl<'a, M: StateMachine, W: Workload<M>> World<'a, M, W> {
         if is_idle && (is_last || self.remote().random.chance(1, 6)) {
             self.hang_up(index);
             let members = self.members.keys().last().map_or(0, |id| id.0);
-            self.remote().clients[index] = RemoteClient::new(members);
+            let client = &mut self.remote().clients[index];
+            let old = std::mem::replace(client, RemoteClient::new(members));
+            old.waits.into_values().for_each(|(topic, after)| client.wait(now, topic, after));
         }
         let Remote { app, random, clients, ids, acknowledged, .. } = self.remote();
         let client = &mut clients[index];
@@ -191,6 +216,14 @@ impl<'a, M: StateMachine, W: Workload<M>> World<'a, M, W> {
             };
             let timeout_us = *random.pick(&TIMEOUTS_US).expect("there are several");
             client.submit(now, wish, timeout_us, *acknowledged);
+        }
+        if client.waits.len() > SUBSCRIPTIONS_MAX {
+            client.waits.pop_first().inspect(|(key, _)| client.caller.cancel(*key));
+        }
+        let mut emits = false;
+        app.with_events(&mut |events| emits = !events.topics.is_empty());
+        if emits && !is_last && random.chance(1, 2) {
+            client.submit(now, Wish::Position, TIMEOUTS_US[3], *acknowledged);
         }
         let think_us = random.below(think_us);
         self.after(think_us, SimEvent::Remote(RemoteEvent::Turn(index)));
@@ -235,8 +268,47 @@ impl<'a, M: StateMachine, W: Workload<M>> World<'a, M, W> {
 }
 
 impl<M: StateMachine> Remote<'_, M> {
-    fn check(&mut self, index: usize, done: &Done) -> Result<(), Breach> {
+    /// The first step with an event that has not reached a subscription of a client.
+    fn first_missing(&self, client: &RemoteClient) -> Option<u64> {
+        let mut first = None;
+        self.app.with_events(&mut |events| {
+            let missing = |(topic, after): &(Bytes, u64)| events.after(topic, *after).next();
+            first = client.waits.values().filter_map(missing).map(|(step, _)| step).min();
+        });
+        first
+    }
+
+    fn check_wake_ups(&mut self, now: Time, index: usize) -> Result<(), Breach> {
+        let client = &self.clients[index];
+        let step = client.is_done().then(|| self.first_missing(client)).flatten();
+        let known = client.missing.filter(|(known, _)| Some(*known) == step);
+        self.clients[index].missing = known.or(step.map(|step| (step, now)));
+        if let Some((step, since)) = known {
+            ensure!(
+                now.since(since) < EVENT_LATE_US,
+                Liveness,
+                "all faults are over, and the events of step {step} do not reach a subscriber"
+            );
+        }
+        Ok(())
+    }
+
+    fn check(&mut self, now: Time, index: usize, done: &Done) -> Result<(), Breach> {
         let client = &mut self.clients[index];
+        let delivery = || done.result.clone().and_then(|value| reply_in::<Delivery>(&value));
+        if let Some((topic, after)) = client.waits.remove(&done.key) {
+            let (delivery, mut is_right) = (delivery(), false);
+            self.app.with_events(&mut |events| {
+                is_right = delivery.as_ref().is_ok_and(|it| events.is_right(&topic, after, it));
+            });
+            ensure!(
+                is_right,
+                Linearizable,
+                "a subscriber of {topic:?} has got other events than those after step {after}: {delivery:?}"
+            );
+            client.wait(now, topic, delivery.map_or(after, |it| it.through));
+            return Ok(());
+        }
         let Some((wish, acknowledged)) = client.calls.remove(&done.key) else {
             return Err(Breach(Property::AnsweredOnce, format!("a call ends again: {done:?}")));
         };
@@ -253,6 +325,16 @@ impl<M: StateMachine> Remote<'_, M> {
                 self.acknowledged = self.acknowledged.max(step.unwrap_or(0));
             }
             (Wish::RequestId, Ok(value)) => self.ids.extend(reply_in::<RequestId>(value)),
+            (Wish::Position, Ok(_)) => {
+                let (after, mut topic) = (delivery().map_or(0, |it| it.through), None);
+                ensure!(
+                    after >= acknowledged,
+                    ReadIsFresh,
+                    "a subscription begins before step {acknowledged}, which was acknowledged before it"
+                );
+                self.app.with_events(&mut |it| topic = self.random.pick(&it.topics).cloned());
+                client.wait(now, topic.unwrap_or_default(), after);
+            }
             (Wish::Query(_), Ok(value)) => ensure!(
                 reply_in(value).is_ok_and(|steps: u64| steps >= acknowledged),
                 ReadIsFresh,

@@ -6,6 +6,7 @@
 //! members' own processes, and from clients through their ports.
 
 use crate::campaign::Campaign;
+use crate::emitted::EventLog;
 use crate::fault::Fault;
 use crate::linearizable::Model;
 use crate::plan::Plan;
@@ -18,7 +19,7 @@ use bytes::Bytes;
 use driftless_node::codec::Versions;
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::NodeId;
-use driftless_typed::internal::{Admitted, ClientAddress, Done, Origin, Step, admit};
+use driftless_typed::internal::{Admitted, ClientAddress, Cursor, Done, Origin, Step, admit};
 use driftless_typed::internal::{decode_request, encode_request, fingerprint};
 use driftless_typed::internal::{reply_in, succeeded, value_in};
 use driftless_typed::{App, CallError, Reader, Typed};
@@ -32,8 +33,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 /// commands.
 ///
 /// Clients send what `command` generates. `invariant` sees the state after each command and timer, on
-/// each member. A run also fails if `apply` panics or is not deterministic, or if a command, a reply
-/// or a state would not be decoded as it was. A seed always gives the same run.
+/// each member. A run also fails if `apply` panics or is not deterministic, or if a command, a reply,
+/// an event or a state would not be decoded as it was. Clients subscribe to the topics that `apply` uses,
+/// and must get each event or a gap. A seed always gives the same run.
 pub fn simulate<A: App>(
     seeds: Range<u64>,
     command: impl Fn(&mut Random) -> A::Command + Sync,
@@ -110,6 +112,7 @@ struct Ledger {
     acknowledged: BTreeSet<(u64, u64)>,
     /// The newest agreement that a member has applied.
     agreed: Versions,
+    events: EventLog,
 }
 
 fn lock(ledger: &Mutex<Ledger>) -> MutexGuard<'_, Ledger> {
@@ -122,6 +125,7 @@ impl Ledger {
         step: &Step<'_, A>,
         invariant: &Invariant<A>,
     ) -> Result<(), String> {
+        let has_same_events = self.events.record(step.number, step.events)?;
         let Some(&(state, reply)) = self.steps.get(step.number as usize - 1) else {
             (step.check_encodings)()?;
             self.steps.push((fingerprint(step.app)?, step.reply));
@@ -137,6 +141,7 @@ impl Ledger {
         let what = match () {
             () if fingerprint(step.app) != Ok(state) => "state",
             () if step.reply != reply => "reply",
+            () if !has_same_events => "event",
             // Fields that are not serialized may differ.
             () if invariant(step.app) => return Ok(()),
             () => "result of the invariant",
@@ -223,6 +228,14 @@ impl<A: App> RemoteApp<Typed<A>> for Callers<'_, A> {
 
     fn count_steps(&self, reader: &Reader<A>) -> Result<Bytes, CallError> {
         succeeded(&reader.steps(), &mut Vec::new()).map_err(CallError::Refused)
+    }
+
+    fn cursor(&self, reader: &Reader<A>, topic: &[u8], after: Option<u64>) -> Cursor {
+        reader.cursor(topic, after)
+    }
+
+    fn with_events(&self, read: &mut dyn FnMut(&EventLog)) {
+        read(&lock(&self.ledger).events);
     }
 
     fn observe_agreement(&self, agreed: Versions) {

@@ -1,6 +1,9 @@
 //! What an application implements, and what it may use in `apply`.
 
 use crate::agenda::{Agenda, TimerId};
+use crate::encoding::{encode_checked, encode_summarized};
+use crate::feed::Emitted;
+use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::time::Duration;
@@ -58,10 +61,22 @@ pub trait Queries: App {
     fn query(&self, query: Self::Query) -> Self::Answer;
 }
 
-/// Time, timers and random numbers for [`App::apply`]. They are the same on every member.
+/// Events for which callers can wait, instead of polling. [`Context::emit`] sends one.
+pub trait Events: App {
+    /// What a subscriber gets. Use `()` if it only has to wake up.
+    type Event: Serialize + DeserializeOwned;
+}
+
+/// Time, timers, random numbers and events for [`App::apply`]. They are the same on every member.
 pub struct Context<'a, A: App> {
     pub(crate) agenda: &'a mut Agenda<A::Command>,
     pub(crate) version: u32,
+    /// The number of this call of `apply`.
+    pub(crate) step: u64,
+    /// `None` in a copy of the state that does not answer.
+    pub(crate) emitted: Option<&'a mut Vec<Emitted>>,
+    /// Whether the simulator runs it.
+    pub(crate) is_inspected: bool,
 }
 
 impl<A: App> Context<'_, A> {
@@ -97,5 +112,23 @@ impl<A: App> Context<'_, A> {
     /// Cancels a timer. Returns false if it has fired or was cancelled already.
     pub fn cancel(&mut self, timer: TimerId) -> bool {
         self.agenda.cancel(timer)
+    }
+
+    /// Sends `event` to the subscribers of `topic`, on all members. It is not a part of the state. If it
+    /// cannot be encoded, they get a gap.
+    pub fn emit(&mut self, topic: impl AsRef<[u8]>, event: &A::Event)
+    where
+        A: Events,
+    {
+        let Some(emitted) = &mut self.emitted else { return };
+        let mut bytes = Vec::new();
+        let content = encode_summarized(event, &mut bytes).and_then(|summary| {
+            if self.is_inspected {
+                encode_checked(event, &mut Vec::new())?;
+            }
+            Ok((bytes.into_boxed_slice().into(), summary.fingerprint))
+        });
+        let topic = Bytes::copy_from_slice(topic.as_ref());
+        emitted.push(Emitted { step: self.step, topic, content });
     }
 }

@@ -6,6 +6,7 @@
 //! the twin. If any of them disagree, snapshots are in doubt.
 
 use crate::app::App;
+use crate::feed::Feed;
 use crate::journal::{Freeze, Journal, Purpose, Recorded};
 use crate::panics::catching;
 use crate::replica::{Inspect, Output, Replica, unstorable};
@@ -33,6 +34,8 @@ pub(crate) struct Copies<A: App> {
     place: Mutex<Place<A>>,
     /// `None` after a failure has left the state half changed.
     pub(crate) serving: RwLock<Option<Replica<A>>>,
+    /// The events of the copy that serves.
+    pub(crate) feed: Arc<Feed>,
     /// The consensus thread takes only this lock, which is never held for long.
     journal: Mutex<Journal>,
     /// Whether a restart would begin at a snapshot.
@@ -66,6 +69,7 @@ impl<A: App> Copies<A> {
             reading: Mutex::new(()),
             place: Mutex::new(Place::Here(twin.into())),
             serving: RwLock::new(Some(serving)),
+            feed: Arc::default(),
             journal: Mutex::default(),
             has_snapshot: AtomicBool::new(false),
             replays_wrongly: AtomicBool::new(false),
@@ -85,6 +89,7 @@ impl<A: App> Copies<A> {
         let mut serving = self.serving.write();
         let Some(replica) = serving.as_mut() else { return Ok(Vec::new()) };
         let mut output = Output::new(batch.commands.len(), inspect);
+        output.emitted = Some(Vec::new());
         let parts = batch.commands.chunks(PART_COMMANDS_MAX);
         let count = parts.len().max(1);
         for commands in parts.chain([&[][..]]).take(count) {
@@ -98,7 +103,10 @@ impl<A: App> Copies<A> {
             let part = Recorded { version, tick, commands, last_entry, reply_hash };
             self.journal.lock().record(part);
         }
+        let steps = replica.steps;
+        // A subscriber that wakes up must find the state unlocked.
         drop(serving);
+        self.feed.extend(steps, output.emitted.unwrap_or_default());
         if let Place::Here(twin) = &mut *place
             && !self.advance(twin, CATCH_UP_FACTOR * count as u64)
         {
@@ -117,8 +125,10 @@ impl<A: App> Copies<A> {
         let mut place = self.place.lock();
         *place = Place::Lost;
         let replica = Replica::decode(snapshot)?;
+        let steps = replica.steps;
         // The old state is freed without the lock.
         let old = self.serving.write().replace(replica);
+        self.feed.restart(steps);
         drop(old);
         self.has_snapshot.store(true, Relaxed);
         let _skipped = self.journal.lock().skip();

@@ -15,6 +15,7 @@ mod copies;
 mod encoding;
 mod entry;
 mod error;
+mod feed;
 mod journal;
 mod machine;
 mod panics;
@@ -23,7 +24,7 @@ mod replica;
 mod sessions;
 
 pub use agenda::TimerId;
-pub use app::{App, Context, Queries};
+pub use app::{App, Context, Events, Queries};
 pub use error::CallError;
 pub use machine::{Reader, Typed};
 pub use remote::request_id::{InvalidRequestId, RequestId};
@@ -38,6 +39,7 @@ pub mod internal {
     };
     pub use crate::entry::{ClientAddress, Entry, Origin, failed, reply_in, succeeded, value_in};
     pub use crate::error::{command_error, read_error, unavailable};
+    pub use crate::feed::{Cursor, Delivery, Emitted};
     pub use crate::panics::{current_command, panic_message, refusal_for_panic};
     pub use crate::remote::caller::{Caller, Done, Wish};
     pub use crate::remote::port::{Host, Limits, Port, Stage, TICK_INTERVAL, Ticket};

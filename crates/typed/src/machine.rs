@@ -5,6 +5,7 @@ use crate::copies::Copies;
 use crate::encoding::{decode_request, decode_tolerantly, encode_checked};
 use crate::entry::{ClientAddress, Entry, succeeded};
 use crate::error::CallError;
+use crate::feed::Cursor;
 use crate::journal::Purpose;
 use crate::panics::{catching, refusing_panics};
 use crate::replica::{Inspect, Replica, Step};
@@ -201,6 +202,12 @@ impl<A: App> Reader<A> {
     #[doc(hidden)]
     pub fn steps(&self) -> Option<u64> {
         Some(self.copies.serving.read().as_ref()?.steps)
+    }
+
+    /// Reads the events of `topic` after a step, or else from now on. Call it after a read barrier.
+    #[doc(hidden)]
+    pub fn cursor(&self, topic: &[u8], after: Option<u64>) -> Cursor {
+        self.copies.feed.cursor(topic, after)
     }
 
     /// Where a member listens for clients.

@@ -6,6 +6,7 @@ use crate::encoding::{Summary, decode_strictly, decode_tolerantly};
 use crate::encoding::{encode_checked, encode_summarized, fingerprint, summarize};
 use crate::entry::{ClientAddress, Entry, FORMAT, Origin, failed, fingerprinted, succeeded};
 use crate::error::CallError;
+use crate::feed::Emitted;
 use crate::panics::{applying, catching};
 use crate::sessions::Sessions;
 use bytes::{Buf, BufMut, Bytes};
@@ -46,6 +47,8 @@ pub struct Step<'a, A> {
     pub origin: Option<Origin>,
     /// The fingerprint of the reply.
     pub reply: u64,
+    /// The events that it has emitted.
+    pub events: &'a [Emitted],
     /// Fails unless the reply and the whole state are decoded as they were encoded.
     pub check_encodings: &'a dyn Fn() -> Result<(), String>,
 }
@@ -57,13 +60,16 @@ pub(crate) struct Output<'a, A> {
     pub(crate) replies: Vec<Bytes>,
     /// A hash of the replies of the application, also of those to timers.
     pub(crate) hash: u64,
+    /// `None` if the events are not needed.
+    pub(crate) emitted: Option<Vec<Emitted>>,
     inspect: Option<&'a Inspect<A>>,
     buffer: Vec<u8>,
 }
 
 impl<'a, A> Output<'a, A> {
     pub(crate) fn new(commands: usize, inspect: Option<&'a Inspect<A>>) -> Self {
-        Self { replies: Vec::with_capacity(commands), hash: 0, inspect, buffer: Vec::new() }
+        let replies = Vec::with_capacity(commands);
+        Self { replies, hash: 0, emitted: None, inspect, buffer: Vec::new() }
     }
 }
 
@@ -159,7 +165,14 @@ impl<A: App> Replica<A> {
         origin: Option<Origin>,
         output: &mut Output<'_, A>,
     ) -> Result<Bytes, String> {
-        let mut context = Context { agenda: &mut self.agenda, version: self.version };
+        let emitted_before = output.emitted.as_ref().map_or(0, Vec::len);
+        let mut context = Context {
+            agenda: &mut self.agenda,
+            version: self.version,
+            step: self.steps + 1,
+            emitted: output.emitted.as_mut(),
+            is_inspected: output.inspect.is_some(),
+        };
         let reply = self.app.apply(command, &mut context);
         self.steps += 1;
         self.has_begun = true;
@@ -175,7 +188,8 @@ impl<A: App> Replica<A> {
                 decoded.map(drop).map_err(|why| unstorable::<A>(&why))
             };
             let (number, app) = (self.steps, &self.app);
-            inspect(Step { number, app, origin, reply: hash, check_encodings })?;
+            let events = &output.emitted.as_deref().unwrap_or_default()[emitted_before..];
+            inspect(Step { number, app, origin, reply: hash, events, check_encodings })?;
         }
         Ok(result)
     }

@@ -1,13 +1,14 @@
 //! The client of a typed state machine, for other processes.
 
 use super::connection::CallerTask;
+use super::subscription::Subscription;
 use crate::cluster_id::ClusterId;
 use crate::handle::{TIMEOUT, TIMEOUT_MAX};
 use crate::net::address;
 use crate::net::security::Security;
 use bytes::Bytes;
 use driftless_typed::internal::{Wish, decode_tolerantly, encode_request, reply_in};
-use driftless_typed::{App, CallError, Queries, RequestId};
+use driftless_typed::{App, CallError, Events, Queries, RequestId};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::fmt;
@@ -113,6 +114,16 @@ impl<A: App> Client<A> {
         decode_tolerantly(&self.task.fulfil(query, self.timeout).await?).map_err(|why| {
             CallError::Refused(format!("this program cannot decode the answer: {why}"))
         })
+    }
+
+    /// Subscribes to the events that [`Context::emit`](crate::Context::emit) sends to `topic` from now on.
+    /// After a failover, the subscription continues at another member.
+    pub async fn subscribe(&self, topic: impl AsRef<[u8]>) -> Result<Subscription<A>, CallError>
+    where
+        A: Events,
+    {
+        let topic = Bytes::copy_from_slice(topic.as_ref());
+        Subscription::through(self.task.clone(), topic, self.timeout).await
     }
 }
 

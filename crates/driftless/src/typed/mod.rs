@@ -8,3 +8,4 @@ mod connection;
 pub(crate) mod options;
 pub(crate) mod port;
 mod service;
+pub(crate) mod subscription;

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use driftless_node::Members;
 use driftless_node::codec::Versions;
 use driftless_node::raft::{NodeId, Time};
-use driftless_typed::internal::{Admitted, ClientAddress, Origin, admit};
+use driftless_typed::internal::{Admitted, ClientAddress, Cursor, Origin, admit};
 use driftless_typed::internal::{Host, Limits, Port, Stage, TICK_INTERVAL, Ticket};
 use driftless_typed::{App, CallError, Typed};
 use parking_lot::Mutex;
@@ -20,6 +20,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::task::Wake;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::runtime;
@@ -60,6 +61,16 @@ pub(super) struct Service<A: App> {
 /// The member, as its port sees it.
 struct Member<'a, A: App>(&'a Arc<Service<A>>);
 
+/// Is notified when clients that wait have events.
+#[derive(Default)]
+struct HasEvents(Notify);
+
+impl Wake for HasEvents {
+    fn wake(self: Arc<Self>) {
+        self.0.notify_one();
+    }
+}
+
 impl<A: App> Service<A> {
     /// Serves the port until the future is dropped.
     pub(super) async fn run(handle: Handle<Typed<A>>, port: OpenPort) {
@@ -72,11 +83,12 @@ impl<A: App> Service<A> {
             pending_max: options.pending_max,
             connections_max: options.connections_max,
         };
+        let has_events = Arc::<HasEvents>::default();
         let service = Arc::new(Self {
             handle,
             options,
             bound: listener.local_addr(),
-            port: Mutex::new(Port::new(limits)),
+            port: Mutex::new(Port::new(limits, has_events.clone().into())),
             wakers: Mutex::default(),
             began: Instant::now(),
             runtime: runtime::Handle::current(),
@@ -88,7 +100,13 @@ impl<A: App> Service<A> {
                 sleep(TICK_INTERVAL).await;
             }
         };
-        tokio::join!(service.accept(&listener), ticks);
+        let deliveries = async {
+            loop {
+                has_events.0.notified().await;
+                service.port.lock().deliver(service.now(), &mut Member(&service));
+            }
+        };
+        tokio::join!(service.accept(&listener), ticks, deliveries);
     }
 
     fn now(&self) -> Time {
@@ -236,6 +254,10 @@ impl<A: App> Host for Member<'_, A> {
         let reader = self.0.handle.reader().clone();
         // The query has locked the state.
         refusing_panics(Afterwards::End, move || reader.answer(&query))
+    }
+
+    fn cursor(&self, topic: &[u8], after: Option<u64>) -> Cursor {
+        self.0.handle.reader().cursor(topic, after)
     }
 
     fn request(&mut self, ticket: Ticket, entry: Option<Bytes>, deadline: Time) {

@@ -1,7 +1,7 @@
 //! Typed state machines in the simulator: agreed time, and the mistakes that `simulate` must name.
 
 use driftless_sim::{Plan, plan::Fault, simulate};
-use driftless_typed::{App, Context, TimerId};
+use driftless_typed::{App, Context, Events, TimerId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -41,10 +41,16 @@ enum Command {
     UseGlobal,
     UseForgotten,
     Widen,
+    EmitGlobal,
+    EmitWide,
     Panic,
 }
 
 static GLOBAL: AtomicU64 = AtomicU64::new(0);
+
+impl Events for Queue {
+    type Event = (u64, Option<Amount>);
+}
 
 impl App for Queue {
     type Command = Command;
@@ -55,7 +61,11 @@ impl App for Queue {
         let world_us = context.now().duration_since(UNIX_EPOCH).unwrap().as_micros() as u64;
         let world_us = world_us % 3_600_000_000;
         match command {
-            Command::Push => self.jobs.push_back(context.random()),
+            Command::Push => {
+                let job = context.random();
+                self.jobs.push_back(job);
+                (0..job % 3).for_each(|it| context.emit([job as u8 % 4], &(job + it, None)));
+            }
             Command::Pop => return self.jobs.pop_front(),
             Command::Set(delay) => {
                 self.timers_set += 1;
@@ -70,6 +80,7 @@ impl App for Queue {
                 let (due_us, timer) = self.timers.remove(&number).expect("it fires once");
                 assert!(context.elapsed() > due && !context.cancel(timer));
                 self.fired += 1;
+                context.emit("fired", &(number, None));
                 self.fired_early += u64::from(world_us < due_us);
             }
             Command::UseGlobal => return Some(GLOBAL.fetch_add(1, Relaxed)),
@@ -78,6 +89,8 @@ impl App for Queue {
                 self.jobs = [self.forgotten].into();
             }
             Command::Widen => self.amount = Some(Amount::Large(5)),
+            Command::EmitGlobal => context.emit("", &(GLOBAL.fetch_add(1, Relaxed), None)),
+            Command::EmitWide => context.emit("", &(0, Some(Amount::Large(5)))),
             Command::Panic => assert!(self.jobs.len() < 3, "too many jobs"),
         }
         // No simulated fault leaves the cluster without a leader for so long.
@@ -115,10 +128,12 @@ fn timers_fire_once_and_never_early_with_faults_and_wrong_wall_clocks() {
 #[test]
 fn mistakes_are_named_with_their_seed_and_entry() {
     type Mistake = fn() -> Command;
-    let mistakes: [(Mistake, &str); 5] = [
+    let mistakes: [(Mistake, &str); 7] = [
         (|| Command::Push, "the invariant does not hold"),
         (|| Command::UseGlobal, "not deterministic: this member has another reply"),
         (|| Command::UseForgotten, "not deterministic: this member has another state"),
+        (|| Command::EmitGlobal, "not deterministic: this member has another event"),
+        (|| Command::EmitWide, "its event does not reach the subscribers"),
         (|| Command::Widen, "Queue` cannot be stored"),
         (|| Command::Panic, "has panicked on its command (too many jobs)"),
     ];
@@ -172,4 +187,15 @@ fn commands_are_admitted_and_replies_are_decoded_as_in_a_real_member() {
 #[ignore = "long: .ci/run runs it"]
 fn clients_get_the_truth_about_each_call_in_many_runs() {
     simulate(100..700, |random| random.chance(1, 2), |_: &Upgraded<true>| true).unwrap();
+}
+
+#[test]
+#[ignore = "long: .ci/run runs it"]
+fn subscribers_get_each_event_or_a_gap_in_many_runs() {
+    let command = |random: &mut driftless_sim::random::Random| match random.below(5) {
+        0 | 1 => Command::Push,
+        2 | 3 => Command::Pop,
+        _ => Command::Set(Duration::from_micros(random.below(3_000_000))),
+    };
+    simulate(100..300, command, |_: &Queue| true).unwrap();
 }

@@ -32,6 +32,10 @@ pub enum Wish {
     RequestId,
     /// The answer to an encoded query.
     Query(Bytes),
+    /// A [`Delivery`](crate::internal::Delivery) without events, after which a subscription begins.
+    Position,
+    /// The next delivery after a step, for a topic. After a while, it may have no events.
+    Wait(u64, Bytes),
 }
 
 /// A call that has ended.
@@ -235,6 +239,8 @@ impl Caller {
             None => Request::Open,
             Some(Wish::Connection) => return self.finish(key, Ok(Bytes::new())),
             Some(Wish::Query(query)) => Request::Query(query),
+            Some(Wish::Position) => Request::Position,
+            Some(Wish::Wait(after, topic)) => Request::Wait(*after, topic),
             Some(Wish::CallOnce(RequestId { session, sequence }, command)) => {
                 let origin = Origin { session: *session, sequence: *sequence, done_below: 0 };
                 Request::Call(*call.origin.insert(origin), command)

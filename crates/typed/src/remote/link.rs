@@ -1,6 +1,7 @@
 //! The connection of a client to one member at a time: when it is opened, and when it is left.
 //!
-//! The failure of one request is no reason to leave a member that serves others.
+//! The failure of one request is no reason to leave a member that serves others. A request that waits
+//! for events has no time limit and no place in the window, so probes show whether its member still serves.
 
 use super::route::Route;
 use super::window::Window;
@@ -19,6 +20,10 @@ const WAIT_US: u64 = 1_500_000;
 const GRACE_US: u64 = 500_000;
 /// The longest pause between two attempts.
 pub(super) const PAUSE_MAX_US: u64 = 200_000;
+/// The time after which a connection that only waits for events gets a probe.
+const PROBE_US: u64 = 1_000_000;
+/// The key of a probe, which belongs to no call.
+const PROBE: u64 = u64::MAX / 2;
 const WELCOME_BYTES_MAX: usize = 1 << 20;
 const PORT_HINT: &str = "is it the port for clients, and do both sides use TLS or neither?";
 
@@ -43,13 +48,22 @@ struct Connection {
     /// The requests without a result, by their numbers.
     attempts: Slab<Attempt>,
     window: Window,
-    /// The connection is left at this time, if it has no welcome or has attempts.
+    /// The connection is left at this time, if it has no welcome or has attempts in its window.
     expires_at: Time,
+    /// When to send a probe, if all attempts wait for events.
+    probe_at: Time,
+}
+
+impl Connection {
+    fn expiry(&self) -> Option<Time> {
+        (self.welcome.is_none() || !self.window.is_empty()).then_some(self.expires_at)
+    }
 }
 
 struct Attempt {
     call: u64,
-    bytes: usize,
+    /// Its size in the window. `None`: it waits for events.
+    bytes: Option<usize>,
     sent_at: Time,
     wait_us: u64,
 }
@@ -101,12 +115,15 @@ impl Link {
     /// When to call [`Link::advance`].
     pub(super) fn deadline(&self, is_needed: bool) -> Option<Time> {
         let Some(it) = &self.connection else { return is_needed.then_some(self.paused_until) };
-        (it.welcome.is_none() || !it.attempts.is_empty()).then_some(it.expires_at)
+        it.expiry().or((!it.attempts.is_empty()).then_some(it.probe_at))
     }
 
-    /// Leaves a silent member, and dials the next one if requests wait.
+    /// Probes a member, leaves a silent one, and dials the next one if requests wait.
     pub(super) fn advance(&mut self, now: Time, is_needed: bool, outcomes: &mut Vec<Outcome>) {
-        if self.connection.is_some() && self.deadline(false).is_some_and(|at| at <= now) {
+        let is_due = self.deadline(false).is_some_and(|at| at <= now);
+        if is_due && self.connection.as_ref().is_some_and(|it| it.expiry().is_none()) {
+            self.send(now, PROBE, Request::Position, Time(u64::MAX));
+        } else if is_due {
             let why = if self.welcome().is_some() { "no answer in time" } else { "it is silent" };
             self.wait_us = self.wait_us.saturating_mul(1 + u64::from(self.welcome().is_some()));
             self.leave(now, unavailable(why, false), outcomes);
@@ -122,8 +139,17 @@ impl Link {
         let (welcome, input, mut output, attempts, window) = Default::default();
         Frame::put(&mut output, WELCOME, |out| out.put_slice(&wire::hello(self.cluster)));
         self.dialled += 1;
-        self.connection =
-            Some(Connection { address, welcome, input, output, attempts, window, expires_at });
+        let probe_at = now;
+        self.connection = Some(Connection {
+            address,
+            welcome,
+            input,
+            output,
+            attempts,
+            window,
+            expires_at,
+            probe_at,
+        });
     }
 
     /// Sends a request, after the welcome. Returns whether `deadline` limits the member's wait.
@@ -135,13 +161,16 @@ impl Link {
         deadline: Time,
     ) -> bool {
         let it = self.connection.as_mut().expect("a member has sent its welcome");
-        if it.attempts.is_empty() {
+        let bytes = (!matches!(request, Request::Wait(..))).then_some(request.value().len());
+        if it.window.is_empty() {
             it.expires_at = now.after(self.wait_us.saturating_add(GRACE_US));
         }
+        if it.attempts.is_empty() || bytes.is_some() {
+            it.probe_at = now.after(PROBE_US);
+        }
         // The member says why it has no result, if its wait ends before the deadline.
-        let (wait_us, bytes) =
-            (self.wait_us.min(deadline.since(now) / 10 * 9), request.value().len());
-        it.window.add(bytes);
+        let wait_us = self.wait_us.min(deadline.since(now) / 10 * 9);
+        bytes.inspect(|bytes| it.window.add(*bytes));
         let number = it.attempts.insert(Attempt { call, bytes, sent_at: now, wait_us }) as u32;
         Frame::put(&mut it.output, number, |out| request.put(Duration::from_micros(wait_us), out));
         wait_us < self.wait_us
@@ -221,13 +250,13 @@ impl Link {
     ) -> Result<(), CallError> {
         let it = self.connection.as_mut().expect("the result has arrived on it");
         let Some(attempt) = it.attempts.try_remove(number as usize) else { return Ok(()) };
-        it.window.remove(attempt.bytes, result.len());
+        attempt.bytes.inspect(|bytes| it.window.remove(*bytes, result.len()));
         match value_in(result) {
             Err(CallError::Unavailable { why, may_be_done }) => {
                 let error = unavailable(format!("{}: {why}", it.address), may_be_done);
                 outcomes.push(Outcome::Attempt(attempt.call, Err(error)));
                 let has_waited = now.since(attempt.sent_at) >= attempt.wait_us / 2;
-                if has_waited && !it.attempts.is_empty() {
+                if has_waited && !it.window.is_empty() {
                     return Ok(());
                 }
                 if has_waited && attempt.wait_us == self.wait_us {

@@ -6,5 +6,6 @@ mod link;
 pub(crate) mod port;
 pub(crate) mod request_id;
 mod route;
+mod waiters;
 mod window;
 pub mod wire;

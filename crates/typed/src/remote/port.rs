@@ -3,18 +3,21 @@
 //! A result is never dropped while its connection lasts. Instead, a connection whose
 //! [window](super::window) is full is not read.
 
+use super::waiters::Waiters;
 use super::window::Window;
 use super::wire::{self, Frame, Request, WELCOME, Welcome};
 use crate::admission::{AGREEMENT_WAIT, Admitted};
 use crate::agenda::micros;
 use crate::entry::{ClientAddress, Entry, Origin, failed, succeeded};
 use crate::error::{CallError, command_error, read_error, unavailable};
+use crate::feed::{Cursor, Delivery};
 use bytes::{BufMut, Bytes, BytesMut};
 use driftless_node::codec::{Version, Versions};
 use driftless_node::raft::{NodeId, Time};
 use driftless_node::{MemberKind, Members, RequestError};
 use slab::Slab;
 use std::collections::BTreeMap;
+use std::task::Waker;
 use std::time::Duration;
 
 /// How often to call [`Port::tick`].
@@ -25,6 +28,8 @@ const WAIT_MAX: Duration = Duration::from_secs(60);
 const ANNOUNCE_WAIT: Duration = Duration::from_secs(5);
 /// A request counts once towards the limit for each part of this size.
 const PENDING_UNIT_BYTES: usize = 4 << 10;
+/// Events are added to the output of a connection only up to this size.
+const EVENT_OUTPUT_BYTES: usize = 256 << 10;
 
 /// The member of a port.
 pub trait Host {
@@ -42,6 +47,8 @@ pub trait Host {
     fn admit(&self, command: Bytes, origin: Origin) -> Result<Admitted, CallError>;
     /// The result of a query, from the current state.
     fn answer(&self, query: Bytes) -> Result<Bytes, CallError>;
+    /// Calls [`Reader::cursor`](crate::Reader::cursor).
+    fn cursor(&self, topic: &[u8], after: Option<u64>) -> Cursor;
     /// Proposes an entry, or without one requests a read barrier. [`Port::answered`] follows later.
     fn request(&mut self, ticket: Ticket, entry: Option<Bytes>, deadline: Time);
     /// A connection has output, or wants input again.
@@ -76,6 +83,7 @@ pub struct Port {
     opened: u64,
     pending: Slab<Pending>,
     pending_units: usize,
+    waiters: Waiters,
     /// The commands that wait for an agreement on versions, and until when.
     early: Vec<(Ticket, Admitted, Time)>,
     /// The addresses that the connections know.
@@ -117,12 +125,14 @@ struct Pending {
 enum Next {
     Reply,
     Query(Bytes),
+    Position,
+    Wait(u64, Bytes),
     Propose(Admitted),
 }
 
 impl Port {
-    /// A port without connections.
-    pub fn new(limits: Limits) -> Self {
+    /// A port without connections. Call [`Port::deliver`] after `waker` is woken, from any thread.
+    pub fn new(limits: Limits, waker: Waker) -> Self {
         let (connections, pending, early, addresses) = Default::default();
         let (opened, pending_units, is_announcing) = (0, 0, false);
         Self {
@@ -131,6 +141,7 @@ impl Port {
             opened,
             pending,
             pending_units,
+            waiters: Waiters::new(waker),
             early,
             addresses,
             is_announcing,
@@ -147,6 +158,7 @@ impl Port {
     /// A connection has ended. Its commands may still be applied.
     pub fn close(&mut self, id: u64) {
         self.connections.remove(&id);
+        self.waiters.close(id);
     }
 
     /// How far an open connection is.
@@ -169,6 +181,7 @@ impl Port {
             host.wake(id);
             self.received(now, id, &[], host);
         }
+        self.deliver_to(now, id, host);
         output
     }
 
@@ -214,17 +227,46 @@ impl Port {
             (Next::Query(query), Ok(_)) => host.answer(query).and_then(|answer| {
                 fitting(answer).ok_or_else(|| CallError::Invalid(too_large("answer")))
             }),
+            (Next::Position, Ok(_)) => Ok(delivered(&host.cursor(&[], None).take())),
+            (Next::Wait(after, topic), Ok(_)) => {
+                let from = pending.from.filter(|(id, _)| self.connections.contains_key(id));
+                let cursor = host.cursor(&topic, Some(after));
+                match from.filter(|from| self.waiters.add(now, *from, cursor, topic.len())) {
+                    Some((id, _)) => {
+                        self.finish(now, ticket, None, host);
+                        return self.deliver_to(now, id, host);
+                    }
+                    None => Err(CallError::Busy),
+                }
+            }
             (Next::Propose(command), Ok(_)) => {
                 let until = pending.deadline.min(now.after(micros(AGREEMENT_WAIT)));
                 return self.propose_when_agreed(now, (ticket, command, until), host);
             }
         };
-        self.finish(now, ticket, result, host);
+        self.finish(now, ticket, Some(result), host);
     }
 
-    /// Retries the commands that came early, announces the address of this member, and tells the
-    /// connections those of all members.
+    /// Answers the waiters that have events, or whose time is over.
+    pub fn deliver(&mut self, now: Time, host: &mut impl Host) {
+        for id in self.waiters.collect(now) {
+            self.deliver_to(now, id, host);
+        }
+    }
+
+    fn deliver_to(&mut self, now: Time, id: u64, host: &mut impl Host) {
+        let Some(connection) = self.connections.get_mut(&id) else { return };
+        while connection.output.len() < EVENT_OUTPUT_BYTES
+            && let Some((number, delivery)) = self.waiters.take(now, id)
+        {
+            connection.send(id, number, &delivered(&delivery), host);
+        }
+    }
+
+    /// Ends old waiters, retries the commands that came early, announces the address of this member, and
+    /// tells the connections those of all members.
     pub fn tick(&mut self, now: Time, host: &mut impl Host) {
+        self.deliver(now, host);
         for early in std::mem::take(&mut self.early) {
             self.propose_when_agreed(now, early, host);
         }
@@ -336,6 +378,8 @@ impl Port {
         let value = body.slice_ref(request.value());
         Ok(match request {
             Request::Query(_) => (None, Next::Query(value), wait),
+            Request::Position => (None, Next::Position, wait),
+            Request::Wait(after, _) => (None, Next::Wait(after, value), wait),
             Request::Call(origin, _) => {
                 let command = host.admit(value, origin)?;
                 match command.entry(host.agreed()) {
@@ -372,15 +416,16 @@ impl Port {
             Err(_) if now.after(micros(TICK_INTERVAL)) < until => {
                 self.early.push((ticket, command, until));
             }
-            Err(error) => self.finish(now, ticket, Err(error), host),
+            Err(error) => self.finish(now, ticket, Some(Err(error)), host),
         }
     }
 
+    /// Ends a request. It has no result yet if it has become a waiter.
     fn finish(
         &mut self,
         now: Time,
         ticket: Ticket,
-        result: Result<Bytes, CallError>,
+        result: Option<Result<Bytes, CallError>>,
         host: &mut impl Host,
     ) {
         let Pending { from, bytes, .. } = self.pending.remove(ticket.0);
@@ -391,10 +436,12 @@ impl Port {
         };
         self.pending_units -= self.units(bytes);
         if let Some(connection) = self.connections.get_mut(&id) {
-            let result = result.unwrap_or_else(|error| failed(&error));
+            let result = result.map(|result| result.unwrap_or_else(|error| failed(&error)));
             let was_full = !connection.wants_input();
-            connection.window.remove(bytes, result.len());
-            connection.send(id, number, &result, host);
+            connection.window.remove(bytes, result.as_ref().map_or(0, Bytes::len));
+            if let Some(result) = result {
+                connection.send(id, number, &result, host);
+            }
             if was_full && connection.wants_input() {
                 host.wake(id);
                 self.received(now, id, &[], host);
@@ -415,6 +462,10 @@ impl Connection {
         }
         Frame::put(&mut self.output, number, |out| out.put_slice(result));
     }
+}
+
+fn delivered(delivery: &Delivery) -> Bytes {
+    succeeded(delivery, &mut Vec::new()).expect("it has a number and bytes")
 }
 
 /// The members that listen for clients, with their addresses.

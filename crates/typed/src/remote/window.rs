@@ -27,6 +27,10 @@ impl Window {
             && expected.saturating_add(self.request_bytes + other_bytes) < BYTES_MAX
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.requests == 0
+    }
+
     pub(super) fn add(&mut self, request_bytes: usize) {
         self.peak = if self.requests == 0 { 1 } else { self.peak.max(self.requests + 1) };
         self.requests += 1;

@@ -23,6 +23,8 @@ const OPEN: u8 = 1;
 const CALL: u8 = 2;
 const QUERY: u8 = 3;
 const OPEN_PLAIN: u8 = 4;
+const POSITION: u8 = 5;
+const WAIT: u8 = 6;
 
 /// The body of the first frame.
 pub fn hello(cluster: u64) -> Vec<u8> {
@@ -59,6 +61,10 @@ pub enum Request<'a> {
     Call(Origin, &'a [u8]),
     /// An encoded query.
     Query(&'a [u8]),
+    /// The last step, as a delivery without events.
+    Position,
+    /// The next delivery after a step, for a topic.
+    Wait(u64, &'a [u8]),
 }
 
 impl<'a> Request<'a> {
@@ -73,6 +79,11 @@ impl<'a> Request<'a> {
                 origin.put(out);
             }
             Self::Query(_) => out.put_u8(QUERY),
+            Self::Position => out.put_u8(POSITION),
+            Self::Wait(after, _) => {
+                out.put_u8(WAIT);
+                out.put_u64_le(after);
+            }
         }
         out.put_slice(self.value());
     }
@@ -85,16 +96,18 @@ impl<'a> Request<'a> {
             OPEN_PLAIN if body.is_empty() => Self::OpenPlain,
             CALL => Self::Call(Origin::take(&mut body)?, body),
             QUERY => Self::Query(body),
+            POSITION if body.is_empty() => Self::Position,
+            WAIT => Self::Wait(body.try_get_u64_le().ok()?, body),
             _ => return None,
         };
         Some((request, wait))
     }
 
-    /// The encoded command or query.
+    /// The encoded command or query, or the topic.
     pub fn value(self) -> &'a [u8] {
         match self {
-            Self::Open | Self::OpenPlain => &[],
-            Self::Call(_, value) | Self::Query(value) => value,
+            Self::Open | Self::OpenPlain | Self::Position => &[],
+            Self::Call(_, value) | Self::Query(value) | Self::Wait(_, value) => value,
         }
     }
 }

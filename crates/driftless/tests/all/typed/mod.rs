@@ -2,13 +2,16 @@
 
 mod bursts;
 mod clients;
+mod events;
 mod mistakes;
 mod proxy;
 mod released;
 mod restarts;
 
 use crate::support::{Cluster, fast_elections, reserve_port};
-use driftless::{App, Builder, Client, ClientPort, Context, NodeId, Queries, Running, Typed};
+use driftless::{
+    App, Builder, Client, ClientPort, Context, Events, NodeId, Queries, Running, Typed,
+};
 use serde::{Deserialize, Serialize};
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -25,6 +28,7 @@ enum Command {
     Add(u64),
     AddLater(Duration),
     Divide(u64),
+    Emit(String, u64),
     ReadClock,
     /// Waits for [`GATE`].
     Wait,
@@ -39,7 +43,11 @@ impl<const VERSION: u32> App for Counter<VERSION> {
 
     fn apply(&mut self, command: Command, context: &mut Context<Self>) -> u64 {
         match command {
-            Command::Add(number) => self.count += number,
+            Command::Add(number) => {
+                self.count += number;
+                context.emit("count", &self.count);
+            }
+            Command::Emit(topic, times) => (0..times).for_each(|it| context.emit(&topic, &it)),
             Command::AddLater(delay) => drop(context.after(delay, Command::Add(1))),
             Command::Divide(0) if VERSION >= 1 => {}
             Command::Divide(divisor) => self.count /= divisor,
@@ -57,6 +65,10 @@ impl<const VERSION: u32> App for Counter<VERSION> {
     fn since(command: &Command) -> u32 {
         matches!(command, Command::New).into()
     }
+}
+
+impl<const VERSION: u32> Events for Counter<VERSION> {
+    type Event = u64;
 }
 
 impl<const VERSION: u32> Queries for Counter<VERSION> {

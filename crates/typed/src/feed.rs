@@ -1,0 +1,294 @@
+//! The recent events of a member, and the cursors that read them (ADR 12).
+//!
+//! An event has the number of its *step*, the call of `apply` that has emitted it. That number is the same
+//! on all members, so a subscriber can continue at any of them. All subscribers share the stored events,
+//! so a slow one costs only its cursor.
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, VecDeque};
+use std::mem::take;
+use std::sync::Arc;
+use std::task::{Poll, Waker};
+
+/// The size of the stored events. The oldest ones are deleted beyond it.
+const STORED_BYTES_MAX: usize = if cfg!(test) { 4_000 } else { 32 << 20 };
+/// A delivery ends with the step that exceeds this size.
+const DELIVERY_BYTES: usize = if cfg!(test) { 600 } else { 256 << 10 };
+/// The memory of an event besides its bytes, if it has a topic of its own.
+const EVENT_BYTES: usize = 256;
+
+/// An event, as `apply` has emitted it.
+#[derive(Clone, Debug)]
+pub struct Emitted {
+    /// The number of the step.
+    pub step: u64,
+    /// Its topic.
+    pub topic: Bytes,
+    /// The encoded event and its fingerprint, or why it cannot be encoded.
+    pub content: Result<(Bytes, u64), String>,
+}
+
+/// The events of one topic, from the position of a cursor on.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Delivery {
+    /// The last step that it covers. The next delivery begins after it.
+    pub through: u64,
+    /// The encoded events. `None`: some of them may be lost.
+    pub events: Option<Vec<Bytes>>,
+}
+
+#[derive(Default)]
+pub(crate) struct Feed(Mutex<Stored>);
+
+#[derive(Default)]
+struct Stored {
+    /// The last step that was applied.
+    through: u64,
+    /// Events up to this step may be missing, in topics that have no entry.
+    lost_through: u64,
+    /// The topics that have events or cursors.
+    topics: BTreeMap<Bytes, Topic>,
+    /// The topic of each event, oldest first.
+    order: VecDeque<Bytes>,
+    bytes: usize,
+    cursors_opened: u64,
+}
+
+#[derive(Default)]
+struct Topic {
+    events: VecDeque<(u64, Bytes)>,
+    lost_through: u64,
+    cursors: usize,
+    /// The cursors that have read all events.
+    waiting: BTreeMap<u64, Waker>,
+}
+
+impl Feed {
+    /// The steps up to `through` were applied, and have emitted these events.
+    pub(crate) fn extend(&self, through: u64, emitted: Vec<Emitted>) {
+        let (mut stored, mut woken) = (self.0.lock(), Vec::new());
+        stored.through = through;
+        for Emitted { step, topic: name, content } in emitted {
+            let topic = stored.topic(&name);
+            woken.extend(take(&mut topic.waiting).into_values());
+            if content.is_err() {
+                topic.lost_through = step;
+            }
+            let event = content.map(|(event, _)| event).unwrap_or_default();
+            let bytes = EVENT_BYTES + name.len() + event.len();
+            topic.events.push_back((step, event));
+            stored.order.push_back(name);
+            stored.bytes += bytes;
+            while stored.bytes > STORED_BYTES_MAX {
+                stored.delete_oldest();
+            }
+        }
+        drop(stored);
+        woken.into_iter().for_each(Waker::wake);
+    }
+
+    /// The state was replaced by a snapshot after `step`. Snapshots contain no events.
+    pub(crate) fn restart(&self, step: u64) {
+        let (mut stored, mut woken) = (self.0.lock(), Vec::new());
+        stored.topics.retain(|_, topic| {
+            (topic.events, topic.lost_through) = (VecDeque::new(), step);
+            woken.extend(take(&mut topic.waiting).into_values());
+            topic.cursors > 0
+        });
+        (stored.through, stored.lost_through) = (step, step);
+        (stored.order, stored.bytes) = Default::default();
+        drop(stored);
+        woken.into_iter().for_each(Waker::wake);
+    }
+
+    /// A cursor after a step, or else after the last one. The member must have passed a read barrier.
+    pub(crate) fn cursor(self: &Arc<Self>, topic: &[u8], after: Option<u64>) -> Cursor {
+        let (mut stored, topic) = (self.0.lock(), Bytes::copy_from_slice(topic));
+        stored.topic(&topic).cursors += 1;
+        stored.cursors_opened += 1;
+        // A later step belongs to another history, such as the one before a restore from an export.
+        let after = Some(after.unwrap_or(stored.through)).filter(|it| *it <= stored.through);
+        Cursor { feed: self.clone(), id: stored.cursors_opened, topic, after }
+    }
+}
+
+impl Stored {
+    fn topic(&mut self, name: &Bytes) -> &mut Topic {
+        let lost_through = self.lost_through;
+        self.topics.entry(name.clone()).or_insert(Topic { lost_through, ..Topic::default() })
+    }
+
+    fn delete_oldest(&mut self) {
+        let name = self.order.pop_front().expect("only events have bytes");
+        let topic = self.topic(&name);
+        let (step, event) = topic.events.pop_front().expect("each event is in its topic");
+        topic.lost_through = topic.lost_through.max(step);
+        if topic.events.len() < topic.events.capacity() / 4 {
+            topic.events.shrink_to(2 * topic.events.len());
+        }
+        self.lost_through = step;
+        self.bytes -= EVENT_BYTES + name.len() + event.len();
+        self.remove_if_unused(&name);
+    }
+
+    fn remove_if_unused(&mut self, name: &Bytes) {
+        if self.topics.get(name).is_some_and(|it| it.cursors == 0 && it.events.is_empty()) {
+            self.topics.remove(name);
+        }
+    }
+}
+
+/// The position of a subscriber in the events of one topic.
+pub struct Cursor {
+    feed: Arc<Feed>,
+    id: u64,
+    topic: Bytes,
+    /// `None`: this member does not have that step.
+    after: Option<u64>,
+}
+
+impl Cursor {
+    /// The next events, or a gap. If there is neither, `waker` is woken when there is.
+    pub fn poll(&mut self, waker: &Waker) -> Poll<Delivery> {
+        let delivery = self.read(Some(waker));
+        if delivery.events == Some(Vec::new()) { Poll::Pending } else { Poll::Ready(delivery) }
+    }
+
+    /// The same without waiting. It may have no events.
+    pub(crate) fn take(&mut self) -> Delivery {
+        self.read(None)
+    }
+
+    fn read(&mut self, waker: Option<&Waker>) -> Delivery {
+        let mut stored = self.feed.0.lock();
+        let mut through = stored.through.max(self.after.unwrap_or(0));
+        let topic = stored.topic(&self.topic);
+        let events = self.after.filter(|after| *after >= topic.lost_through).map(|after| {
+            let from = topic.events.partition_point(|(step, _)| *step <= after);
+            let (mut events, mut bytes, mut last_step) = (Vec::new(), 0, after);
+            for (step, event) in topic.events.range(from..) {
+                if bytes > DELIVERY_BYTES && *step > last_step {
+                    through = last_step;
+                    break;
+                }
+                events.push(event.clone());
+                (bytes, last_step) = (bytes + EVENT_BYTES + event.len(), *step);
+            }
+            events
+        });
+        if let Some(waker) = waker.filter(|_| events.as_ref().is_some_and(Vec::is_empty)) {
+            topic.waiting.insert(self.id, waker.clone());
+        }
+        self.after = Some(through);
+        Delivery { through, events }
+    }
+}
+
+impl Drop for Cursor {
+    fn drop(&mut self) {
+        let mut stored = self.feed.0.lock();
+        let topic = stored.topic(&self.topic);
+        topic.cursors -= 1;
+        let waker = topic.waiting.remove(&self.id);
+        stored.remove_if_unused(&self.topic);
+        // The waker may own a task that has another cursor.
+        drop(stored);
+        drop(waker);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::collections::BTreeSet;
+    use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+    use std::task::Wake;
+
+    #[derive(Default)]
+    struct Flag(AtomicBool);
+
+    impl Wake for Flag {
+        fn wake(self: Arc<Self>) {
+            self.0.store(true, Relaxed);
+        }
+    }
+
+    struct Subscriber {
+        cursor: Cursor,
+        after: u64,
+        /// The step at which it was opened, and the flag of a poll that was pending.
+        opened_at: u64,
+        pending: Option<Arc<Flag>>,
+    }
+
+    /// The model keeps every event for ever.
+    #[test]
+    fn a_cursor_gets_each_event_once_or_a_gap_and_is_woken_for_both() {
+        let mut seen = BTreeSet::new();
+        for seed in 0..200 {
+            let random = &mut fastrand::Rng::with_seed(seed);
+            let (feed, mut all) = (Arc::<Feed>::default(), Vec::<Emitted>::new());
+            let (mut subscribers, mut snapshot) = (Vec::<Subscriber>::new(), 0);
+            let topic = |random: &mut fastrand::Rng| vec![random.u8(..6).min(random.u8(..6))];
+            for step in 1..300 {
+                let emitted: Vec<_> = (0..random.usize(..3))
+                    .map(|it| {
+                        let event = format!("{step}.{it:0$}", random.usize(..300)).into();
+                        let content = (random.u8(..) > 2).then_some((event, 0));
+                        let content = content.ok_or(String::new());
+                        Emitted { step, topic: topic(random).into(), content }
+                    })
+                    .collect();
+                all.extend(emitted.clone());
+                if random.u8(..) < 3 {
+                    snapshot = step;
+                    feed.restart(step);
+                } else {
+                    feed.extend(step, emitted);
+                }
+                if subscribers.len() < 4 {
+                    let after = step.saturating_sub(random.u64(..20) * random.u64(..2));
+                    let cursor = feed.cursor(&topic(random), Some(after));
+                    subscribers.push(Subscriber { cursor, after, opened_at: step, pending: None });
+                }
+                let index = random.usize(..subscribers.len());
+                let (it, flag) = (&mut subscribers[index], Arc::<Flag>::default());
+                let polled = it.cursor.poll(&flag.clone().into());
+                let own = all.iter().filter(|e| e.topic == it.cursor.topic && e.step > it.after);
+                if let Some(earlier) = it.pending.take() {
+                    assert!(polled.is_pending() || earlier.0.load(Relaxed), "seed {seed}");
+                }
+                seen.insert(match polled {
+                    Poll::Pending => {
+                        assert_eq!(own.count(), 0, "seed {seed}");
+                        (it.pending, it.after) = (Some(flag), step);
+                        "pending"
+                    }
+                    Poll::Ready(Delivery { through, events: Some(events) }) => {
+                        let own = own.filter(|e| e.step <= through);
+                        let own: Vec<_> = own.map(|e| e.content.clone().unwrap().0).collect();
+                        assert_eq!(events, own, "seed {seed}");
+                        it.after = through;
+                        if through < step { "some events" } else { "all events" }
+                    }
+                    Poll::Ready(Delivery { through, events: None }) => {
+                        // The events of other topics cause no gap while a cursor is open.
+                        let has_cause = own.count() > 0 || it.after < snapshot.max(it.opened_at);
+                        assert!(has_cause && through == step, "seed {seed}");
+                        it.after = through;
+                        "gap"
+                    }
+                });
+                subscribers.retain(|_| random.u8(..) > 5);
+                assert!(feed.0.lock().bytes <= STORED_BYTES_MAX);
+            }
+            drop(subscribers);
+            assert!(feed.0.lock().topics.values().all(|it| !it.events.is_empty()));
+            let of_another_history = feed.cursor(b"", Some(300)).take();
+            assert_eq!(of_another_history, Delivery { through: 299, events: None });
+        }
+        assert_eq!(seen.len(), 4, "{seen:?}");
+    }
+}

@@ -1,0 +1,150 @@
+//! The requests of clients that wait for events at a member.
+//!
+//! A waiter that is woken only becomes *due*. Its events are read when its connection can send them, so a
+//! client that does not read holds no events.
+
+use crate::feed::{Cursor, Delivery};
+use driftless_node::raft::Time;
+use parking_lot::Mutex;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
+use std::task::{Poll, Wake, Waker};
+
+/// A waiter gets an empty delivery after this time, because its client may have lost interest.
+const WAIT_US: u64 = 30_000_000;
+/// The most waiters at a member. One counts again for each KiB of its topic.
+const WAITERS_MAX: usize = 100_000;
+
+/// A connection, and the number of a request on it.
+type Key = (u64, u32);
+
+pub(super) struct Waiters {
+    all: BTreeMap<Key, Waiter>,
+    units: usize,
+    expiries: BTreeSet<(Time, Key)>,
+    /// For each connection, the waiters that may have a delivery.
+    due: BTreeMap<u64, VecDeque<u32>>,
+    signal: Arc<Signal>,
+}
+
+struct Waiter {
+    cursor: Cursor,
+    units: usize,
+    until: Time,
+}
+
+/// Passes the waiters that are woken from the thread that applies commands to that of the port.
+struct Signal {
+    woken: Mutex<Vec<Key>>,
+    port: Waker,
+}
+
+struct KeyWaker(Key, Arc<Signal>);
+
+impl Wake for KeyWaker {
+    fn wake(self: Arc<Self>) {
+        let mut woken = self.1.woken.lock();
+        woken.push(self.0);
+        if woken.len() == 1 {
+            self.1.port.wake_by_ref();
+        }
+    }
+}
+
+impl Waiters {
+    /// `port` is woken when [`Waiters::collect`] has work.
+    pub(super) fn new(port: Waker) -> Self {
+        let (all, units, expiries, due, woken) = Default::default();
+        Self { all, units, expiries, due, signal: Arc::new(Signal { woken, port }) }
+    }
+
+    /// Adds a waiter, which is due at first. Returns false at the limit.
+    pub(super) fn add(&mut self, now: Time, key: Key, cursor: Cursor, topic_bytes: usize) -> bool {
+        let (units, until) = (1 + (topic_bytes >> 10), now.after(WAIT_US));
+        if self.units + units > WAITERS_MAX || self.all.contains_key(&key) {
+            return false;
+        }
+        self.units += units;
+        self.all.insert(key, Waiter { cursor, units, until });
+        self.expiries.insert((until, key));
+        self.due.entry(key.0).or_default().push_back(key.1);
+        true
+    }
+
+    /// Makes the waiters due that were woken or have expired. Returns their connections.
+    pub(super) fn collect(&mut self, now: Time) -> BTreeSet<u64> {
+        let mut keys = std::mem::take(&mut *self.signal.woken.lock());
+        while self.expiries.first().is_some_and(|(until, _)| *until <= now) {
+            keys.extend(self.expiries.pop_first().map(|(_, key)| key));
+        }
+        keys.retain(|key| self.all.contains_key(key));
+        for (connection, number) in &keys {
+            self.due.entry(*connection).or_default().push_back(*number);
+        }
+        keys.into_iter().map(|(connection, _)| connection).collect()
+    }
+
+    /// Ends the next waiter of a connection that has a delivery.
+    pub(super) fn take(&mut self, now: Time, connection: u64) -> Option<(u32, Delivery)> {
+        while let Some(number) = self.due.get_mut(&connection)?.pop_front() {
+            let key = (connection, number);
+            let Some(Waiter { cursor, until, .. }) = self.all.get_mut(&key) else { continue };
+            let polled = if *until <= now {
+                Poll::Ready(cursor.take())
+            } else {
+                cursor.poll(&Arc::new(KeyWaker(key, self.signal.clone())).into())
+            };
+            if let Poll::Ready(delivery) = polled {
+                self.remove(key);
+                return Some((number, delivery));
+            }
+        }
+        self.due.remove(&connection);
+        None
+    }
+
+    /// A connection has ended.
+    pub(super) fn close(&mut self, connection: u64) {
+        self.due.remove(&connection);
+        while let Some((&key, _)) = self.all.range((connection, 0)..=(connection, u32::MAX)).next()
+        {
+            self.remove(key);
+        }
+    }
+
+    fn remove(&mut self, key: Key) {
+        if let Some(waiter) = self.all.remove(&key) {
+            self.units -= waiter.units;
+            self.expiries.remove(&(waiter.until, key));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::feed::{Emitted, Feed};
+
+    #[test]
+    fn waiters_are_limited_and_end_with_an_event_their_time_or_their_connection() {
+        let (feed, mut waiters) = (Arc::<Feed>::default(), Waiters::new(Waker::noop().clone()));
+        let mut add = |key, topic: &[u8], units: usize| {
+            waiters.add(Time(0), key, feed.cursor(topic, None), (units - 1) << 10)
+        };
+        assert!(add((1, 0), b"a", 1) && add((1, 1), b"b", 1) && add((2, 0), b"a", WAITERS_MAX - 2));
+        assert!(!add((3, 0), b"a", 1));
+        assert_eq!([1, 2].map(|connection| waiters.take(Time(0), connection)), [None, None]);
+
+        let content = Ok(("event".into(), 0));
+        feed.extend(1, vec![Emitted { step: 1, topic: "a".into(), content }]);
+        waiters.close(2);
+        assert_eq!(waiters.collect(Time(1)), [1].into());
+        let delivery = Delivery { through: 1, events: Some(vec!["event".into()]) };
+        assert_eq!([(); 2].map(|()| waiters.take(Time(1), 1)), [Some((0, delivery)), None]);
+
+        assert_eq!(waiters.collect(Time(WAIT_US)), [1].into());
+        let delivery = Delivery { through: 1, events: Some(Vec::new()) };
+        assert_eq!([(); 2].map(|()| waiters.take(Time(WAIT_US), 1)), [Some((1, delivery)), None]);
+        assert!(waiters.units == 0 && waiters.expiries.is_empty() && waiters.due.is_empty());
+    }
+}
