@@ -1,7 +1,8 @@
 //! A Redis for locks and counters whose answers are true. The README is its manual.
 //!
 //! [`Store`] is the replicated state, and `commands` has what clients can do with it. [`server`] reads
-//! requests from connections, and passes them to the store through the library.
+//! requests from connections, and passes them to the store through the library. Its clients wait for
+//! lists and messages through the events of the library.
 
 mod commands;
 mod glob;
@@ -12,6 +13,6 @@ pub mod request;
 pub mod server;
 mod store;
 
-pub use commands::batch::{Batch, Replies, Watched};
+pub use commands::batch::{Batch, Replies, Scope, Watched};
 pub use reply::Protocol;
-pub use store::{Command, Store};
+pub use store::{Command, Event, Store};

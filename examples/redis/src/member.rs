@@ -68,6 +68,8 @@ pub(crate) struct Options {
 
 /// A restart runs the entries since the last snapshot again, and each may be a script.
 const SNAPSHOT_EVERY_ENTRIES: u64 = 100_000;
+/// Common clients repeat a command after five seconds without a reply. The member's error must come first.
+const MAJORITY_TIMEOUT: Duration = Duration::from_secs(4);
 
 pub(crate) fn run(options: Options) -> Result<(), Box<dyn Error>> {
     if options.supervised {
@@ -131,7 +133,8 @@ async fn serve(options: Options) -> Result<(), Box<dyn Error>> {
 
     log::info!("listening for clients on {address}");
     let Options { addresses, name, requirepass: password, .. } = options;
-    tokio::spawn(Server { member: member.handle(), addresses, name, password, tls }.run(listener));
+    let handle = member.handle().with_timeout(MAJORITY_TIMEOUT);
+    tokio::spawn(Server { member: handle, addresses, name, password, tls }.run(listener));
     Ok(member.wait().await?)
 }
 

@@ -7,11 +7,19 @@ use rustc_apfloat::ieee::X87DoubleExtended as Extended;
 
 pub(crate) const NOT_INTEGER: Error = Error::new("ERR value is not an integer or out of range");
 pub(crate) const NOT_FLOAT: Error = Error::new("ERR value is not a valid float");
+pub(crate) const NOT_POSITIVE: &str = "ERR value is out of range, must be positive";
+pub(crate) const NO_KEYS: &str = "ERR numkeys should be greater than 0";
 
 const FLOAT_BYTES_MAX: usize = 400;
 
 pub(crate) fn integer(text: &[u8]) -> Result<i64> {
     parse_integer(text).ok_or(NOT_INTEGER)
+}
+
+/// An integer of at least `least`. Redis has one message for any other text.
+pub(crate) fn count(text: &[u8], least: usize, error: &'static str) -> Result<usize> {
+    let count = parse_integer(text).and_then(|count| usize::try_from(count).ok());
+    count.filter(|count| *count >= least).ok_or(Error::new(error))
 }
 
 pub(crate) fn add_integers(value: i64, increment: i64) -> Result<i64> {

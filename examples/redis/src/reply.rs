@@ -30,6 +30,9 @@ pub(crate) enum Reply {
     /// A string that `redis-cli` prints without quotes.
     Text(String),
     Array(Vec<Reply>),
+    Set(Vec<Reply>),
+    /// A message to a subscriber, or the confirmation of a subscription.
+    Push(Vec<Reply>),
     /// Keys and values in turn.
     Map(Vec<Reply>),
     /// Members and scores in turn. RESP3 has an array for each pair.
@@ -113,11 +116,17 @@ impl Reply {
             }
             Self::Text(text) => put_string(text.as_bytes(), out),
             Self::Map(replies) if is_resp3 => put_all(b'%', replies.len() / 2, replies, out)?,
+            Self::Set(replies) if is_resp3 => put_all(b'~', replies.len(), replies, out)?,
+            Self::Push(replies) if is_resp3 => put_all(b'>', replies.len(), replies, out)?,
             Self::Pairs(replies) if is_resp3 => {
                 put_header(b'*', replies.len() as i64 / 2, out);
                 replies.chunks(2).try_for_each(|pair| put_all(b'*', 2, pair, out))?;
             }
-            Self::Array(replies) | Self::Map(replies) | Self::Pairs(replies) => {
+            Self::Array(replies)
+            | Self::Set(replies)
+            | Self::Push(replies)
+            | Self::Map(replies)
+            | Self::Pairs(replies) => {
                 put_all(b'*', replies.len(), replies, out)?;
             }
         }

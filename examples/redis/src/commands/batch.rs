@@ -7,6 +7,7 @@ use crate::reply::{Error, Protocol, REPLY_BYTES_MAX, Reply, Result};
 use crate::request::{Limits, Parser, put_header};
 use crate::store::{Store, View, Work, Writer};
 use bytes::Bytes;
+use driftless::App;
 use serde::{Deserialize, Serialize};
 
 /// A pipeline pauses after replies of this size, or after this much work. The client can then read the
@@ -21,7 +22,7 @@ pub struct Batch {
     pub requests: Bytes,
     /// The form of the replies.
     pub protocol: Protocol,
-    /// The watched keys, if the requests are a transaction.
+    /// The watched keys of database 0, if the requests are a transaction.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub transaction: Option<Vec<Watched>>,
 }
@@ -29,40 +30,57 @@ pub struct Batch {
 /// A key, and the [revision](Store::revision) at which a client began to watch it.
 pub type Watched = (Bytes, u64);
 
+/// The databases of a batch.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Scope {
+    /// The one that is selected at its start.
+    pub database: u8,
+    /// The watched keys of other databases than 0.
+    pub watched: Vec<(u8, Watched)>,
+}
+
 /// The replies in RESP, and the number of bytes at the end of the requests that were not run.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct Replies(pub Bytes, pub usize);
 
 impl Batch {
     /// Runs requests that need no entry in the log.
-    pub(crate) fn read(&self, store: &Store) -> Replies {
-        let view = View { store, work: &Work::default() };
-        self.run(self.is_aborted(store), view.work, |run, arguments| match run {
-            Run::Alone(run) => run(arguments),
-            Run::Read(run) => run(view, arguments),
-            _ => Err(Error::new("ERR the command needs an entry in the log")),
+    pub(crate) fn read(&self, scope: &Scope, store: &Store) -> Replies {
+        let view = View { store, work: &Work::default(), database: scope.database };
+        self.run(self.is_aborted(scope, store), view.work, |request| {
+            match find(request, Store::VERSION)? {
+                Run::Alone(run) => run(&request[1..]),
+                Run::Read(run) => run(view, &request[1..]),
+                _ => Err(Error::new("ERR the command needs an entry in the log")),
+            }
         })
     }
 
-    pub(crate) fn write(&self, writer: &mut Writer) -> Replies {
-        let is_aborted = self.is_aborted(writer.view().store);
-        self.run(is_aborted, writer.work, |run, arguments| run.write(writer, arguments))
+    pub(crate) fn write(&self, scope: &Scope, writer: &mut Writer) -> Replies {
+        writer.database = scope.database;
+        self.run(self.is_aborted(scope, writer.view().store), writer.work, |request| {
+            find(request, writer.context.version())?.write(writer, &request[1..])
+        })
     }
 
     pub(crate) fn adds_nothing(&self) -> bool {
-        each(self.requests.clone())
-            .all(|(request, _)| !matches!(find(&request), Ok(Run::Add(_) | Run::Script(_))))
+        let adds = |request: &[Bytes]| {
+            matches!(find(request, Store::VERSION), Ok(Run::Add(_) | Run::Script(_)))
+        };
+        !each(self.requests.clone()).any(|(request, _)| adds(&request))
     }
 
-    fn is_aborted(&self, store: &Store) -> bool {
-        self.transaction.iter().flatten().any(|(key, revision)| store.has_changed(key, *revision))
+    fn is_aborted(&self, scope: &Scope, store: &Store) -> bool {
+        let others = scope.watched.iter().map(|(database, watched)| (*database, watched));
+        let mut all = self.transaction.iter().flatten().map(|watched| (0, watched)).chain(others);
+        all.any(|(database, (key, revision))| store.has_changed(database, key, *revision))
     }
 
     fn run(
         &self,
         is_aborted: bool,
         work: &Work,
-        mut run: impl FnMut(Run, &[Bytes]) -> Result,
+        mut run: impl FnMut(&[Bytes]) -> Result,
     ) -> Replies {
         let mut out = Vec::with_capacity(64);
         if is_aborted {
@@ -74,7 +92,7 @@ impl Batch {
             put_header(b'*', each(self.requests.clone()).count() as i64, &mut out);
         }
         for (request, bytes_left) in each(self.requests.clone()) {
-            let reply = Reply::from(find(&request).and_then(|found| run(found, &request[1..])));
+            let reply = Reply::from(run(&request));
             let until = REPLY_BYTES_MAX + if is_transaction { 0 } else { out.len() };
             reply.encode(self.protocol, &mut out, until);
             if !is_transaction && (out.len() > PAUSE_AFTER_BYTES || work.get() > PAUSE_AFTER_WORK) {

@@ -1,7 +1,7 @@
 //! Commands for deadlines.
 //!
-//! A Unix time is converted once, by the leader's wall clock, to the time that is left. From then on no
-//! wall clock affects the key.
+//! A Unix time is converted once, by the leader's wall clock, to the time that is left. The key
+//! expires after that time, or when a leader's wall clock has passed the Unix time.
 
 use super::keyword;
 use crate::number::integer;
@@ -31,7 +31,7 @@ impl Unit {
         let since_ms = if self.is_unix() { 0 } else { now.unix_ms };
         let unix_ms = time.checked_mul(self.milliseconds())?.checked_add(since_ms)?;
         let elapsed_ms = unix_ms.saturating_sub(now.unix_ms).saturating_add(now.elapsed_ms);
-        Some(Deadline { elapsed_ms, unix_ms })
+        Some(Deadline { elapsed_ms, unix_ms, is_unix: self.is_unix() })
     }
 
     /// The deadline for a command that also sets or gets a string. Its time must be positive.
@@ -101,7 +101,9 @@ pub(super) fn persist(writer: &mut Writer, arguments: &[Bytes]) -> Result {
 pub(super) fn time_of(writer: &Writer, arguments: &[Bytes], unit: Unit) -> Reply {
     let Some(entry) = writer.view().keys().get(&arguments[0]) else { return Reply::Integer(-2) };
     let Some(deadline) = entry.deadline() else { return Reply::Integer(-1) };
-    let left_ms = (deadline.elapsed_ms - writer.now().elapsed_ms).max(0);
+    let now = writer.now();
+    let by_wall_clock = if deadline.is_unix { deadline.unix_ms - now.unix_ms } else { i64::MAX };
+    let left_ms = (deadline.elapsed_ms - now.elapsed_ms).min(by_wall_clock).max(0);
     let time_ms = if unit.is_unix() { deadline.unix_ms } else { left_ms };
     Reply::Integer(time_ms.saturating_add(unit.milliseconds() / 2) / unit.milliseconds())
 }

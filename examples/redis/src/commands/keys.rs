@@ -1,10 +1,10 @@
-//! Commands for keys of any type, and what the scans have in common.
+//! Commands for databases and for keys of any type, and what the scans have in common.
 
 use super::{is, keyword};
 use crate::glob::Glob;
 use crate::number::integer;
 use crate::reply::{Error, Reply, Result, SYNTAX};
-use crate::store::{Table, View, Work, Writer};
+use crate::store::{DATABASES, Table, View, Work, Writer};
 use bytes::Bytes;
 
 pub(super) fn delete(writer: &mut Writer, keys: &[Bytes]) -> Result {
@@ -26,6 +26,35 @@ pub(super) fn flush(writer: &mut Writer, arguments: &[Bytes]) -> Result {
     delete(writer, &keys).and(Ok(Reply::OK))
 }
 
+pub(super) fn flush_all(writer: &mut Writer, arguments: &[Bytes]) -> Result {
+    (0..DATABASES).try_fold(Reply::OK, |_, it| writer.within(it, |writer| flush(writer, arguments)))
+}
+
+/// The number of a database. Version 0 has only one.
+pub(crate) fn database(text: &[u8], version: u32) -> Result<u8> {
+    let number = u8::try_from(integer(text)?).ok();
+    let number = number.filter(|it| *it < if version == 0 { 1 } else { DATABASES });
+    number.ok_or(Error::new("ERR DB index is out of range"))
+}
+
+pub(super) fn select(writer: &mut Writer, arguments: &[Bytes]) -> Result {
+    writer.database = database(&arguments[0], writer.context.version())?;
+    Ok(Reply::OK)
+}
+
+pub(super) fn move_to(writer: &mut Writer, arguments: &[Bytes]) -> Result {
+    let (key, target) = (&arguments[0], database(&arguments[1], writer.context.version())?);
+    if target == writer.database {
+        return Err(Error::new("ERR source and destination objects are the same"));
+    }
+    let exists_in = |database| writer.view().store.keys(database).get(key).is_some();
+    let is_moved = exists_in(writer.database) && !exists_in(target);
+    if is_moved {
+        writer.rename(key, target, key);
+    }
+    Ok(is_moved.into())
+}
+
 pub(super) fn check_flush_mode(arguments: &[Bytes]) -> Option<()> {
     let is_mode = |mode: &Bytes| is(mode, "sync") || is(mode, "async");
     (arguments.len() <= 1 && arguments.iter().all(is_mode)).then_some(())
@@ -36,7 +65,7 @@ pub(super) fn rename(writer: &mut Writer, arguments: &[Bytes], replaces: bool) -
     writer.view().keys().get(key).ok_or(Error::new("ERR no such key"))?;
     let is_moved = key != new_key && (replaces || writer.view().keys().get(new_key).is_none());
     if is_moved {
-        writer.rename(key, new_key);
+        writer.rename(key, writer.database, new_key);
     }
     Ok(if replaces { Reply::OK } else { is_moved.into() })
 }
@@ -60,7 +89,7 @@ pub(super) fn cursor(text: &[u8]) -> Result<u64> {
     cursor.ok_or(Error::new("ERR invalid cursor"))
 }
 
-/// One call of `SCAN`, `HSCAN` or `ZSCAN`.
+/// One call of `SCAN`, `HSCAN`, `SSCAN` or `ZSCAN`.
 pub(super) struct Scan<'a> {
     cursor: u64,
     count: usize,

@@ -8,17 +8,22 @@
 pub(crate) mod batch;
 mod expiry;
 mod hashes;
-mod keys;
+pub(crate) mod keys;
+pub(crate) mod lists;
 mod scripts;
+mod sets;
 mod sorted_sets;
 mod strings;
 
 use crate::number::integer;
 use crate::reply::{Error, Reply, Result};
-use crate::store::{View, Writer};
-use Run::{Add, Alone, Ask, Delete, Read, Script};
+use crate::store::{List, Set, View, Writer};
+use Run::{Add, Alone, Ask, Blocking, Delete, Read, Script};
 use bytes::Bytes;
 use expiry::Unit::{Milliseconds, Seconds, UnixMilliseconds, UnixSeconds};
+use lists::End::{Left, Right};
+use lists::Pop;
+use sets::Combination::{Difference, Intersection, Union};
 use sorted_sets::{By, Order};
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -36,6 +41,8 @@ pub(crate) enum Run {
     /// It is accepted while disks are full.
     Delete(Write),
     Add(Write),
+    /// Outside of transactions and scripts, its connection repeats it when there is a list.
+    Blocking(fn(&[Bytes]) -> Result<Pop>),
     /// Scripts cannot call it.
     Script(Write),
 }
@@ -43,16 +50,19 @@ pub(crate) enum Run {
 /// A name, the number of words with the name (negative: at least so many), and what to run.
 pub(crate) type Row<R> = (&'static str, i8, R);
 
-const TABLE: &[Row<Run>] = &[
+/// The commands by the version of the store that has added them.
+const TABLES: [&[Row<Run>]; 2] = [SINCE_0, SINCE_1];
+
+const SINCE_0: &[Row<Run>] = &[
     ("echo", 2, Alone(|arguments| Ok((&arguments[0]).into()))),
     ("ping", -1, Alone(ping)),
-    ("select", 2, Alone(select)),
-    // In a transaction. The connection handles it elsewhere.
+    // In a transaction or a script. The connection handles these two elsewhere.
+    ("select", 2, Ask(keys::select)),
     ("unwatch", 1, Alone(|_| Ok(Reply::OK))),
     ("dbsize", 1, Read(|view, _| Ok(view.keys().len().into()))),
     ("del", -2, Delete(keys::delete)),
     ("exists", -2, Read(keys::exists)),
-    ("flushall", -1, Delete(keys::flush)),
+    ("flushall", -1, Delete(keys::flush_all)),
     ("flushdb", -1, Delete(keys::flush)),
     ("keys", 2, Read(keys::keys)),
     ("rename", 3, Add(|writer, arguments| keys::rename(writer, arguments, true))),
@@ -131,16 +141,68 @@ const TABLE: &[Row<Run>] = &[
     ("script", -2, Script(scripts::script)),
 ];
 
+const SINCE_1: &[Row<Run>] = &[
+    ("move", 3, Add(keys::move_to)),
+    ("publish", 3, Add(publish)),
+    ("blmove", 6, Blocking(|a| Pop::moving(a, None)?.with_timeout(&a[4]))),
+    ("blmpop", -5, Blocking(|a| Pop::counted(&a[1..])?.with_timeout(&a[0]))),
+    ("blpop", -3, Blocking(|a| Pop::first_of(a, Left))),
+    ("brpop", -3, Blocking(|a| Pop::first_of(a, Right))),
+    ("brpoplpush", 4, Blocking(|a| Pop::moving(a, Some((Right, Left)))?.with_timeout(&a[2]))),
+    ("lindex", 3, Read(lists::element)),
+    ("linsert", 5, Add(lists::insert)),
+    ("llen", 2, Read(|view, a| Ok(view.get(&a[0])?.map_or(0, List::len).into()))),
+    ("lmove", 5, Delete(|w, a| Pop::moving(a, None)?.run(w))),
+    ("lmpop", -4, Delete(|w, a| Pop::counted(a)?.run(w))),
+    ("lpop", -2, Delete(|w, a| lists::pop(w, a, Left, "lpop"))),
+    ("lpos", -3, Read(lists::positions)),
+    ("lpush", -3, Add(|w, a| lists::push(w, a, Left, true))),
+    ("lpushx", -3, Add(|w, a| lists::push(w, a, Left, false))),
+    ("lrange", 4, Read(lists::range)),
+    ("lrem", 4, Delete(lists::remove)),
+    ("lset", 4, Add(lists::set)),
+    ("ltrim", 4, Delete(lists::trim)),
+    ("rpop", -2, Delete(|w, a| lists::pop(w, a, Right, "rpop"))),
+    ("rpoplpush", 3, Delete(|w, a| Pop::moving(a, Some((Right, Left)))?.run(w))),
+    ("rpush", -3, Add(|w, a| lists::push(w, a, Right, true))),
+    ("rpushx", -3, Add(|w, a| lists::push(w, a, Right, false))),
+    ("sadd", -3, Add(|w, a| sets::add(w, &a[0], &a[1..]))),
+    ("scard", 2, Read(|view, a| Ok(view.get(&a[0])?.map_or(0, Set::len).into()))),
+    ("sdiff", -2, Read(|view, a| Difference.reply(view, a))),
+    ("sdiffstore", -3, Add(|w, a| Difference.store(w, a))),
+    ("sinter", -2, Read(|view, a| Intersection.reply(view, a))),
+    ("sintercard", -3, Read(sets::count_common)),
+    ("sinterstore", -3, Add(|w, a| Intersection.store(w, a))),
+    ("sismember", 3, Read(|view, a| Ok(sets::contains(view, a)?.pop().into()))),
+    ("smembers", 2, Read(sets::members)),
+    ("smismember", -3, Read(|view, a| sets::contains(view, a).map(Reply::Array))),
+    ("smove", 4, Delete(sets::move_member)),
+    ("spop", -2, Delete(sets::pop)),
+    ("srandmember", -2, Ask(sets::sample)),
+    ("srem", -3, Delete(|w, a| sets::remove(w, &a[0], &a[1..]))),
+    ("sscan", -3, Read(sets::scan)),
+    ("sunion", -2, Read(|view, a| Union.reply(view, a))),
+    ("sunionstore", -3, Add(|w, a| Union.store(w, a))),
+];
+
 pub(crate) fn names() -> impl Iterator<Item = &'static str> {
-    TABLE.iter().map(|row| row.0)
+    TABLES.into_iter().flatten().map(|row| row.0)
 }
 
-/// Finds the command of a request, and checks the number of its arguments.
-pub(crate) fn find(request: &[Bytes]) -> Result<Run> {
-    static ROWS: LazyLock<BTreeMap<u128, Row<Run>>> =
-        LazyLock::new(|| TABLE.iter().map(|row| (folded(row.0.as_bytes()), *row)).collect());
-    let row = ROWS.get(&folded(&request[0])).filter(|row| is(&request[0], row.0));
-    check_arity(row.ok_or_else(|| unknown(request))?, request)
+/// The row of a command, and the first version that has it.
+pub(crate) fn row(name: &[u8]) -> Option<&'static (Row<Run>, u32)> {
+    static ROWS: LazyLock<BTreeMap<u128, (Row<Run>, u32)>> = LazyLock::new(|| {
+        let rows =
+            (0..).zip(TABLES).flat_map(|(since, rows)| rows.iter().map(move |it| (*it, since)));
+        rows.map(|found| (folded(found.0.0.as_bytes()), found)).collect()
+    });
+    ROWS.get(&folded(name)).filter(|(row, _)| is(name, row.0))
+}
+
+/// Finds the command of a request in a version, and checks the number of its arguments.
+pub(crate) fn find(request: &[Bytes], version: u32) -> Result<Run> {
+    let found = row(&request[0]).filter(|(_, since)| *since <= version);
+    check_arity(&found.ok_or_else(|| unknown(request))?.0, request)
 }
 
 /// The beginning of a name in lower case, as one number.
@@ -179,6 +241,7 @@ impl Run {
             Alone(run) => run(arguments),
             Read(run) => run(writer.view(), arguments),
             Ask(run) | Delete(run) | Add(run) | Script(run) => run(writer, arguments),
+            Blocking(parse) => parse(arguments)?.run(writer),
         }
     }
 }
@@ -208,9 +271,8 @@ fn ping(arguments: &[Bytes]) -> Result {
     }
 }
 
-fn select(arguments: &[Bytes]) -> Result {
-    match integer(&arguments[0])? {
-        0 => Ok(Reply::OK),
-        _ => Err(Error::new("ERR DB index is out of range")),
-    }
+/// The store does not know the subscribers. Outside of transactions and scripts, the connection counts them.
+fn publish(writer: &mut Writer, arguments: &[Bytes]) -> Result {
+    writer.publish(&arguments[0], &arguments[1]);
+    Ok(Reply::Integer(0))
 }

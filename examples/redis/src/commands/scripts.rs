@@ -14,7 +14,7 @@ pub(super) fn evaluate(writer: &mut Writer, arguments: &[Bytes], is_read_only: b
     let (source, (keys, values)) = (&arguments[0], split(arguments)?);
     let digest = digest(source);
     if writer.scripts().get(&digest).is_none() {
-        lua::check(source)?;
+        lua::check(source, writer.context.version())?;
         writer.scripts().remember(digest.clone(), source);
     }
     lua::run(writer, &Call { source, digest: &digest, keys, values, is_read_only })
@@ -44,10 +44,10 @@ fn split(arguments: &[Bytes]) -> Result<(&[Bytes], &[Bytes])> {
 }
 
 pub(super) fn script(writer: &mut Writer, arguments: &[Bytes]) -> Result {
-    let scripts = writer.scripts();
+    let (version, scripts) = (writer.context.version(), writer.scripts());
     match (keyword(&arguments[0]).as_str(), &arguments[1..]) {
         ("load", [source]) => {
-            lua::check(source)?;
+            lua::check(source, version)?;
             scripts.load(digest(source), source);
             Ok(Reply::string(digest(source)))
         }

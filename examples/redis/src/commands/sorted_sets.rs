@@ -2,7 +2,7 @@
 
 use super::keys::{Scan, cursor, scanned};
 use super::{is, keyword};
-use crate::number::{double, format_double, integer};
+use crate::number::{self, NOT_POSITIVE, double, format_double, integer};
 use crate::reply::{Error, Reply, Result, SYNTAX};
 use crate::store::{Members, SortedSet, View, Work, Writer};
 use bytes::Bytes;
@@ -154,10 +154,7 @@ pub(super) fn remove_range(writer: &mut Writer, arguments: &[Bytes], by: By) -> 
 pub(super) fn pop(writer: &mut Writer, arguments: &[Bytes], order: Order) -> Result {
     let count = match arguments {
         [_] => 1,
-        [_, count] => integer(count)
-            .ok()
-            .and_then(|count| usize::try_from(count).ok())
-            .ok_or(Error::new("ERR value is out of range, must be positive"))?,
+        [_, count] => number::count(count, 0, NOT_POSITIVE)?,
         _ => return Err(SYNTAX),
     };
     let set = writer.view().get::<SortedSet>(&arguments[0])?;

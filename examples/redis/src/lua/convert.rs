@@ -13,6 +13,8 @@ use serde_json::Value as Json;
 const LEVELS_MAX: usize = 100;
 /// What it costs to convert one value, without its bytes.
 const VALUE_INSTRUCTIONS: usize = 10;
+/// What it costs since version 1 to find out which kind of reply a table is.
+const TABLE_INSTRUCTIONS: usize = 50;
 
 pub(super) fn strings(lua: &Lua, strings: &[Bytes]) -> mlua::Result<Value> {
     list(lua, strings.iter().map(|string| lua.create_string(string).map(Value::String)))
@@ -79,14 +81,17 @@ pub(super) fn to_lua(lua: &Lua, reply: &Reply, meter: &Meter) -> mlua::Result<Va
         Reply::Double(number) => string(format_double(*number).as_bytes()),
         Reply::String(bytes) => string(bytes),
         Reply::Text(text) => string(text.as_bytes()),
-        Reply::Array(replies) | Reply::Map(replies) | Reply::Pairs(replies) => {
-            list(lua, replies.iter().map(|reply| to_lua(lua, reply, meter)))
-        }
+        Reply::Array(replies)
+        | Reply::Set(replies)
+        | Reply::Push(replies)
+        | Reply::Map(replies)
+        | Reply::Pairs(replies) => list(lua, replies.iter().map(|reply| to_lua(lua, reply, meter))),
     }
 }
 
 pub(super) fn to_reply(value: &Value, meter: &Meter, level: usize) -> mlua::Result<Reply> {
-    meter.charge(VALUE_INSTRUCTIONS)?;
+    let is_table = value.is_table() && meter.version >= 1;
+    meter.charge(if is_table { TABLE_INSTRUCTIONS } else { VALUE_INSTRUCTIONS })?;
     let bytes = |string: &mlua::LuaString| {
         meter.charge(string.as_bytes().len() / 8).map(|()| owned(&string.as_bytes()))
     };

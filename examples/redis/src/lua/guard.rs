@@ -13,10 +13,7 @@ pub(super) fn guarded(mut source: &[u8]) -> mlua::Result<Vec<u8>> {
     let mut out = [b"local ", GUARD, b" = ... return function(...) "].concat();
     while let [first, rest @ ..] = source {
         let length = match (first, rest) {
-            (b'-', [b'-', text @ ..]) => {
-                let line = || text.iter().take_while(|byte| !b"\r\n".contains(byte)).count();
-                2 + long_string(text).unwrap_or_else(line)
-            }
+            (b'-', [b'-', text @ ..]) => 2 + comment(text),
             (b'"' | b'\'', _) => short_string(source),
             (b'_', _) if source.starts_with(GUARD) => {
                 return Err(mlua::Error::runtime("the name __guard__ is reserved"));
@@ -35,8 +32,14 @@ pub(super) fn guarded(mut source: &[u8]) -> mlua::Result<Vec<u8>> {
     Ok(out)
 }
 
+/// The length of the comment that follows two dashes.
+pub(super) fn comment(text: &[u8]) -> usize {
+    let line = || text.iter().take_while(|byte| !b"\r\n".contains(byte)).count();
+    long_string(text).unwrap_or_else(line)
+}
+
 /// The length of a string such as `[==[text]==]`, if one begins here.
-fn long_string(source: &[u8]) -> Option<usize> {
+pub(super) fn long_string(source: &[u8]) -> Option<usize> {
     let equals = |at: usize| source[at..].iter().take_while(|byte| **byte == b'=').count();
     let level = (source.first() == Some(&b'[')).then(|| equals(1))?;
     (source.get(level + 1) == Some(&b'[')).then_some(())?;
@@ -47,7 +50,7 @@ fn long_string(source: &[u8]) -> Option<usize> {
 }
 
 /// The length of the string in quotes that begins here.
-fn short_string(source: &[u8]) -> usize {
+pub(super) fn short_string(source: &[u8]) -> usize {
     let mut at = 1;
     while at < source.len() && source[at] != source[0] {
         at += if source[at] == b'\\' { 2 } else { 1 };

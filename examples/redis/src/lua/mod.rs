@@ -3,9 +3,14 @@
 //! Each call gets a new interpreter that never collects garbage. So its memory and its instructions
 //! depend only on the script and its input, and not on what the member has run since its start.
 //! `sandbox.lua` builds what a script can see, and `guard.rs` hides addresses.
+//!
+//! A replay must reach each limit at the same instruction. So what version 0 runs never changes, not even
+//! by a variable in `sandbox.lua`. Version 1 adds `extensions.lua` and `operands.rs` on top of it.
 
+mod binary;
 mod convert;
 mod guard;
+mod operands;
 mod pattern;
 
 use crate::commands::{self, Run};
@@ -39,14 +44,17 @@ pub(crate) struct Call<'a> {
 }
 
 /// Counts the instructions of a script.
-#[derive(Clone, Default)]
-struct Meter(Rc<Work>);
+#[derive(Clone)]
+struct Meter {
+    work: Rc<Work>,
+    version: u32,
+}
 
 impl Meter {
     /// Fails beyond the limit. Scripts cannot catch errors of Rust.
     fn charge(&self, instructions: usize) -> mlua::Result<()> {
-        self.0.add(instructions.min(INSTRUCTIONS_MAX as usize + 1));
-        if self.0.get() > INSTRUCTIONS_MAX {
+        self.work.add(instructions.min(INSTRUCTIONS_MAX as usize + 1));
+        if self.work.get() > INSTRUCTIONS_MAX {
             return Err(mlua::Error::runtime(format!(
                 "the script has exceeded its {INSTRUCTIONS_MAX} instructions"
             )));
@@ -56,13 +64,13 @@ impl Meter {
 }
 
 /// Checks that a script can be compiled.
-pub(crate) fn check(source: &[u8]) -> Result<()> {
+pub(crate) fn check(source: &[u8], version: u32) -> Result<()> {
     if source.len() > SOURCE_BYTES_MAX {
         return Err(format!("ERR the script has more than {SOURCE_BYTES_MAX} bytes").into());
     }
     // The guards could make wrong code right, so the script is also compiled without them.
-    let (lua, (code, _)) = (interpreter(), without_shebang(source)?);
-    let compiled = compile(&lua, code).and_then(|_| compile(&lua, &guard::guarded(code)?));
+    let (lua, (code, _)) = (interpreter(), without_shebang(source, version)?);
+    let compiled = compile(&lua, code).and_then(|_| compile_guarded(&lua, code, version));
     compiled.map(drop).map_err(|error| {
         format!("ERR Error compiling script (new function): {}", describe(&error)).into()
     })
@@ -88,24 +96,31 @@ fn describe(error: &mlua::Error) -> String {
 
 /// Runs a script that has passed [`check`]. As in Redis, an error does not undo its writes.
 pub(crate) fn run(writer: &mut Writer, call: &Call) -> Result {
-    let (code, has_no_writes) = without_shebang(call.source)?;
-    let meter = Meter::default();
+    let (code, has_no_writes) = without_shebang(call.source, writer.context.version())?;
+    let meter = Meter { work: Rc::default(), version: writer.context.version() };
     let call = &Call { source: code, is_read_only: call.is_read_only || has_no_writes, ..*call };
-    let result = execute(&interpreter(), writer, call, &meter);
+    // A `SELECT` lasts until the end of the script.
+    let result = writer.within(writer.database, |it| execute(&interpreter(), it, call, &meter));
     let result = result.unwrap_or_else(|error| Err(format!("ERR {}", describe(&error)).into()));
-    writer.work.add(START_INSTRUCTIONS + meter.0.get() as usize);
+    writer.work.add(START_INSTRUCTIONS + meter.work.get() as usize);
     result.map_err(|Error(text)| {
         Error([&text, &b" script: "[..], call.digest.as_bytes()].concat().into())
     })
 }
 
 /// The code after a first line such as `#!lua flags=no-writes`, and whether it has that flag.
-fn without_shebang(source: &[u8]) -> Result<(&[u8], bool)> {
+fn without_shebang(source: &[u8], version: u32) -> Result<(&[u8], bool)> {
+    const WORDS: &str =
+        "lua flags no-writes allow-oom allow-stale no-cluster allow-cross-slot-keys ";
     let Some(rest) = source.strip_prefix(b"#!") else { return Ok((source, false)) };
     let (line, code) = rest.split_at(rest.iter().take_while(|byte| **byte != b'\n').count());
     let words = || line.split(|byte| b" ,=\r".contains(byte));
     if words().next() != Some(b"lua") {
         return Err(Error::quoting("ERR Unexpected engine in script shebang: #!", line, ""));
+    }
+    let is_unknown = |word: &&[u8]| WORDS.split(' ').all(|known| known.as_bytes() != *word);
+    if let Some(word) = words().find(is_unknown).filter(|_| version >= 1) {
+        return Err(Error::quoting("ERR Unexpected flag in script shebang: ", word, ""));
     }
     Ok((code, words().any(|word| word == b"no-writes")))
 }
@@ -123,21 +138,31 @@ fn compile(lua: &Lua, source: &[u8]) -> mlua::Result<Function> {
     lua.load(source).set_name("@user_script").set_mode(ChunkMode::Text).into_function()
 }
 
+fn compile_guarded(lua: &Lua, source: &[u8], version: u32) -> mlua::Result<Function> {
+    let guarded = guard::guarded(source)?;
+    compile(lua, &if version == 0 { guarded } else { operands::metered(&guarded) })
+}
+
+fn precompiled(name: &str, source: &str) -> Vec<u8> {
+    let lua = interpreter();
+    lua.load(source).set_name(name).into_function().expect("the tests run it").dump(false)
+}
+
 /// The outer error is an exceeded limit, and the inner one is an error of the script.
 fn execute(lua: &Lua, writer: &mut Writer, call: &Call, meter: &Meter) -> mlua::Result<Result> {
-    static SANDBOX: LazyLock<Vec<u8>> = LazyLock::new(|| {
-        let lua = interpreter();
-        let sandbox = lua.load(include_str!("sandbox.lua")).set_name("@sandbox").into_function();
-        sandbox.expect("the tests run it").dump(false)
-    });
+    static SANDBOX: LazyLock<Vec<u8>> =
+        LazyLock::new(|| precompiled("@sandbox", include_str!("sandbox.lua")));
     let sandbox = lua.load(&SANDBOX[..]).set_mode(ChunkMode::Binary).into_function()?;
-    let script = compile(lua, &guard::guarded(call.source)?)?;
+    let mut script = compile_guarded(lua, call.source, writer.context.version())?;
+    if writer.context.version() >= 1 {
+        script = extended(lua, script, meter)?;
+    }
     let (keys, values) = (convert::strings(lua, call.keys)?, convert::strings(lua, call.values)?);
     let (native, seed) = (native_functions(lua, meter)?, writer.context.random() as u32);
 
     let hook_meter = meter.clone();
     lua.set_hook(HookTriggers::new().every_nth_instruction(HOOK_INSTRUCTIONS), move |lua, _| {
-        // One instruction can copy or compare a string of any length.
+        // One instruction can take longer in a large table.
         let weight = 1 + (lua.used_memory() >> 20);
         hook_meter.charge(HOOK_INSTRUCTIONS as usize * weight).and(Ok(VmState::Continue))
     })?;
@@ -158,15 +183,40 @@ fn execute(lua: &Lua, writer: &mut Writer, call: &Call, meter: &Meter) -> mlua::
     })
 }
 
+/// A function that adds the parts of version 1 to the sandbox, and then takes the place of `script`.
+fn extended(lua: &Lua, script: Function, meter: &Meter) -> mlua::Result<Function> {
+    static EXTENSIONS: LazyLock<Vec<u8>> =
+        LazyLock::new(|| precompiled("@extensions", include_str!("extensions.lua")));
+    let [for_size, for_memory, for_struct] = [(); 3].map(|()| meter.clone());
+    let size = lua.create_function(move |_, value: Value| {
+        let bytes = value.as_string().map_or(0, |string| string.as_bytes().len());
+        for_size.charge(bytes / 8).and(Ok(value))
+    })?;
+    let charge = lua.create_function(move |lua, (instructions, per_mib): (usize, usize)| {
+        for_memory.charge(instructions + ((lua.used_memory() * per_mib) >> 20))
+    })?;
+    let bit = lua.create_function(|_, (name, one, other): (LuaString, f64, f64)| {
+        Ok(binary::bit(&name.as_bytes(), one, other))
+    })?;
+    let structure = lua.create_function(move |lua, (name, arguments): (LuaString, Table)| {
+        binary::structure(lua, &name.as_bytes(), &arguments, &for_struct)
+    })?;
+    let extensions = lua.load(&EXTENSIONS[..]).set_mode(ChunkMode::Binary);
+    extensions.call((script, size, charge, bit, structure))
+}
+
 fn run_command(writer: &mut Writer, request: &[Bytes], is_read_only: bool) -> Result {
-    let is_known = || commands::names().any(|name| commands::is(&request[0], name));
-    match commands::find(request) {
+    const UNKNOWN: &str = "ERR Unknown Redis command called from script";
+    let version = writer.context.version();
+    let is_known = || commands::row(&request[0]).is_some_and(|(_, since)| *since <= version);
+    match commands::find(request, version) {
         Err(_) if is_known() => {
             Err(Error::new("ERR Wrong number of args calling Redis command from script"))
         }
-        Err(_) => Err(Error::new("ERR Unknown Redis command called from script")),
+        Err(_) if version == 0 => Err(Error::new(UNKNOWN)),
+        Err(_) => Err(Error::quoting(&format!("{UNKNOWN}: '"), &request[0], "'")),
         Ok(Run::Script(_)) => Err(Error::new("ERR This Redis command is not allowed from script")),
-        Ok(Run::Add(_) | Run::Delete(_)) if is_read_only => {
+        Ok(Run::Add(_) | Run::Delete(_) | Run::Blocking(_)) if is_read_only => {
             Err(Error::new("ERR Write commands are not allowed from read-only scripts."))
         }
         Ok(run) => run.write(writer, &request[1..]),

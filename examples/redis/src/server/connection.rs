@@ -10,7 +10,7 @@ use tokio::time::timeout;
 
 const READ_BYTES: usize = 16 << 10;
 /// Replies are sent at this size, also while requests are left.
-const WRITE_BYTES: usize = 64 << 10;
+pub(super) const WRITE_BYTES: usize = 64 << 10;
 /// The requests that a client may send while it does not read its replies.
 const UNREAD_BYTES_MAX: usize = 256 << 20;
 /// How long a client has to read its replies, once the member takes no more of its requests.
@@ -25,8 +25,15 @@ pub(super) async fn run(
     let (mut parser, mut input) = (Parser::default(), BytesMut::new());
     let mut needs_input = true;
     while !session.is_ended() {
-        if needs_input && read(stream, &mut input).await? == 0 {
-            return Ok(());
+        if needs_input || session.is_blocked() {
+            // The end of the connection comes first, so that no element is popped for a client that is gone.
+            tokio::select! {
+                biased;
+                bytes = read(stream, &mut input) => if bytes? == 0 || input.len() > UNREAD_BYTES_MAX {
+                    return Ok(());
+                },
+                () = session.wait() => {}
+            }
         }
         needs_input = false;
         while session.is_ready() && session.output.len() < WRITE_BYTES && !needs_input {

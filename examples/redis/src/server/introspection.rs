@@ -54,12 +54,14 @@ pub(super) fn info(server: &Server, wanted: &[Bytes]) -> Reply {
         (
             "Raft",
             format!(
-                "raft_member:{}\nraft_is_leader:{}\nraft_leader:{}\nraft_term:{}\nraft_applied_index:{}",
+                "raft_member:{}\nraft_is_leader:{}\nraft_leader:{}\nraft_term:{}\nraft_applied_index:{}\n\
+                 raft_store_version:{}",
                 status.node_id.0,
                 u8::from(status.role == Role::Leader),
                 status.leader.map_or(0, |leader| leader.0),
                 status.term.0,
                 status.applied_index.0,
+                server.member.versions().agreed.machine,
             ),
         ),
     ];
@@ -76,7 +78,7 @@ pub(super) fn config(arguments: &[Bytes]) -> Result {
     const SETTINGS: [(&str, &str); 6] = [
         ("appendfsync", "always"),
         ("appendonly", "yes"),
-        ("databases", "1"),
+        ("databases", "16"),
         ("maxmemory", "0"),
         ("maxmemory-policy", "noeviction"),
         ("save", ""),
@@ -154,7 +156,7 @@ pub(super) async fn sentinel(server: &Server, arguments: &[Bytes]) -> Result {
 /// The address of a leader that a majority has confirmed just now.
 async fn leader(server: &Server) -> Result<&Address> {
     server.member.read(|_| ()).await.map_err(|error| failure(&error))?;
-    let leader = server.member.status().leader;
-    let address = leader.and_then(|NodeId(id)| server.addresses.get((id as usize).checked_sub(1)?));
+    let address =
+        server.member.status().leader.and_then(|leader| Address::of(&server.addresses, leader));
     address.ok_or(Error::new("TRYAGAIN the leader has just changed"))
 }

@@ -1,12 +1,18 @@
 //! The port for clients of Redis.
 
+mod blocking;
 mod connection;
+mod hub;
+mod identity;
 mod introspection;
+mod pubsub;
 mod session;
+mod transaction;
 
 use crate::request::Limits;
 use crate::store::Store;
-use driftless::{Handle, Tls, Typed};
+use driftless::{Handle, NodeId, Tls, Typed};
+use hub::Hub;
 use rustix::process::{Resource, getrlimit};
 use socket2::{SockRef, TcpKeepalive};
 use std::convert::Infallible;
@@ -24,7 +30,7 @@ pub const COMMAND_BYTES_MAX: usize = Limits::AUTHENTICATED.bytes + (1 << 20);
 const CONNECTIONS_MAX: u64 = 10_000;
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// What the connections of one member share.
+/// The member and the settings of its port.
 pub struct Server {
     /// The member.
     pub member: Handle<Typed<Store>>,
@@ -44,7 +50,7 @@ impl Server {
         // The member needs files too.
         let files_max = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
         let connections_max = CONNECTIONS_MAX.min(files_max / 2) as usize;
-        let (server, mut id) = (Arc::new(self), 0);
+        let (hub, server, mut id) = (Arc::<Hub>::default(), Arc::new(self), 0);
         loop {
             match listener.accept().await {
                 Ok((socket, _)) if Arc::strong_count(&server) > connections_max => {
@@ -53,7 +59,7 @@ impl Server {
                 }
                 Ok((socket, _)) => {
                     id += 1;
-                    tokio::spawn(server.clone().serve(socket, id));
+                    tokio::spawn(server.clone().serve(hub.clone(), socket, id));
                 }
                 Err(error) => {
                     log::warn!("cannot accept a client: {error}");
@@ -63,25 +69,26 @@ impl Server {
         }
     }
 
-    async fn serve(self: Arc<Self>, socket: TcpStream, id: i64) {
+    async fn serve(self: Arc<Self>, hub: Arc<Hub>, socket: TcpStream, id: i64) {
         let _ = socket.set_nodelay(true);
         let keepalive = TcpKeepalive::new().with_time(Duration::from_secs(300));
         let _ = SockRef::from(&socket).set_tcp_keepalive(&keepalive);
-        let Some(tls) = &self.tls else { return self.converse(socket, id).await };
+        let session = session::Session::new(&self, &hub, id);
+        let Some(tls) = &self.tls else { return converse(socket, session).await };
         let client = socket.peer_addr().ok().map(|address| address.ip());
         match timeout(HANDSHAKE_TIMEOUT, tls.accept(socket, client)).await {
-            Ok(Ok(stream)) => Box::pin(self.converse(stream, id)).await,
+            Ok(Ok(stream)) => Box::pin(converse(stream, session)).await,
             Ok(Err(failure)) => log::debug!("the handshake of a client has failed: {failure}"),
             Err(_) => log::debug!("the handshake of a client has timed out"),
         }
     }
+}
 
-    async fn converse(&self, mut stream: impl AsyncRead + AsyncWrite + Unpin, id: i64) {
-        if let Err(error) = connection::run(&mut stream, session::Session::new(self, id)).await {
-            log::debug!("the connection of a client has failed: {error}");
-        }
-        let _ = timeout(HANDSHAKE_TIMEOUT, stream.shutdown()).await;
+async fn converse(mut stream: impl AsyncRead + AsyncWrite + Unpin, session: session::Session<'_>) {
+    if let Err(error) = connection::run(&mut stream, session).await {
+        log::debug!("the connection of a client has failed: {error}");
     }
+    let _ = timeout(HANDSHAKE_TIMEOUT, stream.shutdown()).await;
 }
 
 /// A host and a port.
@@ -91,6 +98,13 @@ pub struct Address {
     pub host: String,
     /// The port.
     pub port: u16,
+}
+
+impl Address {
+    /// The address of a member in the list of all.
+    fn of(all: &[Self], NodeId(id): NodeId) -> Option<&Self> {
+        all.get((id as usize).checked_sub(1)?)
+    }
 }
 
 impl FromStr for Address {

@@ -3,24 +3,28 @@
 //! Requests for the store are collected in a batch. A connection has one batch in progress, and a
 //! request of another kind waits for it. So requests take effect in order, on any member.
 
+use super::blocking::{Blocked, Step};
+use super::connection::WRITE_BYTES;
+use super::hub::Hub;
+use super::identity::Identity;
+use super::pubsub::{Kind, Subscriber};
+use super::transaction::{ARGUMENT_BYTES, Requests, Transaction};
 use super::{Server, introspection};
-use crate::commands::batch::{Batch, Replies, Watched};
-use crate::commands::{self, Row, Run, check_arity, is, keyword, unknown_subcommand};
-use crate::reply::{Error, Protocol, REPLY_BYTES_MAX, Reply, Result, SYNTAX};
-use crate::request::{self, Limits, ProtocolError, parse_integer};
-use crate::store::{Command, Store, owned};
+use crate::commands::batch::{Batch, Replies, Scope, each};
+use crate::commands::{self, Row, Run, check_arity, is, keys, keyword};
+use crate::reply::{Error, Protocol, REPLY_BYTES_MAX, Reply, Result};
+use crate::request::{Limits, ProtocolError};
+use crate::store::{Command, Store};
 use bytes::Bytes;
-use driftless::CallError;
-use std::collections::BTreeMap;
+use driftless::{App, CallError};
 use std::mem::take;
-use subtle::ConstantTimeEq;
+use std::sync::Arc;
+use std::time::SystemTime;
 
 /// A larger batch has one request. What is left of a batch when it pauses enters the log again.
 const BATCH_BYTES: usize = 64 << 10;
-/// The limit for the requests of a transaction together with its watched keys.
-const TRANSACTION_BYTES_MAX: usize = Limits::AUTHENTICATED.bytes;
-/// What an argument or a watched key needs in the log besides its bytes.
-const ARGUMENT_BYTES: usize = 16;
+/// The replies of a transaction that was aborted, and of a pop that has found no list.
+const NULLS: [&[u8]; 3] = [b"*-1\r\n", b"$-1\r\n", b"_\r\n"];
 
 /// The commands that do not run in the store.
 #[derive(Clone, Copy, PartialEq)]
@@ -34,10 +38,13 @@ enum Local {
     Hello,
     Info,
     Multi,
+    PubSub,
     Quit,
     Reset,
     Role,
     Sentinel,
+    Subscribe(Kind),
+    Unsubscribe(Kind),
     Watch,
 }
 
@@ -51,37 +58,17 @@ const LOCAL: &[Row<Local>] = &[
     ("hello", -1, Local::Hello),
     ("info", -1, Local::Info),
     ("multi", 1, Local::Multi),
+    ("psubscribe", -2, Local::Subscribe(Kind::Pattern)),
+    ("pubsub", -2, Local::PubSub),
+    ("punsubscribe", -1, Local::Unsubscribe(Kind::Pattern)),
     ("quit", -1, Local::Quit),
     ("reset", 1, Local::Reset),
     ("role", 1, Local::Role),
     ("sentinel", -2, Local::Sentinel),
+    ("subscribe", -2, Local::Subscribe(Kind::Channel)),
+    ("unsubscribe", -1, Local::Unsubscribe(Kind::Channel)),
     ("watch", -2, Local::Watch),
 ];
-
-/// Requests for the store, in RESP.
-#[derive(Default)]
-struct Requests {
-    encoded: Vec<u8>,
-    needs_log: bool,
-}
-
-impl Requests {
-    fn push(&mut self, run: Run, request: &[Bytes]) {
-        request::encode(request, &mut self.encoded);
-        self.needs_log |= run.needs_log();
-    }
-}
-
-/// What a client has begun for its next `EXEC`.
-#[derive(Default)]
-struct Transaction {
-    watched: BTreeMap<Bytes, u64>,
-    watched_bytes: usize,
-    /// The requests since `MULTI`.
-    queued: Option<Requests>,
-    /// Whether a request or a `WATCH` was refused. `EXEC` then runs nothing.
-    has_failed: bool,
-}
 
 /// What follows when the batch is done.
 enum Next {
@@ -91,36 +78,41 @@ enum Next {
 
 pub(super) struct Session<'a> {
     server: &'a Server,
-    id: i64,
-    name: Option<Bytes>,
-    protocol: Protocol,
-    is_authenticated: bool,
+    hub: &'a Arc<Hub>,
+    identity: Identity<'a>,
+    database: u8,
     is_ended: bool,
     transaction: Transaction,
     batch: Requests,
+    /// The channels of the batch. It has only `PUBLISH` then, whose replies the store cannot know.
+    published: Vec<Bytes>,
+    blocked: Option<Blocked<'a>>,
+    subscriber: Subscriber<'a>,
     next: Option<Next>,
     /// The replies that are not sent yet.
     pub(super) output: Vec<u8>,
 }
 
 impl<'a> Session<'a> {
-    pub(super) fn new(server: &'a Server, id: i64) -> Self {
+    pub(super) fn new(server: &'a Server, hub: &'a Arc<Hub>, id: i64) -> Self {
         Self {
             server,
-            id,
-            name: None,
-            protocol: Protocol::Resp2,
-            is_authenticated: server.password.is_none(),
+            hub,
+            identity: Identity::new(server.password.as_deref(), id),
+            database: 0,
             is_ended: false,
             transaction: Transaction::default(),
             batch: Requests::default(),
+            published: Vec::new(),
+            blocked: None,
+            subscriber: Subscriber::new(hub, id),
             next: None,
             output: Vec::new(),
         }
     }
 
     pub(super) fn is_authenticated(&self) -> bool {
-        self.is_authenticated
+        self.identity.is_authenticated
     }
 
     pub(super) fn is_ended(&self) -> bool {
@@ -129,7 +121,26 @@ impl<'a> Session<'a> {
 
     /// Whether it can [take](Self::take) a request.
     pub(super) fn is_ready(&self) -> bool {
-        !self.is_ended && self.next.is_none()
+        !self.is_ended && self.next.is_none() && !self.is_blocked()
+    }
+
+    /// Whether a command waits for a list.
+    pub(super) fn is_blocked(&self) -> bool {
+        self.blocked.is_some()
+    }
+
+    /// Whether it takes only the commands of a subscriber. In RESP2, a message looks like a reply.
+    fn is_subscribed(&self) -> bool {
+        self.identity.protocol == Protocol::Resp2 && self.subscriber.count() > 0
+    }
+
+    /// Waits until a message or a list gives [`Session::advance`] work. It can be cancelled.
+    pub(super) async fn wait(&mut self) {
+        let Some(blocked) = &mut self.blocked else { return self.subscriber.wait().await };
+        tokio::select! {
+            () = blocked.wait() => {}
+            () = self.subscriber.wait() => {}
+        }
     }
 
     /// Whether every request is answered.
@@ -138,17 +149,22 @@ impl<'a> Session<'a> {
     }
 
     pub(super) fn limits(&self) -> Limits {
-        if self.is_authenticated { Limits::AUTHENTICATED } else { Limits::UNAUTHENTICATED }
+        if self.identity.is_authenticated { Limits::AUTHENTICATED } else { Limits::UNAUTHENTICATED }
     }
 
     /// Adds a request to the batch, answers it, or keeps it until the batch is done.
     pub(super) async fn take(&mut self, request: Vec<Bytes>) {
-        let is_open = self.is_authenticated && self.transaction.queued.is_none();
+        let is_open = self.identity.is_authenticated && self.transaction.queued.is_none();
         let bytes: usize = request.iter().map(|argument| argument.len() + ARGUMENT_BYTES).sum();
         let has_room = self.is_idle() || self.batch.encoded.len() + bytes <= BATCH_BYTES;
-        match commands::find(&request) {
-            Ok(run) if is_open && has_room && !matches!(run, Run::Alone(_)) => {
+        let publishes = is(&request[0], "publish");
+        let fits = self.is_idle() || publishes != self.published.is_empty();
+        let joins =
+            is_open && has_room && fits && !self.is_subscribed() && !is(&request[0], "select");
+        match commands::find(&request, Store::VERSION) {
+            Ok(run) if joins && !matches!(run, Run::Alone(_) | Run::Blocking(_)) => {
                 self.batch.push(run, &request);
+                self.published.extend(publishes.then(|| request[1].clone()));
             }
             _ if !self.is_idle() => self.next = Some(Next::Request(request)),
             found => Box::pin(self.answer(found, &request)).await,
@@ -174,38 +190,90 @@ impl<'a> Session<'a> {
             }
             None => {}
         }
+        // A client that does not read its earlier replies must not hold up others in a queue.
+        if let Some(blocked) = self.blocked.take_if(|it| it.is_due && self.output.is_empty()) {
+            self.blocked = Box::pin(self.resume(blocked)).await;
+        }
+        self.add_messages(WRITE_BYTES);
     }
 
-    /// Passes requests to the store, and adds their replies to the output. Returns those that were not run.
-    async fn submit(&mut self, requests: Requests, transaction: Option<Vec<Watched>>) -> Requests {
-        let (needs_log, requests) = (requests.needs_log, Bytes::from(requests.encoded));
-        let (protocol, is_transaction) = (self.protocol, transaction.is_some());
-        let batch = Batch { requests: requests.clone(), protocol, transaction };
-        let result = if needs_log {
-            self.server.member.call(Command::Run(batch)).await
-        } else {
-            self.server.member.read(|store| batch.read(store)).await
-        };
-        match result {
-            Ok(Replies(replies, bytes_left)) => {
-                self.output.extend_from_slice(&replies);
-                let encoded = requests[requests.len() - bytes_left..].to_vec();
-                Requests { encoded, needs_log: needs_log && bytes_left > 0 }
+    /// Answers a command that waits for a list, or returns it.
+    async fn resume(&mut self, mut blocked: Blocked<'a>) -> Option<Blocked<'a>> {
+        match blocked.next_step(self.server).await {
+            Ok(Step::Wait) => return Some(blocked),
+            Ok(Step::TimeOut) => self.reply(Ok(Reply::NullArray)),
+            Err(error) => self.reply(Err(error)),
+            Ok(Step::Pop) => {
+                let mut requests = Requests::default();
+                requests
+                    .push(commands::find(&blocked.request, Store::VERSION).ok()?, &blocked.request);
+                self.submit(requests, None).await;
+                // Another client has taken the element.
+                if NULLS.contains(&&self.output[..]) {
+                    self.output.clear();
+                    return Some(blocked);
+                }
             }
-            Err(error) => {
-                // A later request could overtake one whose outcome is unknown.
-                self.is_ended = error.may_be_done();
-                let count =
-                    if is_transaction { 1 } else { commands::batch::each(requests).count() };
-                (0..count).for_each(|_| self.reply(Err(failure(&error))));
-                Requests::default()
+        }
+        None
+    }
+
+    /// Adds the messages for a subscriber to the output, until that has about this size.
+    fn add_messages(&mut self, bytes: usize) {
+        while self.output.len() < bytes
+            && !self.is_ended
+            && let Some(next) = self.subscriber.next_message()
+        {
+            match next {
+                Ok(message) => self.reply(Ok(message)),
+                Err(why) => {
+                    log::warn!("closing the connection of a subscriber, because {why}");
+                    self.is_ended = true;
+                }
             }
         }
     }
 
+    /// Passes requests to the store, and adds their replies to the output. Returns those that were not run.
+    async fn submit(&mut self, requests: Requests, transaction: Option<Transaction>) -> Requests {
+        let Requests { encoded, needs_log, since, selected } = requests;
+        let (transaction, scope) = match transaction.map(|it| it.conditions(self.database)) {
+            Some((watched, scope)) => (Some(watched), scope),
+            None => (None, Scope { database: self.database, watched: Vec::new() }),
+        };
+        let (requests, is_transaction) = (Bytes::from(encoded), transaction.is_some());
+        let receivers = |channel: Bytes| self.hub.channels.lock().receivers(&channel);
+        let receivers: Vec<usize> = take(&mut self.published).into_iter().map(receivers).collect();
+        let batch =
+            Batch { requests: requests.clone(), protocol: self.identity.protocol, transaction };
+        match run_batch(self.server, batch, scope, needs_log, since).await {
+            Ok(_) if !receivers.is_empty() => {
+                for count in receivers {
+                    self.reply(Ok(count.into()));
+                }
+            }
+            Ok(Replies(replies, bytes_left)) => {
+                self.output.extend_from_slice(&replies);
+                self.database =
+                    selected.filter(|_| !NULLS.contains(&&*replies)).unwrap_or(self.database);
+                if bytes_left > 0 {
+                    let encoded = requests[requests.len() - bytes_left..].to_vec();
+                    return Requests { encoded, needs_log, since, selected };
+                }
+            }
+            Err(error) => {
+                // A later request could overtake one whose outcome is unknown.
+                self.is_ended = error.may_be_done();
+                let count = if is_transaction { 1 } else { each(requests).count() };
+                (0..count).for_each(|_| self.reply(Err(failure(&error))));
+            }
+        }
+        Requests::default()
+    }
+
     fn reply(&mut self, result: Result) {
         let until = self.output.len() + REPLY_BYTES_MAX;
-        Reply::from(result).encode(self.protocol, &mut self.output, until);
+        Reply::from(result).encode(self.identity.protocol, &mut self.output, until);
     }
 
     /// Answers a request that joins no batch.
@@ -224,12 +292,28 @@ impl<'a> Session<'a> {
                 Ok(Reply::OK)
             }
             (Some(Ok(Local::Reset)), _) => {
-                *self = Self { output: take(&mut self.output), ..Self::new(self.server, self.id) };
+                let new = Self::new(self.server, self.hub, self.identity.id);
+                *self = Self { output: take(&mut self.output), ..new };
                 Ok(Reply::status("RESET"))
             }
-            (Some(Ok(Local::Auth)), _) if !is_queuing => self.auth(&request[1..]),
-            (Some(Ok(Local::Hello)), _) if !is_queuing => self.hello(&request[1..]),
-            _ if !self.is_authenticated => Err(Error::new("NOAUTH Authentication required.")),
+            (Some(Ok(Local::Subscribe(kind))), _)
+                if self.identity.is_authenticated && !is_queuing =>
+            {
+                return self.subscribe(kind, &request[1..]).await;
+            }
+            (Some(Ok(Local::Unsubscribe(kind))), _)
+                if self.identity.is_authenticated && !is_queuing =>
+            {
+                let confirmations = self.subscriber.unsubscribe(kind, &request[1..]);
+                self.add_messages(usize::MAX);
+                return confirmations.into_iter().for_each(|reply| self.reply(Ok(reply)));
+            }
+            _ if self.is_subscribed() => answer_subscriber(request),
+            (Some(Ok(Local::Auth)), _) if !is_queuing => self.identity.auth(&request[1..]),
+            (Some(Ok(Local::Hello)), _) if !is_queuing => self.identity.hello(&request[1..]),
+            _ if !self.identity.is_authenticated => {
+                Err(Error::new("NOAUTH Authentication required."))
+            }
             (Some(Ok(Local::Exec)), _) => return self.exec().await,
             (Some(Ok(local)), _) if is_queuing => self.interrupt(local),
             (Some(Ok(local)), _) => self.run(local, &request[1..]).await,
@@ -239,20 +323,48 @@ impl<'a> Session<'a> {
                 }
                 run(&request[1..])
             }
-            (None, Ok(run)) => self.queue(run, request),
+            (None, Ok(run)) if is_queuing => self.transaction.queue(run, request),
+            (None, Ok(Run::Blocking(parse))) => match parse(&request[1..]) {
+                Ok(pop) => {
+                    return self.blocked =
+                        Some(Blocked::new(self.hub, self.database, &pop, request));
+                }
+                Err(error) => Err(error),
+            },
+            // All other commands of the store join a batch.
+            (None, Ok(_)) => keys::database(&request[1], Store::VERSION).map(|database| {
+                self.database = database;
+                Reply::OK
+            }),
         };
         self.reply(result);
     }
 
+    async fn subscribe(&mut self, kind: Kind, names: &[Bytes]) {
+        // This member may still have to apply messages that were published before.
+        let published = async {
+            self.hub.start(self.server).await?;
+            self.server.member.read(|store| store.published).await.map_err(|error| failure(&error))
+        };
+        match published.await {
+            Err(error) => self.reply(Err(error)),
+            Ok(after) => names.iter().for_each(|name| {
+                let confirmation = self.subscriber.subscribe(kind, name, after);
+                self.reply(confirmation);
+            }),
+        }
+    }
+
     async fn run(&mut self, local: Local, arguments: &[Bytes]) -> Result {
         match local {
-            Local::Client => self.client(arguments),
+            Local::Client => self.identity.client(arguments),
             Local::Command => introspection::command(
                 commands::names().chain(LOCAL.iter().map(|row| row.0)),
                 arguments,
             ),
             Local::Config => introspection::config(arguments),
             Local::Info => Ok(introspection::info(self.server, arguments)),
+            Local::PubSub => self.hub.channels.lock().describe(arguments),
             Local::Role => Ok(introspection::role()),
             Local::Sentinel => introspection::sentinel(self.server, arguments).await,
             Local::Multi => {
@@ -288,125 +400,56 @@ impl<'a> Session<'a> {
     async fn watch(&mut self, keys: &[Bytes]) -> Result {
         let revision =
             self.server.member.read(Store::revision).await.map_err(|error| failure(&error))?;
-        let Transaction { watched, watched_bytes, .. } = &mut self.transaction;
-        for key in keys {
-            if !watched.contains_key(key) {
-                check_size(*watched_bytes + key.len() + ARGUMENT_BYTES)?;
-                *watched_bytes += key.len() + ARGUMENT_BYTES;
-                watched.insert(owned(key), revision);
-            }
-        }
-        Ok(Reply::OK)
-    }
-
-    fn queue(&mut self, run: Run, request: &[Bytes]) -> Result {
-        let Transaction { queued, watched_bytes, has_failed, .. } = &mut self.transaction;
-        if let Some(queued) = queued.as_mut().filter(|_| !*has_failed) {
-            queued.push(run, request);
-            check_size(*watched_bytes + queued.encoded.len())
-                .inspect_err(|_| *has_failed = true)?;
-        }
-        Ok(Reply::status("QUEUED"))
+        self.transaction.watch(self.database, keys, revision)
     }
 
     async fn exec(&mut self) {
         let Some(queued) = self.transaction.queued.take() else {
             return self.reply(Err(Error::new("ERR EXEC without MULTI")));
         };
-        let Transaction { watched, has_failed, .. } = take(&mut self.transaction);
-        if has_failed {
+        let transaction = take(&mut self.transaction);
+        if transaction.has_failed {
             return self.reply(Err(Error::new(
                 "EXECABORT Transaction discarded because of previous errors.",
             )));
         }
-        self.submit(queued, Some(watched.into_iter().collect())).await;
-    }
-
-    fn auth(&mut self, arguments: &[Bytes]) -> Result {
-        let (user, password) = match arguments {
-            [_] if self.server.password.is_none() => {
-                return Err(Error::new(
-                    "ERR AUTH <password> called without any password configured for the default user. \
-                     Are you sure your configuration is correct?",
-                ));
-            }
-            [password] => (&b"default"[..], password),
-            [user, password] => (&user[..], password),
-            _ => return Err(SYNTAX),
-        };
-        let is_right = |expected: &String| expected.as_bytes().ct_eq(password).into();
-        if user != b"default" || !self.server.password.as_ref().is_none_or(is_right) {
-            return Err(Error::new(
-                "WRONGPASS invalid username-password pair or user is disabled.",
-            ));
-        }
-        self.is_authenticated = true;
-        Ok(Reply::OK)
-    }
-
-    fn hello(&mut self, arguments: &[Bytes]) -> Result {
-        let protocol = match arguments.first().map(|version| parse_integer(version)) {
-            None => self.protocol,
-            Some(Some(2)) => Protocol::Resp2,
-            Some(Some(3)) => Protocol::Resp3,
-            Some(Some(_)) => return Err(Error::new("NOPROTO unsupported protocol version")),
-            Some(None) => {
-                return Err(Error::new("ERR Protocol version is not an integer or out of range"));
-            }
-        };
-        let (mut options, mut name) = (arguments.get(1..).unwrap_or_default(), self.name.clone());
-        while let [option, rest @ ..] = options {
-            options = match (keyword(option).as_str(), rest) {
-                ("auth", [_, _, after @ ..]) => self.auth(&rest[..2]).and(Ok(after))?,
-                ("setname", [new, after @ ..]) => {
-                    name = client_name(new)?;
-                    after
-                }
-                _ => return Err(Error::quoting("ERR Syntax error in HELLO option '", option, "'")),
-            };
-        }
-        if !self.is_authenticated {
-            return Err(Error::new(
-                "NOAUTH HELLO must be called with AUTH <user> <password>, or after AUTH",
-            ));
-        }
-        (self.protocol, self.name) = (protocol, name);
-        Ok(introspection::hello(protocol, self.id))
-    }
-
-    fn client(&mut self, arguments: &[Bytes]) -> Result {
-        match (keyword(&arguments[0]).as_str(), &arguments[1..]) {
-            ("id", []) => Ok(Reply::Integer(self.id)),
-            ("getname", []) => Ok(self.name.as_ref().into()),
-            ("setname", [name]) => {
-                self.name = client_name(name)?;
-                Ok(Reply::OK)
-            }
-            ("setinfo", [_, _]) => Ok(Reply::OK),
-            (name @ ("id" | "getname" | "setname" | "setinfo"), _) => {
-                Err(Error::arity(&format!("client|{name}")))
-            }
-            _ => Err(unknown_subcommand("CLIENT", &arguments[0])),
-        }
+        self.submit(queued, Some(transaction)).await;
     }
 }
 
-fn client_name(name: &[u8]) -> Result<Option<Bytes>> {
-    if !name.iter().all(u8::is_ascii_graphic) {
-        return Err(Error::new(
-            "ERR Client names cannot contain spaces, newlines or special characters.",
-        ));
+/// Runs a batch in the log, or else with a linearizable read.
+async fn run_batch(
+    server: &Server,
+    batch: Batch,
+    scope: Scope,
+    needs_log: bool,
+    since: u32,
+) -> std::result::Result<Replies, CallError> {
+    // Only an entry of the log can remove a key whose Unix time has passed.
+    let read = |store: &Store| {
+        store.overdue(SystemTime::now()).is_none().then(|| batch.read(&scope, store))
+    };
+    if !needs_log && let Some(replies) = server.member.read(read).await? {
+        return Ok(replies);
     }
-    Ok((!name.is_empty()).then(|| owned(name)))
+    let is_old = since == 0 && scope == Scope::default();
+    let command = if is_old { Command::Run(batch) } else { Command::RunIn(scope, batch) };
+    server.member.call(command).await
 }
 
-fn check_size(transaction_bytes: usize) -> Result<()> {
-    if transaction_bytes > TRANSACTION_BYTES_MAX {
-        return Err(
-            format!("ERR the transaction has more than {TRANSACTION_BYTES_MAX} bytes").into()
-        );
+/// Answers another command than those for subscriptions, while a client of RESP2 has some.
+fn answer_subscriber(request: &[Bytes]) -> Result {
+    match (keyword(&request[0]).as_str(), &request[1..]) {
+        ("ping", [] | [_]) => {
+            Ok([&Bytes::from("pong"), request.get(1).unwrap_or(&Bytes::new())].into_iter().collect())
+        }
+        ("ping", _) => Err(Error::arity("ping")),
+        (name, _) => Err(format!(
+            "ERR Can't execute '{name}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are \
+             allowed in this context"
+        )
+        .into()),
     }
-    Ok(())
 }
 
 /// The first word says whether a retry is safe.

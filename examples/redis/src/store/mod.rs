@@ -2,34 +2,56 @@
 //!
 //! A key expires through a timer of the library. Timers fire before the commands of the same moment,
 //! so no command has to check whether a key has expired.
+//!
+//! Version 1 has added lists, sets, messages, databases and deadlines by the wall clock. An entry of the log
+//! runs with the version that the members had agreed on at its position, also in a replay.
 
 mod scripts;
 mod sorted_set;
 mod table;
+mod writer;
 
 pub(crate) use scripts::{Scripts, digest};
 pub(crate) use sorted_set::{Members, SortedSet};
 pub(crate) use table::{Table, owned};
+pub(crate) use writer::Writer;
 
-use crate::commands::batch::{Batch, Replies};
+use crate::commands::batch::{Batch, Replies, Scope};
 use crate::reply::{Result, WRONG_TYPE};
 use bytes::Bytes;
-use driftless::{App, Context, TimerId};
+use driftless::{App, Context, Events, TimerId};
 use serde::{Deserialize, Serialize};
 use std::cell::Cell;
-use std::collections::BTreeMap;
-use std::time::{Duration, UNIX_EPOCH};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::{SystemTime, UNIX_EPOCH};
+
+pub(crate) const DATABASES: u8 = 16;
+/// The topic of all events. Each member has one subscription, because a pattern can match any channel.
+pub(crate) const TOPIC: &str = "";
+
+pub(crate) type List = VecDeque<Bytes>;
+pub(crate) type Set = Table<()>;
 
 /// The state of every member.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct Store {
+    /// Database 0.
     keys: Table<Entry>,
+    /// The other databases.
+    #[serde(default)]
+    databases: BTreeMap<u8, Table<Entry>>,
     scripts: Scripts,
     /// The number of changes of keys.
     revision: u64,
     /// The revision of the last deletion, for each group of keys. With it, `WATCH` notices a key that was
     /// created and deleted again, although nothing is kept of deleted keys.
     deletions: BTreeMap<u16, u64>,
+    /// The deadlines that were given as Unix times, with their databases and keys.
+    #[serde(default)]
+    unix_deadlines: BTreeSet<(i64, u8, Bytes)>,
+    /// The number of messages so far.
+    #[serde(default)]
+    pub(crate) published: u64,
 }
 
 /// An entry of the log.
@@ -39,26 +61,56 @@ pub enum Command {
     Run(Batch),
     /// The timer of a key.
     Expire(Bytes),
+    /// Requests that need version 1, for their commands or their databases.
+    RunIn(Scope, Batch),
+    /// The timer of a key in another database than 0.
+    ExpireIn(u8, Bytes),
+}
+
+/// What wakes the clients that wait.
+#[derive(Debug, Serialize, Deserialize)]
+pub enum Event {
+    /// A list was created, in this database and under this key.
+    List(u8, Bytes),
+    /// A client has published a message.
+    Message {
+        /// Counts the messages of all channels.
+        number: u64,
+        /// Its channel.
+        channel: Bytes,
+        /// Its content.
+        message: Bytes,
+    },
 }
 
 impl App for Store {
     type Command = Command;
     type Reply = Replies;
+    const VERSION: u32 = 1;
 
     fn apply(&mut self, command: Command, context: &mut Context<Self>) -> Replies {
-        let mut writer = Writer { store: self, context, work: &Work::default() };
+        let mut writer = Writer { store: self, context, work: &Work::default(), database: 0 };
+        writer.expire_by_wall_clock();
         match command {
-            Command::Run(batch) => batch.write(&mut writer),
-            Command::Expire(key) => {
-                writer.remove(&key);
-                Replies::default()
-            }
-        }
+            Command::Run(batch) => return batch.write(&Scope::default(), &mut writer),
+            Command::RunIn(scope, batch) => return batch.write(&scope, &mut writer),
+            Command::Expire(key) => writer.remove(&key),
+            Command::ExpireIn(database, key) => writer.within(database, |it| it.remove(&key)),
+        };
+        Replies::default()
+    }
+
+    fn since(command: &Command) -> u32 {
+        u32::from(matches!(command, Command::RunIn(..) | Command::ExpireIn(..)))
     }
 
     fn frees_space(command: &Command) -> bool {
-        matches!(command, Command::Run(batch) if batch.adds_nothing())
+        matches!(command, Command::Run(batch) | Command::RunIn(_, batch) if batch.adds_nothing())
     }
+}
+
+impl Events for Store {
+    type Event = Event;
 }
 
 impl Store {
@@ -67,24 +119,41 @@ impl Store {
         self.revision
     }
 
+    pub(crate) fn keys(&self, database: u8) -> &Table<Entry> {
+        static EMPTY: Table<Entry> = Table::new();
+        if database == 0 { &self.keys } else { self.databases.get(&database).unwrap_or(&EMPTY) }
+    }
+
     /// Whether the key may have changed after `revision`.
-    pub(crate) fn has_changed(&self, key: &Bytes, revision: u64) -> bool {
-        let changed = self.keys.get(key).map(|entry| &entry.revision);
-        changed.or_else(|| self.deletions.get(&group(key))).is_some_and(|at| *at > revision)
+    pub(crate) fn has_changed(&self, database: u8, key: &Bytes, revision: u64) -> bool {
+        let changed = self.keys(database).get(key).map(|entry| &entry.revision);
+        let deleted = || self.deletions.get(&group(database, key));
+        changed.or_else(deleted).is_some_and(|at| *at > revision)
+    }
+
+    /// The first key whose Unix time has passed.
+    pub(crate) fn overdue(&self, now: SystemTime) -> Option<&(i64, u8, Bytes)> {
+        let now_ms = now.duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as i64;
+        self.unix_deadlines.first().filter(|(unix_ms, ..)| *unix_ms < now_ms)
     }
 
     /// The invariant, for the simulator.
     pub fn is_consistent(&self) -> bool {
-        self.keys.iter().all(|(_, entry)| {
-            entry.revision <= self.revision
-                && !entry.value.is_empty()
-                && SortedSet::of(&entry.value).is_none_or(SortedSet::is_consistent)
-        })
+        let entries = || (0..DATABASES).flat_map(|it| self.keys(it).iter().map(move |e| (it, e)));
+        let unix_deadlines = entries().filter_map(|(database, (key, entry))| {
+            Some((entry.deadline().filter(|it| it.is_unix)?.unix_ms, database, key.clone()))
+        });
+        unix_deadlines.collect::<BTreeSet<_>>() == self.unix_deadlines
+            && entries().all(|(_, (_, entry))| {
+                entry.revision <= self.revision
+                    && !entry.value.is_empty()
+                    && SortedSet::of(&entry.value).is_none_or(SortedSet::is_consistent)
+            })
     }
 }
 
-fn group(key: &[u8]) -> u16 {
-    table::hash(key) as u16
+fn group(database: u8, key: &[u8]) -> u16 {
+    table::hash(key) as u16 ^ u16::from(database)
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -104,10 +173,13 @@ impl Entry {
 /// When a key expires.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) struct Deadline {
-    /// In agreed time. This decides.
+    /// In agreed time.
     pub(crate) elapsed_ms: i64,
     /// By the wall clock of the leader that has set it.
     pub(crate) unix_ms: i64,
+    /// Whether the client has given a Unix time. The key then expires by whichever clock is first.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_unix: bool,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -115,6 +187,8 @@ pub(crate) enum Value {
     String(Bytes),
     Hash(Table<Bytes>),
     SortedSet(SortedSet),
+    List(List),
+    Set(Set),
 }
 
 impl Value {
@@ -123,6 +197,8 @@ impl Value {
             Self::String(_) => "string",
             Self::Hash(_) => "hash",
             Self::SortedSet(_) => "zset",
+            Self::List(_) => "list",
+            Self::Set(_) => "set",
         }
     }
 
@@ -132,6 +208,8 @@ impl Value {
             Self::String(_) => false,
             Self::Hash(hash) => hash.len() == 0,
             Self::SortedSet(set) => set.len() == 0,
+            Self::List(list) => list.is_empty(),
+            Self::Set(set) => set.len() == 0,
         }
     }
 }
@@ -160,7 +238,7 @@ macro_rules! types {
         }
     )*};
 }
-types!(String: Bytes, Hash: Table<Bytes>, SortedSet: SortedSet);
+types!(String: Bytes, Hash: Table<Bytes>, SortedSet: SortedSet, List: List, Set: Set);
 
 /// What a batch has cost so far, in instructions of Lua. Commands add what their arguments and replies
 /// do not show.
@@ -186,127 +264,15 @@ impl Work {
 pub(crate) struct View<'a> {
     pub(crate) store: &'a Store,
     pub(crate) work: &'a Work,
+    pub(crate) database: u8,
 }
 
 impl<'a> View<'a> {
     pub(crate) fn keys(self) -> &'a Table<Entry> {
-        &self.store.keys
+        self.store.keys(self.database)
     }
 
     pub(crate) fn get<T: Type>(self, key: &Bytes) -> Result<Option<&'a T>> {
         self.keys().get(key).map(|entry| T::of(&entry.value).ok_or(WRONG_TYPE)).transpose()
-    }
-}
-
-/// The store, for a command in the log. Every change of a key passes here, so that timers and revisions
-/// stay correct.
-pub(crate) struct Writer<'a, 'c> {
-    store: &'a mut Store,
-    pub(crate) context: &'a mut Context<'c, Store>,
-    pub(crate) work: &'a Work,
-}
-
-impl Writer<'_, '_> {
-    pub(crate) fn view(&self) -> View<'_> {
-        View { store: self.store, work: self.work }
-    }
-
-    pub(crate) fn scripts(&mut self) -> &mut Scripts {
-        &mut self.store.scripts
-    }
-
-    /// The wall clock of the leader.
-    pub(crate) fn since_epoch(&self) -> Duration {
-        self.context.now().duration_since(UNIX_EPOCH).unwrap_or_default()
-    }
-
-    pub(crate) fn now(&self) -> Deadline {
-        let elapsed_ms = self.context.elapsed().as_millis() as i64;
-        Deadline { elapsed_ms, unix_ms: self.since_epoch().as_millis() as i64 }
-    }
-
-    /// Replaces the value and the deadline.
-    pub(crate) fn set(&mut self, key: &Bytes, value: Value, deadline: Option<Deadline>) {
-        self.store.revision += 1;
-        let entry = Entry { value, expiry: None, revision: self.store.revision };
-        if let Some(Entry { expiry: Some((_, timer)), .. }) = self.store.keys.insert(key, entry) {
-            self.context.cancel(timer);
-        }
-        if deadline.is_some() {
-            self.set_deadline(key, deadline);
-        }
-    }
-
-    /// Replaces the value, and keeps the deadline.
-    pub(crate) fn replace(&mut self, key: &Bytes, value: Value) {
-        let Some(entry) = self.store.keys.get_mut(key) else { return self.set(key, value, None) };
-        self.store.revision += 1;
-        (entry.value, entry.revision) = (value, self.store.revision);
-    }
-
-    /// Changes the deadline of a key, if it exists. One in the past deletes it.
-    pub(crate) fn set_deadline(&mut self, key: &Bytes, deadline: Option<Deadline>) {
-        if deadline.is_some_and(|deadline| deadline.elapsed_ms <= self.now().elapsed_ms) {
-            self.remove(key);
-        } else {
-            self.start_timer(key, deadline);
-        }
-    }
-
-    fn start_timer(&mut self, key: &Bytes, deadline: Option<Deadline>) {
-        let Some(entry) = self.store.keys.get_mut(key) else { return };
-        let expiry = deadline.map(|deadline| {
-            // Deadlines are rounded down, so the key lasts until the end of that millisecond.
-            let until = Duration::from_millis(deadline.elapsed_ms as u64 + 1);
-            let delay = until.saturating_sub(self.context.elapsed());
-            (deadline, self.context.after(delay, Command::Expire(owned(key))))
-        });
-        if let Some((_, timer)) = std::mem::replace(&mut entry.expiry, expiry) {
-            self.context.cancel(timer);
-        }
-        self.store.revision += 1;
-        entry.revision = self.store.revision;
-    }
-
-    pub(crate) fn remove(&mut self, key: &Bytes) -> Option<Entry> {
-        let entry = self.store.keys.remove(key)?;
-        if let Some((_, timer)) = entry.expiry {
-            self.context.cancel(timer);
-        }
-        self.store.revision += 1;
-        self.store.deletions.insert(group(key), self.store.revision);
-        Some(entry)
-    }
-
-    /// Moves a value and its deadline to another key.
-    pub(crate) fn rename(&mut self, key: &Bytes, new_key: &Bytes) {
-        let Some(Entry { value, expiry, .. }) = self.remove(key) else { return };
-        self.set(new_key, value, None);
-        self.start_timer(new_key, expiry.map(|(deadline, _)| deadline));
-    }
-
-    /// Changes a value in place, and keeps its deadline. A missing one begins empty. `change` returns
-    /// whether it has changed the value, and must not if it fails.
-    pub(crate) fn change<T: Type, R>(
-        &mut self,
-        key: &Bytes,
-        change: impl FnOnce(&mut T) -> Result<(R, bool)>,
-    ) -> Result<R> {
-        let Some(entry) = self.store.keys.get_mut(key) else {
-            let mut content = T::default();
-            let (result, is_changed) = change(&mut content)?;
-            if is_changed {
-                self.set(key, content.into_value(), None);
-            }
-            return Ok(result);
-        };
-        let (result, is_changed) = change(T::of_mut(&mut entry.value).ok_or(WRONG_TYPE)?)?;
-        if entry.value.is_empty() {
-            self.remove(key);
-        } else if is_changed {
-            self.store.revision += 1;
-            entry.revision = self.store.revision;
-        }
-        Ok(result)
     }
 }

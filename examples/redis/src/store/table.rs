@@ -42,11 +42,15 @@ pub(crate) fn owned(argument: &[u8]) -> Bytes {
 
 impl<V> Default for Table<V> {
     fn default() -> Self {
-        Self(BTreeMap::new())
+        Self::new()
     }
 }
 
 impl<V> Table<V> {
+    pub(crate) const fn new() -> Self {
+        Self(BTreeMap::new())
+    }
+
     pub(crate) fn len(&self) -> usize {
         self.0.len()
     }
@@ -70,6 +74,12 @@ impl<V> Table<V> {
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&Bytes, &V)> {
         self.0.iter().map(|(key, value)| (&key.name, value))
+    }
+
+    /// All names, from a random place in their order on.
+    pub(crate) fn rotated(&self, random: u64) -> impl Iterator<Item = &Bytes> {
+        let from = Key { hash: random >> 12, name: Bytes::new() };
+        self.0.range(&from..).chain(self.0.range(..&from)).map(|(key, _)| &key.name)
     }
 
     /// Visits about `count` names from `cursor` on. Returns the next cursor, or 0 at the end.

@@ -7,11 +7,25 @@ use driftless_sim::random::Random;
 /// No key expires during a test.
 const LIFETIME_MS: u64 = 1_000_000_000;
 
+/// Redis does not define the order in the replies to these commands.
+const UNORDERED: [&str; 10] = [
+    "keys",
+    "hkeys",
+    "hvals",
+    "hgetall",
+    "smembers",
+    "sinter",
+    "sunion",
+    "sdiff",
+    "spop",
+    "srandmember",
+];
+
 /// Two connections to each server. Ours go to different members.
 struct Both {
     ours: [Client; 2],
     theirs: [Client; 2],
-    _servers: (Cluster, RealRedis),
+    servers: (Cluster, RealRedis),
 }
 
 impl Both {
@@ -24,7 +38,7 @@ impl Both {
                 client.ask(&format!("HELLO {protocol}")).contains(&format!("$proto :{protocol}"))
             );
         }
-        Some(Self { ours, theirs, _servers: (cluster, redis) })
+        Some(Self { ours, theirs, servers: (cluster, redis) })
     }
 
     /// Sends a pipeline. Returns our replies.
@@ -75,8 +89,8 @@ fn is_equal(request: &Request, ours: &Reply, theirs: &Reply) -> bool {
         Reply::One(..) => reply.clone(),
     };
     match (name.as_str(), ours, theirs) {
-        ("keys" | "hkeys" | "hvals" | "hgetall", ..) => sorted(ours) == sorted(theirs),
-        ("scan" | "hscan" | "zscan", Reply::Many(_, ours), Reply::Many(_, theirs)) => {
+        _ if UNORDERED.contains(&name.as_str()) => sorted(ours) == sorted(theirs),
+        ("scan" | "hscan" | "sscan" | "zscan", Reply::Many(_, ours), Reply::Many(_, theirs)) => {
             ours[0] == theirs[0] && sorted(&ours[1]) == sorted(&theirs[1])
         }
         (
@@ -128,9 +142,10 @@ fn compare_generated(seeds: std::ops::Range<u64>) {
                 // The same commands through Lua, which converts arguments and replies.
                 60..70 => {
                     let is_defined = |name: &str| {
-                        !["keys", "scan", "vals", "all", "ttl", "time", "nonsense"]
-                            .iter()
-                            .any(|it| name.ends_with(it))
+                        !UNORDERED.contains(&name)
+                            && !["scan", "ttl", "time", "nonsense"]
+                                .iter()
+                                .any(|it| name.ends_with(it))
                     };
                     requests.retain(|request| is_defined(&request[0].to_lowercase()));
                     let function = pick(random, &["call", "pcall"]);
@@ -216,7 +231,6 @@ fn scripts_get_the_replies_of_redis() {
         leaked = 1
         return 1 + nil
         return redis.call()
-        return redis.call('nonsense')
         return redis.call('get', {})
         return redis.call('eval', 'return 1', 0)
         return {pcall(redis.call, 'incr', 'a', 'b')}
@@ -232,6 +246,16 @@ fn scripts_get_the_replies_of_redis() {
         return cjson.encode({1, 'a/"\n\1', {k = {}}, cjson.null, 0.5, true})
         return cjson.encode(cjson.decode('{"a": [1, 2.5, null, "\\u00e9"]}'))
         return {(pcall(cjson.decode, '{')), (pcall(cjson.encode, {[99] = 1})), cjson.encode({[2] = 1})}
+        redis.call = nil
+        local t, n = {a = {1, 2}, b = {3}}, 0 for k, v in pairs(t) do for _, x in next, v do n = n + x end t[k] = nil end return {n, select('#', next(t)), type(bit.x), type(struct.x), math.pi, (pcall(pairs, 1))}
+        return {type(redis.REDIS_VERSION), type(redis.REDIS_VERSION_NUM), (pcall(redis.call, 'nonsense'))}
+        local t = {} for i = 1, 7998 do t[i] = i end return redis.call('del', unpack(t))
+        local zero = 0 zero = -zero return {tostring(1 / zero), tostring(2 ^ 63 + zero), '1' + 1, 1 .. 2}
+        local function f(a, ...) return -a ^ 2, #{...} - select('#', ...), ... end return {f(3, 'b', 'c')}
+        local n = 0 for i = '1', '9', 1 + 1 do n = n + i end repeat n = n - 1 until n < 5 or not n return n
+        local t = setmetatable({}, {__add = function(_, n) return n end, __concat = function() return 'c' end}) return {t + 2 * 3, 'a' .. t, 1e+1-1, 0x1F-1, .5+.5}
+        return {bit.tohex(-1), bit.tohex(255, -4), bit.tohex(0x1234, 2), bit.bor(1, 2, '4', 8), bit.band(7), (pcall(bit.bor, 1, 'x'))}
+        return {struct.unpack('Bc0I', struct.pack('Bc0I', 3, 'abc', 7))}
         return tostring(setmetatable({}, {__tostring = function() return 'named' end}))"#;
     for protocol in [2, 3] {
         let Some(mut both) = Both::start(protocol) else { return };
@@ -278,5 +302,103 @@ fn generated_patterns_match_as_in_lua() {
             })
             .collect();
         both.compare(0, &requests);
+    }
+}
+
+/// Runs generated scripts. Their errors are equal if both servers have one.
+fn compare_scripts(mut script: impl FnMut(&mut Random) -> String) {
+    let Some(mut both) = Both::start(2) else { return };
+    let (random, mut successes) = (&mut Random::new(1), 0);
+    for _ in 0..10 {
+        let request = |_| {
+            let code =
+                format!("local r = {{pcall(function() {} end)}} return r[1] and r", script(random));
+            vec!["eval".into(), code, "0".into()]
+        };
+        let replies = both.compare(0, &(0..50).map(request).collect::<Vec<Request>>());
+        successes += replies.iter().filter(|reply| matches!(reply, Reply::Many(..))).count();
+    }
+    assert!(successes > 150, "{successes}");
+}
+
+#[test]
+fn generated_expressions_keep_their_meaning_when_operands_are_counted() {
+    fn expression(random: &mut Random, depth: u32) -> String {
+        let forms = "@+@|@ - @|@*@|@/2|@%3|@^2|@ .. 1|- @|(@)|f(@, @)|t[1]|t.x|#t|f{@}[1]|f'5'|(@<@ and 1 or @)\
+                     |(not @ and 1 or @>=@ and 2 or 3)|(function(...) return @ * ... end)(@)|@ --[[ < ]]\n+ @";
+        let forms = if depth == 0 { "1|2|a|'3'|[[4]]|1e+1|.5|0x1e" } else { forms };
+        let mut parts = pick(random, &forms.split('|').collect::<Vec<_>>()).split('@');
+        let first = parts.next().unwrap().to_owned();
+        parts.fold(first, |text, part| {
+            let depth = random.below(depth.into()) as u32;
+            text + &expression(random, depth) + part
+        })
+    }
+    compare_scripts(|random| {
+        let prelude = "local a, t, f = 7, {2, x = 3}, function(one) return one end";
+        format!("{prelude} local v = {} return v == v and tostring(v)", expression(random, 5))
+    });
+}
+
+#[test]
+fn generated_calls_of_bit_and_struct_get_the_results_of_redis() {
+    compare_scripts(|random| {
+        let mut some = |choices: &str, count, separator| {
+            let choices: Vec<_> = choices.split('|').collect();
+            (0..count).map(|_| pick(random, &choices)).collect::<Vec<_>>().join(separator)
+        };
+        let numbers = "0|1|-1|5|31|33|200|2.5|-3.5|70000|2^31|-2^31|2^40+3|'12'";
+        let function = some("tobit|bnot|bswap|band|bor|bxor|lshift|rshift|arshift|rol|ror", 1, "");
+        let format = some("b|B|h|H|l|L|T|i|I|i3|I8|f|d|x|c|c2|c0|s|<|>|!|!2|!3| |?", 4, "");
+        format!(
+            "local text = struct.pack('{format}', {}) local r = {{pcall(struct.unpack, '{format}', text, {})}}
+             for i = 2, #r do r[i] = r[i] == r[i] and tostring(r[i]) end
+             local has_size, size = pcall(struct.size, '{format}')
+             return text, r[1] and r, has_size and size, bit.{function}({})",
+            some(numbers, 4, ","),
+            some("1|1|1|2|0|99", 1, ""),
+            some(numbers, 3, ","),
+        )
+    });
+}
+
+#[test]
+fn generated_subscriptions_get_the_messages_of_redis() {
+    for protocol in [2, 3] {
+        let Some(mut both) = Both::start(protocol) else { return };
+        let (random, mut messages) = (&mut Random::new(protocol), 0);
+        // Only its own member counts a subscriber.
+        let mut publishers = [both.servers.0.client(1), both.servers.1.client()];
+        let mut subscribers = [&mut both.ours[0], &mut both.theirs[0]];
+        for round in 0..300 {
+            let requests = "subscribe a|subscribe b ab a|unsubscribe a|unsubscribe b x|psubscribe a*|\
+                            punsubscribe a* ?|ping|ping x|get a|subscribe|unsubscribe ab|pubsub numpat";
+            let request = pick(random, &requests.split('|').collect::<Vec<_>>());
+            let count = if request.contains("subscribe ") { words(request).len() - 1 } else { 1 };
+            let replies = subscribers.each_mut().map(|client| {
+                client.write(&encoded(&[words(request)]));
+                (0..count)
+                    .map(|_| client.shown().replace("pubsub|numpat", "pubsub"))
+                    .collect::<Vec<_>>()
+            });
+            assert_eq!(replies[0], replies[1], "{request}");
+            let channel = pick(random, &["a", "b", "ab", "c"]);
+            let mut receivers = 0;
+            for request in [
+                "pubsub numsub a x",
+                "pubsub numpat",
+                "pubsub channels b*",
+                &format!("publish {channel} {round}"),
+            ] {
+                let replies = publishers.each_mut().map(|client| client.ask(request));
+                assert_eq!(replies[0], replies[1], "{request}");
+                receivers = replies[0][1..].parse().unwrap_or(0);
+            }
+            for _ in 0..receivers {
+                assert_eq!(subscribers[0].shown(), subscribers[1].shown());
+                messages += 1;
+            }
+        }
+        assert!(messages > 50);
     }
 }

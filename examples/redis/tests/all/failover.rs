@@ -24,7 +24,14 @@ fn a_member_without_a_majority_gives_no_answer_that_could_be_wrong() {
 
     let other = old % 3 + 1;
     eventually("a write", || (cluster.client(other).ask("SET a new") == "+OK").then_some(()));
-    for request in ["GET a", "SENTINEL get-master-addr-by-name mymaster", "WATCH a"] {
+    for request in [
+        "GET a",
+        "DBSIZE",
+        "BLPOP l 0",
+        "SUBSCRIBE c",
+        "SENTINEL get-master-addr-by-name mymaster",
+        "WATCH a",
+    ] {
         assert!(client.ask(request).starts_with("-TRYAGAIN"), "{request}");
     }
     assert_eq!(client.ask("SENTINEL masters"), "*[]");

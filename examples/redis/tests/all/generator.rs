@@ -20,7 +20,15 @@ const TEMPLATES: &str = "
     zrange Z B B byscore ?rev ?withscores ?limit,R,R | zrevrange Z R R ?withscores
     zrangebyscore Z B B ?withscores ?limit,R,R | zrevrangebyscore Z B B ?withscores ?limit,R,R
     zremrangebyscore Z B B | zremrangebyrank Z R R | zpopmin Z ?R | zpopmax Z ?R
-    zscan Z 0 count 1000 ?match,G | ping ?V | echo V | select 0 | nonsense ?V ?V";
+    zscan Z 0 count 1000 ?match,G | ping ?V | echo V | select D | move K D | nonsense ?V ?V
+    lpush L M ?M | rpush L M M M | rpush L M M | lpushx L M | rpushx L M ?M | lpop L ?R | rpop L ?R | llen L
+    lrange L R R | lindex L R | lset L R M | linsert L W M M | lrem L R M | ltrim L R R | lmove L L N N
+    lpos L M ?rank,R ?count,R ?maxlen,R | rpoplpush L L | lmpop 2 L L N ?count,R | lmpop R L N
+    blpop L ?L O | brpop L ?L O | blmove L L N N O | brpoplpush L L O | blmpop O 2 L L N ?count,R
+    sadd E M ?M | sadd E M M M | srem E M ?M | scard E | smembers E | sismember E M | smismember E M M
+    smove E E M | sinter E ?E | sunion E ?E | sdiff E ?E ?E | sinterstore K E E | sunionstore E E E
+    sdiffstore E E E | sintercard 2 E E ?limit,R | sintercard R E | spop E A | srandmember E A
+    sscan E 0 count 1000 ?match,G | publish M V";
 
 pub(crate) type Request = Vec<String>;
 
@@ -33,7 +41,7 @@ fn pick_word(random: &mut Random, words: &str) -> String {
 }
 
 pub(crate) fn key(random: &mut Random) -> String {
-    pick_word(random, "s1 s2 s3 h1 h2 z1 z2")
+    pick_word(random, "s1 s2 s3 h1 h2 z1 z2 l1 l2 e1 e2")
 }
 
 /// Keys live for multiples of `lifetime_ms`, unless they expire at once.
@@ -46,8 +54,8 @@ pub(crate) fn request(random: &mut Random, lifetime_ms: u64) -> Request {
             request.extend(words.map(|word| argument(random, word, lifetime_ms)));
         }
     }
-    // Without `COUNT`, the result of a scan is not defined.
-    if !request[0].ends_with("scan") {
+    // Without their counts, the results of these commands are not defined.
+    if !["scan", "spop", "srandmember"].iter().any(|name| request[0].ends_with(name)) {
         match random.below(40) {
             0 if request.len() > 1 => drop(request.pop()),
             1 => request.push("extra".into()),
@@ -64,7 +72,7 @@ fn argument(random: &mut Random, kind: &str, lifetime_ms: u64) -> String {
     let lifetime_ms = lifetime_ms * (1 + random.below(1_000_000)) / 1000;
     let words = match kind {
         "K" => return key(random),
-        "S" | "H" | "Z" if is_odd => return key(random),
+        "S" | "H" | "Z" | "L" | "E" if is_odd => return key(random),
         "T" | "P" | "U" | "PU" if is_odd => "0 -5 x 1.5 9223372036854775807",
         "T" => return (lifetime_ms / 1000).to_string(),
         "P" => return lifetime_ms.to_string(),
@@ -73,6 +81,17 @@ fn argument(random: &mut Random, kind: &str, lifetime_ms: u64) -> String {
         "S" => "s1 s2 s3",
         "H" => "h1 h2",
         "Z" => "z1 z2",
+        "L" => "l1 l2",
+        "E" => "e1 e2",
+        "D" if is_odd => "16 -1 x 15",
+        "D" => "0 0 0 1",
+        "W" | "N" if is_odd => "x",
+        "W" => "before AFTER",
+        "N" => "left RIGHT",
+        "O" if is_odd => "-1 x inf 1e300",
+        "O" => "0.001",
+        // With other counts, the members are random.
+        "A" => "0 100 100 x",
         "M" => "a b c d ab ba  é",
         "V" => "0 7 -3 1.5 007 text  line\r\nbreak 9223372036854775806",
         "I" if is_odd => {
@@ -87,7 +106,7 @@ fn argument(random: &mut Random, kind: &str, lifetime_ms: u64) -> String {
         "B" if is_odd => "x nan (nan [1 (inf (-inf",
         "B" => "-inf -inf +inf inf 0 (0 1 (1 2 (2 -1 5 (0.1 1000.1",
         "G" => "* *1 s? [hz]* [^s]2 [a-i]* *a* \\s1 ?* a*b [z-a] [a",
-        "Y" => "string hash ZSET list",
+        "Y" => "string hash ZSET list set stream",
         word => word,
     };
     pick_word(random, words)

@@ -11,3 +11,4 @@ mod released;
 mod scripts;
 mod simulation;
 mod support;
+mod waiting;

@@ -5,6 +5,7 @@ use driftless::{Tls, TlsOptions};
 use driftless_harness::{Process, Signal, command, reserve_ports, signal};
 use std::path::Path;
 use std::process::Command;
+use std::time::UNIX_EPOCH;
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
@@ -50,6 +51,24 @@ fn writes_scripts_and_deadlines_survive_the_death_of_all_members() {
     eventually("the members end with `up`", || {
         (port..port + 3).all(|it| Client::connect(it).is_none()).then_some(())
     });
+}
+
+#[test]
+fn a_unix_time_passes_while_all_members_are_down() {
+    let (directory, port) = (TempDir::new().unwrap(), free_ports());
+    let start = || {
+        let addresses = format!("--addresses 127.0.0.1:{port} --peers 127.0.0.1:{}", port + 1);
+        Process::spawn(program(directory.path(), &format!("serve --id 1 --dir 1 {addresses}")))
+    };
+    let member = start();
+    eventually("the version is agreed", || (ask(port, "LPOP l") == "_$").then_some(()));
+    let now_ms = || UNIX_EPOCH.elapsed().unwrap().as_millis();
+    let until_ms = now_ms() + 3_000;
+    assert_eq!(ask(port, &format!("SET session a PXAT {until_ms}")), "+OK");
+    drop(member);
+    eventually("the time has passed", || (now_ms() > until_ms).then_some(()));
+    let _member = start();
+    assert_eq!(ask(port, "GET session"), "_$");
 }
 
 #[test]

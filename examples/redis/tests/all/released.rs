@@ -6,44 +6,72 @@ use crate::support::{Client, Reply, encoded, eventually};
 use driftless_harness::{Process, hold_port, reserve_port};
 use serde_json::Value;
 use std::fs::{self, File};
-use std::path::Path;
 use tempfile::TempDir;
-
-/// The logs contain these ports.
-const PEER_PORTS: [u16; 3] = [27511, 27512, 27513];
 
 #[test]
 fn the_directories_of_c6999dd3_can_be_opened() {
-    let archive = concat!(env!("CARGO_MANIFEST_DIR"), "/../../released/redis/c6999dd3.tar.gz");
-    let (archive, home) = (File::open(archive).unwrap(), TempDir::new().unwrap());
-    tar::Archive::new(flate2::read::GzDecoder::new(archive)).unpack(&home).unwrap();
-    let expected = fs::read_to_string(home.path().join("expected.txt")).unwrap();
-    // Another run of this test may have the ports.
-    let _held = eventually("the peer ports are free", || {
-        PEER_PORTS.into_iter().map(hold_port).collect::<Result<Vec<_>, _>>().ok()
-    });
-    let ports = [(); 3].map(|()| reserve_port());
-
-    let members = start(home.path(), ports);
+    let released = Released::unpack("c6999dd3", 27511);
+    let (members, ports) = (released.start(), released.ports);
     for port in ports {
-        assert_replies(port, &expected);
+        assert_replies(port, &released.expected);
     }
     // The cluster continues from there, and a new write survives SIGKILL.
     assert_eq!(ask(ports[0], "INCR n"), ":98251");
     drop(members);
-    let _members = start(home.path(), ports);
+    let _members = released.start();
     assert_eq!(ask(ports[1], "DECR n"), ":98250");
-    assert_replies(ports[2], &expected);
+    assert_replies(ports[2], &released.expected);
 }
 
-fn start(home: &Path, ports: [u16; 3]) -> [Process; 3] {
-    let list = |ports: [u16; 3]| ports.map(|port| format!("127.0.0.1:{port}")).join(",");
-    let (addresses, peers) = (list(ports), list(PEER_PORTS));
-    [1, 2, 3].map(|id| {
-        let arguments =
-            format!("serve --id {id} --dir {id} --addresses {addresses} --peers {peers}");
-        Process::spawn(program(home, &arguments))
-    })
+/// These scripts have failed at `LPUSH`, at `bit` and at both limits, and have stored how far they came.
+#[test]
+fn the_scripts_in_a_log_of_c6999dd3_are_replayed_as_they_ran() {
+    let released = Released::unpack("c6999dd3-scripts", 27514);
+    let (members, [port, ..]) = (released.start(), released.ports);
+    assert_replies(port, &released.expected);
+    // Once the members have agreed on their version, the same call works. It does in a replay too.
+    eventually("lists", || (ask(port, "LPOP list") == "_$").then_some(()));
+    let script = "redis.call('select', 1) return redis.call('lpush', 'list', bit.bor(1, 2))";
+    assert_eq!(ask(port, &format!("EVAL \"{script}\" 0")), ":1");
+    drop(members);
+    let _members = released.start();
+    assert_replies(port, &released.expected);
+    let mut client = Client::connect(port).unwrap();
+    assert_eq!([client.ask("SELECT 1"), client.ask("LRANGE list 0 -1")], ["+OK", "*[$3]"]);
+}
+
+struct Released {
+    home: TempDir,
+    expected: String,
+    ports: [u16; 3],
+    /// The logs contain these ports.
+    peer_ports: [u16; 3],
+    _held: Vec<socket2::Socket>,
+}
+
+impl Released {
+    fn unpack(name: &str, first_peer_port: u16) -> Self {
+        let archive = format!("{}/../../released/redis/{name}.tar.gz", env!("CARGO_MANIFEST_DIR"));
+        let (archive, home) = (File::open(archive).unwrap(), TempDir::new().unwrap());
+        tar::Archive::new(flate2::read::GzDecoder::new(archive)).unpack(&home).unwrap();
+        let expected = fs::read_to_string(home.path().join("expected.txt")).unwrap();
+        let peer_ports = [0, 1, 2].map(|it| first_peer_port + it);
+        // Another run of this test may have the ports.
+        let held = eventually("the peer ports are free", || {
+            peer_ports.into_iter().map(hold_port).collect::<Result<Vec<_>, _>>().ok()
+        });
+        Self { home, expected, ports: [(); 3].map(|()| reserve_port()), peer_ports, _held: held }
+    }
+
+    fn start(&self) -> [Process; 3] {
+        let list = |ports: [u16; 3]| ports.map(|port| format!("127.0.0.1:{port}")).join(",");
+        let (addresses, peers) = (list(self.ports), list(self.peer_ports));
+        [1, 2, 3].map(|id| {
+            let arguments =
+                format!("serve --id {id} --dir {id} --addresses {addresses} --peers {peers}");
+            Process::spawn(program(self.home.path(), &arguments))
+        })
+    }
 }
 
 /// Each line of `expected` has a command, a tab and the reply, in JSON. A character is one byte.

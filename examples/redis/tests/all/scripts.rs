@@ -38,6 +38,38 @@ fn a_script_cannot_outlast_its_instructions() {
     );
 }
 
+/// Each statement would take about a millisecond, and its loop hours, if it counted as a few instructions.
+#[test]
+fn the_limit_counts_the_sizes_of_operands() {
+    let statements = "
+        local x = s < z | local x = s >= z | local x = s + 1 | local x = 1 ^ s | local x = -s
+        local x = 'a' .. s | for i = s, 0 do end | for i = 1, 0, s do end | local x = t + 1 < t + 2
+        math.floor(s) | math.max(1, 2, 3, s) | select(s) | ('a'):sub(s) | ('a'):byte(1, s) | string.char(s)
+        tonumber(s) | unpack({}, s) | table.sort(pair) | table.remove(pair, s) | bit.bor(1, s) | struct.pack('b', s)
+        struct.unpack('b', 'a', s) | pcall(struct.unpack, 's', s) | pcall(error, s) | pcall(assert, false, s)
+        pcall(string.format, bad) | pcall(table.concat, {s, z, {}}) | ('a'):gsub('a', function() return s end)
+        redis.call('lpos', 'l', s) | redis.call('sinter', 'e', 'e')";
+    let scripts = statements.trim().split(['|', '\n']).map(|statement| {
+        format!(
+            "local s = ('0'):rep(5e5) .. '1' local z, bad = s .. '0', s .. '%' local pair = {{s, z}}
+             local t = setmetatable({{}}, {{__add = function(_, n) return pair[n] end}})
+             redis.call('del', 'l') redis.call('rpush', 'l', s) redis.call('sadd', 'e', s)
+             for i = 1, 1000 do {statement} end"
+        )
+    });
+    let mut scripts: Vec<String> = scripts.collect();
+    scripts.push(
+        "(function(...) for i = 1, 2000 do type(...) end end)(('a'):rep(7000):byte(1, -1))".into(),
+    );
+    scripts.push(
+        "local t = {} for i = 1, 3e4 do t[i] = 1 end for i = 1, 3e4 do t[i] = nil end
+         local big, step = ('x'):rep(2e7), pairs(t) for i = 1, 1e4 do step(t) end"
+            .into(),
+    );
+    let cases = scripts.iter().map(|script| (script.as_str(), "-ERR the script has exceeded its"));
+    check(&cases.collect::<Vec<_>>());
+}
+
 #[test]
 fn a_script_runs_out_of_memory_at_the_same_point_on_all_members() {
     let scripts = [
@@ -86,14 +118,17 @@ fn a_script_reaches_no_file_and_no_address() {
         ("return string.format('%s', {})", "string expected"),
         ("return type(('').dump)", "$nil"),
         ("getmetatable('').__tostring = error", "attempt to index"),
-        ("string.byte, string.format = error, error return cjson.encode('\\1')", "$\"\\u0001\""),
+        ("string.byte = error", "Attempt to modify a readonly table"),
         ("\x1bLua", "binary chunk"),
         ("local t = {} t[{}] = 1", "a table cannot be the key"),
         ("return {[pcall] = 1}", "a function cannot be the key"),
         ("rawset({}, {}, 1)", "a table cannot be the key"),
         ("local __guard__ = 1", "is reserved"),
-        ("string.rep, redis.call = nil, nil return 1", ":1"),
-        ("return ('a'):rep(2)", "$aa"),
+        ("rawset(string, 'rep', error) return 1", ":1"),
+        ("return string.rep('a', 2)", "$aa"),
+        ("local __guard__size = 1", "is reserved"),
+        ("#!lua flags=no-write\nreturn 1", "Unexpected flag in script shebang: no-write"),
+        ("return redis.call('xadd', 'a')", "Unknown Redis command called from script: 'xadd'"),
         ("#!lua flags=no-writes\nreturn redis.call('del', 'a')", "Write commands are not allowed"),
     ]);
     check(&cases);

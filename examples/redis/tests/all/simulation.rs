@@ -2,7 +2,7 @@
 
 use crate::generator::{self, pick};
 use crate::support::encoded;
-use driftless_redis::{Batch, Command, Protocol, Store};
+use driftless_redis::{Batch, Command, Protocol, Scope, Store};
 use driftless_sim::random::Random;
 
 const SCRIPTS: &[&str] = &[
@@ -21,7 +21,11 @@ fn command(random: &mut Random) -> Command {
     let transaction =
         (random.below(4) == 0).then(|| vec![(generator::key(random).into(), random.below(200))]);
     let protocol = if random.below(2) == 0 { Protocol::Resp2 } else { Protocol::Resp3 };
-    Command::Run(Batch { requests: encoded(&requests).into(), protocol, transaction })
+    let batch = Batch { requests: encoded(&requests).into(), protocol, transaction };
+    match random.below(3) as u8 {
+        2 => Command::Run(batch),
+        database => Command::RunIn(Scope { database, watched: Vec::new() }, batch),
+    }
 }
 
 #[test]

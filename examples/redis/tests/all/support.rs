@@ -1,6 +1,6 @@
 //! A client, members in this process, and a real Redis.
 
-use driftless::{LocalCluster, NodeId, Typed};
+use driftless::{App, LocalCluster, NodeId, Typed};
 use driftless_harness::{Process, report_skipped};
 use driftless_redis::server::{Address, COMMAND_BYTES_MAX, Server};
 use driftless_redis::{Store, request};
@@ -88,7 +88,7 @@ impl Client {
                 assert_eq!(string.split_off(length), b"\r\n");
                 Reply::One(kind, string)
             }
-            ('*' | '%', Ok(length)) => {
+            ('*' | '%' | '~' | '>', Ok(length)) => {
                 let count = if kind == '%' { 2 * length } else { length };
                 Reply::Many(kind, (0..count).map(|_| self.reply()).collect::<Option<_>>()?)
             }
@@ -129,6 +129,11 @@ impl Cluster {
         let ports: Vec<u16> = listeners.iter().map(|it| it.local_addr().unwrap().port()).collect();
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         runtime.block_on(members.leader());
+        // Until then, scripts run as in version 0.
+        eventually("the members agree on their version", || {
+            let agreed = |id| members.handle(NodeId(id)).versions().agreed.machine;
+            (1..=3).all(|id| agreed(id) == Store::VERSION).then_some(())
+        });
         for (listener, id) in listeners.into_iter().zip(1..) {
             let server = Server {
                 member: members.handle(NodeId(id)).with_timeout(timeout),
