@@ -13,6 +13,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Self, TypeVar
 
+FOLDER = Path(__file__).resolve().parent
 HOST = "127.0.0.1"
 NAME = "mymaster"
 WAIT_SECONDS = 90
@@ -33,6 +34,12 @@ def free_ports() -> list[int]:
 
 def addresses(ports: list[int]) -> str:
     return ",".join(f"{HOST}:{port}" for port in ports)
+
+
+def redisson(*arguments: object) -> list[str]:
+    """The command that runs the clients of Redisson."""
+    options = ["-XX:TieredStopAtLevel=1", "-cp", str(FOLDER / "target" / "dependency" / "*")]
+    return ["java", *options, str(FOLDER / "RedissonClients.java"), *map(str, arguments)]
 
 
 def until(what: str, attempt: Callable[[], T | None]) -> T:
@@ -125,6 +132,8 @@ class Driftless(Cluster):
 
     def agreed_leader(self) -> int | None:
         states = [info(port, "raft").split() for port in self.ports]
+        if not all("raft_store_version:1" in state for state in states):
+            return None
         for number, port in enumerate(self.ports, 1):
             if "raft_is_leader:1" in states[number - 1] and all(f"raft_leader:{number}" in state for state in states):
                 return port

@@ -1,13 +1,15 @@
-"""Runs locks, rate limiters and counters of unchanged client libraries while leaders are killed and suspended.
+"""Runs locks, rate limiters, counters and queues of unchanged client libraries while leaders are killed and suspended.
 
 Fails if Driftless violates a guarantee or stops making progress. The results of Redis with Sentinel are only reported.
 """
 
 import argparse
+import itertools
 import logging
 import random
 import shutil
 import signal
+import subprocess
 import sys
 import threading
 import time
@@ -23,14 +25,20 @@ from typing import Any
 import limits
 import pottery
 import redis
+import redis_lock  # type: ignore[import-untyped]
 from limits.storage import RedisSentinelStorage
-from limits.strategies import FixedWindowRateLimiter, RateLimiter, SlidingWindowCounterRateLimiter
+from limits.strategies import (
+    FixedWindowRateLimiter,
+    MovingWindowRateLimiter,
+    RateLimiter,
+    SlidingWindowCounterRateLimiter,
+)
 from redis.backoff import NoBackoff
-from redis.exceptions import LockNotOwnedError
+from redis.exceptions import LockNotOwnedError, TryAgainError
 from redis.retry import Retry
 from redis.sentinel import MasterNotFoundError, Sentinel
 
-from clusters import HOST, NAME, Cluster, Driftless, Redis, T, addresses, print_table, until
+from clusters import HOST, NAME, Cluster, Driftless, Redis, T, addresses, print_table, redisson, until
 
 FAULTS = ["SIGKILL", "SIGSTOP"] * 2
 # The timeout of each client of a workload. Two clients leave a suspended leader, and the third waits until it resumes.
@@ -57,9 +65,9 @@ def connect(cluster: Cluster, timeout: float) -> redis.Redis:
 class Result:
     acknowledged: int
     unknown: int
-    # Acknowledged increments or granted hits that are not stored, or locks that were gone before their time.
+    # Acknowledged increments, pushes or granted hits that are not stored, or locks that were gone before their time.
     lost: int
-    # Second holders of a lock, hits beyond the limit, or increments that no client can have caused.
+    # Second holders of a lock, hits beyond the limit, or increments and jobs that no client can have caused.
     excess: int
 
 
@@ -89,7 +97,7 @@ class Workload(ABC):
             yield
         except Exception as error:
             cause = next(iter(error.redis_errors)) if isinstance(error, pottery.QuorumIsImpossible) else error
-            if not isinstance(cause, MasterNotFoundError) and not str(cause).startswith("TRYAGAIN"):
+            if not isinstance(cause, MasterNotFoundError | TryAgainError):
                 self.unknown.append(key)
                 is_cut_off = isinstance(cause, redis.ConnectionError | redis.TimeoutError)
                 if not is_cut_off and not str(cause).startswith("UNKNOWN") and repr(cause) not in self.unexpected:
@@ -125,6 +133,32 @@ class Increments(Workload):
         return Result(acknowledged, unknown, max(acknowledged - final, 0), max(final - acknowledged - unknown, 0))
 
 
+class Queue(Workload):
+    """Each client pushes a job, and waits until it can move one to the list of finished jobs."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        super().__init__("`RPUSH` and `BLMOVE`")
+        self.clients = [connect(cluster, timeout) for timeout in TIMEOUTS]
+        self.numbers = itertools.count()
+        self.pushed: set[bytes] = set()
+
+    def step(self, client: int) -> bool:
+        job = b"%d" % next(self.numbers)
+        with self.request("jobs"):
+            # The jobs of one client are for the next one, which may be waiting.
+            self.clients[client].rpush(f"jobs:{(client + 1) % 2}", job)
+            self.pushed.add(job)
+            self.clients[client].blmove(f"jobs:{client % 2}", "finished", 0.05)  # type: ignore[arg-type]
+            return True
+        return False
+
+    def result(self) -> Result:
+        script = "local all = {} for i, key in ipairs(KEYS) do all[i] = redis.call('lrange', key, 0, -1) end return all"
+        lists: Any = self.read(lambda: self.clients[0].eval(script, 3, "jobs:0", "jobs:1", "finished"))
+        jobs = [job for jobs in lists for job in jobs]
+        return Result(len(self.pushed), len(self.unknown), len(self.pushed - set(jobs)), len(jobs) - len(set(jobs)))
+
+
 class Limiter(Workload):
     """Each client hits one key until it is refused, and then the next key."""
 
@@ -156,17 +190,19 @@ class Limiter(Workload):
 class Locks(Workload):
     """The clients compete for one lock, and record when they are entitled to it."""
 
-    def __init__(self, cluster: Cluster, name: str, create: Callable[[redis.Redis, str, float], Any]) -> None:
+    def __init__(self, name: str, clients: list[T], create: Callable[[T, str, int], Any]) -> None:
         super().__init__(name)
-        self.clients = [connect(cluster, timeout) for timeout in TIMEOUTS]
+        self.clients = clients
         self.create = create
+        # A client does one thing at a time.
+        self.in_use = [threading.Lock() for _ in clients]
         self.holds: list[tuple[float, float]] = []
         self.lost: list[str] = []
 
     def step(self, client: int) -> bool:
         # The lock's time begins no earlier than the request.
         lock, expiry = self.create(self.clients[client], self.name, 2), time.monotonic() + 2
-        with self.request(self.name):
+        with self.in_use[client], self.request(self.name):
             if not lock.acquire(blocking=False):
                 return False
             begun = time.monotonic()
@@ -175,7 +211,7 @@ class Locks(Workload):
                 self.holds.append((begun, min(time.monotonic(), expiry)))
             try:
                 lock.release()
-            except (LockNotOwnedError, pottery.ReleaseUnlockedLock):
+            except (LockNotOwnedError, pottery.ReleaseUnlockedLock, redis_lock.NotAcquired):
                 if time.monotonic() < expiry:
                     self.lost.append(self.name)
             # These locks have no queue. Without a random pause of a few round trips, two clients that are answered
@@ -187,7 +223,8 @@ class Locks(Workload):
     def take_lasting(self, fault: int) -> bool:
         """Tries to acquire another lock, which outlasts the run."""
         lock = self.create(self.clients[0], f"{self.name}:{fault}", 86_400)
-        return bool(self.read(lambda: lock.acquire(blocking=False)))
+        with self.in_use[0]:
+            return bool(self.read(lambda: lock.acquire(blocking=False)))
 
     def result(self) -> Result:
         overlaps, held_until = 0, 0.0
@@ -202,6 +239,29 @@ def redlock(client: redis.Redis, key: str, seconds: float) -> pottery.Redlock:
     return pottery.Redlock(key=key, masters={client}, auto_release_time=seconds, raise_on_redis_errors=True)
 
 
+class RedissonLock:
+    """A lock of the Redisson client in another process."""
+
+    def __init__(self, process: subprocess.Popen[str], key: str, seconds: int) -> None:
+        self.process, self.key, self.seconds = process, key, seconds
+
+    def ask(self, seconds: int) -> str:
+        assert self.process.stdin and self.process.stdout
+        print(seconds, self.key, file=self.process.stdin, flush=True)
+        answer: str = self.process.stdout.readline().strip()
+        if "IllegalMonitorStateException" in answer:
+            raise LockNotOwnedError(answer)  # type: ignore[no-untyped-call]
+        if answer not in ("true", "false", "null"):
+            raise redis.ConnectionError(answer)
+        return answer
+
+    def acquire(self, *, blocking: bool) -> bool:
+        return self.ask(self.seconds) == "true"
+
+    def release(self) -> None:
+        self.ask(0)
+
+
 def await_progress(workloads: list[Workload], clients: int, when: str) -> None:
     """Waits for the first `clients` clients of each workload."""
     goals = [(load, client, load.successes[client] + PROGRESS) for load in workloads for client in range(clients)]
@@ -213,16 +273,27 @@ def await_progress(workloads: list[Workload], clients: int, when: str) -> None:
         until(f"progress of {load.name} {when}", partial(is_reached, load, client, goal))
 
 
-def test(cluster: Cluster) -> list[tuple[Workload, Result]]:
+def test(cluster: Cluster, *, with_redisson: bool) -> list[tuple[Workload, Result]]:
+    def clients() -> list[redis.Redis]:
+        return [connect(cluster, timeout) for timeout in TIMEOUTS]
+
     locks = [
-        Locks(cluster, "redis-py `Lock`", lambda client, key, seconds: client.lock(key, timeout=seconds)),
-        Locks(cluster, "pottery `Redlock`", redlock),
+        Locks("redis-py `Lock`", clients(), lambda client, key, seconds: client.lock(key, timeout=seconds)),
+        Locks("pottery `Redlock`", clients(), redlock),
+        Locks("python-redis-lock", clients(), redis_lock.Lock),
     ]
+    if with_redisson:
+        # They end with their input.
+        commands = [redisson("lock", timeout * 1000, addresses(cluster.sentinels)) for timeout in TIMEOUTS]
+        processes = [subprocess.Popen(it, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) for it in commands]
+        locks.append(Locks("Redisson `RLock`", processes, RedissonLock))
     workloads = [
         *locks,
         Limiter(cluster, "limits, fixed window", FixedWindowRateLimiter),
         Limiter(cluster, "limits, sliding window counter", SlidingWindowCounterRateLimiter),
+        Limiter(cluster, "limits, moving window", MovingWindowRateLimiter),
         Increments(cluster),
+        Queue(cluster),
     ]
     stop, everyone = threading.Event(), len(TIMEOUTS)
     threads = [threading.Thread(target=load.run, args=(n, stop)) for load in workloads for n in range(everyone)]
@@ -257,12 +328,13 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("program", type=Path, help="the path of driftless-redis")
     parser.add_argument("--only", choices=["driftless"], help="skips Redis with Sentinel")
+    parser.add_argument("--redisson", action="store_true", help="adds its lock; see libraries.py")
     arguments = parser.parse_args()
-    # Redlock logs a traceback for each failed request.
-    logging.getLogger("pottery").disabled = True
+    # These libraries log each failed request.
+    logging.disable()
 
     with Driftless(arguments.program) as driftless:
-        results = test(driftless)
+        results = test(driftless, with_redisson=arguments.redisson)
     rows = [["Driftless", load.name, *astuple(result)] for load, result in results]
     failures = [f"{load.name}: {result}" for load, result in results if result.lost or result.excess]
     failures += [f"{load.name}: unexpected {error}" for load, _ in results for error in load.unexpected]
@@ -272,15 +344,14 @@ def main() -> int:
     else:
         try:
             with Redis(with_sentinels=True) as reference:
-                rows += [["Redis with Sentinel", load.name, *astuple(result)] for load, result in test(reference)]
+                results = test(reference, with_redisson=arguments.redisson)
+            rows += [["Redis with Sentinel", load.name, *astuple(result)] for load, result in results]
         except TimeoutError as error:
             print(f"SKIPPED: Redis with Sentinel: {error}")
 
     print_table(["System", "Workload", "Acknowledged", "Unknown", "Lost", "Excess"], rows)
-    print(
-        "\nLost: acknowledged increments or granted hits that are not stored; locks that were gone before their time."
-    )
-    print("Excess: second holders of a lock; hits beyond the limit; increments that no client can have caused.")
+    print("\nLost: acknowledged increments, pushes or hits that are not stored; locks that were gone too early.")
+    print("Excess: second holders of a lock; hits beyond the limit; increments or jobs that no client can have caused.")
     for failure in failures:
         print(f"FAILED: Driftless: {failure}")
     return 1 if failures else 0
