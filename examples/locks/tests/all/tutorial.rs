@@ -2,7 +2,7 @@
 
 use driftless_harness::reserve_port;
 
-use driftless::{App, Builder, Client, Context, LocalCluster, NodeId, Queries, Typed};
+use driftless::{App, Builder, Client, Context, Events, LocalCluster, NodeId, Queries, Typed};
 use serde::{Deserialize, Serialize};
 use std::{collections::VecDeque, error::Error, time::Duration};
 
@@ -24,12 +24,19 @@ impl App for Queue {
 
     fn apply(&mut self, command: Command, context: &mut Context<Self>) -> Option<String> {
         match command {
-            Command::Push(job) => self.jobs.push_back(job),
+            Command::Push(job) => {
+                self.jobs.push_back(job);
+                context.emit("jobs", &()); // wakes the workers
+            }
             Command::PushLater(delay, job) => _ = context.after(delay, Command::Push(job)),
             Command::Pop => return self.jobs.pop_front(),
         }
         None
     }
+}
+
+impl Events for Queue {
+    type Event = ();
 }
 
 impl Queries for Queue {
@@ -49,6 +56,16 @@ async fn first_command() -> Result<(), Box<dyn Error>> {
     assert_eq!(queue.read(|queue| queue.jobs.len()).await?, 1);
     assert_eq!(queue.call(Command::Pop).await?, Some("report".into()));
     Ok(())
+}
+
+async fn work(queue: &Client<Queue>, mut run: impl FnMut(String)) -> Result<(), Box<dyn Error>> {
+    let mut pushes = queue.subscribe("jobs").await?;
+    loop {
+        match queue.call(Command::Pop).await? {
+            Some(job) => run(job),
+            None => _ = pushes.next().await?,
+        }
+    }
 }
 
 #[allow(dead_code, reason = "its ports are fixed; the next test runs the same calls")]
@@ -71,7 +88,8 @@ async fn main() -> Result<(), Box<dyn Error>> {
         ["push", job] => _ = queue.call(Command::Push(job.into())).await?,
         ["pop"] => println!("{:?}", queue.call(Command::Pop).await?),
         ["length"] => println!("{}", queue.query(()).await?),
-        _ => return Err("usage: queue serve ID | push JOB | pop | length".into()),
+        ["work"] => work(&queue, |job| println!("{job}")).await?,
+        _ => return Err("usage: queue serve ID | push JOB | pop | length | work".into()),
     }
     Ok(())
 }
@@ -104,6 +122,13 @@ async fn processes_and_clients() -> Result<(), Box<dyn Error>> {
     assert_eq!(queue.call_once(id, Command::Pop).await?, job);
 
     assert_eq!(job.as_deref(), Some("report"));
+
+    let (done, mut finished) = tokio::sync::mpsc::unbounded_channel();
+    queue.call(Command::PushLater(Duration::from_millis(200), "late".into())).await?;
+    tokio::select! {
+        ended = work(&queue, |job| done.send(job).unwrap()) => panic!("{ended:?}"),
+        job = finished.recv() => assert_eq!(job.as_deref(), Some("late")),
+    }
     for member in members {
         member.stop().await;
     }
@@ -122,7 +147,8 @@ fn jobs_are_never_empty() {
 }
 
 mod upgraded {
-    use super::{App, Context, Deserialize, Duration, LocalCluster, Serialize, Typed, VecDeque};
+    use super::{App, Context, Deserialize, Duration, Events, LocalCluster};
+    use super::{Serialize, Typed, VecDeque};
 
     #[derive(Default, Serialize, Deserialize)]
     struct Queue {
@@ -153,13 +179,20 @@ mod upgraded {
                 Command::Push(job) if context.version() >= 1 && self.jobs.contains(&job) => {
                     self.duplicates += 1;
                 }
-                Command::Push(job) => self.jobs.push_back(job),
+                Command::Push(job) => {
+                    self.jobs.push_back(job);
+                    context.emit("jobs", &());
+                }
                 Command::PushLater(delay, job) => _ = context.after(delay, Command::Push(job)),
                 Command::Pop => return self.jobs.pop_front(),
                 Command::Clear => self.jobs.clear(),
             }
             None
         }
+    }
+
+    impl Events for Queue {
+        type Event = ();
     }
 
     #[tokio::test]

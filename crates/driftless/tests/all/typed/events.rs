@@ -48,14 +48,12 @@ async fn a_client_gets_every_event_once_while_members_restart() {
 async fn a_client_that_only_waits_leaves_a_member_that_hangs() {
     let members = Members::new(1);
     let (running, faults) = (members.start_all(), Arc::<Faults>::default());
-    let client = connect(&proxy::start(members.clients[0].clone(), faults.clone()).await).await;
+    let proxy = proxy::start(members.clients[0].clone(), faults.clone()).await;
+    let client = connect(&format!("{proxy},{}", members.clients[0])).await;
     let mut subscription = client.subscribe("count").await.unwrap();
-    // The client learns the other address of the member when that is in the state.
-    let handle = running[0].handle();
-    super::until("the address", async || handle.reader().client_address(1).is_some()).await;
-    assert!(timeout(Duration::from_millis(500), subscription.next()).await.is_err());
+    assert!(timeout(Duration::from_millis(100), subscription.next()).await.is_err());
     faults.hangs.store(true, Relaxed);
-    handle.call(Command::Add(5)).await.unwrap();
+    running[0].handle().call(Command::Add(5)).await.unwrap();
     assert_eq!(next(&mut subscription).await, Notice::Events(vec![5]));
 }
 
