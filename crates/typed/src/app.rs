@@ -2,7 +2,7 @@
 
 use crate::agenda::{Agenda, TimerId};
 use crate::encoding::{encode_checked, encode_summarized};
-use crate::feed::Emitted;
+use crate::feed::{Emitted, Feed};
 use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -74,9 +74,9 @@ pub struct Context<'a, A: App> {
     /// The number of this call of `apply`.
     pub(crate) step: u64,
     /// `None` in a copy of the state that does not answer.
-    pub(crate) emitted: Option<&'a mut Vec<Emitted>>,
-    /// Whether the simulator runs it.
-    pub(crate) is_inspected: bool,
+    pub(crate) feed: Option<&'a Feed>,
+    /// The events of this call, if the simulator checks them.
+    pub(crate) inspected: Option<Vec<Emitted>>,
 }
 
 impl<A: App> Context<'_, A> {
@@ -120,15 +120,17 @@ impl<A: App> Context<'_, A> {
     where
         A: Events,
     {
-        let Some(emitted) = &mut self.emitted else { return };
+        let Some(feed) = self.feed else { return };
         let mut bytes = Vec::new();
         let content = encode_summarized(event, &mut bytes).and_then(|summary| {
-            if self.is_inspected {
+            if self.inspected.is_some() {
                 encode_checked(event, &mut Vec::new())?;
             }
             Ok((bytes.into_boxed_slice().into(), summary.fingerprint))
         });
-        let topic = Bytes::copy_from_slice(topic.as_ref());
-        emitted.push(Emitted { step: self.step, topic, content });
+        let emitted =
+            Emitted { step: self.step, topic: Bytes::copy_from_slice(topic.as_ref()), content };
+        self.inspected.iter_mut().for_each(|events| events.push(emitted.clone()));
+        feed.push(emitted);
     }
 }

@@ -89,7 +89,7 @@ impl<A: App> Copies<A> {
         let mut serving = self.serving.write();
         let Some(replica) = serving.as_mut() else { return Ok(Vec::new()) };
         let mut output = Output::new(batch.commands.len(), inspect);
-        output.emitted = Some(Vec::new());
+        output.feed = Some(&self.feed);
         let parts = batch.commands.chunks(PART_COMMANDS_MAX);
         let count = parts.len().max(1);
         for commands in parts.chain([&[][..]]).take(count) {
@@ -106,7 +106,7 @@ impl<A: App> Copies<A> {
         let steps = replica.steps;
         // A subscriber that wakes up must find the state unlocked.
         drop(serving);
-        self.feed.extend(steps, output.emitted.unwrap_or_default());
+        self.feed.advance(steps);
         if let Place::Here(twin) = &mut *place
             && !self.advance(twin, CATCH_UP_FACTOR * count as u64)
         {

@@ -44,7 +44,7 @@ pub(crate) struct Feed(Mutex<Stored>);
 
 #[derive(Default)]
 struct Stored {
-    /// The last step that was applied.
+    /// The last step that cursors can read. The events of later ones belong to a batch in progress.
     through: u64,
     /// Events up to this step may be missing, in topics that have no entry.
     lost_through: u64,
@@ -54,6 +54,8 @@ struct Stored {
     order: VecDeque<Bytes>,
     bytes: usize,
     cursors_opened: u64,
+    /// The cursors to wake at the end of that batch.
+    woken: Vec<Waker>,
 }
 
 #[derive(Default)]
@@ -66,25 +68,29 @@ struct Topic {
 }
 
 impl Feed {
-    /// The steps up to `through` were applied, and have emitted these events.
-    pub(crate) fn extend(&self, through: u64, emitted: Vec<Emitted>) {
-        let (mut stored, mut woken) = (self.0.lock(), Vec::new());
-        stored.through = through;
-        for Emitted { step, topic: name, content } in emitted {
-            let topic = stored.topic(&name);
-            woken.extend(take(&mut topic.waiting).into_values());
-            if content.is_err() {
-                topic.lost_through = step;
-            }
-            let event = content.map(|(event, _)| event).unwrap_or_default();
-            let bytes = EVENT_BYTES + name.len() + event.len();
-            topic.events.push_back((step, event));
-            stored.order.push_back(name);
-            stored.bytes += bytes;
-            while stored.bytes > STORED_BYTES_MAX {
-                stored.delete_oldest();
-            }
+    /// Stores an event at once, so that the limit also holds during a batch.
+    pub(crate) fn push(&self, Emitted { step, topic: name, content }: Emitted) {
+        let mut stored = self.0.lock();
+        let topic = stored.topic(&name);
+        if content.is_err() {
+            topic.lost_through = step;
         }
+        let event = content.map(|(event, _)| event).unwrap_or_default();
+        let (bytes, waiting) = (EVENT_BYTES + name.len() + event.len(), take(&mut topic.waiting));
+        topic.events.push_back((step, event));
+        stored.woken.extend(waiting.into_values());
+        stored.order.push_back(name);
+        stored.bytes += bytes;
+        while stored.bytes > STORED_BYTES_MAX {
+            stored.delete_oldest();
+        }
+    }
+
+    /// A batch has ended with this step.
+    pub(crate) fn advance(&self, step: u64) {
+        let mut stored = self.0.lock();
+        stored.through = step;
+        let woken = take(&mut stored.woken);
         drop(stored);
         woken.into_iter().for_each(Waker::wake);
     }
@@ -163,23 +169,29 @@ impl Cursor {
 
     fn read(&mut self, waker: Option<&Waker>) -> Delivery {
         let mut stored = self.feed.0.lock();
-        let mut through = stored.through.max(self.after.unwrap_or(0));
+        let readable = stored.through;
+        let mut through = readable.max(self.after.unwrap_or(0));
         let topic = stored.topic(&self.topic);
-        let events = self.after.filter(|after| *after >= topic.lost_through).map(|after| {
-            let from = topic.events.partition_point(|(step, _)| *step <= after);
-            let (mut events, mut bytes, mut last_step) = (Vec::new(), 0, after);
-            for (step, event) in topic.events.range(from..) {
-                if bytes > DELIVERY_BYTES && *step > last_step {
-                    through = last_step;
-                    break;
+        let events =
+            self.after.filter(|after| *after >= topic.lost_through.min(readable)).map(|after| {
+                let from = topic.events.partition_point(|(step, _)| *step <= after);
+                let (mut events, mut bytes, mut last_step) = (Vec::new(), 0, after);
+                for (step, event) in topic.events.range(from..).take_while(|it| it.0 <= readable) {
+                    if bytes > DELIVERY_BYTES && *step > last_step {
+                        through = last_step;
+                        break;
+                    }
+                    events.push(event.clone());
+                    (bytes, last_step) = (bytes + EVENT_BYTES + event.len(), *step);
                 }
-                events.push(event.clone());
-                (bytes, last_step) = (bytes + EVENT_BYTES + event.len(), *step);
-            }
-            events
-        });
+                events
+            });
         if let Some(waker) = waker.filter(|_| events.as_ref().is_some_and(Vec::is_empty)) {
-            topic.waiting.insert(self.id, waker.clone());
+            if topic.events.back().map_or(topic.lost_through, |(step, _)| *step) > readable {
+                stored.woken.push(waker.clone());
+            } else {
+                topic.waiting.insert(self.id, waker.clone());
+            }
         }
         self.after = Some(through);
         Delivery { through, events }
@@ -235,7 +247,11 @@ mod tests {
             for step in 1..300 {
                 let emitted: Vec<_> = (0..random.usize(..3))
                     .map(|it| {
-                        let event = format!("{step}.{it:0$}", random.usize(..300)).into();
+                        let event = format!(
+                            "{step}.{it:0$}",
+                            random.usize(..300) << (4 * u8::from(random.u8(..) < 9))
+                        )
+                        .into();
                         let content = (random.u8(..) > 2).then_some((event, 0));
                         let content = content.ok_or(String::new());
                         Emitted { step, topic: topic(random).into(), content }
@@ -246,7 +262,18 @@ mod tests {
                     snapshot = step;
                     feed.restart(step);
                 } else {
-                    feed.extend(step, emitted);
+                    for event in emitted {
+                        feed.push(event);
+                    }
+                    // A cursor that is opened during a batch is woken at its end.
+                    let (mut early, flag) =
+                        (feed.cursor(&topic(random), None), Arc::<Flag>::default());
+                    assert!(early.poll(&flag.clone().into()).is_pending(), "seed {seed}");
+                    feed.advance(step);
+                    assert!(
+                        flag.0.load(Relaxed) || early.take().events == Some(Vec::new()),
+                        "seed {seed}"
+                    );
                 }
                 if subscribers.len() < 4 {
                     let after = step.saturating_sub(random.u64(..20) * random.u64(..2));

@@ -6,7 +6,7 @@ use crate::encoding::{Summary, decode_strictly, decode_tolerantly};
 use crate::encoding::{encode_checked, encode_summarized, fingerprint, summarize};
 use crate::entry::{ClientAddress, Entry, FORMAT, Origin, failed, fingerprinted, succeeded};
 use crate::error::CallError;
-use crate::feed::Emitted;
+use crate::feed::{Emitted, Feed};
 use crate::panics::{applying, catching};
 use crate::sessions::Sessions;
 use bytes::{Buf, BufMut, Bytes};
@@ -61,7 +61,7 @@ pub(crate) struct Output<'a, A> {
     /// A hash of the replies of the application, also of those to timers.
     pub(crate) hash: u64,
     /// `None` if the events are not needed.
-    pub(crate) emitted: Option<Vec<Emitted>>,
+    pub(crate) feed: Option<&'a Feed>,
     inspect: Option<&'a Inspect<A>>,
     buffer: Vec<u8>,
 }
@@ -69,7 +69,7 @@ pub(crate) struct Output<'a, A> {
 impl<'a, A> Output<'a, A> {
     pub(crate) fn new(commands: usize, inspect: Option<&'a Inspect<A>>) -> Self {
         let replies = Vec::with_capacity(commands);
-        Self { replies, hash: 0, emitted: None, inspect, buffer: Vec::new() }
+        Self { replies, hash: 0, feed: None, inspect, buffer: Vec::new() }
     }
 }
 
@@ -165,15 +165,15 @@ impl<A: App> Replica<A> {
         origin: Option<Origin>,
         output: &mut Output<'_, A>,
     ) -> Result<Bytes, String> {
-        let emitted_before = output.emitted.as_ref().map_or(0, Vec::len);
         let mut context = Context {
             agenda: &mut self.agenda,
             version: self.version,
             step: self.steps + 1,
-            emitted: output.emitted.as_mut(),
-            is_inspected: output.inspect.is_some(),
+            feed: output.feed,
+            inspected: output.inspect.map(|_| Vec::new()),
         };
         let reply = self.app.apply(command, &mut context);
+        let events = &context.inspected.unwrap_or_default();
         self.steps += 1;
         self.has_begun = true;
         let (result, hash) = fingerprinted(&reply, &mut output.buffer).unwrap_or_else(|why| {
@@ -188,7 +188,6 @@ impl<A: App> Replica<A> {
                 decoded.map(drop).map_err(|why| unstorable::<A>(&why))
             };
             let (number, app) = (self.steps, &self.app);
-            let events = &output.emitted.as_deref().unwrap_or_default()[emitted_before..];
             inspect(Step { number, app, origin, reply: hash, events, check_encodings })?;
         }
         Ok(result)

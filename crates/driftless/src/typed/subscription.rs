@@ -65,8 +65,9 @@ impl<A: Events> Subscription<A> {
     /// Waits for the next events, also through failovers and outages of any length. Dropping the future
     /// loses no event, so it can be used with a timeout or in `select!`.
     ///
-    /// Fails if the member of a [`Handle`] has stopped, or if this program cannot decode an event. In that
-    /// case, the next call continues after the events that arrived with it.
+    /// Fails if the member of a [`Handle`] has stopped, or if a member refuses a client, for example because
+    /// the topic is larger than a command may be. It also fails if this program cannot decode an event. The
+    /// next call then continues after the events that arrived with that one.
     pub async fn next(&mut self) -> Result<Notice<A::Event>, CallError> {
         let delivery = match &mut self.0 {
             Source::Member(handle, cursor) => tokio::select! {

@@ -136,7 +136,8 @@ mod tests {
         assert_eq!([1, 2].map(|connection| waiters.take(Time(0), connection)), [None, None]);
 
         let content = Ok(("event".into(), 0));
-        feed.extend(1, vec![Emitted { step: 1, topic: "a".into(), content }]);
+        feed.push(Emitted { step: 1, topic: "a".into(), content });
+        feed.advance(1);
         waiters.close(2);
         assert_eq!(waiters.collect(Time(1)), [1].into());
         let delivery = Delivery { through: 1, events: Some(vec!["event".into()]) };

@@ -41,7 +41,7 @@ async fn a_client_gets_every_event_once_while_members_restart() {
         }
         running.push(members.start(round % 3 + 1, |port| port));
     }
-    assert_eq!(timeout(LONG, reader).await.unwrap().unwrap(), Vec::from_iter(2..62));
+    assert_eq!(timeout(LONG, reader).await.unwrap().unwrap(), (2..62).collect::<Vec<_>>());
 }
 
 #[tokio::test]
