@@ -45,6 +45,8 @@ FAULTS = ["SIGKILL", "SIGSTOP"] * 2
 TIMEOUTS = [1, 1, 60]
 # The successful operations that count as progress of a client.
 PROGRESS = 5
+# The mean pause of a client, in seconds. If the clients used all CPU time, a member that returns would stay behind.
+PAUSE = 0.1
 # No window ends during a run.
 LIMIT = limits.RateLimitItemPerDay(20)
 
@@ -87,7 +89,7 @@ class Workload(ABC):
     def result(self) -> Result: ...
 
     def run(self, client: int, stop: threading.Event) -> None:
-        while not stop.wait(0.005):
+        while not stop.wait(random.uniform(0, 2 * PAUSE)):
             self.successes[client] += self.step(client)
 
     @contextmanager
@@ -270,7 +272,7 @@ def await_progress(workloads: list[Workload], clients: int, when: str) -> None:
         return load.successes[client] >= goal
 
     for load, client, goal in goals:
-        until(f"progress of {load.name} {when}", partial(is_reached, load, client, goal))
+        until(f"progress of client {client} of {load.name} {when}", partial(is_reached, load, client, goal))
 
 
 def test(cluster: Cluster, *, with_redisson: bool) -> list[tuple[Workload, Result]]:
@@ -283,8 +285,8 @@ def test(cluster: Cluster, *, with_redisson: bool) -> list[tuple[Workload, Resul
         Locks("python-redis-lock", clients(), redis_lock.Lock),
     ]
     if with_redisson:
-        # They end with their input.
-        commands = [redisson("lock", timeout * 1000, addresses(cluster.sentinels)) for timeout in TIMEOUTS]
+        # They end with their input. Redisson waits for its whole timeout also after a connection is lost.
+        commands = [redisson("lock", min(timeout, 5) * 1000, addresses(cluster.sentinels)) for timeout in TIMEOUTS]
         processes = [subprocess.Popen(it, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) for it in commands]
         locks.append(Locks("Redisson `RLock`", processes, RedissonLock))
     workloads = [

@@ -2,7 +2,7 @@
 //!
 //! They stay in RESP, and so do their replies. The library then encodes one string for each batch.
 
-use super::{Run, find};
+use super::{Run, find, is};
 use crate::reply::{Error, Protocol, REPLY_BYTES_MAX, Reply, Result};
 use crate::request::{Limits, Parser, put_header};
 use crate::store::{Store, View, Work, Writer};
@@ -14,6 +14,10 @@ use serde::{Deserialize, Serialize};
 /// replies, and other clients get their turn.
 const PAUSE_AFTER_BYTES: usize = 1 << 20;
 const PAUSE_AFTER_WORK: u64 = 1_000_000;
+/// A transaction cannot pause. Since version 1, it begins no script after this much work.
+const TRANSACTION_WORK_MAX: u64 = 50_000_000;
+/// The work to compile a script.
+const SCRIPT_WORK: usize = 2_000;
 
 /// Requests that run without others between them.
 #[derive(Debug, Serialize, Deserialize)]
@@ -30,13 +34,15 @@ pub struct Batch {
 /// A key, and the [revision](Store::revision) at which a client began to watch it.
 pub type Watched = (Bytes, u64);
 
-/// The databases of a batch.
+/// What a batch of version 1 needs to know of its connection.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Scope {
-    /// The one that is selected at its start.
+    /// The database that is selected at its start.
     pub database: u8,
     /// The watched keys of other databases than 0.
     pub watched: Vec<(u8, Watched)>,
+    /// The reply to each `PUBLISH`: the number of its subscribers at the member of the connection.
+    pub receivers: Vec<usize>,
 }
 
 /// The replies in RESP, and the number of bytes at the end of the requests that were not run.
@@ -58,8 +64,25 @@ impl Batch {
 
     pub(crate) fn write(&self, scope: &Scope, writer: &mut Writer) -> Replies {
         writer.database = scope.database;
+        let (version, mut receivers) = (writer.context.version(), scope.receivers.iter().copied());
         self.run(self.is_aborted(scope, writer.view().store), writer.work, |request| {
-            find(request, writer.context.version())?.write(writer, &request[1..])
+            let run = find(request, version)?;
+            if matches!(run, Run::Script(_)) && version >= 1 {
+                writer.work.add(SCRIPT_WORK);
+                if writer.work.get() > TRANSACTION_WORK_MAX {
+                    let limit = TRANSACTION_WORK_MAX;
+                    return Err(format!(
+                        "ERR the transaction has exceeded its {limit} instructions"
+                    )
+                    .into());
+                }
+            }
+            let reply = run.write(writer, &request[1..])?;
+            Ok(if is(&request[0], "publish") {
+                receivers.next().unwrap_or(0).into()
+            } else {
+                reply
+            })
         })
     }
 

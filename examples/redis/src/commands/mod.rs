@@ -271,7 +271,7 @@ fn ping(arguments: &[Bytes]) -> Result {
     }
 }
 
-/// The store does not know the subscribers. Outside of transactions and scripts, the connection counts them.
+/// The store does not know the subscribers. Outside of scripts, the batch has their number.
 fn publish(writer: &mut Writer, arguments: &[Bytes]) -> Result {
     writer.publish(&arguments[0], &arguments[1]);
     Ok(Reply::Integer(0))

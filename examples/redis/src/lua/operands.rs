@@ -23,8 +23,11 @@ const KEYWORDS: &str =
 pub(super) fn metered(source: &[u8]) -> Vec<u8> {
     let mut parser = Parser { source, tokens: tokens(source), at: 0 };
     parser.block();
-    let (mut out, mut copied) = (PREFIX.to_vec(), 0);
+    let (mut out, mut copied, mut ends_with_call) = (PREFIX.to_vec(), 0, false);
     for Token { range, opens, closes, is_varargs } in parser.tokens {
+        // The next statement must not become the arguments of another call.
+        out.extend((ends_with_call && source[range.start] == b'(').then_some(b';'));
+        ends_with_call = closes > 0 || is_varargs;
         out.extend(&source[copied..range.start]);
         out.extend(SIZE.repeat(opens));
         out.extend(if is_varargs { COUNT } else { &source[range.clone()] });

@@ -124,6 +124,16 @@ impl<'a> Blocked<'a> {
         Ok(if ready.map_err(|error| failure(&error))? { Step::Pop } else { Step::Wait })
     }
 
+    /// Leaves its queues until the next step, and passes on any wake-up.
+    pub(super) fn step_aside(&mut self) {
+        self.is_due = true;
+        let mut queues = self.hub.queues.lock();
+        for key in &self.keys {
+            queues.waiting.get_mut(key).map(|queue| queue.remove(&self.arrival));
+            queues.wake(key, 2);
+        }
+    }
+
     fn join_queues(&self) {
         let mut queues = self.hub.queues.lock();
         for key in &self.keys {
@@ -138,10 +148,6 @@ impl<'a> Blocked<'a> {
 
 impl Drop for Blocked<'_> {
     fn drop(&mut self) {
-        let mut queues = self.hub.queues.lock();
-        for key in &self.keys {
-            queues.waiting.get_mut(key).map(|queue| queue.remove(&self.arrival));
-            queues.wake(key, 2);
-        }
+        self.step_aside();
     }
 }

@@ -47,7 +47,16 @@ pub(super) async fn run(
         needs_input &= session.is_idle();
         let unread_max = if session.is_authenticated() { UNREAD_BYTES_MAX } else { 0 };
         let unread = input.len();
-        write(stream, &session.output, &mut input, unread_max).await?;
+        let closing = async {
+            let why = session.subscriber.closed().await;
+            tokio::time::sleep(LINGER_TIMEOUT).await;
+            log::warn!("closing the connection of a subscriber, because {why}");
+        };
+        tokio::select! {
+            biased;
+            written = write(stream, &session.output, &mut input, unread_max) => written?,
+            () = closing => return Ok(()),
+        }
         needs_input &= input.len() == unread;
         session.output.clear();
         session.output.shrink_to(2 * WRITE_BYTES);

@@ -10,7 +10,7 @@ use driftless::{CallError, Handle, Notice, Subscription, Typed};
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::OnceCell;
+use tokio::sync::{OnceCell, watch};
 
 /// How often a member with waiting clients checks that it still follows a majority.
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
@@ -21,6 +21,8 @@ pub(super) struct Hub {
     pub(super) channels: Mutex<Channels>,
     pub(super) queues: Mutex<Queues>,
     started: OnceCell<()>,
+    /// The number of the last message that was passed on or lost.
+    dispatched: watch::Sender<u64>,
 }
 
 impl Hub {
@@ -28,22 +30,41 @@ impl Hub {
     pub(super) async fn start(self: &Arc<Self>, server: &Server) -> Result<()> {
         let start = || async {
             let events = server.member.subscribe(TOPIC).await.map_err(|error| failure(&error))?;
+            self.skip_messages(&server.member);
             let (hub, member) = (self.clone(), server.member.clone());
             let (name, addresses) = (server.name.clone(), server.addresses.clone());
             let announcing = self.clone().announce(&member, name, addresses);
             tokio::spawn(async move {
-                tokio::join!(hub.dispatch(events), hub.probe(&member), announcing);
+                tokio::join!(hub.dispatch(&member, events), hub.probe(&member), announcing);
             });
             Ok(())
         };
         self.started.get_or_try_init(start).await.copied()
     }
 
-    async fn dispatch(&self, mut subscription: Subscription<Store>) {
+    /// Waits until the subscribers have all messages that were acknowledged. Returns the number of the last.
+    pub(super) async fn catch_up(self: &Arc<Self>, server: &Server) -> Result<u64> {
+        self.start(server).await?;
+        let last = server.member.read(|store| store.published).await.map_err(|it| failure(&it))?;
+        let _ = self.dispatched.subscribe().wait_for(|dispatched| *dispatched >= last).await;
+        Ok(last)
+    }
+
+    /// The messages so far may not arrive.
+    fn skip_messages(&self, member: &Handle<Typed<Store>>) {
+        self.note_dispatched(member.reader().read(|store| store.published).unwrap_or(u64::MAX));
+    }
+
+    fn note_dispatched(&self, number: u64) {
+        self.dispatched.send_modify(|dispatched| *dispatched = number.max(*dispatched));
+    }
+
+    async fn dispatch(&self, member: &Handle<Typed<Store>>, mut subscription: Subscription<Store>) {
         while let Ok(notice) = subscription.next().await {
             let Notice::Events(events) = notice else {
                 self.channels.lock().disconnect_all("messages may have been lost");
                 self.queues.lock().wake_all(None);
+                self.skip_messages(member);
                 continue;
             };
             for event in events {
@@ -51,12 +72,14 @@ impl Hub {
                     Event::List(database, key) => self.queues.lock().wake(&(database, key), 1),
                     Event::Message { number, channel, message } => {
                         self.channels.lock().send(number, &channel, &message);
+                        self.note_dispatched(number);
                     }
                 }
             }
             // The connections can send these messages before the next ones arrive.
             tokio::task::yield_now().await;
         }
+        self.note_dispatched(u64::MAX);
     }
 
     /// A member that is cut off gets no events, so its clients must use another one.

@@ -146,6 +146,16 @@ impl<'a> Subscriber<'a> {
         }
     }
 
+    /// Waits until the connection must end.
+    pub(super) async fn closed(&self) -> &'static str {
+        loop {
+            if let Some(why) = self.mailbox.content.lock().closed {
+                return why;
+            }
+            self.mailbox.changed.notified().await;
+        }
+    }
+
     /// The error says why the connection must end.
     pub(super) fn next_message(&self) -> Option<std::result::Result<Reply, &'static str>> {
         let mut content = self.mailbox.content.lock();

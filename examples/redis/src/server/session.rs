@@ -8,7 +8,7 @@ use super::connection::WRITE_BYTES;
 use super::hub::Hub;
 use super::identity::Identity;
 use super::pubsub::{Kind, Subscriber};
-use super::transaction::{ARGUMENT_BYTES, Requests, Transaction};
+use super::transaction::{ARGUMENT_BYTES, Requests, Transaction, since};
 use super::{Server, introspection};
 use crate::commands::batch::{Batch, Replies, Scope, each};
 use crate::commands::{self, Row, Run, check_arity, is, keys, keyword};
@@ -84,10 +84,8 @@ pub(super) struct Session<'a> {
     is_ended: bool,
     transaction: Transaction,
     batch: Requests,
-    /// The channels of the batch. It has only `PUBLISH` then, whose replies the store cannot know.
-    published: Vec<Bytes>,
     blocked: Option<Blocked<'a>>,
-    subscriber: Subscriber<'a>,
+    pub(super) subscriber: Subscriber<'a>,
     next: Option<Next>,
     /// The replies that are not sent yet.
     pub(super) output: Vec<u8>,
@@ -103,7 +101,6 @@ impl<'a> Session<'a> {
             is_ended: false,
             transaction: Transaction::default(),
             batch: Requests::default(),
-            published: Vec::new(),
             blocked: None,
             subscriber: Subscriber::new(hub, id),
             next: None,
@@ -157,14 +154,14 @@ impl<'a> Session<'a> {
         let is_open = self.identity.is_authenticated && self.transaction.queued.is_none();
         let bytes: usize = request.iter().map(|argument| argument.len() + ARGUMENT_BYTES).sum();
         let has_room = self.is_idle() || self.batch.encoded.len() + bytes <= BATCH_BYTES;
-        let publishes = is(&request[0], "publish");
-        let fits = self.is_idle() || publishes != self.published.is_empty();
+        // Until the members have agreed on a version, its commands must not fail the others of their batch.
+        let is_agreed = || self.server.member.versions().agreed.machine == Store::VERSION;
+        let fits = self.is_idle() || since(&request) == self.batch.since || is_agreed();
         let joins =
             is_open && has_room && fits && !self.is_subscribed() && !is(&request[0], "select");
         match commands::find(&request, Store::VERSION) {
             Ok(run) if joins && !matches!(run, Run::Alone(_) | Run::Blocking(_)) => {
                 self.batch.push(run, &request);
-                self.published.extend(publishes.then(|| request[1].clone()));
             }
             _ if !self.is_idle() => self.next = Some(Next::Request(request)),
             found => Box::pin(self.answer(found, &request)).await,
@@ -190,11 +187,12 @@ impl<'a> Session<'a> {
             }
             None => {}
         }
-        // A client that does not read its earlier replies must not hold up others in a queue.
+        // A client is in no queue while it has output, because it may never read that.
         if let Some(blocked) = self.blocked.take_if(|it| it.is_due && self.output.is_empty()) {
             self.blocked = Box::pin(self.resume(blocked)).await;
         }
         self.add_messages(WRITE_BYTES);
+        self.blocked.iter_mut().filter(|_| !self.output.is_empty()).for_each(Blocked::step_aside);
     }
 
     /// Answers a command that waits for a list, or returns it.
@@ -236,29 +234,28 @@ impl<'a> Session<'a> {
 
     /// Passes requests to the store, and adds their replies to the output. Returns those that were not run.
     async fn submit(&mut self, requests: Requests, transaction: Option<Transaction>) -> Requests {
-        let Requests { encoded, needs_log, since, selected } = requests;
-        let (transaction, scope) = match transaction.map(|it| it.conditions(self.database)) {
+        let Requests { encoded, needs_log, since, publishes, selected } = requests;
+        let (transaction, mut scope) = match transaction.map(|it| it.conditions(self.database)) {
             Some((watched, scope)) => (Some(watched), scope),
-            None => (None, Scope { database: self.database, watched: Vec::new() }),
+            None => (None, Scope { database: self.database, ..Scope::default() }),
         };
         let (requests, is_transaction) = (Bytes::from(encoded), transaction.is_some());
-        let receivers = |channel: Bytes| self.hub.channels.lock().receivers(&channel);
-        let receivers: Vec<usize> = take(&mut self.published).into_iter().map(receivers).collect();
+        if publishes {
+            let messages = each(requests.clone()).filter(|(request, _)| is(&request[0], "publish"));
+            let channels = self.hub.channels.lock();
+            scope.receivers =
+                messages.map(|(request, _)| channels.receivers(&request[1])).collect();
+        }
         let batch =
             Batch { requests: requests.clone(), protocol: self.identity.protocol, transaction };
         match run_batch(self.server, batch, scope, needs_log, since).await {
-            Ok(_) if !receivers.is_empty() => {
-                for count in receivers {
-                    self.reply(Ok(count.into()));
-                }
-            }
             Ok(Replies(replies, bytes_left)) => {
                 self.output.extend_from_slice(&replies);
                 self.database =
                     selected.filter(|_| !NULLS.contains(&&*replies)).unwrap_or(self.database);
                 if bytes_left > 0 {
                     let encoded = requests[requests.len() - bytes_left..].to_vec();
-                    return Requests { encoded, needs_log, since, selected };
+                    return Requests { encoded, needs_log, since, publishes, selected };
                 }
             }
             Err(error) => {
@@ -304,9 +301,7 @@ impl<'a> Session<'a> {
             (Some(Ok(Local::Unsubscribe(kind))), _)
                 if self.identity.is_authenticated && !is_queuing =>
             {
-                let confirmations = self.subscriber.unsubscribe(kind, &request[1..]);
-                self.add_messages(usize::MAX);
-                return confirmations.into_iter().for_each(|reply| self.reply(Ok(reply)));
+                return self.unsubscribe(kind, &request[1..]).await;
             }
             _ if self.is_subscribed() => answer_subscriber(request),
             (Some(Ok(Local::Auth)), _) if !is_queuing => self.identity.auth(&request[1..]),
@@ -341,17 +336,25 @@ impl<'a> Session<'a> {
     }
 
     async fn subscribe(&mut self, kind: Kind, names: &[Bytes]) {
-        // This member may still have to apply messages that were published before.
-        let published = async {
-            self.hub.start(self.server).await?;
-            self.server.member.read(|store| store.published).await.map_err(|error| failure(&error))
-        };
-        match published.await {
+        match self.hub.catch_up(self.server).await {
             Err(error) => self.reply(Err(error)),
             Ok(after) => names.iter().for_each(|name| {
                 let confirmation = self.subscriber.subscribe(kind, name, after);
                 self.reply(confirmation);
             }),
+        }
+    }
+
+    async fn unsubscribe(&mut self, kind: Kind, names: &[Bytes]) {
+        if self.subscriber.count() > 0
+            && let Err(error) = self.hub.catch_up(self.server).await
+        {
+            return self.reply(Err(error));
+        }
+        let confirmations = self.subscriber.unsubscribe(kind, names);
+        self.add_messages(usize::MAX);
+        for confirmation in confirmations {
+            self.reply(Ok(confirmation));
         }
     }
 

@@ -21,6 +21,7 @@ pub(super) struct Requests {
     pub(super) needs_log: bool,
     /// The first version of the store that has all of their commands.
     pub(super) since: u32,
+    pub(super) publishes: bool,
     /// The database that the last of them selects.
     pub(super) selected: Option<u8>,
 }
@@ -29,7 +30,8 @@ impl Requests {
     pub(super) fn push(&mut self, run: Run, request: &[Bytes]) {
         request::encode(request, &mut self.encoded);
         self.needs_log |= run.needs_log();
-        self.since = self.since.max(commands::row(&request[0]).map_or(0, |(_, since)| *since));
+        self.since = self.since.max(since(request));
+        self.publishes |= is(&request[0], "publish");
         if is(&request[0], "select")
             && let Ok(database) = keys::database(&request[1], Store::VERSION)
         {
@@ -37,6 +39,11 @@ impl Requests {
             self.since = self.since.max(u32::from(database > 0));
         }
     }
+}
+
+/// The first version of the store that has the command of a request.
+pub(super) fn since(request: &[Bytes]) -> u32 {
+    commands::row(&request[0]).map_or(0, |(_, since)| *since)
 }
 
 /// What a client has begun for its next `EXEC`.
@@ -76,7 +83,10 @@ impl Transaction {
     pub(super) fn conditions(self, database: u8) -> (Vec<Watched>, Scope) {
         let all = self.watched.into_iter().map(|((it, key), revision)| (it, (key, revision)));
         let (first, watched): (Vec<_>, _) = all.partition(|(database, _)| *database == 0);
-        (first.into_iter().map(|(_, watched)| watched).collect(), Scope { database, watched })
+        (
+            first.into_iter().map(|(_, watched)| watched).collect(),
+            Scope { database, watched, receivers: Vec::new() },
+        )
     }
 }
 

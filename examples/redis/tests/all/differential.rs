@@ -247,6 +247,7 @@ fn scripts_get_the_replies_of_redis() {
         return cjson.encode(cjson.decode('{"a": [1, 2.5, null, "\\u00e9"]}'))
         return {(pcall(cjson.decode, '{')), (pcall(cjson.encode, {[99] = 1})), cjson.encode({[2] = 1})}
         redis.call = nil
+        local a = 2 local n = a + a * 2 (function(...) local b = ... (function() n = n + b end)() end)(1) return n
         local t, n = {a = {1, 2}, b = {3}}, 0 for k, v in pairs(t) do for _, x in next, v do n = n + x end t[k] = nil end return {n, select('#', next(t)), type(bit.x), type(struct.x), math.pi, (pcall(pairs, 1))}
         return {type(redis.REDIS_VERSION), type(redis.REDIS_VERSION_NUM), (pcall(redis.call, 'nonsense'))}
         local t = {} for i = 1, 7998 do t[i] = i end return redis.call('del', unpack(t))

@@ -71,6 +71,17 @@ fn the_limit_counts_the_sizes_of_operands() {
 }
 
 #[test]
+fn the_scripts_of_a_transaction_have_a_common_limit() {
+    let cluster = Cluster::start();
+    let mut client = cluster.client(1);
+    assert_eq!(client.ask("MULTI"), "+OK");
+    for _ in 0..1000 {
+        assert_eq!(client.ask("EVAL 'table.insert({}, -1e9, 1)' 0"), "+QUEUED");
+    }
+    assert_eq!(client.ask("EXEC").matches("the transaction has exceeded").count(), 995);
+}
+
+#[test]
 fn a_script_runs_out_of_memory_at_the_same_point_on_all_members() {
     let scripts = [
         "local s = 'x' while true do pcall(function() s = s .. s end) end",

@@ -24,7 +24,7 @@ fn command(random: &mut Random) -> Command {
     let batch = Batch { requests: encoded(&requests).into(), protocol, transaction };
     match random.below(3) as u8 {
         2 => Command::Run(batch),
-        database => Command::RunIn(Scope { database, watched: Vec::new() }, batch),
+        database => Command::RunIn(Scope { database, ..Scope::default() }, batch),
     }
 }
 

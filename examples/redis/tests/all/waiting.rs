@@ -120,9 +120,40 @@ fn a_subscriber_gets_the_messages_of_all_members_in_order_until_it_is_too_slow()
         assert_eq!(publisher.shown(), ":0");
         assert!(fast.shown() == format!("*[$message $c ${message}]"), "{number}");
     }
+    let mut observer = cluster.client(2);
+    eventually("the slow one is closed", || {
+        (observer.ask("PUBSUB NUMSUB c") == "*[$c :1]").then_some(())
+    });
     let received: Vec<_> = std::iter::from_fn(|| slow.reply()).collect();
     assert!(received.len() < 40);
     for (number, reply) in received.iter().enumerate() {
         assert!(reply.to_string() == format!("*[$message $c ${}]", message(number)));
+    }
+}
+
+#[test]
+fn a_client_that_does_not_read_holds_up_no_other_one() {
+    let cluster = Cluster::start();
+    let (mut stuck, mut producer) = (cluster.client(1), cluster.client(1));
+    assert!(stuck.ask("HELLO 3").starts_with('%') && stuck.ask("SUBSCRIBE c").starts_with('>'));
+    assert_eq!(stuck.ask("PING\r\nBLPOP l 0"), "+PONG");
+    let mut second = blocked(&cluster, 1, "BLPOP l 0");
+    for _ in 0..20 {
+        assert_eq!(producer.call(&["PUBLISH", "c", &"x".repeat(1 << 20)]), ":1");
+    }
+    assert_eq!(producer.ask("RPUSH l a b"), ":2");
+    assert!(second.shown().starts_with("*[$l $"));
+}
+
+#[test]
+fn an_acknowledged_message_arrives_before_the_end_of_its_subscription() {
+    let cluster = Cluster::start();
+    let (mut publisher, mut subscriber) =
+        (cluster.client(cluster.leader()), cluster.client(cluster.leader() % 3 + 1));
+    for round in 0..200 {
+        assert_eq!(subscriber.ask("SUBSCRIBE c"), "*[$subscribe $c :1]");
+        assert!(publisher.ask(&format!("PUBLISH c {round}")).starts_with(':'));
+        assert_eq!(subscriber.ask("UNSUBSCRIBE"), format!("*[$message $c ${round}]"));
+        assert_eq!(subscriber.shown(), "*[$unsubscribe $c :0]");
     }
 }
