@@ -409,3 +409,29 @@ fn an_added_member_has_its_name_before_it_starts() {
     cluster.changes(&["member", "remove", "n3"]);
     cluster.wait_for_kinds(&[("n1", "voter")]);
 }
+
+/// The only voter leads while it still loads the snapshot that says why the learner was added.
+#[test]
+fn a_restart_of_the_leader_promotes_no_learner() {
+    let (mut cluster, options) = (Cluster::of(2), ["--snapshot-count=100"]);
+    cluster.start("n1", "new", &cluster.initial_cluster(1), &options);
+    cluster.expect_ready("n1");
+    cluster.changes(&["member", "add", "n2", "--learner", "--peer-urls", &cluster.peer_url("n2")]);
+    cluster.start("n2", "existing", &cluster.initial_cluster(2), &[]);
+    cluster.expect_ready("n2");
+    cluster.exec(&[
+        "bench",
+        "put",
+        "--seconds=2",
+        "--keep-keys",
+        "--endpoints",
+        &cluster.endpoint("n1"),
+    ]);
+    for _ in 0..3 {
+        cluster.kill("n1");
+        cluster.restart("n1", &options);
+        cluster.expect_ready("n1");
+        cluster.exec(&["put", "k", "v"]);
+    }
+    cluster.wait_for_kinds(&[("n1", "voter"), ("n2", "learner")]);
+}

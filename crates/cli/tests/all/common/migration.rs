@@ -41,14 +41,16 @@ impl Migration {
     pub(crate) fn bootstrap(&mut self) {
         self.names.clone().iter().for_each(|name| self.start("etcd", name, &[]));
         self.names.iter().for_each(|name| self.cluster.expect_ready(name));
-        // Until etcd has stored the version of the cluster, its files look like those of 3.4.
-        for name in self.names.iter().filter(|_| self.etcd.starts_with("etcd")) {
-            driftless_harness::eventually("etcd has stored its version", || {
-                let output = command(DRIFTLESS).arg("preflight").args(self.options(name)).output();
-                let text = String::from_utf8(output.unwrap().stdout).unwrap();
-                (!text.contains("3.4 or older")).then_some(())
-            });
-        }
+        self.names.iter().for_each(|name| self.expect_stored_version(name));
+    }
+
+    /// Until etcd has stored the version of the cluster, its files look like those of 3.4.
+    fn expect_stored_version(&self, name: &str) {
+        driftless_harness::eventually("etcd has stored its version", || {
+            let output = command(DRIFTLESS).arg("preflight").args(self.options(name)).output();
+            let text = String::from_utf8(output.unwrap().stdout).unwrap();
+            (!self.etcd.starts_with("etcd") || !text.contains("3.4 or older")).then_some(())
+        });
     }
 
     /// From now on, peers and clients need a certificate. All share one.
@@ -135,6 +137,9 @@ impl Migration {
         self.names.push(name);
         self.start(program, name, &[]);
         self.cluster.expect_ready(name);
+        if program == "etcd" {
+            self.expect_stored_version(name);
+        }
         name
     }
 

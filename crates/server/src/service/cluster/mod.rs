@@ -296,9 +296,17 @@ impl<B: Backend> Cluster<B> {
     }
 
     async fn manage_members(&self, term: Term, future_voters: &mut FutureVoters) {
-        let Members { members, removed, .. } = self.member.backend().members();
-        let declared = self.member.backend().reader().declared_learners();
-        let deadline = Instant::now() + MEMBER_CHANGE_TIMEOUT;
+        let (backend, deadline) = (self.member.backend(), Instant::now() + MEMBER_CHANGE_TIMEOUT);
+        // A member can lead before it has loaded its store, and would take every learner for a future voter.
+        let declared = backend.reader().declared_learners();
+        let is_undeclared = |(id, member): (&NodeId, &driftless::Member)| {
+            member.kind == MemberKind::Learner && !declared.contains(&id.0)
+        };
+        let Members { members, removed, .. } = backend.members();
+        if members.iter().any(is_undeclared) && backend.read_barrier(deadline).await.is_err() {
+            return;
+        }
+        let declared = backend.reader().declared_learners();
         // Failed changes are repeated in the next round.
         let of_kind = |kind: MemberKind| {
             members.iter().filter(move |(_, member)| member.kind == kind).map(|(id, _)| *id)
