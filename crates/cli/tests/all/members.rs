@@ -431,7 +431,8 @@ fn a_restart_of_the_leader_promotes_no_learner() {
         cluster.kill("n1");
         cluster.restart("n1", &options);
         cluster.expect_ready("n1");
-        cluster.exec(&["put", "k", "v"]);
+        // A promotion would happen before the next check of the members, two seconds later.
+        std::thread::sleep(std::time::Duration::from_millis(2_500));
     }
     cluster.wait_for_kinds(&[("n1", "voter"), ("n2", "learner")]);
 }
