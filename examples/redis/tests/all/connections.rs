@@ -88,6 +88,9 @@ fn nothing_runs_without_the_password() {
     {
         assert!(client.ask(request).starts_with("-NOAUTH"), "{request}");
     }
+    for request in ["SUBSCRIBE c", "UNSUBSCRIBE", "PUBSUB NUMPAT", "BLPOP l 0", "SELECT 1"] {
+        assert!(client.ask(request).starts_with("-NOAUTH"), "{request}");
+    }
     for request in ["AUTH secre", "AUTH secrets", "AUTH other secret", "HELLO 3 AUTH default wrong"]
     {
         assert!(client.ask(request).starts_with("-WRONGPASS"), "{request}");
