@@ -31,7 +31,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: restore
-          image: driftless:0.1.3
+          image: driftless:0.1.4
           args:
             - backup
             - restore
