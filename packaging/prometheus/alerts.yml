@@ -12,17 +12,23 @@ groups:
           summary: The cluster {{ $labels.job }} accepts no writes.
           description: Run `driftless status`.
       - alert: DriftlessNoMemberAnswers
-        expr: max by (job) (up) == 0 and on (job) max by (job) (max_over_time(driftless_verdict[1d]))
+        # A job is ours if it had a verdict in the last day. After that, the alert itself is the evidence.
+        expr: >
+          max by (job) (up) == 0 and on (job) (
+            max_over_time(driftless_verdict[1d])
+            or max_over_time(ALERTS{alertname="DriftlessNoMemberAnswers", alertstate="firing"}[1d]))
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: No member of the cluster {{ $labels.job }} answers Prometheus.
           description: Check the machines, and the certificate of Prometheus.
       - alert: DriftlessSurvivesNoFailure
-        # A cluster of one or two voters never survives a failure.
+        # A cluster of one or two voters never survives a failure. After a day, the alert lasts while there is a problem.
         expr: >
-          max by (job) (driftless_failures_survived) == 0
-          and on (job) max by (job) (max_over_time(driftless_failures_survived[1d])) > 0
+          max by (job) (driftless_failures_survived) == 0 and on (job) (
+            max_over_time(driftless_failures_survived[1d]) > 0
+            or max_over_time(ALERTS{alertname="DriftlessSurvivesNoFailure", alertstate="firing"}[1d])
+              and on (job) driftless_problem)
         for: 10m
         labels: {severity: critical}
         annotations:

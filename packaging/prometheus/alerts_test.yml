@@ -34,3 +34,21 @@ tests:
           - {labels: '{alertname="DriftlessSurvivesNoFailure"}', value: 1}
           - {labels: '{alertname="DriftlessProblem"}', value: 1}
           - {labels: '{alertname="DriftlessUnstable"}', value: 1}
+  - name: critical alerts last as long as their faults, and end with them
+    interval: 4m
+    input_series:
+      - {series: 'driftless_failures_survived{job="etcd", instance="a"}', values: 1 0x400 1x20}
+      - {series: 'driftless_problem{job="etcd", instance="a", cause="down", member="c"}', values: _ 1x400 stale}
+      - {series: 'up{job="gone", instance="g"}', values: 1 0x400 1x20}
+      - {series: 'driftless_verdict{job="gone", instance="g", state="healthy"}', values: 1 stale}
+      # This cluster was reduced to one voter on purpose.
+      - {series: 'driftless_failures_survived{job="single", instance="s"}', values: 1 0x420}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing", severity="critical"})
+        eval_time: 26h
+        exp_samples:
+          - {labels: '{alertname="DriftlessNoMemberAnswers", job="gone"}', value: 1}
+          - {labels: '{alertname="DriftlessSurvivesNoFailure", job="etcd"}', value: 1}
+      - expr: ALERTS
+        eval_time: 27h
+        exp_samples: []
