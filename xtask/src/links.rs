@@ -95,7 +95,7 @@ pub(crate) fn resolve(folder: &str, path: &str) -> String {
 }
 
 /// Whether a heading of `text` has this anchor on GitHub.
-fn has_heading(text: &str, anchor: &str) -> bool {
+pub(crate) fn has_heading(text: &str, anchor: &str) -> bool {
     text.lines().filter(|line| line.starts_with('#')).any(|line| {
         let heading = line.trim_start_matches('#').trim().to_lowercase();
         let kept = heading.chars().filter(|c| c.is_alphanumeric() || matches!(c, ' ' | '-' | '_'));

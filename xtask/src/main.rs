@@ -9,6 +9,7 @@ mod fuzz;
 mod h2spec;
 mod imports;
 mod links;
+mod messages;
 mod mutations;
 mod page;
 mod paper;
@@ -54,7 +55,7 @@ Development commands of this workspace.
   cargo xtask site --out DIR [--without-lesson]
                                     writes the manual and the lesson as a site; needs mdBook
   cargo xtask tidy                  checks file headers, links in documents (to files, code and moments
-                                    of the lesson), and file lengths
+                                    of the lesson), references to the manual in messages, and file lengths
   cargo xtask upgrade [ROUNDS] [COMMIT]
                                     builds an earlier release (by default each one), and
                                     upgrades its members to this version under load, in 20 ROUNDS;

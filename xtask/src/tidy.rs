@@ -1,12 +1,12 @@
 //! Checks of the style: every source file begins with a description, and the links in documents
-//! have a target. Long files are reported. `links.rs` checks the links.
+//! have a target. Long files are reported. `links.rs` checks the links, and `messages.rs` the references in
+//! strings.
 //!
 //! Clippy refuses `todo!`, `unimplemented!`, `dbg!` and `unwrap` (`imports` checks that every
 //! package inherits those lints). Here, only comments about unfinished work are refused.
 
-use crate::links;
 use crate::workspace::Workspace;
-use crate::{Failure, Findings};
+use crate::{Failure, Findings, links, messages};
 
 /// Longer files are reported, but are not an error.
 const LINES_MAX: usize = 500;
@@ -21,6 +21,7 @@ pub(crate) fn check(workspace: &Workspace) -> Result<Findings, Failure> {
         for file in workspace.files(folder, "rs")? {
             let text = workspace.read(&file)?;
             findings.extend(check_source(&file, &text));
+            findings.extend(messages::check(&file, &text, |page| workspace.read(page).ok()));
             let lines = text.lines().count();
             if lines > LINES_MAX && !file.contains("/generated/") {
                 println!("note: {file} has {lines} lines: consider splitting it");
