@@ -8,6 +8,7 @@ use driftless_member::VerifyError;
 use serde_json::json;
 use std::fmt::{self, Display};
 use std::io;
+use std::path::Path;
 use std::process::ExitCode;
 
 /// Why a command failed.
@@ -100,7 +101,24 @@ impl Display for Failure {
 impl From<driftless_client::Error> for Failure {
     fn from(error: driftless_client::Error) -> Self {
         let kind = if error.is_unanswered() { Self::Unreachable } else { Self::Failed };
-        kind(error.to_string())
+        let is_refused = |(_, why): &(_, String)| why.starts_with("Connection refused");
+        match &error {
+            driftless_client::Error::Unreachable { tried, .. } if tried.iter().all(is_refused) => {
+                kind(format!("{error}\n{}", where_members_run(Path::new("/"))))
+            }
+            _ => kind(error.to_string()),
+        }
+    }
+}
+
+/// The advice if nothing listens. Beside an installed member, `driftless up` would start an unrelated cluster.
+fn where_members_run(root: &Path) -> &'static str {
+    let installed = ["etc/default/driftless", "var/lib/driftless", "var/lib/etcd"];
+    if installed.iter().any(|path| root.join(path).exists()) {
+        "A member is installed on this machine. Use its --advertise-client-urls as the endpoint, with \
+         --cacert, --cert and --key if it needs TLS."
+    } else {
+        "`driftless up` starts a cluster on this machine."
     }
 }
 
@@ -153,5 +171,18 @@ pub(crate) fn output_failed(error: &io::Error) -> Failure {
         Failure::OutputClosed
     } else {
         Failure::Failed(format!("cannot write the output: {error}"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::where_members_run;
+
+    #[test]
+    fn a_new_cluster_is_not_advised_beside_an_installed_member() {
+        let root = tempfile::tempdir().unwrap();
+        assert!(where_members_run(root.path()).contains("driftless up"));
+        std::fs::create_dir_all(root.path().join("var/lib/driftless")).unwrap();
+        assert!(!where_members_run(root.path()).contains("driftless up"));
     }
 }

@@ -75,9 +75,7 @@ fn reasons(operation: &str, tried: &[(Endpoint, String)]) -> String {
         writeln!(text, "  {endpoint}: {reason}").expect("writing to a String");
     }
     if tried.iter().all(|(_, reason)| reason.starts_with("Connection refused")) {
-        text.push_str(
-            "Is the cluster running? `driftless up` starts one; --endpoints selects another.",
-        );
+        text.push_str("Is the cluster running? --endpoints selects its members.");
     // Otherwise a member has said why it does not serve.
     } else if !tried.iter().any(|(_, reason)| reason.contains("driftless: ")) {
         text.push_str("Is a majority of the members up, and reachable from here?");

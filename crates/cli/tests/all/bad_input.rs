@@ -257,7 +257,7 @@ fn unreachable_endpoints_and_missing_quorum_are_distinguished() {
     let (client, _) = first_ports();
     let endpoint = format!("127.0.0.1:{client}");
     let text = failed(&driftless(["get", "--endpoints", &endpoint, "a"]), 3);
-    assert_contains(&text, &[&endpoint, "refused", "driftless up"]);
+    assert_contains(&text, &[&endpoint, "refused", "--endpoints", "on this machine"]);
     failed(&driftless(["put", "--endpoints", &endpoint, "a", "1"]), 3);
     failed(&driftless(["status", "--endpoints", &endpoint]), 3);
     failed(&driftless(["watch", "--endpoints", &endpoint, "a"]), 3);
