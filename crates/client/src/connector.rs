@@ -95,6 +95,13 @@ impl Connector {
         self.secure(TcpStream::connect(endpoint.as_str()).await?, endpoint).await
     }
 
+    /// Whether the server at `endpoint` has a certificate that is valid for `other`.
+    #[doc(hidden)]
+    pub async fn has_certificate_of(&self, endpoint: &Endpoint, other: &Endpoint) -> bool {
+        let Ok(stream) = TcpStream::connect(endpoint.as_str()).await else { return false };
+        self.uses_tls(other) && self.secure(stream, other).await.is_ok()
+    }
+
     /// Begins TLS on a new connection, if the endpoint needs it.
     pub(crate) async fn secure(
         &self,

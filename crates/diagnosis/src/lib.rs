@@ -8,11 +8,13 @@
 
 mod facts;
 mod judge;
+mod migration;
 mod report;
 mod verdict;
 
 pub use facts::*;
-pub use judge::{Refusal, duration, judge, may_stop};
+pub use judge::{Refusal, duration, judge, judge_with, may_stop};
+pub use migration::*;
 pub use report::*;
 pub use verdict::*;
 

@@ -1,6 +1,7 @@
 //! The verdict, and the causes that it can name.
 
-use serde::{Deserialize, Serialize};
+use serde::ser::SerializeStruct as _;
+use serde::{Deserialize, Serialize, Serializer};
 
 /// The state of a cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -30,9 +31,9 @@ pub enum State {
 }
 
 /// Something that is wrong.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub struct Problem {
-    /// Its kind.
+    /// Its kind. [`Problem::name`] also knows the kinds that were added after 0.1.3.
     pub cause: Cause,
     /// The name of the member, or its ID if it has none. `None` if it concerns the whole cluster.
     pub member: Option<String>,
@@ -140,6 +141,26 @@ impl Problem {
     pub(crate) fn new(cause: Cause, member: Option<&str>, text: String, remedy: String) -> Self {
         let link = format!("{MANUAL}#{}", cause.name());
         Self { cause, member: member.map(str::to_owned), text, remedy, link }
+    }
+
+    /// The name of its kind in JSON and in metrics. [`Cause`] cannot grow, so the link names the later kinds.
+    pub fn name(&self) -> &str {
+        match (self.cause, self.link.split_once('#')) {
+            (Cause::Unknown, Some((_, anchor))) => anchor,
+            (cause, _) => cause.name(),
+        }
+    }
+}
+
+impl Serialize for Problem {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let mut fields = serializer.serialize_struct("Problem", 5)?;
+        fields.serialize_field("cause", self.name())?;
+        fields.serialize_field("member", &self.member)?;
+        fields.serialize_field("text", &self.text)?;
+        fields.serialize_field("remedy", &self.remedy)?;
+        fields.serialize_field("link", &self.link)?;
+        fields.end()
     }
 }
 

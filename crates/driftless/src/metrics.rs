@@ -1,6 +1,7 @@
 //! Metrics: updated by the node's threads with relaxed atomics, and read as plain data.
 
 use crate::links::contact::{ContactMeter, PeerContact};
+use driftless_node::codec::frame::HelloRefusal;
 use driftless_node::raft::NodeId;
 use driftless_node::{Report, SnapshotDone};
 use parking_lot::Mutex;
@@ -291,6 +292,13 @@ impl Counters {
             && let Some(contact) = self.known_contact(*peer)
         {
             contact.lost();
+        }
+        if let Report::PeerReached { peer }
+        | Report::FoundedSeparately { peer }
+        | Report::RefusedBy { peer, refusal: HelloRefusal::Cluster } = report
+            && let Some(contact) = self.known_contact(*peer)
+        {
+            contact.set_in_other_cluster(!matches!(report, Report::PeerReached { .. }));
         }
         if let Report::Disk { is_stalled } = report {
             self.is_disk_stalled.store(*is_stalled, Relaxed);

@@ -10,6 +10,7 @@ mod model_tests;
 mod presence;
 mod quorum;
 mod resources;
+mod sides;
 mod symptoms;
 #[cfg(test)]
 mod tests;
@@ -17,14 +18,20 @@ mod upkeep;
 
 pub use quorum::{Refusal, may_stop};
 
-use crate::{Cause, Facts, Link, Member, Problem, State, Verdict};
+use crate::{Cause, Facts, Link, MANUAL, Member, Problem, Programs, State, Verdict};
 
 /// Facts are exchanged each second, and pass through the leader. Older ones are not used.
 const FRESH_MS: u64 = 3_500;
 
 /// The verdict for these members. Also sets their `is_working`, `lag` and `last_contact_ms`.
 pub fn judge(members: &mut [Member]) -> Verdict {
-    let mut case = Case { members, findings: Vec::new() };
+    judge_with(members, &Programs::new())
+}
+
+/// The same for an observer that knows what runs at the addresses of members.
+pub fn judge_with(members: &mut [Member], programs: &Programs) -> Verdict {
+    let mut case = Case { members, programs, findings: Vec::new() };
+    case.sides();
     case.differing();
     case.absent();
     case.cut_off();
@@ -52,11 +59,14 @@ pub fn judge(members: &mut [Member]) -> Verdict {
 /// The members, and what was found so far.
 struct Case<'a> {
     members: &'a [Member],
+    programs: &'a Programs,
     findings: Vec<Finding<'a>>,
 }
 
 struct Finding<'a> {
     cause: Cause,
+    /// That of the cause, or of a kind that [`Cause`] does not have.
+    name: &'static str,
     member: Option<&'a Member>,
     text: String,
     remedy: String,
@@ -76,7 +86,8 @@ impl Member {
 
 impl<'a> Case<'a> {
     fn add(&mut self, cause: Cause, member: Option<&'a Member>, text: String, remedy: &str) {
-        self.findings.push(Finding { cause, member, text, remedy: remedy.to_owned() });
+        let (name, remedy) = (cause.name(), remedy.to_owned());
+        self.findings.push(Finding { cause, name, member, text, remedy });
     }
 
     /// Whether one of these causes was found for the member.
@@ -85,8 +96,9 @@ impl<'a> Case<'a> {
         self.findings.iter().filter(is_its).any(|it| causes.contains(&it.cause))
     }
 
+    /// Whether it runs, on the side that is judged.
     fn runs(&self, member: &Member) -> bool {
-        !self.has(member, &[Cause::Down, Cause::Hung])
+        !self.has(member, &[Cause::Down, Cause::Hung, Cause::OtherCluster, Cause::Unknown])
     }
 
     /// The members that run and have reported recently.
@@ -143,8 +155,10 @@ impl<'a> Case<'a> {
         let (total, working) =
             (voters().count(), voters().filter(|it| self.is_working(it)).count());
         let survives = quorum::spare(self.members, |it| self.is_working(it)).unwrap_or(0);
-        let outage = self.outage();
-        let has_absent = self.findings.iter().any(|it| it.cause <= Cause::CutOff);
+        let unseen = self.unseen_majority();
+        let outage = self.outage().filter(|_| unseen.is_none());
+        let has_absent = self.findings.iter().any(|it| it.cause <= Cause::CutOff)
+            || self.members.iter().any(|it| !self.runs(it));
         if !self.leader_known() && !has_absent {
             let text = "The members run, but have elected no leader.".to_owned();
             let remedy = "An election takes a few seconds. If this lasts, read the members' logs.";
@@ -158,14 +172,16 @@ impl<'a> Case<'a> {
             None => State::Degraded,
         };
         let more = if working < total { " more" } else { "" };
-        let summary = outage.unwrap_or_else(|| match survives {
-            0 => format!("The cluster serves, but survives no{more} failures of voters."),
-            1 => format!("The cluster survives the failure of 1{more} voter."),
-            n => format!("The cluster survives the failure of {n}{more} voters."),
+        let cluster = if self.is_etcd() { "The etcd cluster" } else { "The cluster" };
+        let summary = outage.or(unseen).unwrap_or_else(|| match survives {
+            0 => format!("{cluster} serves, but survives no{more} failures of voters."),
+            1 => format!("{cluster} survives the failure of 1{more} voter."),
+            n => format!("{cluster} survives the failure of {n}{more} voters."),
         });
         self.findings.sort_by_key(|finding| finding.cause);
-        let problem = |Finding { cause, member, text, remedy }: &Finding<'_>| {
-            Problem::new(*cause, member.map(Member::label), text.clone(), remedy.clone())
+        let problem = |Finding { cause, name, member, text, remedy }: &Finding<'_>| Problem {
+            link: format!("{MANUAL}#{name}"),
+            ..Problem::new(*cause, member.map(Member::label), text.clone(), remedy.clone())
         };
         let problems = self.findings.iter().map(problem).collect();
         Verdict { state, survives: survives as u32, summary, problems }

@@ -1,7 +1,7 @@
 //! Members that are down, hung or cut off.
 
 use super::{Case, FRESH_MS, duration, list, majority};
-use crate::{Cause, Contact, Facts, Link, Member};
+use crate::{Cause, Contact, Facts, Link, Member, Program};
 
 /// Connections fail for a moment whenever a member starts.
 const SETTLED_MS: u64 = 1_500;
@@ -43,7 +43,7 @@ impl<'a> Case<'a> {
         // The facts of a member that has just stopped say nothing about the others. So those come
         // first of which the observer has direct evidence.
         let (direct, others): (Vec<_>, Vec<_>) =
-            self.members.iter().partition(|it| fails(it.contact));
+            self.members.iter().filter(|it| self.runs(it)).partition(|it| fails(it.contact));
         for member in direct.into_iter().chain(others) {
             let name = member.label();
             let last_sign = self.last_sign(member);
@@ -68,8 +68,8 @@ impl<'a> Case<'a> {
                 Some(_) if member.client_urls.is_empty() && !member.is_witness && last_sign.is_none() => self.add(
                     Cause::Down,
                     Some(member),
-                    format!("{name} is down: it was added, but has not started."),
-                    "Start it.",
+                    format!("{name} is down or out of reach: it was added, but has never connected."),
+                    "Start it. If it runs, check its peer URL and the network.",
                 ),
                 Some(Contact::Refused) => self.add(
                     Cause::Down,
@@ -90,26 +90,33 @@ impl<'a> Case<'a> {
     /// Adds to the remedies what to do if a member is lost for good.
     pub(super) fn advise_on_loss(&mut self) {
         let running = self.members.iter().filter(|it| it.votes && self.runs(it)).count();
-        let if_lost = if running < majority(self.members) {
+        let if_lost = if self.may_be_migrating() {
+            return;
+        } else if running < majority(self.members) {
             " If a majority is lost for good, see docs/operators/recovery.md."
         } else if self.has_majority() {
             " If it is lost for good, remove it with `driftless member remove`, and add another."
         } else {
             return;
         };
-        let needed: Vec<_> = self.members.iter().filter(|it| self.is_needed(it)).collect();
+        // A machine on which a process answers is not lost.
+        let is_kept = |it: &&Member| {
+            self.is_needed(it) || self.programs.get(&it.id) == Some(&Program::Unknown)
+        };
+        let kept: Vec<_> = self.members.iter().filter(is_kept).collect();
         for finding in self.findings.iter_mut().filter(|it| it.cause == Cause::Down) {
-            if finding.member.is_some_and(|member| !needed.contains(&member)) {
+            if finding.member.is_some_and(|member| !kept.contains(&member)) {
                 finding.remedy += if_lost;
             }
         }
     }
 
-    /// Whether others wait for the state of this member, and no member that reports has one.
-    fn is_needed(&self, member: &Member) -> bool {
-        let reporting = self.reporting();
-        reporting.iter().any(|(_, facts)| facts.waits_for.as_ref() == Some(&member.id))
-            && reporting.iter().all(|(_, facts)| facts.log.last_index == 0)
+    /// Whether others wait for the state of this member, and no member that reports has one. Only members
+    /// of 0.1.3 wait for a particular one.
+    pub(super) fn is_needed(&self, member: &Member) -> bool {
+        let reports = || self.members.iter().filter_map(Member::fresh);
+        reports().any(|facts| facts.waits_for.as_ref() == Some(&member.id))
+            && reports().all(|facts| facts.log.last_index == 0)
     }
 
     /// The time since the last sign that a member runs.
@@ -126,7 +133,8 @@ impl<'a> Case<'a> {
         if member.contact == Contact::Silent && !is_full(member) {
             return Some(Contact::Silent);
         }
-        if member.contact == Contact::Connected || is_observer {
+        let is_etcd = self.program(member) == Some(Program::Etcd);
+        if member.contact == Contact::Connected || is_observer || is_etcd {
             return None;
         }
         let (links, last_sign) = (self.links_to(member), self.last_sign(member));
@@ -195,7 +203,8 @@ impl<'a> Case<'a> {
         for member in self.members {
             if fails(member.contact)
                 && !is_full(member)
-                && !self.has(member, &[Cause::Down, Cause::Hung, Cause::CutOff])
+                && self.runs(member)
+                && !self.has(member, &[Cause::CutOff])
             {
                 let text = format!("{} runs, but cannot be reached from here.", member.label());
                 let remedy = "Check its --advertise-client-urls, and the firewall and the certificate \

@@ -2,7 +2,7 @@
 
 use super::presence::is_broken;
 use super::{Case, list, majority};
-use crate::{Cause, Facts, Member, Service};
+use crate::{Cause, Contact, Facts, Member, Program, Service};
 use std::collections::BTreeMap;
 
 /// An entry must be stored and committed by this sample of the leader's log, which is two or three seconds old.
@@ -18,9 +18,9 @@ impl Case<'_> {
         let (total, majority) = (voters().count(), majority(self.members));
         let running = voters().filter(|it| self.runs(it)).count();
         if running < majority {
-            return Some(format!(
+            return self.division().or(Some(format!(
                 "A majority needs {majority} of {total} voters, but only {running} can be reached."
-            ));
+            )));
         }
         let leader = self.leader().map(|(_, facts)| facts);
         let has_alarm = self.reporting().iter().any(|(_, facts)| facts.store.has_alarm);
@@ -52,7 +52,7 @@ impl Case<'_> {
 
     /// Whether the leader exchanges messages with this member, as far as it reports that.
     fn is_reached(&self, member: &Member) -> bool {
-        let Some((_, facts)) = self.leader() else { return true };
+        let Some((_, facts)) = self.leader() else { return self.runs(member) };
         let mut links = facts.links.iter();
         self.runs(member) && !links.any(|link| link.to == member.id && is_broken(facts, link))
     }
@@ -78,10 +78,17 @@ impl Case<'_> {
         if own.is_some_and(|facts| facts.is_starting) {
             return Some("has started, but does not serve yet");
         }
+        // etcd reports no links.
+        if self.program(member) == Some(Program::Etcd) && own.is_none_or(|it| it.leader.is_none()) {
+            return Some("is not known to follow the leader of etcd");
+        }
         let (_, leader) = self.leader()?;
-        let stored = leader.links.iter().find(|link| link.to == member.id)?.stored;
+        let link = leader.links.iter().find(|link| link.to == member.id)?;
+        if link.contact != Contact::Connected && link.heard_ms.is_none() {
+            return Some("has not answered the leader yet");
+        }
         let overdue = leader.log.last_before.get(OVERDUE_SAMPLE);
-        if stored.zip(overdue).is_some_and(|(stored, overdue)| stored < *overdue) {
+        if link.stored.zip(overdue).is_some_and(|(stored, overdue)| stored < *overdue) {
             return Some("has not stored the entries of the last seconds");
         }
         let is_unanswered = own.is_some_and(|facts| facts.unanswered >= UNANSWERED_MAX);

@@ -359,3 +359,57 @@ fn a_remedy_is_given_only_if_it_helps() {
     };
     assert!(full(800).contains("driftless compact") && full(2).starts_with("Raise"));
 }
+
+/// The verdict of an observer that has found these programs at n1, n2 and n3.
+fn with_programs(found: [Option<Program>; 3], change: impl FnOnce(&mut [Member])) -> Verdict {
+    let mut members = healthy();
+    change(&mut members);
+    let ids = members.iter().map(|member| member.id.clone());
+    let programs = ids.zip(found).filter_map(|(id, program)| Some((id, program?))).collect();
+    judge_with(&mut members, &programs)
+}
+
+#[test]
+fn no_member_is_given_up_during_a_migration_and_only_one_side_counts() {
+    use Program::{Driftless, Etcd, OtherCluster, Waiting};
+    let all = [Some(Driftless), Some(Waiting), Some(Etcd), Some(OtherCluster), None];
+    for found in (0..125).map(|n| [all[n % 5], all[n / 5 % 5], all[n / 25]]) {
+        let verdict = with_programs(found, |members| {
+            let stopped = || (1..=3).filter(|number| found[number - 1].is_none());
+            for to in stopped() {
+                (1..=3).filter(|from| *from != to).for_each(|from| fail(members, from, to, 40));
+            }
+            for number in stopped() {
+                (members[number - 1].contact, members[number - 1].facts) = (Contact::Refused, None);
+            }
+        });
+        let count = |program| found.iter().filter(|it| **it == Some(program)).count();
+        let largest = count(Etcd).max(count(Driftless));
+        assert_eq!(verdict.survives, u32::from(largest == 3), "{found:?}");
+        assert_eq!(verdict.state == State::Healthy, largest == 3, "{found:?}");
+        assert!(largest >= 2 || verdict.state == State::Unavailable, "{found:?}");
+        let gives_up = |it: &Problem| it.remedy.contains("lost for good");
+        let is_migrating = count(Etcd) + count(Waiting) > 0;
+        assert!(!is_migrating || !verdict.problems.iter().any(gives_up), "{found:?}");
+    }
+}
+
+#[test]
+fn a_member_that_waits_with_0_1_3_runs_no_other_version() {
+    let version = "0.2.0".to_owned();
+    let waiting = Facts { is_starting: true, version, ..Facts::default() };
+    let verdict = with_programs([None; 3], |all| {
+        (1..=2).for_each(|number| facts(all, number).supports = [4, 4]);
+        *facts(all, 3) = waiting;
+    });
+    assert_eq!(verdict.problems.iter().map(Problem::name).collect::<Vec<_>>(), ["waiting"]);
+}
+
+#[test]
+fn a_voter_that_has_never_answered_the_leader_does_not_count() {
+    let verdict = verdict(|all| {
+        *link(all, 1, 3) = Link { to: "n3".into(), ..Link::default() };
+        facts(all, 1).uptime_s = 0;
+    });
+    assert_eq!(verdict, "degraded 0 behind:n3");
+}

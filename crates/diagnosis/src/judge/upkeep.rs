@@ -105,8 +105,11 @@ impl Case<'_> {
         let Some((newest, _)) = groups.pop_last() else { return };
         for (version, members) in groups {
             for member in members {
-                let version =
-                    if version.text.is_empty() { "an earlier release" } else { version.text };
+                let version = match version.text {
+                    "" => "an earlier release",
+                    same if same == newest.text => "an earlier build of the same version",
+                    text => text,
+                };
                 let text =
                     format!("{} runs {version}, but others run {}.", member.label(), newest.text);
                 let remedy = "Finish the upgrade, one member at a time.";

@@ -24,6 +24,8 @@ pub struct PeerContact {
     /// Whether a process accepted the last connection before it failed, for example because of a
     /// certificate or because it belongs to another cluster.
     pub is_rejected: bool,
+    /// Whether a member of another cluster has answered at its address, and still listens there.
+    pub is_in_other_cluster: bool,
     /// When this member last stopped reaching it, or first failed to.
     pub lost_at: Option<Instant>,
 }
@@ -73,8 +75,13 @@ impl ContactMeter {
     pub(super) fn failed(&self, failure: DialFailure, is_rejected: bool) {
         let mut contact = self.0.lock();
         contact.is_rejected = is_rejected;
+        contact.is_in_other_cluster &= failure != DialFailure::Refused;
         contact.failure = Some(failure);
         contact.lost_at.get_or_insert_with(Instant::now);
+    }
+
+    pub(crate) fn set_in_other_cluster(&self, is_in_other_cluster: bool) {
+        self.0.lock().is_in_other_cluster = is_in_other_cluster;
     }
 
     pub(crate) fn lost(&self) {

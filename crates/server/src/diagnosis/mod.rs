@@ -7,13 +7,16 @@
 mod exchange;
 mod facts;
 mod history;
+mod programs;
 mod window;
 
 use crate::backend::Backend;
 use crate::config::TlsOptionNames;
 use crate::service::LocalMember;
 use driftless_api as pb;
-use driftless_diagnosis::{Election, Facts, Member, StatusReport, WINDOW_S, judge};
+use driftless_diagnosis::{
+    Election, Facts, Member, Program, StatusPage, StatusReport, WINDOW_S, judge_with,
+};
 use driftless_tls::Tls;
 use exchange::Others;
 use history::History;
@@ -52,11 +55,13 @@ pub(crate) struct Diagnosis<B> {
     window: Mutex<Window>,
     others: Mutex<Others>,
     history: Mutex<History>,
+    /// What has answered the last probe of each member without a link.
+    probed: Mutex<BTreeMap<driftless::NodeId, Program>>,
 }
 
 impl<B: Backend> Diagnosis<B> {
     pub(crate) fn new(member: Arc<LocalMember<B>>) -> Self {
-        let (others, history) = Default::default();
+        let (others, history, probed) = Default::default();
         Self {
             member,
             started_ms: now_ms(),
@@ -64,6 +69,7 @@ impl<B: Backend> Diagnosis<B> {
             window: Mutex::new(Window::new()),
             others,
             history,
+            probed,
         }
     }
 
@@ -105,7 +111,7 @@ impl<B: Backend> Diagnosis<B> {
     }
 
     /// `since`: also the history after that time.
-    pub(crate) fn report(&self, sees_load: bool, since: Option<u64>) -> StatusReport {
+    pub(crate) fn report(&self, sees_load: bool, since: Option<u64>) -> StatusPage {
         let mut all = self.all_facts();
         // The caller was checked against the permissions of this member. If it lags, they may be
         // outdated for the load of the others: authentication may have been enabled since.
@@ -130,15 +136,17 @@ impl<B: Backend> Diagnosis<B> {
         };
         let mut members: Vec<Member> = self.member.members().into_iter().map(member).collect();
         members.sort_by(|a, b| (&a.name, &a.id).cmp(&(&b.name, &b.id)));
-        StatusReport {
+        let programs = self.programs();
+        let report = StatusReport {
             observer: format!("{:x}", self.member.identity().member_id),
             now_ms: now_ms(),
-            verdict: judge(&mut members),
+            verdict: judge_with(&mut members, &programs),
             elections: elections(&members),
             members,
             is_redacted: !sees_load,
             history: since.map(|since| self.history.lock().after(since)).unwrap_or_default(),
-        }
+        };
+        StatusPage::new(report, programs)
     }
 }
 

@@ -37,6 +37,8 @@ pub(super) fn spawn<B: Backend>(
     });
     let observed = services.clone();
     tasks.spawn_on(async move { observed.diagnosis().observe().await }, runtime);
+    let (probing, peers) = (services.clone(), tls.peers.clone());
+    tasks.spawn_on(async move { probing.diagnosis().probe_peers(peers).await }, runtime);
     let compaction = compact_automatically(services.backend().clone(), config.auto_compaction);
     tasks.spawn_on(compaction, runtime);
     tasks

@@ -214,6 +214,6 @@ impl<B: Backend> Services<B> {
 /// The text of `/metrics`.
 pub fn render_metrics<B: Backend>(services: &Services<B>) -> String {
     let member = services.member();
-    let report = services.diagnosis().report(false, None);
+    let report = services.diagnosis().report(false, None).report;
     crate::metrics::render(member.backend(), member.metrics(), &member.condition(), &report)
 }

@@ -2,6 +2,7 @@
 
 mod load;
 mod may_stop;
+mod programs;
 mod survey;
 mod text;
 
@@ -11,7 +12,7 @@ use crate::failure::Failure;
 use crate::output::{join_lines, notify, print_json};
 use clap::Args;
 use driftless_api as pb;
-use driftless_diagnosis::{Contact, Member, State, judge};
+use driftless_diagnosis::{Cause, Contact, Member, Problem, State, Verdict, judge_with};
 use load::Load;
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -21,7 +22,7 @@ use survey::{Answer, Reported, Survey, survey};
 #[derive(Args)]
 #[command(after_help = "\
 Asks all members. Without --check and --may-stop, the exit code is 1 if a member does not answer,
-knows no leader or has an alarm.
+knows no leader, has an alarm, or is on the side of a migration that does not serve.
 
 LAG counts the committed entries that a member has not applied. CONTACT is the time since the
 leader heard from it. SYNC is the mean time of its writes to the log in the last 10 s, and
@@ -59,9 +60,9 @@ pub(super) async fn run(arguments: &StatusArguments) -> Result<(), Failure> {
             .await;
     }
     let cluster = arguments.connection.cluster()?;
-    let Survey { answers, mut members, strangers } =
+    let Survey { answers, mut members, programs, strangers } =
         survey(&arguments.connection, &cluster).await?;
-    let mut verdict = judge(&mut members);
+    let mut verdict = judge_with(&mut members, &programs);
     for endpoint in strangers {
         verdict.add_stranger(endpoint.as_str());
     }
@@ -83,7 +84,7 @@ pub(super) async fn run(arguments: &StatusArguments) -> Result<(), Failure> {
     }
     match verdict.state {
         _ if !arguments.check => {
-            errors(&answers).map_or(Ok(()), |errors| Err(Failure::new(errors)))
+            errors(&answers, &verdict).map_or(Ok(()), |errors| Err(Failure::new(errors)))
         }
         State::Healthy => Ok(()),
         State::Degraded => Err(Failure::Command(6)),
@@ -101,9 +102,20 @@ fn role(member_id: u64, status: &pb::StatusResponse) -> &'static str {
     }
 }
 
-fn errors(answers: &[Answer]) -> Option<String> {
+/// The problem of a member that runs, but not as a part of the cluster that is judged.
+fn apart<'a>(answer: &Answer, verdict: &'a Verdict) -> Option<&'a Problem> {
+    let name = if answer.member.name.is_empty() { answer.id() } else { answer.member.name.clone() };
+    let mut own = verdict.problems.iter().filter(|it| it.member.as_ref() == Some(&name));
+    own.find(|it| matches!(it.cause, Cause::Unknown | Cause::OtherCluster))
+}
+
+fn errors(answers: &[Answer], verdict: &Verdict) -> Option<String> {
     let mut errors = Vec::new();
-    for Answer { member, endpoint, status, .. } in answers {
+    for answer @ Answer { member, endpoint, status, .. } in answers {
+        if let Some(problem) = apart(answer, verdict) {
+            errors.push(problem.text.clone());
+            continue;
+        }
         let name = if member.name.is_empty() { endpoint } else { &member.name };
         match status {
             Ok(Reported::Witness(_)) => {}

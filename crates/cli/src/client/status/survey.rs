@@ -3,6 +3,7 @@
 //! Each member is asked for its page `/status` first. That needs no login and no leader, so a member
 //! that does not answer it at once is in trouble.
 
+use super::programs;
 use crate::client::Connection;
 use crate::client::inspect::{is_witness, member_list};
 use crate::failure::Failure;
@@ -10,7 +11,9 @@ use crate::output::readable;
 use driftless_api as pb;
 use driftless_api::client::{LoadClient, MaintenanceClient};
 use driftless_client::{Cluster, Connector, Endpoint, accepts_connections, describe};
-use driftless_diagnosis::{Contact, Facts, Log, Member, Share, StatusReport};
+use driftless_diagnosis::{
+    Contact, Facts, Log, Member, Program, Programs, Share, StatusPage, StatusReport,
+};
 use std::io::ErrorKind;
 use std::time::Duration;
 use tokio::task::JoinSet;
@@ -29,7 +32,19 @@ pub(super) struct Answer {
     pub(super) status: Result<Reported, String>,
     pub(super) load: pb::LoadResponse,
     pub(super) contact: Contact,
-    report: Option<StatusReport>,
+    pub(super) page: Option<StatusPage>,
+    /// The ID of the member of etcd that has answered, which may be another one.
+    pub(super) etcd_id: Option<u64>,
+}
+
+impl Answer {
+    pub(super) fn id(&self) -> String {
+        format!("{:x}", self.member.id)
+    }
+
+    fn report(&self) -> Option<&StatusReport> {
+        self.page.as_ref().map(|page| &page.report)
+    }
 }
 
 pub(super) enum Reported {
@@ -50,6 +65,7 @@ pub(super) struct Survey {
     pub(super) answers: Vec<Answer>,
     /// What is known of each from all answers.
     pub(super) members: Vec<Member>,
+    pub(super) programs: Programs,
     /// The endpoints at which a member of another cluster has answered.
     pub(super) strangers: Vec<Endpoint>,
 }
@@ -65,12 +81,12 @@ pub(super) async fn survey(connection: &Connection, cluster: &Cluster) -> Result
     };
     let members = match &first {
         // The call may need a user, but the verdict does not.
-        Some((endpoint, report)) if serves(report) && knows_leader(report) => {
+        Some((endpoint, StatusPage { report, .. })) if serves(report) && knows_leader(report) => {
             member_list(&cluster.only(endpoint), "status")
                 .await
                 .unwrap_or_else(|_| report.members.iter().map(listed).collect())
         }
-        Some((_, report)) => report.members.iter().map(listed).collect(),
+        Some((_, page)) => page.report.members.iter().map(listed).collect(),
         None => member_list(cluster, "status").await?,
     };
     let urls = members.iter().flat_map(|member| &member.client_urls);
@@ -88,8 +104,8 @@ pub(super) async fn survey(connection: &Connection, cluster: &Cluster) -> Result
     let mut strangers = Vec::new();
     while let Ok(Some(answer)) = timeout_at(others_end, others.join_next()).await {
         // A member that is joining knows no members yet.
-        let is_listed = |id: &String| answers.iter().any(|it| format!("{:x}", it.member.id) == *id);
-        if let Ok(Some((endpoint, report))) = answer
+        let is_listed = |id: &String| answers.iter().any(|it| it.id() == *id);
+        if let Ok(Some((endpoint, StatusPage { report, .. }))) = answer
             && observer(&report).is_some()
             && !report.members.iter().any(|member| is_listed(&member.id))
         {
@@ -97,10 +113,14 @@ pub(super) async fn survey(connection: &Connection, cluster: &Cluster) -> Result
         }
     }
     strangers.sort_by(|one, other| one.as_str().cmp(other.as_str()));
-    let reports =
-        || answers.iter().filter_map(|it| it.report.as_ref()).chain(first.iter().map(|it| &it.1));
+    let own_pages = || answers.iter().filter_map(|it| it.page.as_ref());
+    let first = || first.iter().map(|it| &it.1);
+    let mut programs = programs::reported(first().chain(own_pages()));
+    programs::complete(&mut programs, &answers, &caller.connector, answer_timeout).await;
+    let is_ours = |it: &&StatusReport| programs.get(&it.observer) != Some(&Program::OtherCluster);
+    let reports = || own_pages().chain(first()).map(|page| &page.report).filter(is_ours);
     let members = answers.iter().map(|answer| known(answer, reports())).collect();
-    Ok(Survey { answers, members, strangers })
+    Ok(Survey { answers, members, programs, strangers })
 }
 
 /// The first report that arrives from a voter with data. Others do not list the members.
@@ -108,14 +128,14 @@ async fn first_report(
     caller: &Caller,
     endpoints: &[Endpoint],
     within: Duration,
-) -> Option<(Endpoint, StatusReport)> {
+) -> Option<(Endpoint, StatusPage)> {
     let mut asking = reports(caller, endpoints);
     let first = async {
         while let Some(answer) = asking.join_next().await {
-            if let Ok(Some((endpoint, report))) = answer
-                && observer(&report).is_some_and(|it| it.votes && !it.is_witness)
+            if let Ok(Some((endpoint, page))) = answer
+                && observer(&page.report).is_some_and(|it| it.votes && !it.is_witness)
             {
-                return Some((endpoint, report));
+                return Some((endpoint, page));
             }
         }
         None
@@ -123,7 +143,7 @@ async fn first_report(
     timeout(within, first).await.ok()?
 }
 
-fn reports(caller: &Caller, endpoints: &[Endpoint]) -> JoinSet<Option<(Endpoint, StatusReport)>> {
+fn reports(caller: &Caller, endpoints: &[Endpoint]) -> JoinSet<Option<(Endpoint, StatusPage)>> {
     let report = |endpoint: &Endpoint| {
         let (connector, endpoint) = (caller.connector.clone(), endpoint.clone());
         async move {
@@ -176,13 +196,14 @@ async fn ask(
         status: Err(NO_ADDRESS.to_owned()),
         load: pb::LoadResponse::default(),
         contact: Contact::Unknown,
-        report: None,
+        page: None,
+        etcd_id: None,
     };
     if is_witness(&answer.member) {
         answer.status = probe_witness(&answer.member, answer_timeout).await.map(Reported::Witness);
         return answer;
     }
-    let id = format!("{:x}", answer.member.id);
+    let id = answer.id();
     // A member that is only slow is waited for.
     let give_up = async {
         sleep(answer_timeout).await;
@@ -200,17 +221,18 @@ async fn ask(
         }
     };
     if let Some(endpoint) = found {
-        if answer.report.as_ref().is_none_or(serves) {
-            let can_log_in = answer.report.as_ref().is_none_or(knows_leader);
+        if answer.report().is_none_or(serves) {
+            let can_log_in = answer.report().is_none_or(knows_leader);
             let max_wait = if can_log_in { caller.timeout } else { answer_timeout };
             answer.status = call(&caller.connector, &endpoint, max_wait, &mut answer.load).await;
-            // A member that waits to take over forwards its clients to a member of etcd.
-            if let (None, Ok(Reported::Status(status))) = (&answer.report, &answer.status)
-                && status.header.as_ref().is_some_and(|it| it.member_id != answer.member.id)
-            {
-                answer.status =
-                    Err("another member answers for it, as during a takeover".to_owned());
-                answer.contact = Contact::Failed;
+            if let (None, Ok(Reported::Status(status))) = (&answer.page, &answer.status) {
+                let id = status.header.as_ref().map_or(answer.member.id, |it| it.member_id);
+                let is_etcd = programs::is_etcd(&caller.connector, &endpoint, status, max_wait);
+                answer.etcd_id = is_etcd.await.then_some(id);
+                if id != answer.member.id {
+                    answer.status = Err("another member answers for it".to_owned());
+                    answer.contact = Contact::Failed;
+                }
             }
         } else {
             answer.status = Err("it has started, but does not serve yet".to_owned());
@@ -234,7 +256,7 @@ async fn read_page(caller: &Caller, answer: &mut Answer) -> Option<Endpoint> {
         match caller.connector.page(&endpoint, "/status", connected).await {
             Ok(page) => {
                 answer.contact = Contact::Connected;
-                answer.report = page.and_then(|page| serde_json::from_slice(&page).ok());
+                answer.page = page.and_then(|page| serde_json::from_slice(&page).ok());
                 return Some(endpoint);
             }
             Err(error) => {
@@ -252,7 +274,7 @@ async fn is_heard(caller: &Caller, everyone: &[Endpoint], id: &str, within: Dura
     let mut asking = reports(caller, everyone);
     let heard = async {
         while let Some(answer) = asking.join_next().await {
-            let Ok(Some((_, report))) = answer else { continue };
+            let Ok(Some((_, StatusPage { report, .. }))) = answer else { continue };
             let facts = observer(&report).and_then(|it| it.facts.as_ref());
             let link = facts.and_then(|facts| facts.links.iter().find(|link| link.to == id));
             let heard = link.and_then(|link| link.heard_ms).map(Duration::from_millis);
@@ -300,11 +322,11 @@ async fn call(
 
 /// A member with the newest facts that any report has of it.
 fn known<'a>(answer: &Answer, reports: impl Iterator<Item = &'a StatusReport>) -> Member {
-    let (member, id) = (&answer.member, format!("{:x}", answer.member.id));
+    let (member, id) = (&answer.member, answer.id());
     let all = reports.flat_map(|report| &report.members).filter(|it| it.id == id);
     let mut facts =
         all.filter_map(|it| it.facts.as_ref()).min_by_key(|facts| facts.age_ms).cloned();
-    if let (None, Ok(Reported::Status(status))) = (&answer.report, &answer.status) {
+    if let (None, Ok(Reported::Status(status))) = (&answer.page, &answer.status) {
         facts = Some(facts_of_earlier_release(member.id, status));
     }
     if let Some(facts) = &mut facts {
@@ -327,6 +349,7 @@ fn known<'a>(answer: &Answer, reports: impl Iterator<Item = &'a StatusReport>) -
     }
 }
 
+/// The little that etcd, or a release without the page `/status`, tells a client.
 fn facts_of_earlier_release(id: u64, status: &pb::StatusResponse) -> Facts {
     Facts {
         uptime_s: u32::MAX.into(),

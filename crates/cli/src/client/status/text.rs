@@ -1,8 +1,8 @@
 //! The text of `status`: the verdict first, and then the members.
 
 use super::load::Load;
-use super::role;
 use super::survey::{Answer, Reported};
+use super::{apart, role};
 use crate::failure::Failure;
 use crate::output::{Table, human_bytes, print, print_bytes};
 use driftless_api as pb;
@@ -36,7 +36,7 @@ pub(super) fn print_status(
     }
     let parts = [
         format!("  {}\n{}", verdict.summary, problems(verdict)),
-        states(answers).render(""),
+        states(answers, verdict).render(""),
         measurements(answers, members).render("  "),
         versions(answers),
     ];
@@ -49,7 +49,7 @@ fn problems(verdict: &Verdict) -> String {
     for problem in &verdict.problems {
         text += &wrap("* ", &problem.text);
         text += &wrap("  ", &problem.remedy);
-        text += &wrap("  ", &format!("See {MANUAL}#{}", problem.cause.name()));
+        text += &wrap("  ", &format!("See {MANUAL}#{}", problem.name()));
     }
     text
 }
@@ -106,7 +106,7 @@ fn measurements(answers: &[Answer], members: &[Member]) -> Table {
 }
 
 /// Scripts rely on the order of these columns.
-fn states(answers: &[Answer]) -> Table {
+fn states(answers: &[Answer], verdict: &Verdict) -> Table {
     let mut table = Table::new(["NAME", "ENDPOINT", "ID", "ROLE", "TERM", "COMMITTED", "APPLIED"]);
     for answer in answers {
         let Answer { member, endpoint, .. } = answer;
@@ -116,6 +116,7 @@ fn states(answers: &[Answer]) -> Table {
             Err(_) if answer.contact == Contact::Connected => "unknown",
             Err(_) => "unreachable",
         };
+        let role = apart(answer, verdict).map_or(role, |problem| problem.name());
         let number = |of: fn(&pb::StatusResponse) -> u64| {
             status(answer).map_or_else(dash, |status| of(status).to_string())
         };
@@ -147,7 +148,8 @@ fn versions(answers: &[Answer]) -> String {
             let protocol = version(it.protocol_agreed, it.protocol_supported);
             format!(", protocol {protocol}, store {}", version(it.store_agreed, it.store_supported))
         });
-        Some((answer.member.name.clone(), format!("etcd API {}{ours}", status.version)))
+        let api = if answer.etcd_id.is_some() { "" } else { " API" };
+        Some((answer.member.name.clone(), format!("etcd{api} {}{ours}", status.version)))
     };
     let all: Vec<(String, String)> = answers.iter().filter_map(of).collect();
     match all.first() {

@@ -67,6 +67,9 @@ impl Migration {
         {
             fs::write(self.file(name), text).unwrap();
         }
+        let names = ["127.0.0.1".to_owned(), "localhost".to_owned()];
+        let named = CertificateParams::new(names).unwrap().signed_by(&key, &authority).unwrap();
+        fs::write(self.file("cert-with-localhost"), named.pem()).unwrap();
         self.has_tls = true;
     }
 

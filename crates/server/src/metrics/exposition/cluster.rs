@@ -21,10 +21,10 @@ pub(super) fn cluster(text: &mut Text, report: &StatusReport) {
     let name = "driftless_problem";
     text.head(name, "gauge", "1 for each problem of the verdict.");
     // Members may have the same name, but a series must be unique.
-    let problems = verdict.problems.iter().map(|it| (it.cause, it.member.as_deref()));
+    let problems = verdict.problems.iter().map(|it| (it.name(), it.member.as_deref()));
     for (cause, member) in problems.collect::<BTreeSet<_>>() {
         let member = label(member.unwrap_or_default());
-        let _ = writeln!(text.0, "{name}{{cause=\"{}\",member=\"{member}\"}} 1", cause.name());
+        let _ = writeln!(text.0, "{name}{{cause=\"{cause}\",member=\"{member}\"}} 1");
     }
     let mut by_member = |name, help, value: fn(&Member) -> Option<f64>| {
         text.head(name, "gauge", help);

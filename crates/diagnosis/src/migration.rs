@@ -1,0 +1,69 @@
+//! What runs at the address of each member during a migration from etcd or a rollback, and the causes that follow.
+
+use crate::StatusReport;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// What answers at the address of a member.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum Program {
+    /// Driftless, as a member of this cluster.
+    Driftless,
+    /// Driftless, which waits with the data of etcd.
+    Waiting,
+    /// etcd. The member was never migrated, or was handed back.
+    Etcd,
+    /// Driftless, as a member of another cluster.
+    OtherCluster,
+    /// A process that has not been identified, or one that a later version knows.
+    #[serde(other)]
+    Unknown,
+}
+
+/// The programs by the IDs of members. A member at whose address nothing has answered is missing.
+pub type Programs = BTreeMap<String, Program>;
+
+/// The page `/status` of a member: its report, with the fields that were added after 0.1.3.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct StatusPage {
+    /// The fields that all releases know.
+    #[serde(flatten)]
+    pub report: StatusReport,
+    /// What this member has found at the peer ports.
+    #[serde(default)]
+    pub programs: Programs,
+}
+
+impl StatusPage {
+    /// A page with these fields.
+    pub fn new(report: StatusReport, programs: Programs) -> Self {
+        Self { report, programs }
+    }
+}
+
+/// The kinds of problem of a migration. Such a problem has [`Cause::Unknown`](crate::Cause::Unknown), and
+/// its [name](crate::Problem::name) is that of its kind.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum MigrationCause {
+    /// A member waits with the data of etcd.
+    Waiting,
+    /// A member runs etcd, which has no majority.
+    RunsEtcd,
+    /// A member runs Driftless, but a majority runs etcd.
+    BesideEtcd,
+}
+
+impl MigrationCause {
+    /// Its name in JSON and in metrics, and the anchor of its section in the [`MANUAL`](crate::MANUAL).
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Waiting => "waiting",
+            Self::RunsEtcd => "runs-etcd",
+            Self::BesideEtcd => "beside-etcd",
+        }
+    }
+}
