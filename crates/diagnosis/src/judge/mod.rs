@@ -147,7 +147,8 @@ impl<'a> Case<'a> {
             };
             Some(committed.saturating_sub(facts.log.applied))
         });
-        (lag.filter(|_| !member.is_witness), heard.min().filter(|_| !leads))
+        let has_other_log = self.has(member, &[Cause::OtherCluster, Cause::Unknown]);
+        (lag.filter(|_| !member.is_witness && !has_other_log), heard.min().filter(|_| !leads))
     }
 
     fn verdict(&mut self) -> Verdict {

@@ -5,7 +5,8 @@ use super::agreement::{PeerProgram, Stage};
 use driftless_diagnosis::{Contact, Facts, StatusReport, judge};
 use driftless_etcd_files::schema::Member;
 
-pub(super) const MANUAL: &str = "\"If the migration does not finish\" in docs/operators/migration.md";
+pub(super) const MANUAL: &str =
+    "\"If the migration does not finish\" in docs/operators/migration.md";
 
 /// The content of the pages.
 #[derive(Default)]
