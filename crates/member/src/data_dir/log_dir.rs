@@ -27,7 +27,7 @@ pub enum LogDirError {
     #[error(
         "--wal-dir: {wanted} does not contain the log of this member, which was last in \
          {recorded}: mount its volume, correct the option, or move that folder. If the log is \
-         lost, delete the folder `member` in the data directory too (docs/operators/recovery.md)"
+         lost, wipe the member with `driftless data set-aside` (docs/operators/recovery.md)"
     )]
     Missing {
         /// The folder according to the option.

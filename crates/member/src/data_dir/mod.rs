@@ -27,6 +27,9 @@ mod fault_tests;
 mod hand_back;
 mod log_dir;
 mod owner;
+mod replacement;
+#[cfg(test)]
+mod replacement_tests;
 mod room;
 #[cfg(test)]
 mod simulated;
@@ -37,6 +40,7 @@ pub use etcd::EtcdDir;
 pub use hand_back::{HandBack, ResumeError};
 pub use log_dir::{LogDirError, check_unused};
 pub use owner::Owner;
+pub use replacement::{Outcome, Replacement, ReplacementError};
 pub use room::{Reserved, Room};
 
 const MEMBER: &str = "member";
@@ -84,6 +88,13 @@ impl DataDir {
         let mut this = Self { root: root.to_owned(), has_released_layout: false };
         if this.is_handing_back() {
             return Err(DataDirError::HandingBack);
+        }
+        if let Some(label) = replacement::unfinished_in(root) {
+            log::error!(
+                "the replacement {label} of the data was interrupted: repeat its command, or run \
+                 `driftless data undo {label}`"
+            );
+            return Err(DataDirError::Open(OpenError::RestoreInterrupted));
         }
         let (is_upgraded, files) = (this.at(UPGRADED).exists(), this.at(FILES));
         if is_upgraded && this.is_moving() {

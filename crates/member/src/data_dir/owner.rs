@@ -66,7 +66,9 @@ impl Owner {
     fn give_all(&self) -> io::Result<()> {
         if let Some(root) = self.give_created(&self.data_dir)? {
             let is_ours = |name: &str| {
-                [MEMBER, LOCK, UPGRADED, "fixtures"].contains(&name) || is_file_of_log(name)
+                [MEMBER, LOCK, UPGRADED, "fixtures"].contains(&name)
+                    || is_file_of_log(name)
+                    || name.starts_with(super::replacement::PREFIX)
             };
             self.give_entries(&root, &is_ours)?;
         }

@@ -1,0 +1,232 @@
+//! A replacement of the data and its undo on the simulated disk, with a power failure, a kill and a full
+//! disk at every operation.
+
+use super::simulated::{Fault, Image, boot, crash_images, durably, with_fault};
+use super::{DataDir, DataDirError, Outcome, Replacement, ReplacementError};
+use driftless::OpenError;
+use rustix::fs::{FlockOperation, flock};
+use std::collections::BTreeSet;
+use std::fs::{self, File};
+use std::os::unix::ffi::OsStrExt as _;
+use std::path::{Path, PathBuf};
+use tempfile::TempDir;
+
+const STATE: &str = "data/member/state";
+/// A member with `--wal-dir`, which also has a file where earlier releases have theirs.
+const OLD_FILES: [&str; 3] = [STATE, "data/boots", "wal/driftless/segment-1"];
+
+type Step = fn(&Machine, &str) -> Result<Outcome, ReplacementError>;
+
+/// The content of each file of a member is the label of its restore, or `old`.
+struct Machine(TempDir);
+
+impl Machine {
+    fn with(files: &[&str]) -> Self {
+        let home = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap();
+        let this = Self(home);
+        this.boot(&Image::new());
+        durably(|| files.iter().for_each(|file| write(&this.at(file), b"old")));
+        this
+    }
+
+    fn boot(&self, image: &Image) {
+        boot(image, &self.0.path().join("disk"));
+    }
+
+    fn at(&self, name: &str) -> PathBuf {
+        self.0.path().join("disk").join(name)
+    }
+
+    fn open(&self, label: &str) -> Result<Replacement, ReplacementError> {
+        Replacement::open(&self.at("data"), Some(&self.at("wal")), label)
+    }
+
+    fn restore(&self, label: &str) -> Result<Outcome, ReplacementError> {
+        let mut replacement = self.open(label)?;
+        if let Some(new) = replacement.begin(label)? {
+            durably(|| write(&new.join("member/state"), label.as_bytes()));
+            replacement.prepared()?;
+        }
+        replacement.finish()
+    }
+
+    fn undo(&self, label: &str) -> Result<Outcome, ReplacementError> {
+        self.open(label)?.undo()
+    }
+
+    /// The contents of the files with which a member would start. `None` if it refuses to start.
+    fn live(&self) -> Option<Vec<String>> {
+        match DataDir::open(&self.at("data")) {
+            Err(DataDirError::Open(OpenError::RestoreInterrupted)) => return None,
+            opened => opened.unwrap(),
+        };
+        Some(OLD_FILES.iter().filter_map(|file| fs::read_to_string(self.at(file)).ok()).collect())
+    }
+
+    /// Everything that two interrupted steps and a power failure can leave.
+    fn interrupt(&self, first: Step, second: Step) -> BTreeSet<Image> {
+        let (start, mut images) = (image(), BTreeSet::new());
+        let mut explored = BTreeSet::new();
+        for fault in [Fault::End, Fault::FullDisk] {
+            for operations in 0.. {
+                let fails = || {
+                    self.boot(&start);
+                    with_fault(fault, operations, || drop(first(self, "b")))
+                };
+                if !fails() {
+                    break;
+                }
+                let left = crash_images();
+                images.extend(left.iter().cloned());
+                // If all is durable, the second step begins as it does after a power failure.
+                if left.len() > 1 && explored.insert(left) {
+                    for more in (0..12).step_by(2).chain([usize::MAX]) {
+                        fails();
+                        with_fault(Fault::End, more, || drop(second(self, "b")));
+                        images.extend(crash_images());
+                    }
+                }
+            }
+        }
+        self.boot(&start);
+        images
+    }
+}
+
+fn write(path: &Path, content: &[u8]) {
+    fs::create_dir_all(path.parent().unwrap()).unwrap();
+    // The simulated disk takes only new files for durable.
+    let _ = fs::remove_file(path);
+    fs::write(path, content).unwrap();
+}
+
+/// The disk after a finished step, which has left nothing unsynced.
+#[track_caller]
+fn image() -> Image {
+    let mut images = crash_images();
+    assert_eq!(images.len(), 1);
+    images.pop_last().unwrap()
+}
+
+fn copies_of(content: &str) -> usize {
+    let is_copy = |(path, it): &(PathBuf, Option<Vec<u8>>)| {
+        !path.ends_with("source") && it.as_deref() == Some(content.as_bytes())
+    };
+    image().into_iter().filter(is_copy).count()
+}
+
+#[test]
+fn an_interrupted_restore_can_be_finished_or_undone() {
+    for files in [&OLD_FILES[..], &[]] {
+        let (machine, old) = (Machine::with(files), vec!["old".to_owned(); files.len()]);
+        let images = machine.interrupt(Machine::restore, Machine::restore);
+        assert!(images.len() > 8, "the faults have had no effect");
+        for image in &images {
+            println!("{:?}", image.keys());
+            machine.boot(image);
+            assert!(machine.live().is_none_or(|live| live == old || live == ["b"]));
+            machine.restore("b").unwrap();
+            assert_eq!(machine.live().unwrap(), ["b"]);
+            assert_eq!(copies_of("old"), files.len());
+            machine.boot(image);
+            with_fault(Fault::FullDisk, 3, || _ = machine.undo("b").unwrap());
+            assert_eq!(machine.live().unwrap(), old);
+        }
+    }
+}
+
+#[test]
+fn an_interrupted_undo_keeps_both_states_and_never_returns_to_an_earlier_one() {
+    let machine = Machine::with(&OLD_FILES);
+    let serve = |label: &str| {
+        durably(|| OLD_FILES.iter().for_each(|file| write(&machine.at(file), label.as_bytes())));
+    };
+    machine.restore("a").unwrap();
+    serve("a");
+    let mut images = machine.interrupt(Machine::restore, Machine::undo);
+    machine.restore("b").unwrap();
+    serve("served");
+    images.extend(machine.interrupt(Machine::undo, Machine::undo));
+    for image in images {
+        println!("{:?}", image.keys());
+        machine.boot(&image);
+        let served = copies_of("served");
+        assert!([0, 3].contains(&served));
+        let is_whole = |live: Vec<_>| live == ["a"; 3] || live == ["b"] || live == ["served"; 3];
+        assert!(machine.live().is_none_or(is_whole));
+        for _ in 0..2 {
+            machine.undo("b").unwrap();
+            assert_eq!(machine.live().unwrap(), ["a"; 3]);
+        }
+        assert_eq!([copies_of("old"), copies_of("served")], [3, served]);
+    }
+}
+
+#[test]
+fn a_finished_step_changes_nothing_and_replacements_are_undone_in_order() {
+    let machine = Machine::with(&OLD_FILES);
+    // The order is not that of the labels, or of the preparations.
+    let mut later = machine.open("a").unwrap();
+    later.begin("another source").unwrap();
+    later.prepared().unwrap();
+    drop(later);
+    machine.restore("z").unwrap();
+    machine.restore("a").unwrap();
+    let before = image();
+    assert_eq!(machine.restore("a").unwrap(), Outcome::AlreadyFinished);
+    assert_eq!(machine.undo("unknown").unwrap(), Outcome::NeverReplaced);
+    let other = machine.open("a").unwrap().begin("another source");
+    assert!(matches!(other, Err(ReplacementError::OtherSource { .. })));
+    for step in [Machine::restore, Machine::undo] {
+        assert!(matches!(step(&machine, "z"), Err(ReplacementError::Superseded(it)) if it == "a"));
+    }
+    assert_eq!(image(), before);
+
+    assert_eq!(machine.undo("a").unwrap(), Outcome::Changed);
+    assert_eq!(machine.undo("a").unwrap(), Outcome::AlreadyFinished);
+    assert!(matches!(machine.restore("a"), Err(ReplacementError::Undone(_))));
+    assert_eq!(machine.live().unwrap(), ["z"]);
+    machine.undo("z").unwrap();
+    assert_eq!(machine.live().unwrap(), ["old"; 3]);
+}
+
+#[test]
+fn an_interrupted_replacement_holds_up_the_others() {
+    let machine = Machine::with(&OLD_FILES);
+    machine.restore("a").unwrap();
+    let start = image();
+    let is_moving = |operations: &usize| {
+        machine.boot(&start);
+        with_fault(Fault::End, *operations, || drop(machine.restore("b")));
+        machine.live().is_none()
+    };
+    (0..100).find(is_moving).unwrap();
+    for refused in [machine.undo("a"), machine.restore("c")] {
+        assert!(matches!(refused, Err(ReplacementError::Unfinished(it)) if it == "b"));
+    }
+}
+
+#[test]
+fn the_data_of_a_running_member_stays_in_place() {
+    for lock in ["data/lock", "data/member/driftless/lock", "data/member/takeover/snap/db"] {
+        let machine = Machine::with(&[STATE, lock]);
+        let running = File::open(machine.at(lock)).unwrap();
+        flock(&running, FlockOperation::LockExclusive).unwrap();
+        assert!(matches!(machine.restore("a"), Err(ReplacementError::Running)), "{lock}");
+        assert_eq!(machine.live().unwrap(), ["old"]);
+        drop(running);
+        machine.restore("a").unwrap();
+    }
+}
+
+#[test]
+fn a_log_in_another_directory_needs_its_option() {
+    let machine = Machine::with(&OLD_FILES);
+    let (record, log) =
+        (machine.at("data/member/driftless/log-folder"), machine.at("wal/driftless"));
+    durably(|| write(&record, log.as_os_str().as_bytes()));
+    let without = || Replacement::open(&machine.at("data"), None, "a").unwrap();
+    assert!(matches!(without().begin("a"), Err(ReplacementError::WalDir(_))));
+    machine.restore("a").unwrap();
+    assert!(matches!(without().undo(), Err(ReplacementError::WalDir(_))));
+}
