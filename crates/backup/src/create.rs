@@ -17,6 +17,8 @@ pub struct NewCluster {
     initial: InitialCluster,
     /// The members that are no voters with data, by their IDs.
     kinds: BTreeMap<u64, MemberKind>,
+    /// Distinguishes the clusters of two restores of the same state.
+    salt: u32,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,7 +39,7 @@ impl NewCluster {
         advertised: Option<&str>,
     ) -> Result<Self, BackupError> {
         let initial = InitialCluster::for_member(name, initial_cluster, token, advertised)?;
-        Ok(Self { initial, kinds: BTreeMap::new() })
+        Ok(Self { initial, kinds: BTreeMap::new(), salt: 0 })
     }
 
     /// The cluster of the backup, with its IDs and the kinds of its members. `cluster_id` is used if the
@@ -55,7 +57,8 @@ impl NewCluster {
             cluster.id = id;
         }
         let kind = |member: &Member| Some((member.id, backup.kind_of(member)?));
-        Ok(Self { initial: cluster, kinds: backup.members.iter().filter_map(kind).collect() })
+        let kinds = backup.members.iter().filter_map(kind).collect();
+        Ok(Self { initial: cluster, kinds, salt: 0 })
     }
 
     /// The same members, each of the kind that the member with its name has in the backup.
@@ -75,6 +78,13 @@ impl NewCluster {
     pub fn with_id(mut self, cluster_id: u64) -> Self {
         self.initial.id = cluster_id;
         self
+    }
+
+    /// The same members, which refuse those that were restored under another label.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_label(self, label: &str) -> Self {
+        Self { salt: crc32c::crc32c(label.as_bytes()), ..self }
     }
 
     /// The cluster ID.
@@ -136,6 +146,7 @@ impl Backup {
         self.prepare(cluster)?;
         let checksum =
             self.store.reader().hash_all().expect("the latest revision is readable").hash;
+        let checksum = checksum ^ u64::from(cluster.salt);
         self.write(own.id, cluster, target, checksum)?;
         Ok((own.id, checksum))
     }

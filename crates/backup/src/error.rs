@@ -147,7 +147,8 @@ pub enum BackupError {
     /// The cluster does not continue the history in a continuous backup.
     #[error(
         "{} ends with revision {recorded}, and the cluster does not have that state: it was restored \
-         to an earlier one. Choose another directory for its new history",
+         to an earlier one. Choose another directory for its new history, or rename this one with \
+         `driftless backup set-aside`",
         path.display()
     )]
     OtherHistory {

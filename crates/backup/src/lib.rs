@@ -23,6 +23,7 @@ mod database;
 mod download;
 mod error;
 mod etcd_member;
+mod export;
 mod follow;
 #[doc(hidden)]
 pub mod hand_back;

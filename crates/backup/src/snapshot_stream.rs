@@ -1,8 +1,8 @@
 //! A snapshot in etcd's format, written while it is sent.
 
-use crate::auth;
 pub use crate::supplement::ClusterData;
 use crate::supplement::Supplement;
+use crate::{Backup, auth};
 use driftless_api as pb;
 use driftless_etcd_files::bbolt::{Entry, Planner, WriteError, Writer};
 use driftless_etcd_files::schema::{
@@ -64,6 +64,16 @@ impl SnapshotPlan {
         cluster_version: Entry,
     ) -> Result<Self, StreamError> {
         let small_buckets = buckets_with(&history, at, vec![cluster_version], &[]);
+        Self::with_buckets(history, small_buckets)
+    }
+
+    /// The snapshot of a backup. Its leases have their whole TTL.
+    pub(crate) fn of_backup(backup: &Backup) -> Result<Self, StreamError> {
+        let (history, members) = (backup.reader().history(), backup.members.clone());
+        let cluster = backup.cluster_id.iter().map(|id| cluster_id_entry(*id, &members)).collect();
+        let (term, index) = (backup.last_term, backup.last_entry);
+        let at = Snapshot { term, index, members, removed: Vec::new() };
+        let small_buckets = buckets_with(&history, &at, cluster, &backup.token_seed);
         Self::with_buckets(history, small_buckets)
     }
 

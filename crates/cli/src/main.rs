@@ -6,6 +6,7 @@ mod backup;
 mod bench;
 mod client;
 mod command_line;
+mod data;
 mod duration;
 mod failure;
 mod hand_back;
@@ -93,6 +94,8 @@ enum Command {
     Backup(backup::BackupCommand),
     #[command(subcommand)]
     Snapshot(snapshot::SnapshotCommand),
+    #[command(subcommand)]
+    Data(data::DataCommand),
     Import(snapshot::ImportArguments),
     /// Check beside a running etcd whether Driftless can replace it; this changes nothing
     #[command(after_help = "\
@@ -147,6 +150,7 @@ fn main() -> ExitCode {
         Command::Recover(arguments) => recover::run(&arguments),
         Command::Backup(command) => backup::run(command),
         Command::Snapshot(command) => snapshot::run(command),
+        Command::Data(command) => data::run(&command),
         Command::Import(arguments) => snapshot::import(&arguments),
         Command::Preflight { options } => {
             let has_program = options.first().is_some_and(|first| !first.starts_with('-'));

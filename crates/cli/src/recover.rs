@@ -15,8 +15,8 @@ The last resort: if a majority of the disks still exists, start those members in
 
 Stop all remaining members. Run `driftless log verify` on their directories, and choose the log
 whose last entry has the highest term and, among these, the highest index. Run this command on
-that directory only. Never start the other members again: delete their data, and add them with
-`driftless member add`.
+that directory only. Never start the other members again: run `driftless data set-aside` for
+them, and add them with `driftless member add`.
 
 Acknowledged writes that had not reached this member are lost. Writes that it had stored but that
 were never acknowledged may appear. docs/operators/recovery.md explains all steps.

@@ -3,6 +3,7 @@
 mod list;
 mod restore;
 mod run;
+mod set_aside;
 mod time;
 mod verify;
 
@@ -25,6 +26,8 @@ pub(crate) enum BackupCommand {
     List(list::ListArguments),
     Verify(verify::VerifyArguments),
     Restore(restore::RestoreArguments),
+    Export(restore::ExportArguments),
+    SetAside(set_aside::SetAsideArguments),
 }
 
 /// Runs it.
@@ -34,5 +37,7 @@ pub(crate) fn run(command: BackupCommand) -> Result<(), Failure> {
         BackupCommand::List(arguments) => list::run(&arguments),
         BackupCommand::Verify(arguments) => verify::run(&arguments),
         BackupCommand::Restore(arguments) => restore::run(&arguments),
+        BackupCommand::Export(arguments) => restore::export(&arguments),
+        BackupCommand::SetAside(arguments) => set_aside::run(&arguments),
     }
 }

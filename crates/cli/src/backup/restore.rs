@@ -1,11 +1,14 @@
-//! `driftless backup restore`: the data directory of a new member with the state of a moment.
+//! `driftless backup restore` and `export`: a data directory or a snapshot file with the state of a
+//! moment.
 
 use super::time::{format_time, parse_time};
-use crate::failure::Failure;
+use crate::failure::{Context as _, Failure};
+use crate::output::{notify, print};
 use crate::snapshot::RestoreOptions;
 use clap::Args;
 use driftless_backup::continuous::{BackupDirectory, Moment, MomentError};
-use std::path::PathBuf;
+use driftless_backup::{Backup, BackupError};
+use std::path::{Path, PathBuf};
 
 /// Create the data directory of a member of a new cluster with the state of any moment
 #[derive(Args)]
@@ -19,6 +22,29 @@ Examples:
   driftless backup restore ./backup --time '2026-12-21 15:00' --data-dir ./restored
   driftless backup restore ./backup --revision 48211 --data-dir ./restored")]
 pub(crate) struct RestoreArguments {
+    #[command(flatten)]
+    source: MomentArguments,
+    #[command(flatten)]
+    options: RestoreOptions,
+}
+
+/// Write the state of any moment as a snapshot file
+#[derive(Args)]
+#[command(after_help = "\
+Without --revision and --time, it is the last moment of the backup. Copy the file to the members,
+and restore it there with `driftless snapshot restore`.
+
+Example:
+  driftless backup export ./backup moment.db --time '2026-12-21 15:00'")]
+pub(crate) struct ExportArguments {
+    #[command(flatten)]
+    source: MomentArguments,
+    /// The snapshot file, which is replaced if it exists
+    file: PathBuf,
+}
+
+#[derive(Args)]
+struct MomentArguments {
     /// The directory of the backup
     directory: PathBuf,
     /// The last revision to restore
@@ -31,37 +57,60 @@ pub(crate) struct RestoreArguments {
     /// If the backup lacks the users and roles of the moment, restore those from before their change
     #[arg(long)]
     accept_older_users: bool,
-    #[command(flatten)]
-    options: RestoreOptions,
 }
 
-pub(super) fn run(arguments: &RestoreArguments) -> Result<(), Failure> {
-    let RestoreArguments { directory, revision, time, accept_older_users, options } = arguments;
-    let backup = BackupDirectory::open(directory)?;
-    let moment = match (revision, time) {
-        (Some(revision), _) => backup.at_revision(*revision),
-        (None, Some(time_ms)) => backup.at_time(*time_ms),
-        (None, None) => backup.last(),
-    };
-    let moment = moment.map_err(|error| failure(&error))?;
-    options.create(|bump_revision, values_directory| {
+pub(super) fn run(RestoreArguments { source, options }: &RestoreArguments) -> Result<(), Failure> {
+    let (backup, moment) = source.find()?;
+    // The time of the last moment advances while the backup of an idle cluster runs.
+    let describe = || Ok(format!("revision {} of {}", moment.revision, backup.path().display()));
+    options.create(describe, |bump_revision, values_directory| {
+        source.load(&backup, moment, bump_revision, values_directory)
+    })
+}
+
+pub(super) fn export(ExportArguments { source, file }: &ExportArguments) -> Result<(), Failure> {
+    let (backup, moment) = source.find()?;
+    let beside = std::path::absolute(file).context(file.display())?.with_file_name(".");
+    source.load(&backup, moment, 0, &beside)?.export(file)?;
+    print(&format!("{} has {}\n", file.display(), describe(&moment)))
+}
+
+impl MomentArguments {
+    fn find(&self) -> Result<(BackupDirectory, Moment), Failure> {
+        let backup = BackupDirectory::open(&self.directory)?;
+        let moment = match (self.revision, self.time) {
+            (Some(revision), _) => backup.at_revision(revision),
+            (None, Some(time_ms)) => backup.at_time(time_ms),
+            (None, None) => backup.last(),
+        };
+        Ok((backup, moment.map_err(|error| failure(&error))?))
+    }
+
+    fn load(
+        &self,
+        backup: &BackupDirectory,
+        moment: Moment,
+        bump_revision: u64,
+        values_directory: &Path,
+    ) -> Result<Backup, BackupError> {
         let loaded =
-            backup.load_in(moment, bump_revision, values_directory, *accept_older_users)?;
+            backup.load_in(moment, bump_revision, values_directory, self.accept_older_users)?;
         if loaded.has_unchecked_users {
-            crate::output::notify(
+            notify(
                 "an earlier release wrote this log, or the cluster is etcd 3.4. The users, \
                  the roles and whether authentication is enabled are those of the snapshot before \
                  the moment: check them after the start",
             );
         }
         Ok(loaded)
-    })
+    }
+}
+
+fn describe(moment: &Moment) -> String {
+    format!("revision {} at {}", moment.revision, format_time(moment.time_ms))
 }
 
 fn failure(error: &MomentError) -> Failure {
-    let describe = |moment: &Moment| {
-        format!("revision {} at {}", moment.revision, format_time(moment.time_ms))
-    };
     Failure::new(match error {
         MomentError::TooEarly { first: Some(first) } => {
             format!("the backup begins later, with {}", describe(first))

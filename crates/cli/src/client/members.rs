@@ -1,5 +1,7 @@
 //! The `member` commands and `move-leader`.
 
+mod replace;
+
 use super::Connection;
 use super::inspect::{MembersArguments, member_json, member_list, members};
 use crate::failure::Failure;
@@ -13,17 +15,18 @@ use serde_json::{Value, json};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// List, add, remove, promote or move members of the cluster
+/// List, add, remove, replace, promote or move members of the cluster
 #[derive(Subcommand)]
 #[command(after_help = "\
 The cluster serves while its members change, one at a time. To replace a machine, add the
 new member, start it, wait until `driftless member list` shows it as a voter, then remove
-the old one. If the old one is down, remove it first. `driftless member COMMAND --help`
-explains each command.")]
+the old one. If the old one is down, use `driftless member replace`.
+`driftless member COMMAND --help` explains each command.")]
 pub(crate) enum MemberCommand {
     List(MembersArguments),
     Add(AddArguments),
     Remove(RemoveArguments),
+    Replace(replace::ReplaceArguments),
     Promote(PromoteArguments),
     Update(UpdateArguments),
 }
@@ -125,21 +128,22 @@ pub(crate) struct MoveLeaderArguments {
 pub(super) async fn run(command: MemberCommand) -> Result<(), Failure> {
     match command {
         MemberCommand::List(arguments) => members(&arguments).await,
-        MemberCommand::Add(arguments) => add(arguments).await,
+        MemberCommand::Add(arguments) => add(&arguments).await,
         MemberCommand::Remove(arguments) => remove(&arguments).await,
+        MemberCommand::Replace(arguments) => replace::run(&arguments).await,
         MemberCommand::Promote(arguments) => promote(&arguments).await,
         MemberCommand::Update(arguments) => update(arguments).await,
     }
 }
 
-async fn add(arguments: AddArguments) -> Result<(), Failure> {
-    let AddArguments { name, peer_urls, learner, witness, connection } = arguments;
+async fn add(arguments: &AddArguments) -> Result<(), Failure> {
+    let AddArguments { ref name, ref peer_urls, learner, witness, ref connection } = *arguments;
     let cluster = connection.cluster()?;
     if witness {
         check_witness_support(&cluster).await?;
     }
     let request = pb::MemberAddRequest {
-        peer_urls,
+        peer_urls: peer_urls.clone(),
         is_learner: learner,
         is_witness: witness,
         name: name.clone(),
@@ -152,7 +156,7 @@ async fn add(arguments: AddArguments) -> Result<(), Failure> {
         .into_inner();
     let cluster_id = answer.header.map_or(0, |header| header.cluster_id);
     let added = answer.member.unwrap_or_default();
-    let initial_cluster = initial_cluster(&answer.members, &added, &name);
+    let initial_cluster = initial_cluster(&answer.members, &added, name);
     if connection.json {
         return print_json(&json!({
             "cluster_id": format!("{cluster_id:x}"),
@@ -168,7 +172,7 @@ async fn add(arguments: AddArguments) -> Result<(), Failure> {
     };
     let urls = added.peer_urls.join(",");
     let [name, urls, initial_cluster] =
-        [&name, &urls, &initial_cluster].map(|it| escape_controls(it));
+        [name, &urls, &initial_cluster].map(|it| escape_controls(it));
     print(&format!(
         "added {name} as member {:x} of cluster {cluster_id:x}; it {votes}\n\
          Start it with these options, and its own client URLs:\n\

@@ -1,14 +1,15 @@
 //! `driftless snapshot restore` and `driftless import`: the data directory of a new member from a
 //! backup.
 
-use crate::failure::Failure;
+use crate::data;
+use crate::failure::{Context as _, Failure};
 use crate::output::{print, print_json};
 use crate::owner::KeepOwner;
 use clap::Args;
 use driftless_backup::RestoreTarget;
 use driftless_backup::{Backup, BackupError, LoadOptions, NewCluster};
-use driftless_member::data_dir::{DataDir, LogDirError, check_unused};
-use serde_json::json;
+use driftless_member::data_dir::{DataDir, LogDirError, Outcome, Replacement, check_unused};
+use serde_json::{Value, json};
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
@@ -26,6 +27,9 @@ Run this command for each member of the new cluster, with the same file, --initi
 Clients that still know later revisions than the snapshot contains, such as Kubernetes, need a
 higher revision: use --bump-revision with more than the number of lost revisions, and
 --mark-compacted.
+
+With --replace, the command restores the data directory of an existing member, and keeps the old
+data for `driftless data undo`. If it is interrupted, repeat it.
 
 Examples:
   driftless snapshot restore backup.db --data-dir ./restored
@@ -60,6 +64,13 @@ pub(crate) struct RestoreOptions {
     /// Compact all revisions before the increased one. Required with --bump-revision
     #[arg(long, requires = "bump_revision")]
     mark_compacted: bool,
+    /// Replace the data of a stopped member, and keep the old data. Choose a new label for each
+    /// restore, and give the same one to all members
+    #[arg(long, value_name = "LABEL", requires = "data_dir", value_parser = Replacement::parse_label)]
+    replace: Option<String>,
+    /// With --replace: only create the new data beside the old, while the member may still run
+    #[arg(long, requires = "replace")]
+    prepare: bool,
 }
 
 /// Take over the data of an etcd cluster
@@ -118,7 +129,7 @@ struct MemberArguments {
     json: bool,
 }
 
-fn hexadecimal(text: &str) -> Result<u64, String> {
+pub(crate) fn hexadecimal(text: &str) -> Result<u64, String> {
     u64::from_str_radix(text.trim_start_matches("0x"), 16).map_err(|error| error.to_string())
 }
 
@@ -151,6 +162,22 @@ impl MemberArguments {
         cluster: &NewCluster,
         target: RestoreTarget,
     ) -> Result<(), Failure> {
+        let (object, text) = self.write(backup, name, cluster, target)?;
+        self.print(&object, &text)
+    }
+
+    fn print(&self, object: &Value, text: &str) -> Result<(), Failure> {
+        if self.json { print_json(object) } else { print(text) }
+    }
+
+    /// Returns the result for programs and for people.
+    fn write(
+        &self,
+        backup: Backup,
+        name: &str,
+        cluster: &NewCluster,
+        target: RestoreTarget,
+    ) -> Result<(Value, String), Failure> {
         let directory = self.directory(name);
         let (revision, keys, leases) =
             (backup.revision(), backup.key_count(), backup.lease_count());
@@ -160,8 +187,7 @@ impl MemberArguments {
         let is_authentication_enabled = backup.is_authentication_enabled();
         let (id, checksum) = backup.create_member_in(name, cluster, target)?;
         let cluster_id = cluster.id();
-        if self.json {
-            return print_json(&json!({
+        let object = json!({
                 "member": format!("{id:x}"),
                 "cluster_id": format!("{cluster_id:x}"),
                 "data_dir": directory,
@@ -173,8 +199,7 @@ impl MemberArguments {
                 "last_term": last_term,
                 "uncommitted_entries": uncommitted,
                 "checksum": format!("{checksum:016x}"),
-            }));
-        }
+        });
         let mut text = format!(
             "{} contains the member {name} ({id:x}) of cluster {cluster_id:x}\n\
              Revision {revision}, {keys} keys, {leases} leases, {users} users, log entries up to \
@@ -197,19 +222,23 @@ impl MemberArguments {
             )
             .expect("writing to a String");
         }
-        print(&text)
+        Ok((object, text))
     }
 }
 
 impl RestoreOptions {
     /// Creates the data directory. `load` reads the backup. It gets the number by which to increase the
-    /// revision, and a directory for temporary files.
+    /// revision, and a directory for temporary files. `describe` identifies the backup.
     pub(crate) fn create(
         &self,
+        describe: impl FnOnce() -> Result<String, Failure>,
         load: impl FnOnce(u64, &Path) -> Result<Backup, BackupError>,
     ) -> Result<(), Failure> {
         // Before the backup is read, which may take long.
         let cluster = self.member.cluster(&self.name)?;
+        if let Some(label) = &self.replace {
+            return self.replace(label, &cluster.with_label(label), &describe()?, load);
+        }
         let refused = |error: LogDirError| Failure::new(error.to_string());
         self.wal_dir.as_deref().map_or(Ok(()), check_unused).map_err(refused)?;
         let _owner = KeepOwner::of(&self.member.directory(&self.name), self.wal_dir.as_deref());
@@ -222,11 +251,54 @@ impl RestoreOptions {
             _ => Ok(()),
         }
     }
+
+    /// The same in place of existing data. The first start of the member moves the log to `--wal-dir`.
+    fn replace(
+        &self,
+        label: &str,
+        cluster: &NewCluster,
+        backup: &str,
+        load: impl FnOnce(u64, &Path) -> Result<Backup, BackupError>,
+    ) -> Result<(), Failure> {
+        let (name, directory) = (&self.name, self.member.directory(&self.name));
+        let failed = |error| data::failure(&directory, &error);
+        let _owner = KeepOwner::of(&directory, self.wal_dir.as_deref());
+        let mut replacement =
+            Replacement::open(&directory, self.wal_dir.as_deref(), label).map_err(failed)?;
+        let (id, bump) = (cluster.id(), self.bump_revision);
+        let source = format!("{backup}, as {name} of cluster {id:x}, with --bump-revision {bump}");
+        let (mut object, mut text) = (json!({ "data_dir": directory }), String::new());
+        if let Some(new) = replacement.begin(&source).map_err(failed)? {
+            let target = RestoreTarget::reserve(&new).map_err(BackupError::Create)?;
+            let backup = load(bump, target.directory())?;
+            (object, _) = self.member.write(backup, name, cluster, target)?;
+            replacement.prepared().map_err(failed)?;
+            let (revision, keys) = (&object["revision"], &object["keys"]);
+            let checksum = object["checksum"].as_str().unwrap_or_default();
+            text = format!("{name}: revision {revision}, {keys} keys, checksum {checksum}\n");
+        }
+        let shown = directory.display();
+        let (state, result) = if self.prepare && !replacement.is_done() {
+            let next = "To use it, stop all members, and repeat the command without --prepare";
+            ("prepared", format!("The data of {label} is prepared in {shown}. {next}."))
+        } else if replacement.finish().map_err(failed)? == Outcome::Changed {
+            let next = "Start the members when all of them have it";
+            ("replaced", format!("{shown} has the data of {label}. {next}."))
+        } else {
+            ("already replaced", data::already_finished(&directory, label))
+        };
+        object["state"] = state.into();
+        object["kept"] = json!(replacement.kept());
+        let kept = data::kept("The old data", &replacement);
+        self.member.print(&object, &format!("{text}{result}\n{kept}"))
+    }
 }
 
 pub(super) fn restore(arguments: &RestoreArguments) -> Result<(), Failure> {
     let RestoreArguments { file, options, skip_hash_check } = arguments;
-    options.create(|bump_revision, values_directory| {
+    let describe =
+        || Replacement::describe_file(file).context(format!("cannot read {}", file.display()));
+    options.create(describe, |bump_revision, values_directory| {
         let skip_hash_check = *skip_hash_check;
         let options = LoadOptions { skip_hash_check, bump_revision, ..LoadOptions::default() };
         Backup::of_snapshot_in(file, &options, values_directory)

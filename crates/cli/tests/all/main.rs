@@ -30,6 +30,7 @@ mod procedures;
 mod quiescence;
 mod released;
 mod replace_etcd;
+mod replacements;
 mod restarts;
 mod restores;
 mod rollouts;

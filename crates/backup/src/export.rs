@@ -1,0 +1,42 @@
+//! Writes a [`Backup`] as a snapshot file.
+
+use crate::snapshot_stream::SnapshotPlan;
+use crate::{Backup, BackupError};
+use std::fs::{self, File};
+use std::io::{self, Write as _};
+use std::ops::ControlFlow;
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::Path;
+
+impl Backup {
+    /// Writes a snapshot file, which appears when it is complete. The same backup gives the same file.
+    #[doc(hidden)]
+    pub fn export(&self, path: &Path) -> Result<(), BackupError> {
+        let mut partial = path.to_owned();
+        partial.as_mut_os_string().push(".part");
+        let _ = fs::remove_file(&partial);
+        let written = self.write_snapshot(&partial).and_then(|()| {
+            fs::rename(&partial, path)?;
+            File::open(std::path::absolute(path)?.with_file_name("."))?.sync_all()
+        });
+        written.map_err(|error| {
+            let _ = fs::remove_file(&partial);
+            BackupError::Write { path: path.to_owned(), error }
+        })
+    }
+
+    fn write_snapshot(&self, path: &Path) -> io::Result<()> {
+        let mut file = File::options().write(true).create_new(true).mode(0o600).open(path)?;
+        let mut plan = SnapshotPlan::of_backup(self).map_err(io::Error::other)?;
+        let mut stream = loop {
+            match plan.step().map_err(io::Error::other)? {
+                ControlFlow::Continue(rest) => plan = rest,
+                ControlFlow::Break(stream) => break stream,
+            }
+        };
+        while let Some(part) = stream.next_part().map_err(io::Error::other)? {
+            file.write_all(&part)?;
+        }
+        file.sync_all()
+    }
+}

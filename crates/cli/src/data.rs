@@ -1,0 +1,119 @@
+//! `driftless data`: sets the data of a stopped member aside, and puts it back.
+
+use crate::failure::Failure;
+use crate::output::print;
+use crate::owner::KeepOwner;
+use clap::{Args, Subcommand};
+use driftless_member::data_dir::{Outcome, Replacement, ReplacementError};
+use std::path::{Path, PathBuf};
+
+/// Set the data of a stopped member aside, or undo that or a restore
+#[derive(Subcommand)]
+#[command(after_help = "\
+These commands rename data, and never delete it. If one is interrupted, repeat it. A label of your
+choice identifies each replacement of the data (docs/operators/backup.md).
+
+Examples:
+  driftless data set-aside old-n2 --data-dir /var/lib/driftless
+  driftless data undo 2026-12-21 --data-dir /var/lib/driftless")]
+pub(crate) enum DataCommand {
+    /// Let a stopped member start without data, and keep its old data
+    #[command(after_help = "\
+A second call with the same label changes nothing, even if the member has new data by then.
+
+Example:
+  driftless data set-aside old-n2 --data-dir /var/lib/driftless")]
+    SetAside(DataArguments),
+    /// Put back the data from before `restore --replace` or `data set-aside`
+    #[command(after_help = "\
+Stop all members, and run this command for each of them. It keeps the data that was in use. It
+changes nothing on a machine that the restore has not reached.
+
+Example:
+  driftless data undo 2026-12-21 --data-dir /var/lib/driftless")]
+    Undo(DataArguments),
+}
+
+#[derive(Args)]
+pub(crate) struct DataArguments {
+    /// The label of the replacement
+    #[arg(value_parser = Replacement::parse_label)]
+    label: String,
+    /// The data directory of the member
+    #[arg(long, value_name = "DIR")]
+    data_dir: PathBuf,
+    /// The --wal-dir of the member, if it has one
+    #[arg(long, value_name = "DIR")]
+    wal_dir: Option<PathBuf>,
+}
+
+/// Runs it.
+pub(crate) fn run(command: &DataCommand) -> Result<(), Failure> {
+    let (DataCommand::SetAside(arguments) | DataCommand::Undo(arguments)) = command;
+    let DataArguments { label, data_dir, wal_dir } = arguments;
+    let _owner = KeepOwner::of(data_dir, wal_dir.as_deref());
+    let text = match command {
+        DataCommand::SetAside(_) => set_aside(arguments),
+        DataCommand::Undo(_) if !data_dir.exists() => Ok(never_replaced(data_dir, label)),
+        DataCommand::Undo(_) => undo(arguments),
+    };
+    print(&text.map_err(|error| failure(data_dir, &error))?)
+}
+
+fn set_aside(arguments: &DataArguments) -> Result<String, ReplacementError> {
+    let DataArguments { label, data_dir, wal_dir } = arguments;
+    let mut replacement = Replacement::open(data_dir, wal_dir.as_deref(), label)?;
+    if replacement.begin("`driftless data set-aside`")?.is_some() {
+        replacement.prepared()?;
+    }
+    let shown = data_dir.display();
+    let result = match replacement.finish()? {
+        Outcome::Changed => format!("A member starts without data in {shown}."),
+        _ => already_finished(data_dir, label),
+    };
+    Ok(format!("{result}\n{}", kept("The old data", &replacement)))
+}
+
+fn undo(arguments: &DataArguments) -> Result<String, ReplacementError> {
+    let DataArguments { label, data_dir, wal_dir } = arguments;
+    let mut replacement = Replacement::open(data_dir, wal_dir.as_deref(), label)?;
+    let shown = data_dir.display();
+    let result = match replacement.undo()? {
+        Outcome::Changed => format!("{shown} has the data from before {label} again."),
+        Outcome::AlreadyFinished => format!(
+            "{label} was already undone in {shown}, so nothing was changed. To replace the data \
+             again, choose a new label."
+        ),
+        Outcome::NeverReplaced => {
+            let (text, labels) = (never_replaced(data_dir, label), replacement.other_labels());
+            let labels = if labels.is_empty() { "none".to_owned() } else { labels.join(", ") };
+            return Ok(format!("{text}Labels in this directory: {labels}.\n"));
+        }
+    };
+    Ok(format!("{result}\n{}", kept("The data that was undone", &replacement)))
+}
+
+fn never_replaced(data_dir: &Path, label: &str) -> String {
+    format!("{label} has not replaced the data in {}, so that data stays.\n", data_dir.display())
+}
+
+pub(crate) fn already_finished(data_dir: &Path, label: &str) -> String {
+    format!(
+        "{label} has already replaced the data in {}, so nothing was changed. To replace the data \
+         again, choose a new label.",
+        data_dir.display()
+    )
+}
+
+/// A line that names the folders with the data that is not in use, if there is any.
+pub(crate) fn kept(subject: &str, replacement: &Replacement) -> String {
+    let folders: Vec<_> = replacement.kept().iter().map(|it| it.display().to_string()).collect();
+    if folders.is_empty() {
+        return String::new();
+    }
+    format!("{subject} is in {}.\n", folders.join(" and "))
+}
+
+pub(crate) fn failure(data_dir: &Path, error: &ReplacementError) -> Failure {
+    Failure::new(format!("{}: {error}", data_dir.display()))
+}

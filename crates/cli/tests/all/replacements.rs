@@ -1,0 +1,141 @@
+//! The commands that replace the data of a member, or a member: each can be repeated.
+
+use crate::common::cluster::Cluster;
+use crate::common::{DRIFTLESS, command, eventually, failed, signal, succeeded};
+use rustix::process::Signal;
+use std::fs;
+use std::process::Output;
+
+/// Runs a command in the cluster's directory, in which the data directories have the members' names.
+fn run(cluster: &Cluster, line: &str) -> Output {
+    let mut driftless = command(DRIFTLESS);
+    driftless.current_dir(&cluster.home).env("DRIFTLESS_ENDPOINTS", cluster.client().endpoints);
+    driftless.args(line.split_whitespace()).output().unwrap()
+}
+
+#[track_caller]
+fn says(cluster: &Cluster, line: &str, expected: &str) {
+    let text = succeeded(&run(cluster, line));
+    assert!(text.contains(expected), "{text}");
+}
+
+#[track_caller]
+fn refuses(cluster: &Cluster, line: &str, expected: &str) {
+    let text = failed(&run(cluster, line), 1);
+    assert!(text.contains(expected), "{text}");
+}
+
+#[test]
+fn a_moment_replaces_the_data_and_the_log_of_a_member_until_it_is_undone() {
+    let mut cluster = Cluster::of(1);
+    let wal = format!("--wal-dir={}", cluster.home.path().join("wal").display());
+    let all = cluster.initial_cluster(1);
+    let start = |cluster: &mut Cluster, value| {
+        cluster.start("n1", "new", &all, &[&wal]);
+        cluster.expect_ready("n1");
+        says(cluster, "get --prefix key", value);
+    };
+    start(&mut cluster, "");
+    let mut backup = cluster.client().spawn(&["backup", "run", &at(&cluster, "backup")]);
+    backup.expect("saved a snapshot");
+    cluster.exec(&["put", "key", "restored"]);
+    cluster.exec(&["put", "key", "live"]);
+    refuses(&cluster, "backup set-aside backup a", "another process");
+    signal(backup.pid(), Signal::TERM);
+    assert!(backup.ended().success());
+    says(&cluster, "backup set-aside backup/ a", "The old backup is in");
+    says(&cluster, "backup set-aside backup a", "nothing was changed");
+    says(&cluster, "backup export backup.a a.db --revision 2", "revision 2 ");
+
+    let member = format!("--name=n1 --data-dir=n1 --initial-cluster={all}");
+    let restore = format!("snapshot restore a.db {member} --replace=a");
+    refuses(&cluster, &restore, "--wal-dir");
+    let restore = format!("{restore} {wal}");
+    says(&cluster, &format!("{restore} --prepare"), "is prepared");
+    refuses(&cluster, &restore, "still runs");
+    cluster.stop("n1");
+    says(&cluster, &restore, "n1 has the data of a");
+    start(&mut cluster, "restored");
+    cluster.exec(&["put", "key", "after the restore"]);
+    says(&cluster, "backup export backup.a a.db --revision 2", "revision 2 ");
+    says(&cluster, &restore, "choose a new label");
+    refuses(&cluster, &format!("backup restore backup.a {member} --replace=a {wal}"), "source");
+
+    let undo = |label| format!("data undo {label} --data-dir=n1 {wal}");
+    refuses(&cluster, &undo("a"), "still runs");
+    cluster.stop("n1");
+    says(&cluster, &format!("backup restore backup.a {member} --replace=b {wal}"), "revision 3");
+    refuses(&cluster, &undo("a"), "`driftless data undo b`");
+    says(&cluster, &undo("b"), "from before b");
+    says(&cluster, &undo("c"), "Labels in this directory: a, b.");
+    start(&mut cluster, "after the restore");
+    cluster.stop("n1");
+    says(&cluster, &undo("a"), "from before a");
+    says(&cluster, &undo("a"), "already undone");
+
+    let [undone, moving] =
+        ["undone", "old-in"].map(|it| at(&cluster, &format!("n1/replacement.a.1.{it}")));
+    fs::rename(undone, moving).unwrap();
+    let text = failed(&cluster.command("n1", "new", &all, &[&wal]).output().unwrap(), 2);
+    assert!(text.contains("`driftless data undo a`"), "{text}");
+    says(&cluster, &undo("a"), "from before a");
+    start(&mut cluster, "live");
+}
+
+#[test]
+fn members_of_two_restores_of_one_snapshot_refuse_each_other() {
+    let mut cluster = Cluster::of_one();
+    says(&cluster, "snapshot save a.db", "a.db");
+    cluster.stop("n1");
+    let all = cluster.initial_cluster(2);
+    for (name, label) in [("n1", "a"), ("n2", "b")] {
+        let member = format!("--name={name} --data-dir={name} --initial-cluster={all}");
+        says(&cluster, &format!("snapshot restore a.db {member} --replace={label}"), "has the");
+        cluster.restart(name, &[]);
+    }
+    cluster.process("n1").expect("the two clusters do not mix");
+}
+
+#[test]
+fn a_replacement_continues_after_the_removal_and_keeps_the_new_member() {
+    let mut cluster = Cluster::of_three();
+    cluster.exec(&["put", "key", "kept"]);
+    let id =
+        |cluster: &Cluster, n: usize| cluster.listed("n1")[n]["id"].as_str().unwrap().to_owned();
+    let replace = |name, id: &str, url: &str| {
+        format!("member replace {name} --old-id={id} --peer-urls={url}")
+    };
+    let (old, url) = (id(&cluster, 1), cluster.peer_url("n2"));
+    let line = replace("n2", &old, &url);
+    refuses(&cluster, &line, "is running");
+    cluster.kill("n2");
+    refuses(&cluster, &replace("n3", &old, &url), "has this name");
+    refuses(&cluster, &replace("n4", &old, &url), "and not n4");
+    refuses(&cluster, &replace("n2", &old, &cluster.peer_url("n3")), "has this peer URL");
+    refuses(&cluster, &replace("n2", &old, "127.0.0.1"), "nothing was changed");
+    refuses(&cluster, &format!("{line} --learner"), "--learner");
+    says(&cluster, &line, "added n2");
+    says(&cluster, &line, "already made");
+
+    // The state after a call that was interrupted between its two changes.
+    cluster.changes(&["member", "remove", "n2"]);
+    says(&cluster, &line, "added n2");
+    let set_aside = format!("data set-aside {old} --data-dir=n2");
+    says(&cluster, &set_aside, "The old data is in");
+    cluster.start("n2", "existing", &cluster.initial_cluster(3), &[]);
+    eventually("n2 votes", || run(&cluster, "status --check").status.success().then_some(()));
+    let new = id(&cluster, 1);
+    says(&cluster, &line, "already made");
+    refuses(&cluster, &replace("n2", &old, &cluster.peer_url("n4")), "has this name");
+    cluster.stop("n2");
+    says(&cluster, &line, "already made");
+    says(&cluster, &set_aside, "nothing was changed");
+    cluster.restart("n2", &[]);
+    cluster.expect_ready("n2");
+    assert_eq!(id(&cluster, 1), new);
+    says(&cluster, &format!("get key --endpoints={}", cluster.endpoint("n2")), "kept");
+}
+
+fn at(cluster: &Cluster, name: &str) -> String {
+    cluster.home.path().join(name).to_str().unwrap().to_owned()
+}
