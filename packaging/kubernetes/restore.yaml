@@ -1,5 +1,5 @@
-# Creates the volume of one member from the backup. docs/guides/statefulset.md applies this file
-# once for each member. Give the volume the size and the class that it has in driftless.yaml.
+# Runs one command with the volumes of a member and of the backup. docs/guides/statefulset.md applies
+# this file for a restore and its undo. Give the volume the size and the class that it has in driftless.yaml.
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
@@ -32,18 +32,7 @@ spec:
       containers:
         - name: restore
           image: driftless:0.1.4
-          args:
-            - backup
-            - restore
-            - /backup/data
-            - --data-dir=/var/lib/driftless/data
-            - --name=driftless-NUMBER
-            - --initial-advertise-peer-urls=https://driftless-NUMBER.driftless-members:2380
-            - "--initial-cluster=driftless-0=https://driftless-0.driftless-members:2380,\
-              driftless-1=https://driftless-1.driftless-members:2380,\
-              driftless-2=https://driftless-2.driftless-members:2380"
-            - --bump-revision=1000000000
-            - --mark-compacted
+          args: [ARGUMENTS]
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

@@ -6,9 +6,17 @@ import signal
 import subprocess
 from pathlib import Path
 
-from support import TARGET, Network, eventually, run
+from support import TARGET, Failed, Network, eventually, run
 
 USER = "ann"
+# Ends the shell before a command that may change something. A file has the count, because of subshells.
+INTERRUPT = """interrupt() {
+  [[ $BASH_COMMAND =~ ^(ssh|sudo|driftless\\ member) && ! $BASH_COMMAND =~ (sudo\\ cat|backup\\ verify) ]] || return 0
+  (( $(<~/changes) )) || exit 99
+  echo $(( $(<~/changes) - 1 )) >~/changes
+}
+set -o functrace
+trap interrupt DEBUG"""
 
 
 class Machine:
@@ -43,7 +51,8 @@ class Machine:
         ssh.mkdir()
         shutil.copy(key, ssh)
         shutil.copy(key.with_suffix(".pub"), ssh / "authorized_keys")
-        (ssh / "config").write_text("StrictHostKeyChecking accept-new\n")
+        shared = "ControlMaster auto\nControlPath ~/.ssh/%h\nControlPersist yes\n"
+        (ssh / "config").write_text(f"StrictHostKeyChecking accept-new\n{shared}")
         run("chroot", self.root, "chown", "-R", USER, f"/home/{USER}")
 
     def wait_for_boot(self):
@@ -59,6 +68,23 @@ class Machine:
         enter = ["nsenter", f"--target={self.init}", "--all", "setpriv", f"--reuid={USER}", f"--regid={USER}"]
         bash = ["bash", "-euo", "pipefail", "-c", "\n".join(["cd", *commands])]
         return run(*enter, "--init-groups", "--reset-env", *bash)
+
+    def allow_quick_restarts(self):
+        """systemd refuses the sixth start within ten seconds. Applies to units that are installed later."""
+        folder = self.root / "etc/systemd/system/service.d"
+        folder.mkdir()
+        (folder / "restarts.conf").write_text("[Unit]\nStartLimitIntervalSec=0\n")
+
+    def is_interrupted(self, count, *commands):
+        """Runs the last of the commands until it has made `count` changes. Returns whether that ended it early."""
+        *setup, procedure = commands
+        try:
+            self.shell(*setup, f"echo {count} >~/changes", INTERRUPT, procedure)
+        except Failed as error:
+            if ": exit code 99\n" not in str(error):
+                raise
+            return True
+        return False
 
     def unit(self, name, unit="driftless"):
         """A property of the unit."""

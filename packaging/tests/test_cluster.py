@@ -1,5 +1,6 @@
 """Three machines, which are installed, restarted, upgraded and restored by the commands of the manual."""
 
+import itertools
 import json
 import re
 import shutil
@@ -8,7 +9,7 @@ import pytest
 
 from support import REPOSITORY, Failed, Writes, earlier_release, eventually, manual, released, run, steps
 
-INSTALL, UPGRADE = steps("install.md"), steps("upgrade.md")
+INSTALL, UPGRADE, BACKUP = steps("install.md"), steps("upgrade.md"), steps("backup.md")
 SESSION = "source ~/driftless/cluster.sh"
 
 
@@ -66,22 +67,21 @@ def test_a_cluster_is_installed_restarted_upgraded_and_restored(boot, tmp_path):
     # The moment before a mistake is restored. One machine has also lost its data directory.
     revision = json.loads(driftless("put last write --json"))["revision"]
     eventually(lambda: f"revision {revision} " in admin.shell("sudo driftless backup verify /var/lib/driftless-backup"))
-    stop_backup, *restore = steps("backup.md")
-    # Without restored data, the step that replaces the data changes nothing.
+    export, name, replace, backup = BACKUP
+    # Without a snapshot, the step that replaces the data stops no member.
     before = processes()
     with pytest.raises(Failed):
-        admin.shell(SESSION, restore[1])
+        admin.shell(SESSION, name, replace)
     assert processes() == before
-    restore[0] = restore[0].replace("2026-12-21 15:00", admin.shell("date -u +%FT%T.%NZ").strip())
+    export = export.replace("2026-12-21 15:00", admin.shell("date -u +%FT%T.%NZ").strip())
     driftless("del --prefix load/")
     eventually(lambda: f"revision {revision + 1} " in admin.shell(*manual("guides/backup.md", "Check the backup")))
-    admin.shell(SESSION, stop_backup)
     machines[2].shell("sudo systemctl stop driftless", "sudo rm -r /var/lib/driftless")
-    assert "no damage found" in admin.shell(SESSION, *restore)
+    assert "no damage found" in admin.shell(SESSION, export, name, replace, backup)
     writes.check()
     driftless("put after restore")
     assert "true" in driftless("auth status --json")
-    assert machines[1].shell("sudo sh -c 'ls /var/lib/driftless/member.*'")
+    assert machines[1].shell("sudo sh -c 'ls /var/lib/driftless/replacement.*/old/member'")
 
     # With a wrong CA, the rolling restart ends at the first member, and the others serve.
     admin.shell("sudo sed -i 's/peer-ca.crt/client-ca.crt/' /etc/default/driftless")
@@ -92,15 +92,99 @@ def test_a_cluster_is_installed_restarted_upgraded_and_restored(boot, tmp_path):
     driftless(f"put still serving --endpoints https://{machines[1].address}:2379")
 
 
-def test_a_lost_machine_is_replaced_and_the_cluster_is_monitored(boot):
-    admin, lost, _, _ = boot(4)
+def test_a_restore_and_its_undo_are_interrupted_after_each_command(boot):
+    admin, *_ = machines = boot(3)
+    for machine in machines:
+        machine.allow_quick_restarts()
     shutil.copy(released("*.deb"), admin.home)
     admin.shell(*INSTALL)
-    with Writes(lambda words: admin.shell(SESSION, f"driftless {words}")):
+    export, name, *restore = BACKUP
+    restore, [undo] = "\n".join(restore), manual("guides/backup.md", "Undo")
+    serial = itertools.count()
+
+    def driftless(words):
+        return admin.shell(SESSION, f"driftless {words}")
+
+    def put():
+        key = f"key/{next(serial)}"
+        eventually(lambda: driftless(f"put {key} value"))
+        return key
+
+    def check(expected):
+        """Each member has exactly these keys."""
+        for number in 1, 2, 3:
+            get = f"get --prefix key/ --keys-only -w simple --endpoints https://10.0.0.{number}:2379"
+            assert set(eventually(lambda get=get: driftless(get)).split()) == expected
+
+    def wait_for_backup():
+        revision = json.loads(driftless("put last write --json"))["revision"]
+        eventually(lambda: f"revision {revision} " in admin.shell(*manual("guides/backup.md", "Check the backup")))
+
+    saved = {put()}
+    wait_for_backup()
+    admin.shell(SESSION, re.sub(" --time .*", "", export))
+    put()
+
+    # The restore is repeated after each interruption, and gets one command further each time.
+    for count in itertools.count(1):
+        if not admin.is_interrupted(count, SESSION, name, restore):
+            break
+    assert count > 12
+    check(saved)
+    live = saved | {put()}
+    admin.shell(SESSION, name, restore)
+    check(live)
+
+    # Later restores are undone. The first restore must stay in effect, with all writes after it.
+    for count in itertools.count(1):
+        session = SESSION, name, f"label=second-{count}"
+        is_interrupted = admin.is_interrupted(count, *session, restore)
+        if not is_interrupted:
+            put()
+            for undone in itertools.count(1):
+                if not admin.is_interrupted(undone, *session, undo):
+                    break
+        admin.shell(*session, undo)
+        check(live)
+        live.add(put())
+        if not is_interrupted:
+            break
+    wait_for_backup()
+
+
+def test_lost_members_are_replaced_and_the_cluster_is_monitored(boot):
+    admin, lost, reused, _ = boot(4)
+    admin.allow_quick_restarts()
+    shutil.copy(released("*.deb"), admin.home)
+    admin.shell(*INSTALL)
+    find, _, *replace = steps("replace-member.md")
+
+    def driftless(words):
+        return admin.shell(SESSION, f"driftless {words}")
+
+    def member_id(name):
+        [found] = (it["id"] for it in json.loads(driftless("members --json"))["members"] if it["name"] == name)
+        return found
+
+    with Writes(driftless):
         lost.shell("sudo systemctl stop driftless ssh")
-        find, _, *replace = steps("replace-member.md")
-        admin.shell(SESSION, find, *INSTALL[1:3], *replace)
-    assert "10.0.0.4:2380" in admin.shell(SESSION, "driftless members")
+        first = find.replace("8e9e05c52164694d", member_id("n2"))
+        admin.shell(SESSION, first, *INSTALL[:3])
+        ids = set()
+        for count in itertools.count(1):
+            is_interrupted = admin.is_interrupted(count, SESSION, first, "\n".join(replace))
+            ids.add(member_id("n2"))
+            if not is_interrupted:
+                break
+        assert count > 4 and len(ids) == 1
+
+        # The machine of n3 is reused, and the first attempt has ended after the removal.
+        reused.shell("sudo systemctl disable --now driftless")
+        second = find.replace("n2 id=8e9e05c52164694d", f"n3 id={member_id('n3')}").replace("10.0.0.4", reused.address)
+        driftless("member remove n3")
+        admin.shell(SESSION, second, *replace, *replace)
+    assert reused.shell("sudo sh -c 'ls /var/lib/driftless/replacement.*/old/member'")
+    assert "10.0.0.4:2380" in driftless("members") and "10.0.0.4" in admin.shell(SESSION, "echo $peers")
     assert "driftless_failures_survived 1" in admin.shell(SESSION, *steps("monitor.md"))
 
 

@@ -106,14 +106,18 @@ def test_a_statefulset_is_started_upgraded_and_restored(shell, tmp_path):
     assert shell("kubectl get pods -o 'jsonpath={..spec.containers[*].image}'").count(":later-") == 4
 
     revision = json.loads(driftless("put last write --json"))["revision"]
-    check, restore = page("Restore from the backup")
+    check, functions, restore = page("Restore from the backup")
     eventually(lambda: f"revision {revision} " in shell(check))
-    # A moment that the backup lacks is noticed before a volume is deleted.
+    # A moment that the backup lacks is noticed before a member is stopped.
     with pytest.raises(Failed):
-        shell("sed -i 's/- --mark-compacted/&\\n            - --revision=999999/' restore.yaml", restore)
+        shell(functions, "moment=(--revision=999999)", restore)
     writes.check()
-    shell("sed -i /--revision=/d restore.yaml", restore, *verify)
+    shell(functions, restore, "kubectl apply -f driftless.yaml", *verify)
     writes.check()
     revision = json.loads(driftless("put after restore --json"))["revision"]
     assert revision > 1_000_000_000
     eventually(lambda: f"revision {revision} " in shell(check))
+
+    shell(functions, *page("Undo a restore"), *verify)
+    writes.check()
+    assert json.loads(driftless("put after undo --json"))["revision"] < 1_000_000_000
