@@ -18,6 +18,10 @@ jobs:
     container: rust:1.95-bookworm
     steps:
       - uses: actions/checkout@v4
+      # The image has etcd's own etcdctl and etcdutl.
+      - uses: actions/setup-go@v5
+        with:
+          go-version-file: interop/etcd/go.mod
       - run: |
           git config --global --add safe.directory "$PWD"
           apt-get update && apt-get install --yes debhelper help2man lintian python3-venv umoci

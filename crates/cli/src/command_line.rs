@@ -19,10 +19,8 @@ pub(crate) fn commands<T: Parser>() -> Command {
 
 /// Parses the arguments of this process, and selects the format of its output.
 pub(crate) fn parse<T: Parser>() -> Result<T, Failure> {
-    let commands = commands::<T>();
     let words: Vec<_> = std::env::args_os().collect();
-    let normalized = normalize(&commands, words.clone());
-    let matches = commands.try_get_matches_from(normalized).map_err(|error| {
+    let matches = matches::<T>(words.clone()).map_err(|error| {
         if asks_for_json(&words) {
             set_write_out(WriteOut::Json);
         }
@@ -32,6 +30,13 @@ pub(crate) fn parse<T: Parser>() -> Result<T, Failure> {
         set_write_out(*format);
     }
     T::from_arg_matches(&matches).map_err(Failure::Usage)
+}
+
+/// Parses `words`, of which the first is the name of the program.
+pub(crate) fn matches<T: Parser>(words: Vec<OsString>) -> Result<ArgMatches, clap::Error> {
+    let commands = commands::<T>();
+    let normalized = normalize(&commands, words);
+    commands.try_get_matches_from(normalized)
 }
 
 fn with_write_out(command: Command) -> Command {

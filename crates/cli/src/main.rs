@@ -8,6 +8,7 @@ mod client;
 mod command_line;
 mod data;
 mod duration;
+mod etcd_tools;
 mod failure;
 mod hand_back;
 mod output;
@@ -127,7 +128,7 @@ fn main() -> ExitCode {
     if is_named_etcd() {
         return driftless_server::serve_command(std::env::args().skip(1));
     }
-    if let Some(error) = run_as_named_program() {
+    if let Some(error) = run_as_named_program().or_else(|| Some(etcd_tools::command()?.exec())) {
         return Failure::new(format!("cannot start: {error}")).report();
     }
     let arguments: Arguments = match command_line::parse() {

@@ -20,6 +20,8 @@ mod txn_input;
 mod users;
 mod watch;
 
+pub(crate) use tls::variable;
+
 use crate::duration;
 use crate::failure::{Context, Failure};
 use clap::{Args, Subcommand};

@@ -34,7 +34,7 @@ pub(crate) struct TlsArguments {
 }
 
 /// The value of the environment variable of an option.
-pub(super) fn variable(option: &str) -> Option<String> {
+pub(crate) fn variable(option: &str) -> Option<String> {
     let value = |prefix| std::env::var(format!("{prefix}_{option}")).ok();
     ["DRIFTLESS", "ETCDCTL"].into_iter().filter_map(value).find(|value| !value.trim().is_empty())
 }
