@@ -68,6 +68,7 @@ class Container:
             user={"uid": user, "gid": user},
             capabilities=dict.fromkeys(["bounding", "effective", "permitted"], [] if user else ROOT_CAPABILITIES),
         )
+        self.env = specification["process"]["env"]
         specification["mounts"] = [it for it in specification["mounts"] if it["destination"] in ("/proc", "/dev")]
         for path, source in mounts.items():
             specification["mounts"].append({"destination": path, "source": str(source), "options": ["rbind"]})
@@ -79,8 +80,10 @@ class Container:
     def start(self):
         self.process = subprocess.Popen([*CRUN, "run", "--bundle", self.bundle, self.id], stdin=subprocess.DEVNULL)
 
-    def execute(self, command):
-        return run(*CRUN, "exec", *self.exec_options, *command.split())
+    def execute(self, command, stdin="", **env):
+        # With --env, crun drops the variables of the container.
+        variables = [f"--env={it}" for it in self.env + [f"{name}={value}" for name, value in env.items()]]
+        return run(*CRUN, "exec", *variables, *self.exec_options, *command.split(), stdin=stdin)
 
     def stop(self):
         """Returns the exit code. crun forwards the signal."""
