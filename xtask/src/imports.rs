@@ -110,6 +110,12 @@ const PACKAGES: &[PackageRule] = &[
         imports: &[],
     },
     PackageRule {
+        name: "driftless-takeover",
+        folder: "crates/takeover",
+        what: "the protocol of the migration from etcd and of the rollback, and its search: no I/O, no clock",
+        imports: &[],
+    },
+    PackageRule {
         name: "driftless-etcd-files",
         folder: "crates/etcd-files",
         what: "reads and writes etcd's databases, snapshots and write-ahead logs: nothing of Driftless",
@@ -119,7 +125,13 @@ const PACKAGES: &[PackageRule] = &[
         name: "driftless-member",
         folder: "crates/member",
         what: "what a server starts from: data directory, value file, initial cluster",
-        imports: &["driftless", "driftless-kv", "driftless-node", "driftless-url"],
+        imports: &[
+            "driftless",
+            "driftless-kv",
+            "driftless-node",
+            "driftless-takeover",
+            "driftless-url",
+        ],
     },
     PackageRule {
         name: "driftless-api",
@@ -144,6 +156,7 @@ const PACKAGES: &[PackageRule] = &[
             "driftless-etcd-files",
             "driftless-kv",
             "driftless-member",
+            "driftless-takeover",
         ],
     },
     PackageRule {
@@ -159,6 +172,7 @@ const PACKAGES: &[PackageRule] = &[
             "driftless-etcd-files",
             "driftless-http2",
             "driftless-member",
+            "driftless-takeover",
             "driftless-tls",
         ],
     },
@@ -228,6 +242,7 @@ const EXAMPLE_IMPORTS: &[&str] = &["driftless", "driftless-sim"];
 /// The packages that the simulator runs, and the simulator. Their results depend only on the seed:
 /// Clippy refuses clocks and hash maps.
 const DETERMINISTIC: &[&str] = &[
+    "crates/takeover",
     "crates/checker",
     "crates/codec",
     "crates/kv",

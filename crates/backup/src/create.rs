@@ -6,7 +6,7 @@ use driftless::machine::{AppliedPosition, Batch, StateMachine as _};
 use driftless::raft::{Index, Membership, Position, Term};
 use driftless_etcd_files::schema::Member;
 use driftless_kv::{Command, MemberAttributes, MemberIntent, Store};
-use driftless_member::data_dir::RestoreTarget;
+use driftless_member::data_dir::{RestoreTarget, successor_id};
 use driftless_member::{ConfigError, InitialCluster, InitialMember, Url};
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -151,8 +151,14 @@ impl Backup {
         Ok((own.id, checksum))
     }
 
+    /// The bootstrap ID of the cluster that [`Backup::continue_cluster`] creates with this secret.
+    #[doc(hidden)]
+    pub fn successor_id(&self, secret: [u8; 32]) -> Result<u64, BackupError> {
+        Ok(successor_id(&NewCluster::of_backup(self, None)?.membership(), crc32c::crc32c(&secret)))
+    }
+
     /// Creates the only state of a cluster that continues etcd's: the other members receive it from the
-    /// member `id`. Terms continue after `term`, because clients take a lower one for an outdated member.
+    /// member `id`. Its snapshot has the term after `term`.
     #[doc(hidden)]
     pub fn continue_cluster(
         &mut self,

@@ -9,6 +9,7 @@ use driftless_etcd_files::schema::{self, Member, Meta};
 use driftless_etcd_files::wal::{self, Wal};
 use driftless_kv::StoreBuilder;
 use driftless_member::Url;
+use driftless_takeover::internal::{EtcdLog, Position};
 use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
 use std::fs::File;
@@ -124,6 +125,12 @@ impl EtcdMember {
     /// The last entry that this member knows to be committed.
     pub fn committed(&self) -> u64 {
         self.log.hard_state.commit.max(self.meta.consistent_index)
+    }
+
+    /// The log, as the protocol of the takeover needs it.
+    pub fn summary(&self) -> EtcdLog {
+        let last = Position { term: self.last.0, index: self.last.1 };
+        EtcdLog { term: self.log.hard_state.term, last, voters: self.voters.clone() }
     }
 
     /// Fails if a takeover could lose data of etcd, or could not create the cluster.

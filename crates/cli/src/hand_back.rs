@@ -31,6 +31,10 @@ pub(crate) struct HandBackArguments {
     /// etcd's option of this name [default: the number of members added as learners, or 1]
     #[arg(long, value_name = "COUNT")]
     max_learners: Option<usize>,
+    /// etcd's option of this name. The command refuses if etcd's database would exceed it [default:
+    /// the value with which the member has last run]
+    #[arg(long, value_name = "BYTES", allow_negative_numbers = true)]
+    quota_backend_bytes: Option<i64>,
 }
 
 /// Runs it.
@@ -48,6 +52,7 @@ pub(crate) fn run(arguments: &HandBackArguments) -> Result<(), Failure> {
     options.wal_directory.clone_from(&arguments.wal_dir);
     options.cluster_version = arguments.cluster_version;
     options.learners_max = arguments.max_learners;
+    options.quota_bytes = arguments.quota_backend_bytes;
     let HandedBack { written, kept } = hand_back_with(&arguments.dir, &options).map_err(failed)?;
     let content = written.map(|Written { owner, revision, committed, last }| {
         format!(
@@ -61,7 +66,7 @@ pub(crate) fn run(arguments: &HandBackArguments) -> Result<(), Failure> {
     let kept: Vec<String> = kept.iter().map(|folder| folder.display().to_string()).collect();
     let kept = (!kept.is_empty()).then(|| {
         let folders = kept.join(" and ");
-        format!("The files of Driftless are in {folders}. Delete them once etcd serves.\n")
+        format!("The files of Driftless are in {folders}. Keep them until etcd serves: with them, the member can rejoin Driftless.\n")
     });
     print(&format!(
         "{shown} belongs to etcd\n{}{}Next: start etcd with this member's usual options.\n",

@@ -8,6 +8,8 @@
 mod config_error;
 #[doc(hidden)]
 pub mod data_dir;
+#[doc(hidden)]
+pub mod handshake;
 mod initial_cluster;
 mod read_only;
 #[doc(hidden)]

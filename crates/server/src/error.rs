@@ -347,6 +347,13 @@ pub enum OriginError {
         /// The cluster that answered.
         expected: u64,
     },
+    /// This member has no data, but it ran etcd before its cluster was taken over.
+    #[error(
+        "the data directory is empty, but this member has run etcd in its cluster. Use the same \
+         --data-dir and the same volume as etcd. If its data is lost, see \"A member that lost its \
+         disk\" in docs/operators/recovery.md"
+    )]
+    EtcdDataLost,
 }
 
 fn takeover_error(

@@ -17,7 +17,9 @@ const ENABLE_READMISSION: &str = "a member with a different data directory than 
                             to it: `driftless move-leader NAME`";
 
 /// For a member that is outvoted by another cluster. No other member gets a hint that discards data.
-const JOIN_THEIR_CLUSTER: &str = "to continue with the data of that majority, move this member's \
+const JOIN_THEIR_CLUSTER: &str = "if that majority was handed back to etcd and migrated again, stop this member, \
+                                  run `driftless hand-back` on it, and start it again. Otherwise, \
+                                  to continue with the data of that majority, move this member's \
                                   --data-dir away, and start it with an empty one and \
                                   --initial-cluster-state existing. If their cluster already had \
                                   this member, see \"A member that lost its disk\" in docs/operators/recovery.md";
@@ -25,7 +27,9 @@ const JOIN_THEIR_CLUSTER: &str = "to continue with the data of that majority, mo
 /// For members of two clusters, as long as it is unknown which one is wrong.
 const FIND_WRONG_SIDE: &str = "members of two clusters are configured as peers: check their \
                                options, and how they were restored. A member that was added needs \
-                               --initial-cluster-state existing at its first start. `driftless \
+                               --initial-cluster-state existing at its first start. If some \
+                               members were handed back to etcd and migrated again, stop this one, \
+                               run `driftless hand-back` on it, and start it again. `driftless \
                                status` shows the side that serves; keep the data there \
                                (docs/operators/recovery.md)";
 

@@ -4,7 +4,8 @@
 use crate::config::{Bootstrap, InitialCluster, InitialMember, MemberConfig, Url};
 use crate::error::{OriginError, ServeError};
 use crate::service::{Identity, urls_of};
-use crate::takeover::{Joiner, Peer, probe};
+use crate::takeover::peers::members_of_etcd;
+use crate::takeover::{Peer, probe};
 use driftless::StartMode;
 use driftless::{
     ClusterId, LookupError, LookupResult, MemberKind, NodeId, Tls, lookup_with_tls, owner_of,
@@ -62,13 +63,22 @@ pub(crate) async fn origin(
         initial_cluster: cluster,
         replace_lost_disk: config.replace_lost_disk,
     };
-    Ok(if existing { joining(&options).await? } else { bootstrapping(&options).await? })
+    let origin = if existing { joining(&options).await? } else { bootstrapping(&options).await? };
+    if origin.start_mode == Some(StartMode::Join) && has_run_etcd(&origin, tls).await {
+        return Err(OriginError::EtcdDataLost.into());
+    }
+    Ok(origin)
 }
 
-/// For a member of etcd that receives the state from the member that has taken over the cluster.
-pub(crate) fn taken_over(config: &MemberConfig, joiner: Joiner) -> Origin {
-    let origin = restarted(config, joiner.cluster_id, joiner.node_id);
-    Origin { addresses: joiner.addresses, ..origin }
+/// Whether this member ran etcd before its cluster was taken over. The other members may never have met its
+/// data directory, and would not notice that it has forgotten its votes and acknowledgements.
+async fn has_run_etcd(origin: &Origin, tls: &Tls) -> bool {
+    let (own, mut asked) = (origin.identity.member_id, JoinSet::new());
+    for (_, address) in origin.addresses.iter().filter(|(id, _)| id.0 != own) {
+        let (urls, tls) = (urls_of(address), tls.clone());
+        asked.spawn(async move { members_of_etcd(&urls, &tls).await });
+    }
+    asked.join_all().await.iter().any(|members| members.contains(&own))
 }
 
 /// For a member with data. The data directory also contains the addresses of its peers, except
@@ -141,7 +151,7 @@ async fn has_run_before(config: &Options<'_>) -> Result<bool, OriginError> {
     for (peer, urls) in probes.join_all().await {
         match peer {
             // The replacement of a lost disk neither votes nor founds a cluster.
-            Peer::Etcd if !config.replace_lost_disk => {
+            Peer::Etcd | Peer::Waiting if !config.replace_lost_disk => {
                 return Err(OriginError::EtcdExists { peer_urls: urls.join(",") });
             }
             Peer::Running(members) => {
@@ -149,7 +159,7 @@ async fn has_run_before(config: &Options<'_>) -> Result<bool, OriginError> {
                 has_run |=
                     served.any(|member| member.peer_urls.iter().any(|url| own.contains(url)));
             }
-            Peer::Etcd | Peer::Silent(_) => {}
+            Peer::Etcd | Peer::Waiting | Peer::Silent(_) => {}
         }
     }
     Ok(has_run)

@@ -23,7 +23,7 @@ use crate::discovery::discover;
 use crate::edge::{ConnectionLimits, HttpAccess, serve_connections_on};
 use crate::error::ServeError;
 use crate::metrics::{AccessLog, Metrics};
-use crate::origin::{Origin, origin, taken_over};
+use crate::origin::{Origin, origin};
 use crate::service::{ETCD_VERSION, Limits, Services};
 use announce::{log_leader_changes, log_peer_addresses};
 use client_threads::ClientThreads;
@@ -38,10 +38,11 @@ use ignored::ignored_options;
 use listen::{connections_possible, listen};
 use moved::publish_new_address;
 use node::{node_options, start_node};
-use peer_pages::PeerPages;
+use peer_pages::{PeerPages, Sources};
 use publish::{attributes, publish};
 use start::{wait_for_state, wait_until_alone};
 use std::future::Future;
+use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 use supervisor::Supervisor;
@@ -92,11 +93,28 @@ pub async fn serve(
     let supervisor = Supervisor::of_environment();
     let mut terminate = signal(SignalKind::terminate()).map_err(ServeError::System)?;
     let mut interrupt = signal(SignalKind::interrupt()).map_err(ServeError::System)?;
+    let mut stopped = std::pin::pin!(async {
+        tokio::select! {
+            _ = terminate.recv() => log::info!("received SIGTERM: stopping"),
+            _ = interrupt.recv() => log::info!("received SIGINT: stopping"),
+            () = stopped => log::info!("stopping"),
+        }
+    });
+    while serve_once(&config, &supervisor, stopped.as_mut()).await?.is_continue() {}
+    Ok(())
+}
+
+/// Starts the member, and stops it again. It continues with another start if its takeover has stalled.
+async fn serve_once(
+    config: &MemberConfig,
+    supervisor: &Supervisor,
+    mut stopped: std::pin::Pin<&mut impl Future<Output = ()>>,
+) -> Result<ControlFlow<()>, ServeError> {
     let unusable = |error| ServeError::of_data_dir(&config.data_dir, error);
     let directory_of_etcd = EtcdDir::find(&config.data_dir).map_err(unusable)?;
     let config = match directory_of_etcd {
         Some(_) => config.clone(),
-        None => discover(&config, &DataDir::open(&config.data_dir).map_err(unusable)?).await?,
+        None => discover(config, &DataDir::open(&config.data_dir).map_err(unusable)?).await?,
     };
     let tls = MemberTls::load(&config)?;
     let auth = config.auth.load().map_err(ServeError::Config)?;
@@ -111,33 +129,24 @@ pub async fn serve(
             listen("listen-metrics-urls", &config.listen_metrics_urls, clients_tls, &mut binder)?,
         )
     };
-    let mut stopped = std::pin::pin!(async {
-        tokio::select! {
-            _ = terminate.recv() => log::info!("received SIGTERM: stopping"),
-            _ = interrupt.recv() => log::info!("received SIGINT: stopping"),
-            () = stopped => log::info!("stopping"),
-        }
-    });
     // Whatever can fail comes before a takeover locks etcd out.
     let access_log = config.access_log.as_deref().map(|path| {
         let failed = |error| ServeError::AccessLog { path: path.to_owned(), error };
         AccessLog::open(path).map_err(failed)
     });
     let access_log = access_log.transpose()?;
-    let mut joiner = None;
+    let mut taken_over = None;
     if let Some(directory) = directory_of_etcd {
         let ports = (&clients[..], &operators[..]);
         tokio::select! {
-            taken = etcd::take_over(&config, directory, &tls.peers, ports, &supervisor) => joiner = taken?,
-            () = &mut stopped => return Ok(()),
+            taken = etcd::take_over(&config, directory, &tls.peers, ports, supervisor) => taken_over = Some(taken?),
+            () = &mut stopped => return Ok(ControlFlow::Break(())),
         }
     }
     let data_dir = DataDir::open(&config.data_dir).map_err(unusable)?;
-    let Origin { mut identity, start_mode, is_witness, addresses, unassigned } = match joiner {
-        Some(joiner) => taken_over(&config, joiner),
-        None => origin(&config, &data_dir, &tls.peers).await?,
-    };
-    let donor = etcd::await_state(&data_dir, &mut identity);
+    let mut origin = origin(&config, &data_dir, &tls.peers).await?;
+    taken_over.iter().for_each(|taken_over| etcd::add_members(&mut origin, taken_over));
+    let Origin { identity, start_mode, is_witness, addresses, unassigned } = origin;
     // A member with data keeps its name if it has no `--name`.
     let name = if start_mode.is_none() { "" } else { &config.name };
     log::info!(
@@ -170,10 +179,13 @@ pub async fn serve(
     let _evictor = evictor.transpose().map_err(ServeError::System)?;
     let builder =
         Builder::new(node_id, cluster_id, files, store).tls(tls.peers.clone()).options(options);
-    let peer_pages = PeerPages::new(identity.cluster_id, data_dir.origin());
+    let peer_pages = PeerPages::new(identity.cluster_id, data_dir.record());
     let builder = peer_pages.serve_on(builder);
     let builder = builder.unassigned_addresses(unassigned);
     let node = start_node(&config, builder, start_mode, addresses).map_err(ServeError::Start)?;
+    let first_index = taken_over.map(|taken_over| taken_over.first_index);
+    // A member also starts on a full disk.
+    let _ = data_dir.set_quota(config.quota_backend_bytes.map_or(-1, u64::cast_signed));
     let runtimes = client_threads.runtimes();
     log_peer_addresses(&node.handle());
     let attributes = attributes(&config, identity.member_id);
@@ -183,9 +195,10 @@ pub async fn serve(
         let limits = Limits { auth, ..limits(&config) };
         Services::new(node.handle(), identity, limits, metrics)
     };
-    peer_pages.list_members_with({
-        let services = services.clone();
-        move || services.member().members()
+    let (listed, handle) = (services.clone(), node.handle());
+    peer_pages.set_sources(Sources {
+        members: Box::new(move || listed.member().members()),
+        last_term: Box::new(move || handle.status().last.term.0),
     });
     // Other members forward questions to the services of the leader.
     services.backend().answer_requests(services.leader_request_handler());
@@ -257,10 +270,11 @@ pub async fn serve(
         }
     });
     let leader_log = first_runtime.spawn(log_leader_changes(services.clone()));
-    let background = background::spawn(&services, &config, &tls, donor, first_runtime);
+    let background = background::spawn(&services, &config, &tls, first_runtime);
 
     let result = tokio::select! {
-        () = stopped => Ok(()),
+        () = stopped => Ok(ControlFlow::Break(())),
+        () = etcd::stalls(services.backend(), &config, first_index) => Ok(ControlFlow::Continue(())),
         ended = node.wait() => match ended {
             // As in etcd, removal is not a failure.
             Err(NodeFailure::Stopped(StopReason::Removed)) => {
@@ -269,13 +283,16 @@ pub async fn serve(
                      no longer needed",
                     config.data_dir.display()
                 );
-                Ok(())
+                Ok(ControlFlow::Break(()))
             }
-            ended => ended.map_err(ServeError::Node),
+            ended => ended.map(ControlFlow::Break).map_err(ServeError::Node),
         },
     };
     starting.abort();
-    supervisor.notify_stopping();
+    let is_last = !matches!(result, Ok(ControlFlow::Continue(())));
+    if is_last {
+        supervisor.notify_stopping();
+    }
     services.member().begin_to_stop();
     hand_over(services.backend()).await;
     restored.abort();
@@ -290,7 +307,7 @@ pub async fn serve(
     data_dir.stopped(agreed.protocol < Version::COMPARISON);
     // Writes the last calls.
     drop(access_log);
-    if result.is_ok() {
+    if is_last && result.is_ok() {
         log::info!("stopped");
     }
     result

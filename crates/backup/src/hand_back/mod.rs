@@ -7,7 +7,12 @@
 //! etcd's database gets the state at the last entry that this member knows to be committed. Each later
 //! entry becomes a request with the same effect (`translate.rs`), which etcd's leader commits or
 //! replaces. The effect depends only on the log up to the entry, so all members translate it alike.
+//!
+//! A member that does not know yet whether its takeover is committed returns to etcd's own files instead
+//! (`reopen.rs`).
 
+mod quota;
+mod reopen;
 mod translate;
 mod version;
 
@@ -21,8 +26,9 @@ use driftless_etcd_files::snapshot::CHECKSUM_BYTES;
 use driftless_etcd_files::wal::writer::{FIRST_FILE, Snapshot, Writer};
 use driftless_etcd_files::wal::{HardState, LogEntry, Metadata};
 use driftless_kv::History;
-use driftless_member::data_dir::{DataDirError, HandBack, ResumeError};
+use driftless_member::data_dir::{DataDirError, HandBack, ResumeError, Resumed};
 use driftless_member::stopped::{StoppedError, StoppedMember};
+use driftless_takeover::internal as takeover;
 use std::fs::File;
 use std::io::{self, BufWriter, Write as _};
 use std::ops::ControlFlow;
@@ -39,6 +45,8 @@ pub struct HandBackOptions {
     pub cluster_version: Option<ClusterVersion>,
     /// etcd's `--max-learners`; by default, the number of members that were added as learners, or 1.
     pub learners_max: Option<usize>,
+    /// etcd's `--quota-backend-bytes`; by default, that of the member.
+    pub quota_bytes: Option<i64>,
 }
 
 /// The result of [`hand_back`].
@@ -90,10 +98,6 @@ pub enum HandBackError {
 impl From<ResumeError> for HandBackError {
     fn from(error: ResumeError) -> Self {
         match error {
-            ResumeError::Voted => Self::Unsupported(
-                "the other members rely on the vote of this one: complete the takeover, and hand the \
-                 member back then (docs/operators/migration.md)",
-            ),
             ResumeError::Unusable(DataDirError::Open(error)) => Self::Open(error),
             ResumeError::Unusable(_) => Self::Unsupported(
                 "Driftless does not start in this directory: `driftless serve` names the remedy",
@@ -123,8 +127,14 @@ pub fn hand_back(root: &Path, wal_directory: Option<&Path>) -> Result<HandedBack
 /// The same as [`hand_back`], with all options.
 pub fn hand_back_with(root: &Path, options: &HandBackOptions) -> Result<HandedBack, HandBackError> {
     let change = HandBack::new(root, options.wal_directory.as_deref())?;
-    let Some(directory) = change.resume()? else {
-        return Ok(HandedBack { written: None, kept: change.kept() });
+    let directory = match change.resume()? {
+        Resumed::Node(directory) => directory,
+        resumed => {
+            if let Resumed::Takeover(directory, _lock) = resumed {
+                reopen::reopen(&directory, &change)?;
+            }
+            return Ok(HandedBack { written: None, kept: change.kept() });
+        }
     };
     if directory.has_released_layout() {
         return Err(HandBackError::Unsupported(
@@ -134,12 +144,6 @@ pub fn hand_back_with(root: &Path, options: &HandBackOptions) -> Result<HandedBa
     }
     let mut member = StoppedMember::open(&directory.files())?;
     let stopped_at = Instant::now();
-    if directory.is_taking_over() && member.last_membership().voters.is_empty() {
-        return Err(HandBackError::Unsupported(
-            "the member has yet to receive the state. Start it: its log and `driftless status` name the \
-             member that it waits for (docs/operators/migration.md, \"If the migration does not finish\")",
-        ));
-    }
     check_log(&member)?;
     member.apply_committed()?;
     check_state(&member)?;
@@ -148,7 +152,10 @@ pub fn hand_back_with(root: &Path, options: &HandBackOptions) -> Result<HandedBa
     let version =
         version.unwrap_or_else(|| ClusterVersion::of_takeover(&directory, &change.old_database()));
     change.begin()?;
-    let written = write(&mut member, &change, version)?;
+    let fits = |file_bytes| quota::check(&directory, options.quota_bytes, file_bytes);
+    let written = write(&mut member, &change, version, fits)?;
+    let last = takeover::Position { term: written.last.term.0, index: written.last.index.0 };
+    change.record(last, member.identity().cluster.founding.0)?;
     // A leader may serve reads by a lease that this member has granted. etcd would vote at once.
     let promise = Duration::from_micros(member.identity().lease_promise_us);
     std::thread::sleep(promise.saturating_sub(stopped_at.elapsed()));
@@ -221,6 +228,7 @@ fn write(
     member: &mut StoppedMember,
     change: &HandBack,
     version: ClusterVersion,
+    fits: impl Fn(u64) -> io::Result<()>,
 ) -> Result<Written, HandBackError> {
     let (committed, last, identity) = (member.applied(), member.last(), member.identity());
     let owner = Metadata { node_id: identity.node_id.0, cluster_id: identity.cluster_id };
@@ -229,24 +237,37 @@ fn write(
     let snapshot = snapshot(member, &history)?;
     let mut log =
         Writer::new(BufWriter::new(change.create_wal_file(FIRST_FILE)?), owner, &snapshot)?;
-    while member.applied() < last {
-        for entry in member.read(last.index)? {
-            let command = StoppedMember::command_in(&entry);
-            let data = translate::request(member, command, |member| {
-                member.apply(std::slice::from_ref(&entry))
-            })?;
-            let Position { term, index } = entry.position;
-            log.entry(&LogEntry { kind: 0, term: term.0, index: index.0, data: data.into() })?;
-        }
-    }
+    translate_entries(member, |entry| log.entry(&entry))?;
     let state = member.hard_state();
     let vote = state.voted_for.map_or(0, |id| id.0);
     log.finish(HardState { term: state.current_term.0, vote, commit: committed.index.0 })?;
     let file = snapshot.file_with_version(Some(version.text()));
     change.create_snap_file(&snapshot.file_name())?.write_all(&file)?;
     let revision = history.revision();
-    write_database(history, &snapshot, version, change.create_snap_file("db")?)?;
+    write_database(history, &snapshot, version, change.create_snap_file("db")?, fits)?;
     Ok(Written { owner, revision, committed, last })
+}
+
+/// Applies the remaining entries, and passes each to `add` as an entry of etcd.
+fn translate_entries(
+    member: &mut StoppedMember,
+    mut add: impl FnMut(LogEntry) -> io::Result<()>,
+) -> Result<(), HandBackError> {
+    let last = member.last();
+    while member.applied() < last {
+        for entry in member.read(last.index)? {
+            let command = StoppedMember::command_in(&entry);
+            let data = translate::request(member, command, |member| {
+                member.apply(std::slice::from_ref(&entry))
+            })?;
+            add(log_entry(entry.position, data))?;
+        }
+    }
+    Ok(())
+}
+
+fn log_entry(Position { term, index }: Position, data: Vec<u8>) -> LogEntry {
+    LogEntry { kind: 0, term: term.0, index: index.0, data: data.into() }
 }
 
 /// The position and the members. A member that does not vote yet becomes a learner.
@@ -281,6 +302,7 @@ fn write_database(
     snapshot: &Snapshot,
     version: ClusterVersion,
     mut file: File,
+    fits: impl Fn(u64) -> io::Result<()>,
 ) -> io::Result<()> {
     let failed = |error: StreamError| io::Error::other(error);
     let mut plan =
@@ -291,6 +313,7 @@ fn write_database(
             ControlFlow::Break(stream) => break stream,
         }
     };
+    fits(stream.file_bytes())?;
     while let Some(part) = stream.next_part().map_err(failed)? {
         file.write_all(&part)?;
     }

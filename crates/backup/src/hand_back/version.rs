@@ -4,7 +4,6 @@
 use crate::database::{CLUSTER_VERSION, DatabaseFile};
 use driftless_etcd_files::bbolt::Entry;
 use driftless_member::data_dir::DataDir;
-use serde_json::Value;
 use std::path::Path;
 
 /// A version of etcd that can continue a cluster.
@@ -17,8 +16,7 @@ impl ClusterVersion {
     /// The version that the takeover has recorded; after one by release 0.1.2, that in the database
     /// which it has kept. Without either, the version with which every supported etcd starts.
     pub(super) fn of_takeover(directory: &DataDir, database: &Path) -> Self {
-        let record = directory.origin().and_then(|text| serde_json::from_str::<Value>(&text).ok());
-        let recorded = record.and_then(|it| Some(it["cluster_version"].as_str()?.to_owned()));
+        let recorded = directory.record().cluster_version;
         let stored =
             recorded.or_else(|| DatabaseFile::unverified(database).ok()?.cluster_version());
         stored.and_then(|text| text.parse().ok()).unwrap_or(Self::ALL[0])

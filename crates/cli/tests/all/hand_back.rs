@@ -204,6 +204,30 @@ fn more_learners_than_etcd_starts_with_are_refused() {
     }
 }
 
+#[test]
+fn a_database_beyond_the_quota_of_etcd_is_refused_while_driftless_can_start() {
+    let mut cluster = Cluster::of(3);
+    cluster.start("n1", "new", &cluster.initial_cluster(1), &["--quota-backend-bytes=100000"]);
+    cluster.expect_ready("n1");
+    // Each value takes a page of its own in etcd's file.
+    for key in 0..30 {
+        cluster.exec(&["put", &key.to_string(), &"v".repeat(2100)]);
+    }
+    cluster.stop("n1");
+    let refusal = failed(&hand_back(&cluster, "n1", &[]), 1);
+    assert!(refusal.contains("quota of 100000 bytes"), "{refusal}");
+    cluster.restart("n1", &["--quota-backend-bytes=100000"]);
+    cluster.expect_ready("n1");
+    cluster.stop("n1");
+    let mut advised = refusal.split(' ').skip_while(|word| *word != "--quota-backend-bytes");
+    let option = format!("--quota-backend-bytes={}", advised.nth(1).unwrap().trim_end_matches(','));
+    succeeded(&hand_back(&cluster, "n1", &[&option]));
+    if has_etcd() {
+        start_etcd(&mut cluster, "n1", &[&option]);
+        read(&cluster, "n1", "put key value");
+    }
+}
+
 /// A copy of the leader shows what its entries do in Driftless.
 #[test]
 fn uncommitted_entries_have_the_same_effect_in_etcd() {

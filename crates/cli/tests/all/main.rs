@@ -38,6 +38,7 @@ mod slow_requests;
 mod supervisor;
 mod takeover;
 mod takeover_checks;
+mod takeover_detours;
 mod torture;
 mod up;
 mod verdicts;

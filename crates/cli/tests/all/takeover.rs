@@ -77,10 +77,8 @@ fn migrate_with_faults(migration: &mut Migration, random: &mut Rng) {
                 assert!(!migration.cluster.process(victim).ended().success());
                 let directory = migration.cluster.data_dir(victim);
                 if !directory.join("member/driftless").exists() {
-                    let has_voted = directory.join("member/takeover/vote").exists();
-                    let undone = driftless(["hand-back", directory.to_str().unwrap()]);
-                    assert_eq!(undone.status.success(), !has_voted);
-                    assert_eq!(directory.join("member/snap").is_file(), has_voted);
+                    succeeded(&driftless(["hand-back", directory.to_str().unwrap()]));
+                    assert!(directory.join("member/snap").is_dir());
                 }
             } else {
                 migration.etcdctl(victim, &["put", "changed back", "v"]);
@@ -170,9 +168,12 @@ fn clients_keep_their_watches_leases_and_terms() {
     migration.migrate("n1", &[]);
     migration.cluster.process("n1").expect("n3 runs Driftless");
     assert!(migration.cluster.data_dir("n1").join("member/snap").is_dir());
-    migration.cluster.kill("n3");
     migration.migrate("n2", &[]);
     assert_eq!(migration.revisions("n1").len(), revisions.len() + 1);
+    migration.cluster.process("n3").expect("run `driftless hand-back` on it");
+    migration.hand_back("n3");
+    migration.start("driftless", "n3", &[]);
+    assert_eq!(migration.revisions("n3").len(), revisions.len() + 1);
 }
 
 #[test]

@@ -8,6 +8,8 @@
 //! The checksum covers neither the length nor the type of a record. So both are checked against its
 //! content, and only a record that nothing follows can be an interrupted write.
 
+#[doc(hidden)]
+pub mod requests;
 #[cfg(test)]
 mod tests;
 #[doc(hidden)]
@@ -245,6 +247,10 @@ struct Reading {
     /// The number of records that were read from the current file.
     records: u64,
     checksum: u32,
+    /// The offset after the last whole record of the current file.
+    end: u64,
+    /// If this is set, it gets the entries instead of `wal`.
+    digests: Option<requests::Digests>,
     wal: Wal,
 }
 
@@ -281,6 +287,7 @@ impl Reading {
             }
             offset = until + padding;
         }
+        self.end = offset;
         // etcd gives a file its name after it has written these records.
         Ok(if self.records < 2 { Err((0, "the first records are missing")) } else { Ok(()) })
     }
@@ -329,6 +336,10 @@ impl Reading {
         // etcd writes requests, and changes of members with their content.
         if entry.kind != 0 && (entry.kind != 1 || entry.data.is_empty()) {
             return Err("an entry has the wrong type");
+        }
+        if let Some(digests) = &mut self.digests {
+            digests.add(&entry);
+            return Ok(());
         }
         if entry.index <= self.after {
             self.wal.entries.clear();

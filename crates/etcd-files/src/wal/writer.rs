@@ -4,10 +4,14 @@
 //! reads the members from the v2 store in it.
 
 use super::{CHECKSUM, ENTRY, HardState, LogEntry, METADATA, Metadata, Record, SNAPSHOT, STATE};
+use super::{Reading, WalError, files, used_bytes};
 use crate::schema::Member;
 use prost::Message;
 use serde_json::{Map, Value, json};
+use std::fs::File;
 use std::io::{self, Write};
+use std::os::unix::fs::FileExt as _;
+use std::path::Path;
 
 /// The name of the first file of a log.
 pub const FIRST_FILE: &str = "0000000000000000-0000000000000000.wal";
@@ -30,6 +34,25 @@ pub struct Snapshot {
 pub struct Writer<W> {
     output: W,
     checksum: u32,
+}
+
+/// Appends entries and a state to the log in `directory`, durably. etcd must not run.
+pub fn append(directory: &Path, entries: &[LogEntry], state: HardState) -> io::Result<()> {
+    let path =
+        files(directory, u64::MAX).map_err(io::Error::other)?.pop().expect("a log has a file");
+    let file = File::options().read(true).write(true).open(&path)?;
+    let mut reading = Reading { after: u64::MAX, ..Reading::default() };
+    let damaged = |(offset, what)| WalError::Damaged { file: path.clone(), offset, what };
+    reading.read_file(&file, true)?.map_err(|damage| io::Error::other(damaged(damage)))?;
+    // An interrupted record is cut off. Otherwise the file keeps its space, because the disk may be full.
+    if used_bytes(&file)? > reading.end {
+        file.set_len(reading.end).and_then(|()| file.sync_all())?;
+    }
+    let mut records = Vec::new();
+    let mut writer = Writer { output: &mut records, checksum: reading.checksum };
+    entries.iter().try_for_each(|entry| writer.entry(entry))?;
+    writer.finish(state)?;
+    file.write_all_at(&records, reading.end).and_then(|()| file.sync_all())
 }
 
 impl<W: Write> Writer<W> {

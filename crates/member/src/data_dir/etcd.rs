@@ -3,14 +3,14 @@
 //! ```text
 //! member/snap/, member/wal/       etcd can start
 //! member/takeover/{snap,wal}/     fenced: `member/snap` is a file, so etcd refuses to start
-//! member/takeover/vote            the member whose log this one has chosen
-//! member/origin                   the end of etcd's log, which the cluster of this member continues
-//! member/etcd/                    the same folder, once the member has a state of Driftless
+//! member/takeover/vote            what the member has promised since (`takeover.rs`)
+//! member/etcd/                    the same folder, once the takeover has ended for this member
 //! ```
 
-use super::disk::{self, create_directory, exchange, remove, rename, sync};
-use super::{DataDir, DataDirError, ETCD_LOG, FILES, GUARD, GUARD_TEXT, MEMBER, RestoreTarget};
-use driftless::{RestoreMemberError, Restoring, owner_of};
+use super::disk::{create_directory, exchange, remove, rename, sync};
+use super::{DataDir, DataDirError, ETCD_LOG, GUARD, GUARD_TEXT, MEMBER};
+use driftless::OpenError;
+use driftless_takeover::internal::Position;
 use rustix::fs::{Access, FlockOperation, access, flock};
 use std::fs;
 use std::io;
@@ -20,17 +20,15 @@ use std::path::{Path, PathBuf};
 const TAKEOVER: &str = "member/takeover";
 const FENCED_DATABASE: &str = "member/takeover/snap";
 const FENCED_LOG: &str = "member/takeover/wal";
-const VOTE: &str = "member/takeover/vote";
-const NEW_VOTE: &str = "member/takeover/vote.new";
-const ORIGIN: &str = "member/origin";
-const NEW_ORIGIN: &str = "member/takeover/origin.new";
+pub(super) const PROMISE: &str = "member/takeover/vote";
+pub(super) const NEW_PROMISE: &str = "member/takeover/vote.new";
 const KEPT: &str = "member/etcd";
 
-/// A data directory whose state is in the files of etcd.
-pub struct EtcdDir(DataDir);
+/// A data directory whose state is in the files of etcd, or may still return to them.
+pub struct EtcdDir(pub(super) DataDir);
 
 impl EtcdDir {
-    /// `None` if the directory has no data, or data of Driftless. Completes an interrupted fence.
+    /// `None` if the directory has no data, or if its takeover has ended. Completes an interrupted fence.
     pub fn find(root: &Path) -> Result<Option<Self>, DataDirError> {
         let this = Self(DataDir { root: root.to_owned(), has_released_layout: false });
         match DataDir::open(root) {
@@ -39,11 +37,21 @@ impl EtcdDir {
                 return Err(DataDirError::MixedData);
             }
             Err(DataDirError::EtcdData) => {}
-            Ok(directory) if this.is_fenced() && !has_owner(&directory.files())? => {}
+            Ok(_) if this.is_fenced() && !this.has_ended().map_err(DataDirError::Open)? => {}
             other => return other.map(|_| None),
         }
-        this.fence().map_err(|error| DataDirError::Open(error.into()))?;
+        let completed = this.fence().and_then(|()| match this.0.files().exists() {
+            true => Ok(()),
+            false => this.0.keep_node(),
+        });
+        completed.map_err(|error| DataDirError::Open(error.into()))?;
         Ok(Some(this))
+    }
+
+    /// Release 0.1.2 has no record of its takeover, which ends when the member has a node.
+    fn has_ended(&self) -> Result<bool, OpenError> {
+        let node = self.node_log(Position::default())?;
+        Ok(self.has_node()? && node.is_none_or(|node| node.is_committed()))
     }
 
     /// A directory in which etcd can start. Nothing is changed.
@@ -54,7 +62,32 @@ impl EtcdDir {
 
     /// Whether etcd cannot start here any more.
     pub fn is_fenced(&self) -> bool {
-        self.0.at(FENCED_DATABASE).is_dir()
+        self.0.at(FENCED_DATABASE).is_dir() && !self.has_outdated_takeover()
+    }
+
+    /// A hand-back by release 0.1.3 could leave the folder of the takeover beside etcd's new files.
+    fn has_outdated_takeover(&self) -> bool {
+        let at = |name| self.0.at(name);
+        at(GUARD).is_dir()
+            && at(FENCED_DATABASE).is_dir()
+            && (at(FENCED_LOG).exists() || at(PROMISE).exists())
+    }
+
+    /// The folders that may have etcd's log from before the last takeover.
+    pub fn earlier_logs(&self, wal_dir: Option<&Path>) -> Vec<PathBuf> {
+        let outdated = self.has_outdated_takeover().then(|| self.0.at(FENCED_LOG));
+        let kept = [Some(self.0.at(KEPT).join("wal")), wal_dir.map(|it| it.join("etcd"))];
+        outdated.into_iter().chain(kept.into_iter().flatten()).collect()
+    }
+
+    /// The record of this member.
+    pub fn record(&self) -> super::Record {
+        self.0.record()
+    }
+
+    /// The directory of the node's log and snapshots.
+    pub fn node_files(&self) -> PathBuf {
+        self.0.files()
     }
 
     /// The folder with etcd's database.
@@ -109,6 +142,7 @@ impl EtcdDir {
     pub fn fence(&self) -> io::Result<()> {
         let at = |name| self.0.at(name);
         if !self.is_fenced() {
+            self.clear_takeover()?;
             self.0.write(FENCED_DATABASE, GUARD_TEXT)?;
             // An earlier call may have been killed before the folder was durable.
             self.sync()?;
@@ -116,101 +150,58 @@ impl EtcdDir {
         }
         self.0.write(GUARD, GUARD_TEXT)?;
         self.sync()?;
-        if at(ETCD_LOG).exists() {
+        // A node creates the folder again, without files.
+        if self.0.has_log_of_etcd() {
             rename(&at(ETCD_LOG), &at(FENCED_LOG))?;
         }
         self.sync()
     }
 
-    /// Lets etcd start again. Returns `false` if the member has voted: others may rely on its fence.
-    /// Fails while either program runs here, also without a fence.
-    pub fn remove_fence(&self) -> io::Result<bool> {
-        let at = |name| self.0.at(name);
+    /// Keeps both programs out. Fails while one of them uses etcd's files.
+    pub fn lock(&self) -> io::Result<fs::File> {
         let database = fs::File::open(self.database().join("db"))?;
         flock(&database, FlockOperation::NonBlockingLockExclusive)
             .map_err(|_| io::Error::other("the member is running: stop it first"))?;
-        if self.vote()?.is_some() {
-            return Ok(false);
-        }
+        Ok(database)
+    }
+
+    /// Lets etcd start again. Its log must contain all promises of the member, and the node must have no
+    /// files. Every step can be repeated.
+    pub fn remove_fence(&self) -> io::Result<()> {
+        let at = |name| self.0.at(name);
         if self.is_fenced() {
+            remove(&at(PROMISE))?;
             if at(FENCED_LOG).exists() {
                 rename(&at(FENCED_LOG), &at(ETCD_LOG))?;
-                self.sync()?;
             }
+            self.sync()?;
             exchange(&at(FENCED_DATABASE), &at(GUARD))?;
         }
-        // Also after an earlier call that was killed here.
-        if at(TAKEOVER).exists() {
+        self.clear_takeover()
+    }
+
+    /// Removes the folder of the takeover from a directory in which etcd can start.
+    fn clear_takeover(&self) -> io::Result<()> {
+        if self.has_outdated_takeover() {
+            return self.0.keep_files_of_etcd(None).map(drop);
+        }
+        // An earlier call may have been killed before the exchange was durable.
+        if self.0.at(TAKEOVER).exists() {
             self.sync()?;
         }
-        // Left by a start that ended before the member had an identity.
-        remove(&at(FILES))?;
-        remove(&at(TAKEOVER))?;
-        Ok(true)
+        remove(&self.0.at(TAKEOVER))
     }
 
-    /// The member that this one has voted for.
-    pub fn vote(&self) -> io::Result<Option<u64>> {
-        let damaged = |_| io::Error::other(format!("{} is damaged", self.0.at(VOTE).display()));
-        match fs::read_to_string(self.0.at(VOTE)) {
-            Ok(text) => u64::from_str_radix(text.trim(), 16).map(Some).map_err(damaged),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-            Err(error) => Err(error),
-        }
-    }
-
-    /// Stores the vote durably.
-    pub fn set_vote(&self, member: u64) -> io::Result<()> {
-        assert!(self.is_fenced(), "only a member that cannot run as etcd may vote");
-        self.replace(VOTE, NEW_VOTE, &format!("{member:x}\n"))
-    }
-
-    /// Stores durably what the cluster of this member continues.
-    pub fn set_origin(&self, origin: &str) -> io::Result<()> {
-        self.replace(ORIGIN, NEW_ORIGIN, origin)
-    }
-
-    /// The same as [`DataDir::origin`].
-    pub fn origin(&self) -> Option<String> {
-        self.0.origin()
-    }
-
-    fn replace(&self, name: &str, new_name: &str, text: &str) -> io::Result<()> {
-        disk::replace(&self.0.at(name), &self.0.at(new_name), text.as_bytes())?;
-        self.sync()
-    }
-
-    /// Reserves the directory for the state of Driftless.
-    pub fn reserve(&self) -> Result<RestoreTarget, RestoreMemberError> {
-        let files = self.0.files();
-        let restoring = Restoring::begin(&files)?;
-        Ok(RestoreTarget { restoring, _created: super::Created { files, paths: Vec::new() } })
-    }
-
-    fn sync(&self) -> io::Result<()> {
+    pub(super) fn sync(&self) -> io::Result<()> {
         create_directory(&self.0.at(TAKEOVER))?;
         sync(&self.0.at(TAKEOVER)).and_then(|()| sync(&self.member()))
     }
 }
 
 impl DataDir {
-    /// What [`EtcdDir::set_origin`] has stored, if the member has taken part in a takeover.
-    pub fn origin(&self) -> Option<String> {
-        fs::read_to_string(self.at(ORIGIN)).ok()
-    }
-
     /// Whether a takeover has begun, and [`DataDir::keep_files_of_etcd`] has not ended it.
     pub fn is_taking_over(&self) -> bool {
         self.at(TAKEOVER).exists()
-    }
-
-    /// To be called for a member without data, whose cluster may be another one.
-    pub fn forget_origin(&self) -> io::Result<()> {
-        if self.at(ORIGIN).exists() {
-            remove(&self.at(ORIGIN))?;
-            sync(&self.at(MEMBER))?;
-        }
-        Ok(())
     }
 
     /// To be called when the member has the state. Ends a takeover, so that the member never returns to
@@ -250,13 +241,6 @@ fn log_files(directory: &Path) -> io::Result<Vec<PathBuf>> {
     let mut names: Vec<_> = names.collect::<io::Result<_>>()?;
     names.retain(|name| name.extension().is_some_and(|extension| extension == "wal"));
     Ok(names)
-}
-
-fn has_owner(files: &Path) -> Result<bool, DataDirError> {
-    if Restoring::is_incomplete(files) {
-        return Ok(false);
-    }
-    owner_of(files).map(|owner| owner.is_some()).map_err(DataDirError::Open)
 }
 
 #[cfg(test)]
@@ -313,18 +297,17 @@ mod tests {
     }
 
     #[test]
-    fn a_fence_can_be_removed_until_the_member_has_voted() {
+    fn the_folder_that_a_hand_back_of_release_0_1_3_has_left_is_moved_aside() {
         let home = tempfile::tempdir().unwrap();
+        etcd(home.path()).fence().unwrap();
+        fs::write(home.path().join(FENCED_DATABASE).join("db"), "outdated").unwrap();
+        fs::write(home.path().join(PROMISE), "abc\n").unwrap();
+        fs::remove_file(home.path().join(GUARD)).unwrap();
         let directory = etcd(home.path());
-        directory.fence().unwrap();
-        assert!(directory.remove_fence().unwrap() && !directory.is_fenced());
         assert_whole(&directory);
         directory.fence().unwrap();
-        directory.set_vote(0xabc).unwrap();
-        // The creation of the state is interrupted.
-        std::mem::forget(directory.reserve().unwrap());
-        let directory = EtcdDir::find(home.path()).unwrap().unwrap();
-        assert_eq!(directory.vote().unwrap(), Some(0xabc));
-        assert!(!directory.remove_fence().unwrap() && directory.is_fenced());
+        assert_whole(&directory);
+        assert!(!directory.has_promised().unwrap());
+        assert_eq!(fs::read_to_string(home.path().join(KEPT).join("snap/db")).unwrap(), "outdated");
     }
 }

@@ -2,9 +2,10 @@
 //! every operation.
 
 use super::simulated::{Fault, Image, boot, crash_images, durably, with_fault};
-use super::{DataDir, ETCD_LOG, EtcdDir, FILES, GUARD, HandBack, disk};
+use super::{DataDir, ETCD_LOG, EtcdDir, FILES, GUARD, HandBack, Resumed, disk};
 use driftless::{NodeId, restore_member};
 use driftless_kv::Store;
+use driftless_takeover::internal::{Position, Promise};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
@@ -78,8 +79,8 @@ impl Machine {
                 directory.fence()?;
             }
             self.told = self.told.max(Told::Fenced);
-            directory.set_origin("origin")?;
-            directory.set_vote(1)?;
+            directory.store(Promise { term: 3, ..Promise::default() }, self.wal_dir.as_deref())?;
+            directory.leave_cluster(None)?;
             self.told = Told::Voted;
             disk::create_directory(&self.root.join(FILES))?;
             let copy = |name| fs::copy(self.state.join(name), self.root.join(FILES).join(name));
@@ -96,14 +97,22 @@ impl Machine {
     fn hand_back(&mut self) -> io::Result<()> {
         self.told = Told::Nothing;
         let change = HandBack::new(&self.root, self.wal_dir.as_deref())?;
-        if change.resume().map_err(|error| io::Error::other(format!("{error:?}")))?.is_some() {
-            change.begin()?;
-            disk::copy(&mut &b"new"[..], &mut change.create_snap_file("db")?)?;
-            for name in LOG_FILES {
-                disk::copy(&mut &b"new"[..], &mut change.create_wal_file(name)?)?;
+        match change.resume().map_err(|error| io::Error::other(format!("{error:?}")))? {
+            Resumed::Done => {}
+            Resumed::Takeover(directory, _lock) => {
+                directory.leave_cluster(None)?;
+                directory.remove_fence()?;
             }
-            change.commit()?;
-            change.finish()?;
+            Resumed::Node(_) => {
+                change.begin()?;
+                disk::copy(&mut &b"new"[..], &mut change.create_snap_file("db")?)?;
+                for name in LOG_FILES {
+                    disk::copy(&mut &b"new"[..], &mut change.create_wal_file(name)?)?;
+                }
+                change.record(Position::default(), 1)?;
+                change.commit()?;
+                change.finish()?;
+            }
         }
         self.told = Told::EtcdStarts;
         Ok(())
@@ -120,7 +129,6 @@ impl Machine {
             assert_whole(&at(GUARD), &self.wal_dir.clone().unwrap_or(at(ETCD_LOG)), expected);
         }
         if self.told >= Told::Voted && plan == Plan::TakeOver {
-            assert_eq!(fs::read_to_string(at("member/origin")).unwrap(), "origin");
             assert!(self.told == Told::Serves || at("member/takeover/vote").exists());
         }
     }
@@ -130,7 +138,7 @@ impl Machine {
         if let (Plan::TakeOver, Some(directory)) = (plan, self.find().ok().flatten()) {
             assert_ne!(self.told, Told::Serves, "the member returns to etcd's files");
             assert_whole(&directory.database(), &directory.log(self.wal_dir.as_deref()), "old");
-            assert!(directory.vote().unwrap().is_some() || self.told < Told::Voted);
+            assert!(directory.has_promised().unwrap() || self.told < Told::Voted);
         }
         self.run(plan).unwrap();
         self.check(plan);
@@ -157,7 +165,10 @@ fn interrupt_everywhere(plan: Plan, has_wal_dir: bool) {
     machine.boot(&start, Told::Nothing);
     match plan {
         Plan::TakeOver => {}
-        Plan::RemoveFence => machine.find().unwrap().unwrap().fence().unwrap(),
+        Plan::RemoveFence => {
+            let directory = machine.find().unwrap().unwrap();
+            directory.fence().and_then(|()| directory.store(Promise::default(), None)).unwrap();
+        }
         Plan::HandBack => machine.take_over().unwrap(),
     }
     start = crash_images().pop_last().unwrap();
@@ -200,6 +211,40 @@ fn etcd_starts_only_with_all_its_files_while_a_fence_is_removed() {
 fn etcd_starts_only_with_all_new_files_during_a_hand_back() {
     interrupt_everywhere(Plan::HandBack, false);
     interrupt_everywhere(Plan::HandBack, true);
+}
+
+#[test]
+fn a_node_has_its_segments_or_no_files_while_they_are_moved_aside_and_back() {
+    let home = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap();
+    let (mut machine, mut start) = Machine::new(home.path(), true);
+    let segments = machine.wal_dir.as_ref().unwrap().join("driftless");
+    let files = Path::new("data").join(FILES);
+    start.extend([files.clone(), "wal/driftless".into()].map(|folder| (folder, None)));
+    start.extend(
+        [files.join("identity"), "wal/driftless/segment-1".into()].map(|it| (it, Some(vec![]))),
+    );
+    start.insert(files.join("log-folder"), Some(segments.to_str().unwrap().into()));
+    let directory = DataDir { root: machine.root.clone(), has_released_layout: false };
+    let mut images = BTreeSet::new();
+    for after in 0.. {
+        machine.boot(&start, Told::Nothing);
+        let moves = || drop(directory.keep_node().and_then(|()| directory.bring_back_node(0)));
+        let is_interrupted = with_fault(Fault::End, after, moves);
+        images.extend(crash_images());
+        if !is_interrupted {
+            break;
+        }
+    }
+    assert!(images.len() >= 3);
+    for image in images {
+        machine.boot(&image, Told::Nothing);
+        if !directory.files().exists() {
+            directory.keep_node().unwrap();
+            assert!(directory.is_kept(0) && !segments.exists());
+            directory.bring_back_node(0).unwrap();
+        }
+        assert!(directory.files().join("identity").exists() && segments.join("segment-1").exists());
+    }
 }
 
 #[test]

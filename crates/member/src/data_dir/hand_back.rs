@@ -11,6 +11,7 @@
 use super::disk::{self, create_directory, create_file, exchange, remove, rename, sync};
 use super::{DataDir, DataDirError, ETCD_LOG, EtcdDir, FILES, GUARD, GUARD_TEXT, MEMBER};
 use driftless::RealDisk;
+use driftless_takeover::internal::Position;
 use rustix::fs::{FlockOperation, Mode, OFlags, flock, open};
 use std::fs::{self, File};
 use std::io;
@@ -19,7 +20,6 @@ use std::path::{Path, PathBuf};
 
 const INCOMPLETE: &str = "member/hand-back.new";
 const COMPLETE: &str = "member/hand-back";
-const KEPT: &str = "member/driftless.old";
 const SNAP: &str = "snap";
 const WAL: &str = "wal";
 
@@ -35,14 +35,22 @@ impl DataDir {
     }
 }
 
+/// What [`HandBack::resume`] has found.
+pub enum Resumed {
+    /// etcd can start.
+    Done,
+    /// The takeover has not ended. The directory is locked.
+    Takeover(EtcdDir, File),
+    /// Driftless has its state here.
+    Node(DataDir),
+}
+
 /// Why [`HandBack::resume`] has failed. The caller has the messages.
 #[derive(Debug)]
 pub enum ResumeError {
-    /// Other members rely on the fence.
-    Voted,
     /// Neither program can use the directory.
     Unusable(DataDirError),
-    /// The fence cannot be removed.
+    /// A program uses the directory, or it cannot be changed.
     Io(io::Error),
     /// etcd's files are written, but not in their place.
     Interrupted(io::Error),
@@ -73,8 +81,11 @@ impl HandBack {
         let mut this = Self { wal_directory: directory.at(ETCD_LOG), directory, _lock: lock };
         let files = Some(this.directory.at(FILES)).filter(|files| files.exists());
         let files = files.or_else(|| this.kept().into_iter().next());
+        let stored = EtcdDir(this.directory.clone()).stored_wal_dir();
         let segments = files.map(|files| RealDisk::log_folder(&files)).transpose()?.flatten();
-        if let Some(path) = wal_directory.or(segments.as_deref().and_then(Path::parent)) {
+        if let Some(path) =
+            wal_directory.or(stored.as_deref()).or(segments.as_deref().and_then(Path::parent))
+        {
             path.clone_into(&mut this.wal_directory);
         }
         Ok(this)
@@ -85,23 +96,53 @@ impl HandBack {
         self.directory.at("member/etcd/snap/db")
     }
 
-    /// Undoes a takeover that has not ended, or completes an interrupted hand-back. Returns the
-    /// directory if Driftless has its state there, and `None` if etcd can start.
-    pub fn resume(&self) -> Result<Option<DataDir>, ResumeError> {
+    /// etcd's `--wal-dir`, or its default.
+    pub fn wal_directory(&self) -> &Path {
+        &self.wal_directory
+    }
+
+    /// Completes an interrupted hand-back, or finds what is to be handed back.
+    pub fn resume(&self) -> Result<Resumed, ResumeError> {
         let root = &self.directory.root;
         match EtcdDir::find(root) {
-            Ok(None) => return DataDir::open(root).map(Some).map_err(ResumeError::Unusable),
-            Ok(Some(directory)) if !directory.remove_fence()? => return Err(ResumeError::Voted),
-            // An earlier call may have been killed before its last syncs.
-            Ok(Some(_)) => self.clean_up()?,
+            Ok(None) => {
+                return DataDir::open(root).map(Resumed::Node).map_err(ResumeError::Unusable);
+            }
+            Ok(Some(directory)) => {
+                let lock = directory.lock()?;
+                if directory.is_fenced() {
+                    return Ok(Resumed::Takeover(directory, lock));
+                }
+                // An earlier call may have been killed before its last syncs.
+                directory.remove_fence().and_then(|()| self.clean_up())?;
+            }
             Err(DataDirError::HandingBack) => self.finish().map_err(ResumeError::Interrupted)?,
             Err(error) => return Err(ResumeError::Unusable(error)),
         }
-        Ok(None)
+        Ok(Resumed::Done)
+    }
+
+    /// Records what a later takeover needs: that the node's log ends with `last`, and that etcd's
+    /// continues the history of the cluster with this bootstrap ID.
+    pub fn record(&self, last: Position, bootstrap_id: u64) -> io::Result<()> {
+        let mut record = self.directory.record();
+        let mut history = record.cluster.as_ref().map(|it| it.history.clone()).unwrap_or_default();
+        // A member that was added after the takeover has no record of it.
+        let cluster = record.cluster.as_ref().map_or(bootstrap_id, |cluster| cluster.id);
+        [cluster, bootstrap_id].into_iter().for_each(|id| history.add_cluster(id));
+        record.handed_back = Some((last, history));
+        record.note_kept(cluster, self.directory.next_kept_number(), last);
+        self.directory.set_record(&record)
     }
 
     /// Creates the empty folders for etcd's files.
     pub fn begin(&self) -> io::Result<()> {
+        // A member may have been stopped before it has ended its takeover.
+        if self.directory.is_taking_over() {
+            let is_default = self.wal_directory == self.directory.at(ETCD_LOG);
+            self.directory
+                .keep_files_of_etcd(Some(&*self.wal_directory).filter(|_| !is_default))?;
+        }
         for name in [INCOMPLETE, COMPLETE] {
             remove(&self.directory.at(name))?;
         }
@@ -153,17 +194,7 @@ impl HandBack {
             rename(&copy, &self.wal_directory.join(file.file_name()))?;
         }
         sync(&self.wal_directory)?;
-        if self.directory.at(FILES).exists() {
-            let number = self.kept_numbers().max().map_or(0, |last| last + 1);
-            let (files, kept) = (self.directory.at(FILES), self.kept_folder(number));
-            // A later takeover refuses a `--wal-dir` that has a log of Driftless.
-            if let Some(segments) = RealDisk::log_folder(&files)?.filter(|it| it.exists()) {
-                rename(&segments, &kept_segments(&segments, &kept))?;
-                segments.parent().map_or(Ok(()), sync)?;
-            }
-            rename(&files, &kept)?;
-        }
-        sync(&member)?;
+        self.directory.keep_node()?;
         exchange(&complete.join(SNAP), &self.directory.at(GUARD))?;
         // The repeated command has exchanged two folders if etcd has created one meanwhile.
         if complete.join(SNAP).is_dir() {
@@ -183,25 +214,7 @@ impl HandBack {
 
     /// Where the last hand-back has put the files of Driftless, if they still exist.
     pub fn kept(&self) -> Vec<PathBuf> {
-        let Some(number) = self.kept_numbers().max() else { return Vec::new() };
-        let kept = self.kept_folder(number);
-        let segments = RealDisk::log_folder(&kept).ok().flatten();
-        let segments = segments.map(|it| kept_segments(&it, &kept)).filter(|it| it.exists());
-        std::iter::once(kept).chain(segments).collect()
-    }
-
-    fn kept_folder(&self, number: u64) -> PathBuf {
-        self.directory.at(&if number == 0 { KEPT.to_owned() } else { format!("{KEPT}.{number}") })
-    }
-
-    fn kept_numbers(&self) -> impl Iterator<Item = u64> {
-        let entries = fs::read_dir(self.directory.at(MEMBER)).into_iter().flatten().flatten();
-        entries.filter_map(|entry| {
-            match format!("{MEMBER}/{}", entry.file_name().to_str()?).strip_prefix(KEPT)? {
-                "" => Some(0),
-                number => number.strip_prefix('.')?.parse::<u32>().ok().map(u64::from),
-            }
-        })
+        self.directory.last_kept()
     }
 
     /// Refuses a log other than the one of this hand-back: it may belong to another member.
@@ -247,9 +260,4 @@ impl Drop for HandBack {
     fn drop(&mut self) {
         let _ = remove(&self.directory.at(INCOMPLETE));
     }
-}
-
-/// The folder of the segments gets the same name as that of the other files.
-fn kept_segments(segments: &Path, kept: &Path) -> PathBuf {
-    segments.with_file_name(kept.file_name().expect("the folder has a name"))
 }

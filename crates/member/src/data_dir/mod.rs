@@ -25,23 +25,28 @@ mod etcd;
 #[cfg(test)]
 mod fault_tests;
 mod hand_back;
+mod kept;
 mod log_dir;
 mod owner;
+mod record;
 mod replacement;
 #[cfg(test)]
 mod replacement_tests;
 mod room;
 #[cfg(test)]
 mod simulated;
+mod takeover;
 #[cfg(test)]
 mod tests;
 
 pub use etcd::EtcdDir;
-pub use hand_back::{HandBack, ResumeError};
+pub use hand_back::{HandBack, ResumeError, Resumed};
 pub use log_dir::{LogDirError, check_unused};
 pub use owner::Owner;
+pub use record::Record;
 pub use replacement::{Outcome, Replacement, ReplacementError};
 pub use room::{Reserved, Room};
+pub use takeover::{ClusterEntry, successor_id};
 
 const MEMBER: &str = "member";
 const FILES: &str = RealDisk::SERVER_FILES;

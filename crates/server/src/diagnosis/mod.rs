@@ -42,8 +42,6 @@ pub(crate) struct Setup {
     pub(crate) quiesces: bool,
     pub(crate) zone: u64,
     pub(crate) commit_zones: u32,
-    /// The member that has created the state from the files of etcd, if this one has yet to receive it.
-    pub(crate) donor: Option<driftless::NodeId>,
     pub(crate) tls: Vec<(&'static TlsOptionNames, Tls)>,
 }
 

@@ -14,7 +14,6 @@ pub(super) fn spawn<B: Backend>(
     services: &Services<B>,
     config: &MemberConfig,
     tls: &MemberTls,
-    donor: Option<driftless::NodeId>,
     runtime: &Handle,
 ) -> JoinSet<()> {
     let mut tasks = JoinSet::new();
@@ -32,7 +31,6 @@ pub(super) fn spawn<B: Backend>(
         quiesces: config.quiesce_after.is_some(),
         zone: config.zone,
         commit_zones: config.commit_zones,
-        donor,
         tls: clients.into_iter().chain([(&PEER_OPTIONS, tls.peers.clone())]).collect(),
     });
     let observed = services.clone();

@@ -2,41 +2,79 @@
 
 use super::listen::{connections_possible, listen};
 use super::supervisor::Supervisor;
+use crate::backend::Backend;
 use crate::config::{Endpoint, MemberConfig};
 use crate::edge::ClientPort;
 use crate::error::ServeError;
-use crate::service::Identity;
-use crate::takeover::{self, Joiner, Ports, Record};
+use crate::origin::Origin;
+use crate::takeover::{self, Ports, Readiness, TakenOver};
 use driftless::{Binder, NodeId, Tls};
+use driftless_api as pb;
 use driftless_member::data_dir::{DataDir, EtcdDir};
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
 
-/// Returns when the cluster is taken over; `None` if the directory has a state of Driftless then.
+/// A new cluster is given up after this number of election timeouts without a leader.
+const ELECTIONS_MAX: u32 = 6;
+const WAIT_MIN: Duration = Duration::from_secs(5);
+const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Returns when the member has created or joined a cluster.
 pub(super) async fn take_over(
     config: &MemberConfig,
     directory: EtcdDir,
     tls: &Tls,
     (clients, operators): (&[ClientPort], &[ClientPort]),
     supervisor: &Supervisor,
-) -> Result<Option<Joiner>, ServeError> {
+) -> Result<TakenOver, ServeError> {
     const OPTION: &str = "listen-peer-urls";
     let urls = config.listen_peer_urls.iter().map(|url| Endpoint::parse(OPTION, &url.to_string()));
     let urls: Vec<_> = urls.collect::<Result<_, _>>().map_err(ServeError::Config)?;
     let peers =
         listen(OPTION, &urls, Some(tls), &mut Binder::default().reuse_port(config.reuse_port))?;
     let ports = Ports { peers, clients, operators, connections_max: connections_possible() };
-    takeover::take_over(config, directory, tls, ports, || supervisor.ready()).await
+    let announce = |readiness| match readiness {
+        Readiness::Ready => supervisor.ready(),
+        Readiness::Blocked => supervisor.stop_extending(),
+    };
+    takeover::take_over(config, directory, tls, ports, announce).await
 }
 
-/// Returns the donor, if this member may still need the state from it. Until that arrives, the member
-/// lists the members of etcd.
-pub(super) fn await_state(data_dir: &DataDir, identity: &mut Identity) -> Option<NodeId> {
-    let record = Record::parse(&data_dir.origin().filter(|_| data_dir.is_taking_over())?)?;
-    if record.donor() == identity.member_id {
-        return None;
+/// Until the state arrives, the member lists and dials the members of etcd.
+pub(super) fn add_members(origin: &mut Origin, taken_over: &TakenOver) {
+    origin.identity.members.clear();
+    for member in &taken_over.members {
+        origin.addresses.insert(NodeId(member.id), member.peer_urls.join(","));
+        origin.identity.members.push(pb::Member {
+            id: member.id,
+            name: member.name.clone(),
+            peer_urls: member.peer_urls.clone(),
+            client_urls: member.client_urls.clone(),
+            is_learner: member.is_learner,
+            ..pb::Member::default()
+        });
     }
-    log::info!("{}", record.reason_to_wait());
-    identity.members = record.members().collect();
-    Some(NodeId(record.donor()))
+    origin.unassigned.clear();
+}
+
+/// Returns when a new cluster has no leader for long, before it has committed an entry after `first_index`.
+/// The member then returns to the takeover, which may choose another log.
+pub(super) async fn stalls(
+    backend: &impl Backend,
+    config: &MemberConfig,
+    first_index: Option<u64>,
+) {
+    let (limit, mut led_at) =
+        (WAIT_MIN.max(ELECTIONS_MAX * config.election_timeout), Instant::now());
+    while first_index.is_some_and(|first| backend.status().commit_index.0 <= first) {
+        if backend.status().leader.is_some() {
+            led_at = Instant::now();
+        } else if led_at.elapsed() >= limit {
+            return log::info!("the new cluster has no leader: returning to the data of etcd");
+        }
+        sleep(CHECK_INTERVAL).await;
+    }
+    std::future::pending().await
 }
 
 /// To be called when the member has the state of its cluster.

@@ -1,31 +1,37 @@
 //! etcd's pages on the peer port: `/version` and `/members`. Another one tells a member with the data of
 //! etcd whether this cluster continues its log.
 
-use crate::takeover::{ORIGIN_PATH, Record};
+use crate::takeover::peers::{ORIGIN_PATH, OriginPage};
 use crate::version::version_page;
 use driftless::Builder;
 use driftless_api as pb;
 use driftless_etcd_files::schema::Member;
 use driftless_kv::Store;
+use driftless_member::data_dir::Record;
 use std::sync::{Arc, OnceLock};
 
 const TEXT: &str = "Content-Type: text/plain; charset=utf-8\r\n";
 const JSON: &str = "Content-Type: application/json\r\n";
 
-type ListMembers = Box<dyn Fn() -> Vec<pb::Member> + Send + Sync>;
+/// The parts of the pages that change.
+pub(super) struct Sources {
+    pub(super) members: Box<dyn Fn() -> Vec<pb::Member> + Send + Sync>,
+    /// The term of the last entry.
+    pub(super) last_term: Box<dyn Fn() -> u64 + Send + Sync>,
+}
 
 /// Answers HTTP requests on the peer port.
 #[derive(Clone)]
 pub(super) struct PeerPages {
     cluster_id: u64,
-    origin: Option<String>,
+    record: Arc<Record>,
     /// Set after the start of the node, because the services need the node.
-    members: Arc<OnceLock<ListMembers>>,
+    sources: Arc<OnceLock<Sources>>,
 }
 
 impl PeerPages {
-    pub(super) fn new(cluster_id: u64, origin: Option<String>) -> Self {
-        Self { cluster_id, origin, members: Arc::default() }
+    pub(super) fn new(cluster_id: u64, record: Record) -> Self {
+        Self { cluster_id, record: Arc::new(record), sources: Arc::default() }
     }
 
     pub(super) fn serve_on(&self, builder: Builder<Store>) -> Builder<Store> {
@@ -33,18 +39,14 @@ impl PeerPages {
         builder.answer_http(move |line| pages.clone().respond(line))
     }
 
-    pub(super) fn list_members_with(
-        &self,
-        list: impl Fn() -> Vec<pb::Member> + Send + Sync + 'static,
-    ) {
-        self.members.get_or_init(|| Box::new(list));
+    pub(super) fn set_sources(&self, sources: Sources) {
+        self.sources.get_or_init(|| sources);
     }
 
     /// During a rollback, etcd raises its cluster version to the lowest one that the members show here.
     /// An older etcd would then no longer start.
     fn version_page(&self) -> String {
-        let record = self.origin.as_deref().and_then(Record::parse);
-        let version = record.and_then(|it| it.cluster_version).filter(|it| it != "3.0.0");
+        let version = self.record.cluster_version.as_ref().filter(|it| *it != "3.0.0");
         let page = |it| serde_json::json!({ "etcdserver": it, "etcdcluster": it }).to_string();
         version.map_or_else(version_page, page)
     }
@@ -54,8 +56,10 @@ impl PeerPages {
         let (method, path) = (words.next().unwrap_or(""), words.next().unwrap_or(""));
         let (status, headers, body) = match (method, path) {
             ("GET", "/version") => ("200 OK", JSON.to_owned(), self.version_page()),
-            ("GET", ORIGIN_PATH) if self.origin.is_some() => {
-                ("200 OK", JSON.to_owned(), self.origin.unwrap_or_default())
+            ("GET", ORIGIN_PATH) if self.record.cluster.is_some() => {
+                let last_term = self.sources.get().map_or(0, |sources| (sources.last_term)());
+                let page = serde_json::to_string(&OriginPage { record: &self.record, last_term });
+                ("200 OK", JSON.to_owned(), page.expect("it has only text and numbers"))
             }
             ("GET", "/members") => {
                 let headers = format!("{JSON}X-Etcd-Cluster-Id: {:x}\r\n", self.cluster_id);
@@ -86,7 +90,8 @@ impl PeerPages {
             name,
             client_urls,
         };
-        let members: Vec<Member> = self.members.get()?().into_iter().map(member).collect();
+        let members: Vec<Member> =
+            (self.sources.get()?.members)().into_iter().map(member).collect();
         serde_json::to_string(&members).ok().map(|page| page + "\n")
     }
 }

@@ -3,10 +3,15 @@
 use super::tls::MemberTls;
 use crate::config::{Endpoint, MemberConfig};
 use crate::error::ServeError;
-use crate::takeover::checks::{cannot_write, check_files, check_folders, failed, room};
-use crate::takeover::{Peer, probe};
+use crate::takeover::checks::{
+    cannot_write, check_files, check_folders, failed, first_view, marks_of_log, room,
+};
+use crate::takeover::messages::{CATCH_UP, USE_TCP, name};
+use crate::takeover::peers::{Peer, PeerReport, has_http_proxy, probe, report_of};
+use driftless::Tls;
 use driftless_backup::{BackupError, EtcdMember};
 use driftless_member::data_dir::EtcdDir;
+use driftless_takeover::internal::{self as protocol, Files, Promise, Relation, View};
 use std::fmt::Write as _;
 use std::io::ErrorKind;
 
@@ -114,28 +119,82 @@ pub(crate) fn preflight(config: &MemberConfig) -> Findings {
         )
     }));
     if let Some(tls) = tls.flatten() {
-        let others = files.members.iter().filter(|it| it.id != files.log.metadata.node_id);
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         let Some(runtime) = findings.check(runtime.map_err(ServeError::System)) else {
             return findings;
         };
-        for member in others {
-            if let Peer::Silent(why) = runtime.block_on(probe(&member.peer_urls, &tls.peers)) {
-                findings.obstacles.push(format!(
-                    "member {:x} does not answer ({why}): start it or remove it, or clients pause \
-                     until a majority is migrated",
-                    member.id
-                ));
-            }
-        }
+        runtime.block_on(check_paths(config, &directory, &files, &tls.peers, &mut findings));
         runtime.shutdown_background();
     }
     findings.notes.push(format!(
-        "etcd's database has {} MB, so writes pause for about {} s when a majority is migrated",
+        "etcd's database has {} MB, so writes pause for about {} s when a majority is migrated, \
+         after the restart of the member that completes it",
         files.database_bytes().div_ceil(1_000_000),
         PAUSE_SECONDS + state_bytes * PAUSE_SECONDS_PER_GB / 1_000_000_000
     ));
     findings
+}
+
+/// Checks the peer URLs of all members, and that those which wait can take over together with this one.
+async fn check_paths(
+    config: &MemberConfig,
+    directory: &EtcdDir,
+    files: &EtcdMember,
+    tls: &Tls,
+    findings: &mut Findings,
+) {
+    let mut view = None;
+    for member in &files.members {
+        let (name, is_own) = (name(member), member.id == files.log.metadata.node_id);
+        match probe(&member.peer_urls, tls).await {
+            Peer::Silent(_) if is_own && !files.is_in_use() => {}
+            Peer::Silent(why) if is_own => findings.notes.push(format!(
+                "this machine cannot reach its own peer URL ({why}). The other members must reach it: run \
+                 this check there too"
+            )),
+            Peer::Silent(why) => findings.obstacles.push(format!(
+                "{name} does not answer ({why}). Start it or remove it, or clients pause until a majority \
+                 is migrated. If it runs: {USE_TCP}"
+            )),
+            Peer::Etcd => {
+                for url in &member.peer_urls {
+                    if has_http_proxy(url, tls).await {
+                        findings.obstacles.push(format!("an HTTP proxy answers at {url}. {USE_TCP}"));
+                    }
+                }
+            }
+            Peer::Waiting => match report_of(&member.peer_urls, tls).await {
+                Err(why) => findings.obstacles.push(format!("{name} is migrated, but {why}. {USE_TCP}")),
+                Ok(PeerReport { report, .. }) => {
+                    let view = view.get_or_insert_with(|| view_with_history(config, directory, files));
+                    view.set_peer(member.id, protocol::Peer::Waiting(Box::new(report)));
+                    view.set_reached(member.id, true);
+                    match view.relation(member.id) {
+                        Relation::OtherHistory => findings.obstacles.push(format!(
+                            "{name} has another history: one of the two has files from before a restore. \
+                             Replace that member first"
+                        )),
+                        // A restored log is recognised by its keys, which only the member compares.
+                        Relation::UnknownHistory if files.last.0 > 1 => findings.obstacles.push(format!(
+                            "{name} has waited for so long that the logs have no entry in common, and \
+                             clients would pause until a further member is migrated. {CATCH_UP}"
+                        )),
+                        _ => {}
+                    }
+                }
+            },
+            Peer::Running(_) => {}
+        }
+    }
+}
+
+/// A view that knows etcd's log alone.
+fn view_with_history(config: &MemberConfig, directory: &EtcdDir, etcd: &EtcdMember) -> View {
+    let (log, stored) = (etcd.summary(), Promise::default());
+    let files = Files { log, is_fenced: false, stored, node: None, kept: Vec::new() };
+    let mut view = first_view(directory, etcd, &files);
+    view.extend_history(|history| history.add_entries(marks_of_log(config, directory).flatten()));
+    view
 }
 
 fn retried<T>(read: impl Fn() -> Result<T, BackupError>) -> Result<T, BackupError> {

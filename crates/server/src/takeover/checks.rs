@@ -2,13 +2,17 @@
 
 use crate::config::{ConfigError, MemberConfig};
 use crate::error::{OriginError, ServeError};
+use driftless::{OpenError, StartError};
 use driftless_backup::{BackupError, EtcdMember};
+use driftless_etcd_files::wal::requests::digests;
 use driftless_member::data_dir::{EtcdDir, Room, check_unused};
+use driftless_takeover::internal::{Files, History, View};
 use std::io;
 
 /// Fails unless the member's options and folders allow the takeover.
 pub(crate) fn check_folders(config: &MemberConfig, directory: &EtcdDir) -> Result<(), ServeError> {
-    let unused = config.wal_dir.as_deref().map_or(Ok(()), check_unused);
+    let is_new = !directory.has_node().map_err(|error| cannot_open(config, error))?;
+    let unused = config.wal_dir.as_deref().filter(|_| is_new).map_or(Ok(()), check_unused);
     unused.map_err(|error| ServeError::Config(ConfigError::Contradiction(error.to_string())))?;
     directory.check_movable().map_err(|error| cannot_write(config, error))
 }
@@ -26,6 +30,25 @@ pub(crate) fn check_files(
     files.check_takeover(&directory.database(), &log).map_err(|error| failed(config, error))
 }
 
+/// The view with which the member begins, from its directory alone.
+pub(crate) fn first_view(directory: &EtcdDir, etcd: &EtcdMember, files: &Files) -> View {
+    let mut history = History::new(etcd.committed());
+    directory.record().add_earlier_history(files.log.last, &mut history);
+    View::new(etcd.log.metadata.node_id, files, history)
+}
+
+/// The digests of the requests in etcd's log, in batches, the newest first.
+pub(crate) fn marks_of_log(
+    config: &MemberConfig,
+    directory: &EtcdDir,
+) -> impl Iterator<Item = Vec<(u64, u64)>> + use<> {
+    let mut logs = vec![directory.log(config.wal_dir.as_deref())];
+    if directory.record().lacks_earlier_marks() {
+        logs.extend(directory.earlier_logs(config.wal_dir.as_deref()));
+    }
+    logs.into_iter().flat_map(|log| digests(&log))
+}
+
 /// The space for a state of this size: its snapshot, and its values unless they have a file already.
 pub(crate) fn room(config: &MemberConfig, directory: &EtcdDir, bytes: u64) -> io::Result<Room> {
     Room::new(&directory.member(), config.wal_dir.as_deref().filter(|it| it.exists()), bytes)
@@ -33,6 +56,10 @@ pub(crate) fn room(config: &MemberConfig, directory: &EtcdDir, bytes: u64) -> io
 
 pub(crate) fn failed(config: &MemberConfig, error: BackupError) -> ServeError {
     OriginError::Takeover { directory: config.data_dir.clone(), error: Box::new(error) }.into()
+}
+
+pub(crate) fn cannot_open(config: &MemberConfig, error: OpenError) -> ServeError {
+    ServeError::Start(StartError::Data { directory: config.data_dir.clone(), error })
 }
 
 pub(crate) fn cannot_write(config: &MemberConfig, error: io::Error) -> ServeError {

@@ -1,31 +1,32 @@
 //! Takes over the data directory of a member of etcd, before the node starts (docs/operators/migration.md).
 //!
-//! `agreement.rs` decides, `peers.rs` asks the other members, and `sockets.rs` serves clients and
-//! `pages.rs` meanwhile.
+//! The package `takeover` decides, and this file carries out its steps. `peers.rs` asks the other members,
+//! and `sockets.rs` serves clients and `pages.rs` meanwhile.
 
-mod agreement;
 pub(crate) mod checks;
+pub(crate) mod messages;
 mod pages;
-mod peers;
-mod record;
+pub(crate) mod peers;
 mod sockets;
 
-pub(crate) use peers::{ORIGIN_PATH, Peer, probe};
-pub(crate) use record::Record;
+pub(crate) use peers::{Peer, probe};
 
 use crate::config::{Endpoint, MemberConfig};
 use crate::edge::{ClientPort, Encryption};
 use crate::error::ServeError;
-use agreement::{Origin, PeerProgram, Stage, Step, TakeoverState, View};
-use checks::{cannot_write, check_files, check_folders, failed, room};
-use driftless::{ClusterId, NodeId, Tls};
+use checks::{cannot_open, cannot_write, check_files, check_folders, failed, room};
+use driftless::Tls;
 use driftless_backup::{Backup, BackupError, EtcdMember};
 use driftless_etcd_files::schema::Member;
-use driftless_member::data_dir::{EtcdDir, Reserved};
+use driftless_member::data_dir::{ClusterEntry, EtcdDir, Reserved};
+use driftless_takeover::internal::{
+    self as protocol, NodeLog, Promise, Relation, Remedy, Step, Successor, View,
+};
+use messages::Messages;
 use pages::Pages;
 use peers::{PeerEvent, PeerReport};
 use sockets::Clients;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -36,18 +37,28 @@ use tokio::time::{Instant, sleep_until};
 
 /// How long a member listens for a running cluster before it loads a state that it would not need.
 const LOAD_DELAY: Duration = Duration::from_millis(50);
-/// How often a member says what it waits for.
-const REMINDER_INTERVAL: Duration = Duration::from_secs(30);
 /// Clients wait in the queue of the port for this long, even if only the operator can end the wait.
 const QUEUE_TIME: Duration = Duration::from_secs(3);
 /// Further members in the reports of others are ignored.
 const MEMBERS_MAX: usize = 256;
 
-/// A member that starts without a state, and receives that of the donor.
-pub(crate) struct Joiner {
-    pub(crate) cluster_id: ClusterId,
-    pub(crate) node_id: NodeId,
-    pub(crate) addresses: BTreeMap<NodeId, String>,
+/// A member whose node can start.
+pub(crate) struct TakenOver {
+    /// The members of etcd, which the node knows only once it has the state.
+    pub(crate) members: Vec<Member>,
+    /// The index of the cluster's first snapshot. The takeover ends when a later entry is committed.
+    pub(crate) first_index: u64,
+    /// Keeps a hand-back out until the node has its own lock.
+    pub(crate) _files: Arc<EtcdMember>,
+}
+
+/// What the service manager is told.
+#[derive(Clone, Copy)]
+pub(crate) enum Readiness {
+    /// The member has done all that it can alone.
+    Ready,
+    /// The rollout must not continue.
+    Blocked,
 }
 
 /// The ports of the member.
@@ -59,15 +70,14 @@ pub(crate) struct Ports<'a> {
     pub(crate) connections_max: usize,
 }
 
-/// Waits until the cluster can be taken over. `None` if this member is the donor: its directory then
-/// has the state. `waits` is called when the member has done all that it can alone.
+/// Waits until the member has created or joined a cluster.
 pub(crate) async fn take_over(
     config: &MemberConfig,
     directory: EtcdDir,
     tls: &Tls,
     ports: Ports<'_>,
-    waits: impl Fn(),
-) -> Result<Option<Joiner>, ServeError> {
+    announce: impl Fn(Readiness),
+) -> Result<TakenOver, ServeError> {
     let (sender, news) = mpsc::channel(MEMBERS_MAX);
     let mut takeover = Takeover::open(config, directory, tls, sender)?;
     for port in ports.peers {
@@ -82,7 +92,9 @@ pub(crate) async fn take_over(
     let (probes, encrypted): (Vec<_>, Vec<_>) = ports.operators.iter().partition(is_plain);
     let mut served: Vec<Pin<Box<dyn Future<Output = ()> + Send + '_>>> = Vec::new();
     for port in probes {
-        served.push(Box::pin(sockets::serve_pages(port, page.clone())));
+        let page = page.clone();
+        let serve = move |connection| sockets::serve_page(connection, false, page.clone());
+        served.push(Box::pin(sockets::serve_connections(port, serve)));
     }
     for port in ports.clients.iter().chain(encrypted) {
         served.push(Box::pin(sockets::forward(
@@ -97,7 +109,7 @@ pub(crate) async fn take_over(
         std::task::Poll::Pending
     });
     let result = tokio::select! {
-        result = takeover.run(news, waits) => result,
+        result = takeover.run(news, announce) => result,
         never = served => never,
     };
     // The node needs the peer ports.
@@ -108,16 +120,21 @@ pub(crate) async fn take_over(
 struct Takeover<'a> {
     config: &'a MemberConfig,
     tls: &'a Tls,
+    id: u64,
     directory: Arc<EtcdDir>,
     files: Arc<EtcdMember>,
-    own: watch::Sender<PeerReport>,
+    /// The log of the node, if the member has joined a cluster before.
+    node: Option<NodeLog>,
     view: View,
+    own: watch::Sender<PeerReport>,
     /// The members in the own log, and those that only other logs have.
     members: BTreeMap<u64, Member>,
-    /// Why members do not answer.
-    silent: BTreeMap<u64, String>,
-    /// The highest term of any member.
-    term: u64,
+    /// Why questions or handshakes fail.
+    failures: BTreeMap<u64, String>,
+    /// An error if the own peer URL leads here, but carries only HTTP. `None` before the first attempt.
+    own_path: Option<Result<(), String>>,
+    /// The members whose handshake has arrived, and whether it was that of a node.
+    callers: BTreeSet<(u64, bool)>,
     clients: watch::Sender<Clients>,
     /// Since when clients are served only after the operator has acted.
     held_since: Option<Instant>,
@@ -142,34 +159,22 @@ impl<'a> Takeover<'a> {
         EtcdDir::sync_log(&log).map_err(|error| cannot_write(config, error))?;
         check_folders(config, &directory)?;
         let (cluster_id, id) = (files.log.metadata.cluster_id, files.log.metadata.node_id);
-        let mut stage = match directory.vote().map_err(|error| cannot_write(config, error))? {
-            Some(member) => Stage::Voted(member),
-            None if directory.is_fenced() => Stage::Fenced,
-            None => Stage::Loading,
-        };
         if config.force_new_cluster {
             files.members.retain(|member| member.id == id);
             files.members.iter_mut().for_each(|member| member.is_learner = false);
             files.voters = vec![vec![id]];
-            let record = directory.origin().and_then(|text| Record::parse(&text));
-            if let Some(Record { origin, .. }) = record.filter(|it| it.origin.index > files.last.1)
-            {
-                log::warn!(
-                    "--force-new-cluster: the log of this member ends with entry {}, but that of etcd had \
-                     {}. Another member may have the missing writes: see {}",
-                    files.last.1,
-                    origin.index,
-                    pages::MANUAL
-                );
-            }
-            if matches!(stage, Stage::Voted(_)) {
-                stage = Stage::Fenced;
-            }
         }
         // After the fence, a refusal would leave neither program.
         if !directory.is_fenced() {
             check_files(config, &directory, &files)?;
         }
+        let mut found =
+            directory.files(files.summary()).map_err(|error| cannot_open(config, error))?;
+        if config.force_new_cluster {
+            // The member alone is the cluster now, and continues with the better one of its two logs.
+            found.stored = Promise { term: found.stored.term, ..Promise::default() };
+        }
+        let (view, node) = (checks::first_view(&directory, &files, &found), found.node);
         log::info!(
             "{} has the data of etcd: member {id:x} of cluster {cluster_id:x}, whose log ends with \
              entry {} of term {}",
@@ -177,26 +182,33 @@ impl<'a> Takeover<'a> {
             files.last.1,
             files.last.0
         );
-        let term = files.log.hard_state.term.max(files.last.0);
-        let origin = directory.origin().and_then(|text| Some(Record::parse(&text)?.origin));
-        let standing = TakeoverState {
-            stage,
-            last: files.last,
-            voters: files.voters.clone(),
-            committed: (files.committed(), files.revision),
-            origin: origin.filter(|_| stage == Stage::Voted(id)),
-        };
-        let report = PeerReport { cluster_id, id, term, standing, members: files.members.clone() };
+        let earlier = directory.record().cluster.filter(|_| config.force_new_cluster);
+        if let Some(cluster) =
+            earlier.filter(|it| it.first.index - 1 > view.report().promise.last.index)
+        {
+            log::warn!(
+                "--force-new-cluster: the log of this member is shorter than that of another one, which \
+                 had {} entries and may have the missing writes: see {}",
+                cluster.first.index - 1,
+                messages::MANUAL
+            );
+        }
+        let members = files.members.clone();
+        let report =
+            PeerReport { cluster_id, id, report: view.report().clone(), members: members.clone() };
         let mut this = Self {
             config,
             tls,
+            id,
             directory: Arc::new(directory),
             files: Arc::new(files),
-            own: watch::Sender::new(report.clone()),
-            view: View { own: id, members: BTreeMap::new() },
+            node,
+            view,
+            own: watch::Sender::new(report),
             members: BTreeMap::new(),
-            silent: BTreeMap::new(),
-            term,
+            failures: BTreeMap::new(),
+            own_path: None,
+            callers: BTreeSet::new(),
             clients: watch::Sender::new(Clients::Queue),
             held_since: None,
             pages: watch::Sender::default(),
@@ -204,63 +216,63 @@ impl<'a> Takeover<'a> {
             news,
             tasks: JoinSet::new(),
         };
-        this.learn_report(report);
+        this.learn_members(members);
+        // With room for all that etcd's database could contain, the member can join without reading it.
+        if !this.view.is_fenced() && this.reserve(2 * this.files.database_bytes()).is_ok() {
+            this.view.set_has_room();
+        }
         Ok(this)
     }
 
     async fn run(
         &mut self,
         mut news: mpsc::Receiver<PeerEvent>,
-        waits: impl Fn(),
-    ) -> Result<Option<Joiner>, ServeError> {
+        announce: impl Fn(Readiness),
+    ) -> Result<TakenOver, ServeError> {
         let config = self.config;
         let (mut loading, mut state) = (None::<JoinHandle<Result<Backup, BackupError>>>, None);
+        let (mut marks, mut has_all_marks) = (self.read_marks(), false);
         let load_at = Instant::now() + LOAD_DELAY;
-        let (mut remind_at, mut was_ready) = (load_at + Duration::from_secs(1), false);
+        let mut messages = Messages::new();
         loop {
-            match self.view.next_step() {
-                // Without room for all that etcd's database could contain, its keys are read first.
-                Step::Join(_) if !self.has_room(2 * self.files.database_bytes()) => {}
-                Step::Fence | Step::Join(_) if !self.directory.is_fenced() => {
+            match self.view.advance() {
+                Step::Wait => {}
+                Step::Fence => {
                     self.on_disk(EtcdDir::fence).await?;
                     log::info!(
                         "a majority is migrated: etcd cannot start in this directory any more"
                     );
-                    self.set_stage(Stage::Fenced);
                     continue;
                 }
-                Step::Vote(member) if member != self.view.own => {
-                    self.vote(member).await?;
+                Step::Vote(candidate) => {
+                    let term = self.store_promise().await?;
+                    log::info!("voted for the log of {} in term {term}", self.name(candidate));
                     continue;
                 }
-                Step::Vote(_) | Step::Bootstrap if state.is_some() => {
-                    self.clients.send_replace(Clients::Queue);
-                    return self.found(state.expect("the condition")).await.map(|()| None);
+                Step::Create(cluster) => {
+                    return self.create(cluster, state.expect("a candidate has loaded")).await;
                 }
-                Step::Join(origin) => {
-                    self.set_origin(origin).await?;
-                    return Ok(Some(self.joiner()));
-                }
-                Step::Wait | Step::Fence | Step::Vote(_) | Step::Bootstrap => {}
+                Step::Join(cluster) => return self.join(cluster).await,
             }
+            self.publish_report();
             self.direct_clients();
-            let is_forwarding = matches!(*self.clients.borrow(), Clients::Forward(_));
-            let is_loaded = self.own.borrow().standing.stage != Stage::Loading;
-            let is_ready = is_loaded && (is_forwarding || self.view.needs_next_migration());
-            self.pages
-                .send_replace(Pages { is_ready, status: (!is_forwarding).then(|| self.status()) });
-            if !was_ready && is_ready {
-                was_ready = true;
-                let how = if is_forwarding {
-                    "they are forwarded to etcd"
-                } else {
-                    "they wait until the next member is migrated, because neither side has a majority"
+            if self.publish_pages(state.is_some()) && !messages.was_ready {
+                messages.was_ready = true;
+                let how = match *self.clients.borrow() {
+                    Clients::Forward(_) => "they are forwarded to etcd",
+                    _ => {
+                        "they wait until the next member is migrated, because neither side has a majority"
+                    }
                 };
                 log::info!("ready to serve client requests: {how}");
-                waits();
+                announce(Readiness::Ready);
             }
             tokio::select! {
                 Some(news) = news.recv() => self.learn(news),
+                batch = marks.recv(), if !has_all_marks => {
+                    has_all_marks = batch.is_none();
+                    self.view.extend_history(|history| history.add_entries(batch.unwrap_or_default()));
+                }
                 () = sleep_until(load_at), if loading.is_none() && state.is_none() => {
                     let (files, values) = (Arc::clone(&self.files), self.directory.member());
                     loading = Some(spawn_blocking(move || files.load(&values, true)));
@@ -268,76 +280,116 @@ impl<'a> Takeover<'a> {
                 loaded = async { loading.as_mut().expect("the condition").await }, if loading.is_some() => {
                     let loaded = loaded.expect("loading does not panic");
                     let loaded = loaded.map_err(|error| failed(config, error))?;
-                    log::info!("read {} keys at revision {}", loaded.key_count(), loaded.revision());
-                    if !self.directory.is_fenced() {
-                        self.reserved = None;
-                        self.reserve(loaded.snapshot_bytes()).map_err(|error| cannot_write(config, error))?;
-                        self.set_stage(Stage::Waiting);
+                    (loading, state) = (None, Some(self.accept_state(loaded).await?));
+                }
+                () = sleep_until(messages.check_at), if state.is_some() => {
+                    let is_blocked = self.is_blocked();
+                    if messages.log(self.reason_to_wait()) || !is_blocked {
+                        announce(if is_blocked { Readiness::Blocked } else { Readiness::Ready });
                     }
-                    (loading, state) = (None, Some(loaded));
                 }
-                () = sleep_until(remind_at), if state.is_some() => {
-                    log::info!("{}", self.reason_to_wait());
-                    remind_at = Instant::now() + REMINDER_INTERVAL;
-                    waits();
-                }
+            }
+            if has_all_marks && (state.is_some() || !self.is_restored()) {
+                self.view.set_has_whole_history();
             }
         }
     }
 
+    /// Reads the marks of etcd's log in the background. The first batch usually decides.
+    fn read_marks(&self) -> mpsc::Receiver<Vec<(u64, u64)>> {
+        let (sender, receiver) = mpsc::channel(1);
+        let mut batches = checks::marks_of_log(self.config, &self.directory);
+        spawn_blocking(move || batches.try_for_each(|batch| sender.blocking_send(batch)));
+        receiver
+    }
+
+    /// Whether etcd's log has had no leader, as after `etcdutl snapshot restore`.
+    fn is_restored(&self) -> bool {
+        self.files.last.0 <= 1
+    }
+
+    /// Reserves the space for the state that the member has read, and lets it take part in the election.
+    async fn accept_state(&mut self, state: Backup) -> Result<Backup, ServeError> {
+        log::info!("read {} keys at revision {}", state.key_count(), state.revision());
+        if self.is_restored() {
+            let reader = state.reader();
+            let hash = spawn_blocking(move || reader.hash_all()).await.expect("it does not panic");
+            let hash = hash.expect("the latest revision is readable").hash;
+            self.view.extend_history(|history| history.add_restored_state(hash));
+        }
+        if !self.view.is_fenced() {
+            self.reserve(state.snapshot_bytes())
+                .map_err(|error| cannot_write(self.config, error))?;
+        }
+        self.view.set_loaded();
+        Ok(state)
+    }
+
     fn reserve(&mut self, state_bytes: u64) -> io::Result<()> {
+        self.reserved = None;
         self.reserved = Some(room(self.config, &self.directory, state_bytes)?.reserve()?);
         Ok(())
     }
 
-    fn has_room(&mut self, state_bytes: u64) -> bool {
-        self.directory.is_fenced() || self.reserved.is_some() || self.reserve(state_bytes).is_ok()
+    /// Returns the promised term.
+    async fn store_promise(&self) -> Result<u64, ServeError> {
+        let (promise, wal_dir) = (self.view.report().promise, self.config.wal_dir.clone());
+        self.on_disk(move |directory| directory.store(promise, wal_dir.as_deref())).await?;
+        self.publish_report();
+        Ok(promise.term)
     }
 
-    async fn vote(&mut self, member: u64) -> Result<(), ServeError> {
-        self.on_disk(move |directory| directory.set_vote(member)).await?;
-        log::info!("voted for the log of {}", self.name(member));
-        self.set_stage(Stage::Voted(member));
-        Ok(())
-    }
-
-    async fn set_origin(&mut self, origin: Origin) -> Result<(), ServeError> {
+    /// Returns the promised term.
+    async fn enter(&mut self, cluster: Successor) -> Result<u64, ServeError> {
         self.reserved = None;
-        let members = self.members.values().cloned().collect();
-        let text = Record { origin, members, cluster_version: self.files.cluster_version() }.text();
-        self.on_disk(move |directory| directory.set_origin(&text)).await
+        self.clients.send_replace(Clients::Queue);
+        let term = self.store_promise().await?;
+        let started = self.files.members.iter().filter(|member| !member.name.is_empty());
+        let etcd_members = started.map(|member| member.id).collect();
+        let entry =
+            ClusterEntry { cluster, etcd_members, cluster_version: self.files.cluster_version() };
+        let node = self.node.take();
+        self.on_disk(move |directory| directory.enter_cluster(entry, node.as_ref())).await?;
+        Ok(term)
     }
 
-    async fn found(&mut self, mut state: Backup) -> Result<(), ServeError> {
-        // After a restart, the terms of the others may not be known again.
-        let stored = self.own.borrow().standing.origin;
-        let (term, index, revision) = (self.term, self.files.last.1, state.revision());
-        let origin = stored.unwrap_or(Origin { donor: self.view.own, term, index, revision });
-        self.set_origin(origin).await?;
-        self.vote(self.view.own).await?;
-        self.own.send_modify(|own| own.standing.origin = Some(origin));
+    async fn create(
+        &mut self,
+        mut cluster: Successor,
+        mut state: Backup,
+    ) -> Result<TakenOver, ServeError> {
         log::info!("this member has the most up-to-date log of a majority, and creates the state");
-        let (directory, id, term) = (Arc::clone(&self.directory), self.view.own, origin.term);
-        let mut secret = [0; 32];
+        let (mut secret, first_index) = ([0; 32], cluster.first.index);
         getrandom::fill(&mut secret).map_err(|error| ServeError::System(error.into()))?;
+        cluster.id = state.successor_id(secret).map_err(|error| failed(self.config, error))?;
+        let (term, directory, id) =
+            (self.enter(cluster).await?, Arc::clone(&self.directory), self.id);
         let created = spawn_blocking(move || {
             let target = directory.reserve().map_err(BackupError::Create)?;
-            state.continue_cluster(id, term, secret, target).map(|()| state)
+            state.continue_cluster(id, term - 1, secret, target).map(|()| state)
         });
         let state = created.await.expect("creating does not panic");
         let state = state.map_err(|error| failed(self.config, error))?;
         // Freeing a GB takes a second.
         spawn_blocking(move || drop(state));
-        Ok(())
+        Ok(self.taken_over(first_index))
     }
 
-    fn joiner(&self) -> Joiner {
-        let address = |member: &Member| (NodeId(member.id), member.peer_urls.join(","));
-        Joiner {
-            cluster_id: ClusterId(self.own.borrow().cluster_id),
-            node_id: NodeId(self.view.own),
-            addresses: self.members.values().map(address).collect(),
-        }
+    async fn join(&mut self, cluster: Successor) -> Result<TakenOver, ServeError> {
+        let first_index = cluster.first.index;
+        let (term, directory) = (self.enter(cluster).await?, Arc::clone(&self.directory));
+        let (cluster_id, id) = (self.files.log.metadata.cluster_id, self.id);
+        let prepared = spawn_blocking(move || directory.prepare_node(cluster_id, id, term)).await;
+        prepared.expect("it does not panic").map_err(|error| cannot_open(self.config, error))?;
+        log::info!(
+            "the cluster is taken over: this member receives the state or the entries that it lacks"
+        );
+        Ok(self.taken_over(first_index))
+    }
+
+    fn taken_over(&self, first_index: u64) -> TakenOver {
+        let members = self.members.values().cloned().collect();
+        TakenOver { members, first_index, _files: Arc::clone(&self.files) }
     }
 
     async fn on_disk(
@@ -349,63 +401,104 @@ impl<'a> Takeover<'a> {
         changed.map_err(|error| cannot_write(self.config, error))
     }
 
-    /// Tells the other members. The stage must be on disk.
-    fn set_stage(&mut self, stage: Stage) {
-        self.own.send_modify(|own| own.standing.stage = stage);
-        let standing = self.own.borrow().standing.clone();
-        self.view.members.insert(self.view.own, PeerProgram::Migrated(standing));
-    }
-
-    fn learn(&mut self, news: PeerEvent) {
-        match news {
-            PeerEvent::Report(report) if report.id == self.view.own => {}
-            PeerEvent::Report(report) => self.learn_report(report),
-            PeerEvent::Running(id, origin) => {
-                self.view.members.insert(id, PeerProgram::Running(origin));
-            }
-            PeerEvent::Etcd(id, client_urls) => {
-                self.view.members.insert(id, PeerProgram::Etcd);
-                self.members.entry(id).and_modify(|member| member.client_urls = client_urls);
-            }
-            PeerEvent::Silent(id, why) => {
-                self.view.members.insert(id, PeerProgram::Nothing);
-                self.silent.insert(id, why);
-            }
+    /// Tells the other members. The promise must be on disk.
+    fn publish_report(&self) {
+        let report = self.view.report();
+        if self.own.borrow().report != *report {
+            self.own.send_modify(|own| own.report = report.clone());
         }
     }
 
-    fn learn_report(&mut self, report: PeerReport) {
-        let is_alone = self.config.force_new_cluster && report.id != self.view.own;
-        for member in report.members {
-            if is_alone
+    /// Returns whether the member is ready.
+    fn publish_pages(&self, is_loaded: bool) -> bool {
+        let is_forwarding = matches!(*self.clients.borrow(), Clients::Forward(_));
+        let is_ready = is_loaded
+            && self.own_path.is_some()
+            && !self.is_blocked()
+            && (is_forwarding || self.view.needs_next_migration());
+        self.pages
+            .send_replace(Pages { is_ready, status: (!is_forwarding).then(|| self.status()) });
+        is_ready
+    }
+
+    /// Whether the migration of further members would not help.
+    fn is_blocked(&self) -> bool {
+        matches!(self.own_path, Some(Err(_))) || self.view.remedy() != Remedy::Migrate
+    }
+
+    fn learn(&mut self, news: PeerEvent) {
+        let (id, peer) = match news {
+            PeerEvent::Reached(id, result) if id == self.id => return self.own_path = Some(result),
+            PeerEvent::Reached(id, result) => {
+                self.view.set_reached(id, result.is_ok());
+                return self.failures.extend(result.err().map(|why| (id, why)));
+            }
+            PeerEvent::ReachedBy { id, has_node } => {
+                if self.members.contains_key(&id) {
+                    self.view.set_reached_by(id);
+                    // The caller has just started, so the questions need not wait for their interval.
+                    if self.callers.insert((id, has_node)) {
+                        self.own.send_modify(|_| ());
+                    }
+                }
+                return;
+            }
+            PeerEvent::Report(report) if report.id == self.id => return,
+            PeerEvent::Report(report) => {
+                self.learn_members(report.members);
+                (report.id, protocol::Peer::Waiting(Box::new(report.report)))
+            }
+            PeerEvent::Running(id, offer, members) => {
+                let voters = members.iter().filter(|it| !it.is_learner).map(|it| it.id).collect();
+                self.learn_members(members);
+                self.view.set_reached(id, true);
+                (id, protocol::Peer::Running { offer, voters })
+            }
+            PeerEvent::Etcd(id, client_urls) => {
+                self.members.entry(id).and_modify(|member| member.client_urls = client_urls);
+                (id, protocol::Peer::Etcd)
+            }
+            PeerEvent::Silent(id, why) => {
+                self.failures.insert(id, why);
+                (id, protocol::Peer::Silent)
+            }
+        };
+        if id == self.id {
+            // Some networks do not let a machine reach its own public address.
+            self.own_path.get_or_insert(Ok(()));
+        } else if self.members.contains_key(&id) {
+            self.view.set_peer(id, peer);
+        }
+    }
+
+    /// Begins to ask the members that are new, and the own peer URL.
+    fn learn_members(&mut self, members: Vec<Member>) {
+        for member in members {
+            let is_excluded = self.config.force_new_cluster && member.id != self.id;
+            if is_excluded
                 || self.members.len() >= MEMBERS_MAX
                 || self.members.contains_key(&member.id)
             {
                 continue;
             }
-            if member.id != self.view.own {
-                self.view.members.insert(member.id, PeerProgram::Nothing);
-                let (own, news) = (self.own.subscribe(), self.news.clone());
-                self.tasks.spawn(peers::ask(member.clone(), self.tls.clone(), own, news));
+            if member.id != self.id {
+                self.view.set_peer(member.id, protocol::Peer::Silent);
             }
+            let (own, news) = (self.own.subscribe(), self.news.clone());
+            self.tasks.spawn(peers::ask(member.clone(), self.tls.clone(), own, news));
             self.members.insert(member.id, member);
-        }
-        if report.id == self.view.own || self.members.contains_key(&report.id) {
-            self.term = self.term.max(report.term);
-            self.view.members.insert(report.id, PeerProgram::Migrated(report.standing));
         }
     }
 
     /// Without a majority, etcd would end the watches of clients. So they wait here instead.
     fn direct_clients(&mut self) {
         let serves = self.view.etcd_has_majority();
-        let is_etcd =
-            |member: &&Member| self.view.members.get(&member.id) == Some(&PeerProgram::Etcd);
+        let is_etcd = |member: &&Member| self.view.relation(member.id) == Relation::Etcd;
         let etcd = self.members.values().filter(is_etcd).filter(|it| serves && !it.is_learner);
         let urls = etcd.flat_map(|member| &member.client_urls);
         let urls = urls.filter_map(|url| Endpoint::parse("advertise-client-urls", url).ok());
         let targets: Vec<_> = urls.filter(|url| !self.is_own(url)).collect();
-        let is_held = targets.is_empty() && !self.view.is_loading();
+        let is_held = targets.is_empty() && !self.view.is_busy();
         self.held_since = is_held.then(|| self.held_since.unwrap_or_else(Instant::now));
         let clients = match self.held_since {
             _ if !targets.is_empty() => Clients::Forward(targets),

@@ -1,12 +1,9 @@
-//! What a member that waits tells the operator: in its log, to probes, and to `driftless status`.
+//! The pages with which a member that waits answers probes and `driftless status`.
 
 use super::Takeover;
-use super::agreement::{PeerProgram, Stage};
 use driftless_diagnosis::{Contact, Facts, StatusReport, judge};
 use driftless_etcd_files::schema::Member;
-
-pub(super) const MANUAL: &str =
-    "\"If the migration does not finish\" in docs/operators/migration.md";
+use driftless_takeover::internal::Relation;
 
 /// The content of the pages.
 #[derive(Default)]
@@ -36,13 +33,6 @@ impl Pages {
     }
 }
 
-pub(super) fn name(member: &Member) -> String {
-    match &*member.name {
-        "" => format!("{:x}", member.id),
-        name => name.escape_debug().to_string(),
-    }
-}
-
 impl Takeover<'_> {
     /// The page `/status`.
     pub(super) fn status(&self) -> StatusReport {
@@ -51,7 +41,6 @@ impl Takeover<'_> {
             is_starting: true,
             version: env!("CARGO_PKG_VERSION").to_owned(),
             role: "follower".to_owned(),
-            waits_for: self.view.needed().map(hex),
             ..Facts::default()
         };
         let listed = |member: &Member| driftless_diagnosis::Member {
@@ -60,58 +49,16 @@ impl Takeover<'_> {
             peer_urls: member.peer_urls.clone(),
             client_urls: member.client_urls.clone(),
             votes: !member.is_learner,
-            contact: match self.view.members.get(&member.id) {
-                Some(PeerProgram::Nothing) | None => Contact::Failed,
-                Some(_) => Contact::Connected,
+            contact: match self.view.relation(member.id) {
+                Relation::Silent if member.id != self.id => Contact::Failed,
+                _ => Contact::Connected,
             },
-            facts: (member.id == self.view.own).then(|| facts.clone()),
+            facts: (member.id == self.id).then(|| facts.clone()),
             ..driftless_diagnosis::Member::default()
         };
         let mut members: Vec<_> = self.members.values().map(listed).collect();
         members.sort_by(|a, b| a.name.cmp(&b.name));
         let verdict = judge(&mut members);
-        StatusReport { observer: hex(self.view.own), verdict, members, ..StatusReport::default() }
-    }
-
-    pub(super) fn reason_to_wait(&self) -> String {
-        let others = self.view.members.iter().filter(|(id, _)| **id != self.view.own);
-        let others = others.map(|(id, seen)| {
-            let what = match seen {
-                PeerProgram::Etcd => "runs etcd".to_owned(),
-                PeerProgram::Migrated(_) => "is migrated".to_owned(),
-                PeerProgram::Running(_) => {
-                    "runs Driftless in a cluster that is not known to continue the log of this \
-                     member (after `driftless hand-back`, start etcd here. Otherwise, stop that member if \
-                     it is outdated, or replace this one)"
-                        .to_owned()
-                }
-                PeerProgram::Nothing => {
-                    let why = self.silent.get(id).map(|why| format!(" ({why})"));
-                    format!("does not answer{}", why.unwrap_or_default())
-                }
-            };
-            format!("{} {what}", self.name(*id))
-        });
-        let others = others.collect::<Vec<_>>().join(", ");
-        match self.own.borrow().standing.stage {
-            Stage::Loading | Stage::Waiting => format!(
-                "waiting until a majority of the members is migrated: {others}. etcd's files are \
-                 unchanged, and this member can be rolled back"
-            ),
-            Stage::Fenced => format!(
-                "waiting until a majority of the members is migrated: {others}. To run etcd here \
-                 again, stop this member and run `driftless hand-back {}`",
-                self.config.data_dir.display()
-            ),
-            Stage::Voted(member) => format!(
-                "waiting for the log of {} to be taken over: {others}. If that member is lost, see \
-                 {MANUAL}",
-                self.name(self.view.needed().unwrap_or(member))
-            ),
-        }
-    }
-
-    pub(super) fn name(&self, id: u64) -> String {
-        self.members.get(&id).map_or_else(|| format!("{id:x}"), name)
+        StatusReport { observer: hex(self.id), verdict, members, ..StatusReport::default() }
     }
 }

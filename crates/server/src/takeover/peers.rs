@@ -1,55 +1,84 @@
 //! What a member finds out at the peer ports of the others, and how it answers at its own.
 //!
-//! The question is etcd's own probe, with a [`PeerReport`] as its body. etcd ignores the body, and an
-//! migrated member answers with its report.
+//! The question is etcd's own probe, with a [`PeerReport`] as its body. etcd ignores the body, and a
+//! migrated member answers with its report. A handshake with the frames of Driftless follows, because a
+//! path that carries HTTP may not carry those.
 
-use super::agreement::{Origin, TakeoverState};
-use super::sockets::{connect, serve_pages};
+use super::sockets::{Opened, connect, serve_connections, serve_page};
 use crate::config::Url;
 use crate::edge::ClientPort;
-use driftless::{Tls, lookup_with_tls};
+use driftless::{LookupResult, MemberKind, Tls, lookup_with_tls};
 use driftless_etcd_files::schema::Member;
+use driftless_member::data_dir::Record;
+use driftless_member::handshake;
+use driftless_takeover::internal::{Offer, Report};
 use serde::{Deserialize, Serialize};
 use std::io;
 use std::time::Duration;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::sync::{mpsc, watch};
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
-const PATH: &str = "/raft/probing";
-/// A running member has its [`Origin`] at this path.
+const PROBE_PATH: &str = "/raft/probing";
+/// A member that waits has its [`PeerReport`] at this path.
+const REPORT_PATH: &str = "/driftless/takeover";
+/// A running member has its [`OriginPage`] at this path.
 pub(crate) const ORIGIN_PATH: &str = "/driftless/origin";
+/// The answer of a member that waits to a probe without a report. etcd has the first field too.
+const WAITING: &str = r#"{"OK":true,"driftless":"waiting"}"#;
+/// How the HTTP server of etcd answers bytes that are no request.
+const REFUSAL_OF_ETCD: &str =
+    "HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain; charset=utf-8\r\n";
+
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 const ASK_INTERVAL: Duration = Duration::from_millis(500);
+/// The least time between two questions to one member.
+const ASK_PAUSE: Duration = Duration::from_millis(10);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
 const ANSWER_BYTES_MAX: u64 = 1 << 20;
 
 /// What a migrated member says about itself.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct PeerReport {
+pub(crate) struct PeerReport {
     pub(super) cluster_id: u64,
     pub(super) id: u64,
-    /// Its current term in etcd.
-    pub(super) term: u64,
-    pub(super) standing: TakeoverState,
+    pub(crate) report: Report,
     /// The members at the end of its log.
     pub(super) members: Vec<Member>,
 }
 
-/// PeerEvent about another member.
+/// What a running member says about its takeover.
+#[derive(Serialize)]
+pub(crate) struct OriginPage<'a> {
+    #[serde(flatten)]
+    pub(crate) record: &'a Record,
+    /// The term of its last entry.
+    pub(crate) last_term: u64,
+}
+
+/// News about a member.
 pub(super) enum PeerEvent {
-    Report(PeerReport),
+    Report(Box<PeerReport>),
     /// It runs etcd, with these client URLs. The own log may lack them.
     Etcd(u64, Vec<String>),
-    Running(u64, Option<Origin>),
+    /// It runs a node, which knows these members.
+    Running(u64, Option<Offer>, Vec<Member>),
     /// It does not answer, for this reason.
     Silent(u64, String),
+    /// The result of a handshake with it.
+    Reached(u64, Result<(), String>),
+    /// It has begun a handshake with this member.
+    ReachedBy {
+        id: u64,
+        has_node: bool,
+    },
 }
 
 /// What runs at the peer URLs of a member.
 pub(crate) enum Peer {
-    /// etcd, or a member that waits with the data of etcd.
     Etcd,
+    /// Driftless, which waits with the data of etcd.
+    Waiting,
     /// A node of Driftless, which knows these members.
     Running(Vec<Member>),
     /// It does not answer, for this reason.
@@ -58,76 +87,129 @@ pub(crate) enum Peer {
 
 /// Asks a member once, with a short timeout, because all members may be starting.
 pub(crate) async fn probe(peer_urls: &[String], tls: &Tls) -> Peer {
-    let mut why = "it has no peer URL".to_owned();
-    for url in peer_urls {
-        let asked = timeout(PROBE_TIMEOUT, async {
-            if request(url, tls, &format!("GET {PATH}"), "").await?.is_some() {
-                return Ok(Peer::Etcd);
-            }
-            let members = request(url, tls, "GET /members", "").await?;
-            let members = members.ok_or_else(|| io::Error::other("it refuses the request"))?;
-            io::Result::Ok(Peer::Running(serde_json::from_str(&members)?))
-        });
-        match asked.await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {
-            Ok(peer) => return peer,
-            Err(error) => why = format!("{url}: {error}"),
+    let asked = at_any_url(peer_urls, PROBE_TIMEOUT, |url| async move {
+        if let Some(body) = request(url, tls, &format!("GET {PROBE_PATH}"), "").await? {
+            return Ok(if body == WAITING { Peer::Waiting } else { Peer::Etcd });
         }
-    }
-    Peer::Silent(why)
+        let members = request(url, tls, "GET /members", "").await?;
+        let members = members.ok_or_else(|| io::Error::other("it refuses the request"))?;
+        Ok(Peer::Running(serde_json::from_str(&members)?))
+    });
+    asked.await.unwrap_or_else(Peer::Silent)
 }
 
-/// Answers the questions of other members.
+/// The members that ran etcd before the takeover of the running member with these URLs.
+pub(crate) async fn members_of_etcd(peer_urls: &[String], tls: &Tls) -> Vec<u64> {
+    let page = at_any_url(peer_urls, PROBE_TIMEOUT, |url| origin_page(url, tls)).await;
+    page.ok().flatten().map(|(record, _)| record.etcd_members).unwrap_or_default()
+}
+
+/// The report of a member that waits, after a handshake with it. This tells that member nothing.
+pub(crate) async fn report_of(peer_urls: &[String], tls: &Tls) -> Result<PeerReport, String> {
+    at_any_url(peer_urls, ANSWER_TIMEOUT, |url| async move {
+        let body = request(url, tls, &format!("GET {REPORT_PATH}"), "").await?;
+        let report: PeerReport = serde_json::from_str(&body.unwrap_or_default())?;
+        shake_hands(url, tls, report.cluster_id, 0).await.map(|_| report)
+    })
+    .await
+}
+
+/// Whether an HTTP server other than etcd reads the connections to this peer URL of etcd.
+pub(crate) async fn has_http_proxy(url: &str, tls: &Tls) -> bool {
+    let answer = timeout(PROBE_TIMEOUT, async {
+        let mut connection = open(url, tls).await?;
+        connection.write_all(b"driftless-preflight-is-no-request\r\n\r\n").await?;
+        connection.flush().await?;
+        let mut answer = vec![0; REFUSAL_OF_ETCD.len()];
+        connection.read_exact(&mut answer).await.map(|_| answer)
+    });
+    matches!(answer.await, Ok(Ok(answer)) if answer.starts_with(b"HTTP/") && answer != REFUSAL_OF_ETCD.as_bytes())
+}
+
+/// Answers the questions and the handshakes of other members.
 pub(super) async fn answer(
     port: ClientPort,
     own: watch::Receiver<PeerReport>,
     news: mpsc::Sender<PeerEvent>,
 ) {
-    serve_pages(&port, move |path, body| {
-        let own = own.borrow();
-        match serde_json::from_slice::<PeerReport>(body) {
-            Ok(other) if path == PATH && other.cluster_id == own.cluster_id => {
-                // If the queue is full, the next question of this member brings the news.
-                let _ = news.try_send(PeerEvent::Report(other));
-                (200, encode(&own))
+    serve_connections(&port, move |mut connection| {
+        let (own, news) = (own.clone(), news.clone());
+        async move {
+            // A frame begins with its length, whose highest byte is zero.
+            if connection.fill_buf().await.ok()?.iter().take(4).any(|byte| *byte == 0) {
+                let (cluster_id, id) = (own.borrow().cluster_id, own.borrow().id);
+                return answer_handshake(connection, cluster_id, id, &news).await;
             }
-            // As etcd does, for a member without data that asks whether the cluster exists.
-            Err(_) if path == PATH && body.is_empty() => (200, r#"{"OK":true}"#.to_owned()),
-            _ => (503, "this member waits to take over from etcd\n".to_owned()),
+            let page =
+                move |path: &str, body: &[u8]| answer_question(&own.borrow(), &news, path, body);
+            serve_page(connection, false, page).await
         }
     })
     .await;
 }
 
-/// Asks a member regularly, and whenever the own report changes.
+fn answer_question(
+    own: &PeerReport,
+    news: &mpsc::Sender<PeerEvent>,
+    path: &str,
+    body: &[u8],
+) -> (u16, String) {
+    match (path, serde_json::from_slice::<Box<PeerReport>>(body)) {
+        (PROBE_PATH, Ok(other)) if other.cluster_id == own.cluster_id => {
+            // If the queue is full, the next question of this member brings the news.
+            let _ = news.try_send(PeerEvent::Report(other));
+            (200, encode(own))
+        }
+        (PROBE_PATH, Err(_)) if body.is_empty() => (200, WAITING.to_owned()),
+        (REPORT_PATH, _) => (200, encode(own)),
+        _ => (503, "this member waits to take over from etcd\n".to_owned()),
+    }
+}
+
+async fn answer_handshake(
+    mut connection: Opened,
+    cluster_id: u64,
+    own: u64,
+    news: &mpsc::Sender<PeerEvent>,
+) -> Option<()> {
+    let mut frame = vec![0; handshake::HEADER_BYTES];
+    connection.read_exact(&mut frame).await.ok()?;
+    frame.resize(handshake::length(&frame)?, 0);
+    connection.read_exact(&mut frame[handshake::HEADER_BYTES..]).await.ok()?;
+    let (id, reply) = handshake::answer(&frame.into(), cluster_id, own)?;
+    if let Some(reply) = &reply {
+        connection.write_all(reply).await.ok()?;
+        connection.flush().await.ok()?;
+    }
+    news.send(PeerEvent::ReachedBy { id, has_node: reply.is_none() }).await.ok()
+}
+
+/// Asks a member regularly, and whenever `own` announces a change.
 pub(super) async fn ask(
     member: Member,
     tls: Tls,
     mut own: watch::Receiver<PeerReport>,
     news: mpsc::Sender<PeerEvent>,
 ) {
-    loop {
+    let (id, urls, tls) = (member.id, &member.peer_urls, &tls);
+    while !news.is_closed() {
         let report = own.borrow_and_update().clone();
-        let mut found = PeerEvent::Silent(member.id, "it has no peer URL".to_owned());
-        for url in &member.peer_urls {
-            let asked = timeout(ANSWER_TIMEOUT, ask_once(member.id, url, &tls, &report)).await;
-            match asked.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {
-                Ok(answer) => {
-                    found = answer;
-                    break;
-                }
-                Err(error) => found = PeerEvent::Silent(member.id, format!("{url}: {error}")),
-            }
+        let asked = at_any_url(urls, ANSWER_TIMEOUT, |url| ask_once(id, url, tls, &report)).await;
+        let found = asked.unwrap_or_else(|why| PeerEvent::Silent(id, why));
+        if matches!(found, PeerEvent::Report(_)) {
+            let shake = |url| shake_hands(url, tls, report.cluster_id, report.id);
+            let reached = at_any_url(urls, ANSWER_TIMEOUT, shake).await.map(drop);
+            let _ = news.send(PeerEvent::Reached(id, reached)).await;
         }
-        if news.send(found).await.is_err() {
-            return;
-        }
+        let _ = news.send(found).await;
+        sleep(ASK_PAUSE).await;
         let _ = timeout(ASK_INTERVAL, own.changed()).await;
     }
 }
 
 async fn ask_once(id: u64, url: &str, tls: &Tls, own: &PeerReport) -> io::Result<PeerEvent> {
-    if let Some(body) = request(url, tls, &format!("POST {PATH}"), &encode(own)).await? {
-        return match serde_json::from_str::<PeerReport>(&body) {
+    if let Some(body) = request(url, tls, &format!("POST {PROBE_PATH}"), &encode(own)).await? {
+        return match serde_json::from_str::<Box<PeerReport>>(&body) {
             Ok(report) if (report.cluster_id, report.id) == (own.cluster_id, id) => {
                 Ok(PeerEvent::Report(report))
             }
@@ -140,25 +222,72 @@ async fn ask_once(id: u64, url: &str, tls: &Tls, own: &PeerReport) -> io::Result
             }
         };
     }
-    match lookup_with_tls(&[url.to_owned()], "", tls).await {
-        Ok(found) if found.cluster_id.0 == own.cluster_id => {
-            let origin = request(url, tls, &format!("GET {ORIGIN_PATH}"), "").await?;
-            Ok(PeerEvent::Running(id, origin.and_then(|origin| serde_json::from_str(&origin).ok())))
-        }
+    let found = shake_hands(url, tls, own.cluster_id, own.id).await?;
+    let page = origin_page(url, tls).await?;
+    let offer = page.and_then(|(record, last_term)| {
+        let cluster = record.cluster?;
+        // Release 0.1.3 does not state the term.
+        Some(Offer { last_term: last_term.unwrap_or(cluster.first.term), cluster })
+    });
+    let members = found.members.members.into_iter().map(|(id, member)| Member {
+        id: id.0,
+        peer_urls: member.address.as_deref().map(crate::service::urls_of).unwrap_or_default(),
+        is_learner: member.kind == MemberKind::Learner,
+        name: String::new(),
+        client_urls: Vec::new(),
+    });
+    Ok(PeerEvent::Running(id, offer, members.collect()))
+}
+
+/// Exchanges the first frames of a peer connection, with the code with which a node opens one.
+async fn shake_hands(url: &str, tls: &Tls, cluster_id: u64, own: u64) -> io::Result<LookupResult> {
+    match lookup_with_tls(&[url.to_owned()], &handshake::address(cluster_id, own), tls).await {
+        Ok(found) if found.cluster_id.0 == cluster_id => Ok(found),
         Ok(_) => Err(io::Error::other("a member of another cluster answers there")),
-        Err(_) => {
-            Err(io::Error::other("it answers neither as etcd nor as a member of this cluster"))
+        Err(_) => Err(io::Error::other(
+            "it answers HTTP, but not the handshake of Driftless, as an HTTP proxy does, and a member that \
+             waits with release 0.1.3",
+        )),
+    }
+}
+
+/// The record of a running member, and the term of its last entry.
+async fn origin_page(url: &str, tls: &Tls) -> io::Result<Option<(Record, Option<u64>)>> {
+    let page = request(url, tls, &format!("GET {ORIGIN_PATH}"), "").await?.unwrap_or_default();
+    let fields: serde_json::Value = serde_json::from_str(&page).unwrap_or_default();
+    Ok(Record::parse(&page).map(|record| (record, fields["last_term"].as_u64())))
+}
+
+/// The first answer at one of these URLs, or the last failure.
+async fn at_any_url<'a, T, F: Future<Output = io::Result<T>>>(
+    urls: &'a [String],
+    limit: Duration,
+    ask: impl Fn(&'a str) -> F,
+) -> Result<T, String> {
+    let mut why = "it has no peer URL".to_owned();
+    for url in urls {
+        match timeout(limit, ask(url)).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
+        {
+            Ok(answer) => return Ok(answer),
+            Err(error) => why = format!("{url}: {error}"),
         }
     }
+    Err(why)
+}
+
+async fn open(url: &str, tls: &Tls) -> io::Result<super::sockets::Connection> {
+    let parsed = Url::parse("initial-advertise-peer-urls", url).map_err(io::Error::other)?;
+    let (connection, authority) = connect(url).await?;
+    Ok(if parsed.is_tls() {
+        Box::new(tls.connect(connection, &authority).await?)
+    } else {
+        connection
+    })
 }
 
 /// The body of the response, if that is JSON with the status 200.
 async fn request(url: &str, tls: &Tls, target: &str, body: &str) -> io::Result<Option<String>> {
-    let parsed = Url::parse("initial-advertise-peer-urls", url).map_err(io::Error::other)?;
-    let (mut connection, authority) = connect(url).await?;
-    if parsed.is_tls() {
-        connection = Box::new(tls.connect(connection, &authority).await?);
-    }
+    let mut connection = open(url, tls).await?;
     // With this version, the response has no chunks.
     let request = format!("{target} HTTP/1.0\r\nContent-Length: {}\r\n\r\n{body}", body.len());
     connection.write_all(request.as_bytes()).await?;

@@ -31,6 +31,8 @@ pub(super) trait Duplex: AsyncRead + AsyncWrite + Unpin + Send {}
 impl<S: AsyncRead + AsyncWrite + Unpin + Send> Duplex for S {}
 
 pub(super) type Connection = Box<dyn Duplex>;
+/// An accepted connection after its TLS handshake, if it has one.
+pub(super) type Opened = BufReader<Connection>;
 
 /// Opens a connection without TLS. Also returns the name that a certificate there must have.
 pub(super) async fn connect(url: &str) -> io::Result<(Connection, String)> {
@@ -77,11 +79,15 @@ pub(super) async fn forward(
         let (page, has_warned) = (page.clone(), has_warned.clone());
         connections.spawn(async move {
             let mut socket = socket;
+            let pages = async |socket, allows_http2| {
+                let served = async { serve_page(open(socket, &encryption).await?, allows_http2, page).await };
+                let _ = timeout(PAGE_TIMEOUT, served).await;
+            };
             let is_tls = uses_tls(&socket, &encryption).await;
             let now = clients.borrow().clone();
             let Clients::Forward(candidates) = now else {
                 tokio::select! {
-                    _ = timeout(PAGE_TIMEOUT, serve_page(socket, &encryption, true, page)) => {}
+                    () = pages(socket, true) => {}
                     _ = clients.wait_for(|it| *it != Clients::Answer) => {}
                 }
                 return;
@@ -95,8 +101,7 @@ pub(super) async fn forward(
                     );
                 });
                 // Without HTTP/2, a client of gRPC turns to its other endpoints.
-                let _ = timeout(PAGE_TIMEOUT, serve_page(socket, &encryption, false, page)).await;
-                return;
+                return pages(socket, false).await;
             }
             for target in candidates.iter().filter(|target| target.is_tls() == is_tls) {
                 let connected = timeout(CONNECT_TIMEOUT, connect(&target.to_string())).await;
@@ -112,35 +117,42 @@ pub(super) async fn forward(
     }
 }
 
-/// Serves one HTTP request on each connection. `page` gets its path with the query, and its body, and
-/// returns the status and the text of the response.
-pub(super) async fn serve_pages(
+/// Passes each connection to `serve`, and closes it after a few seconds.
+pub(super) async fn serve_connections<F: Future<Output = Option<()>> + Send>(
     port: &ClientPort,
-    page: impl Fn(&str, &[u8]) -> (u16, String) + Clone + Send + Sync + 'static,
+    serve: impl Fn(Opened) -> F + Clone + Send + 'static,
 ) {
     let mut connections = JoinSet::new();
     loop {
         let socket = accept(port, &mut connections, PAGE_CONNECTIONS_MAX).await;
-        let (encryption, page) = (port.encryption.clone(), page.clone());
+        let (encryption, serve) = (port.encryption.clone(), serve.clone());
         connections.spawn(async move {
-            let _ = timeout(PAGE_TIMEOUT, serve_page(socket, &encryption, false, page)).await;
+            let served = async move {
+                let connection = open(socket, &encryption).await?;
+                serve(connection).await
+            };
+            let _ = timeout(PAGE_TIMEOUT, served).await;
         });
     }
 }
 
-async fn serve_page(
-    socket: Socket,
-    encryption: &Encryption,
-    allows_http2: bool,
-    page: impl Fn(&str, &[u8]) -> (u16, String) + Clone + Send + Sync + 'static,
-) -> Option<()> {
+async fn open(socket: Socket, encryption: &Encryption) -> Option<Opened> {
     let address = socket.address().map(|address| address.ip());
-    let connection: Connection = match (encryption, uses_tls(&socket, encryption).await) {
+    Some(BufReader::new(match (encryption, uses_tls(&socket, encryption).await) {
         (Encryption::Required(tls) | Encryption::Optional(tls), true) => {
             Box::new(tls.accept(socket, address).await.ok()?)
         }
         _ => Box::new(socket),
-    };
+    }))
+}
+
+/// Serves one HTTP request. `page` gets its path with the query, and its body, and returns the status and
+/// the text of the response.
+pub(super) async fn serve_page(
+    mut connection: Opened,
+    allows_http2: bool,
+    page: impl Fn(&str, &[u8]) -> (u16, String) + Clone + Send + Sync + 'static,
+) -> Option<()> {
     let respond = service_fn(move |request: Request<Incoming>| {
         let page = page.clone();
         async move {
@@ -156,7 +168,6 @@ async fn serve_page(
             Response::builder().status(status).body(Full::new(Bytes::from(text)))
         }
     });
-    let mut connection = BufReader::new(connection);
     if allows_http2 && connection.fill_buf().await.ok()?.starts_with(HTTP2_FIRST_BYTES) {
         let builder = http2::Builder::new(TokioExecutor::new());
         return builder.serve_connection(TokioIo::new(connection), respond).await.ok();

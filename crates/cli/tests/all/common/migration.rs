@@ -1,7 +1,7 @@
 //! A cluster whose members run etcd or Driftless, with the same options.
 
 use super::cluster::Cluster;
-use super::{DRIFTLESS, Process, command, eventually, signal};
+use super::{DRIFTLESS, Process, command, driftless, eventually, signal, succeeded};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 use rustix::process::Signal;
 use serde_json::Value;
@@ -129,6 +129,13 @@ impl Migration {
     pub(crate) fn migrate(&mut self, name: &str, more: &[&str]) {
         self.cluster.kill(name);
         self.start("driftless", name, more);
+    }
+
+    /// Kills the member, and runs `driftless hand-back`, which must succeed.
+    #[track_caller]
+    pub(crate) fn hand_back(&mut self, name: &str) {
+        self.cluster.running.retain(|running| running.0 != name);
+        succeeded(&driftless(["hand-back", self.cluster.data_dir(name).to_str().unwrap()]));
     }
 
     /// Adds a member by way of the member `at`, and starts it.

@@ -1,15 +1,10 @@
-//! How the migrated members agree on one log of etcd: no I/O, no clock. The reasons are in
-//! docs/contributors/adr/server-0010-takeover.md.
-//!
-//! A fenced member can never run as etcd again, so its log is final. It votes once: for a fenced member
-//! with a better log, which then speaks for it. A member for which a majority speaks, directly or through
-//! others, votes for itself. It is the donor, and its log becomes the state of the cluster.
+//! The decisions of release 0.1.3, without the stage of loading. The search finds their bugs, and continues from the
+//! directories that they leave.
 
-use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// What a migrated member tells the others.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct TakeoverState {
     pub(super) stage: Stage,
     /// The term and the index of the last entry of its log.
@@ -17,17 +12,14 @@ pub(super) struct TakeoverState {
     /// The voters of each membership that may be in force according to its log. The last is the newest.
     pub(super) voters: Vec<Vec<u64>>,
     /// The last entry that it knows to be committed, and the revision of its database.
-    #[serde(default)]
     pub(super) committed: (u64, i64),
     /// Set when it has voted for itself.
-    #[serde(default)]
     pub(super) origin: Option<Origin>,
 }
 
 /// The end of etcd's log, which a cluster of Driftless continues.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Origin {
-    #[serde(default, rename = "founder")]
     pub(super) donor: u64,
     /// No member of the donor's majority was in a later term, so etcd had no leader in one.
     pub(super) term: u64,
@@ -35,10 +27,8 @@ pub(super) struct Origin {
     pub(super) revision: i64,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Stage {
-    /// It does not know yet whether it can read etcd's files.
-    Loading,
     /// It can be rolled back to etcd.
     Waiting,
     Fenced,
@@ -46,7 +36,7 @@ pub(super) enum Stage {
 }
 
 /// What runs at the peer URL of a member.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) enum PeerProgram {
     Nothing,
     Etcd,
@@ -68,6 +58,7 @@ pub(super) enum Step {
 }
 
 /// All members as one of them knows them, including itself.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct View {
     pub(super) own: u64,
     pub(super) members: BTreeMap<u64, PeerProgram>,
@@ -76,7 +67,7 @@ pub(super) struct View {
 impl View {
     pub(super) fn next_step(&self) -> Step {
         let own = self.standing(self.own).expect("a member knows itself");
-        let is_loaded = |id| self.standing(id).is_some_and(|it| it.stage != Stage::Loading);
+        let is_loaded = |id| self.standing(id).is_some();
         let supports = |id| {
             self.root(id) == self.own && self.standing(id).is_some_and(|it| it.last <= own.last)
         };
@@ -99,34 +90,8 @@ impl View {
                 Some(best) if self.rank(best) > self.rank(self.own) => Step::Vote(best),
                 _ => Step::Wait,
             },
-            Stage::Loading | Stage::Waiting | Stage::Voted(_) => Step::Wait,
+            Stage::Waiting | Stage::Voted(_) => Step::Wait,
         }
-    }
-
-    /// Whether a majority runs etcd, according to the best log that is known.
-    pub(super) fn etcd_has_majority(&self) -> bool {
-        let is_etcd = |id| self.members.get(&id) == Some(&PeerProgram::Etcd);
-        self.best_log().is_some_and(|log| log.is_majority(is_etcd))
-    }
-
-    /// Whether clients are served only after a further member of etcd is migrated.
-    pub(super) fn needs_next_migration(&self) -> bool {
-        let is_migrated = |id| self.standing(id).is_some();
-        self.members.values().any(|seen| *seen == PeerProgram::Etcd)
-            && !self.etcd_has_majority()
-            && !self.best_log().is_some_and(|log| log.is_majority(is_migrated))
-    }
-
-    /// Whether a member is still reading etcd's files, which ends without the operator.
-    pub(super) fn is_loading(&self) -> bool {
-        self.members
-            .keys()
-            .any(|id| self.standing(*id).is_some_and(|it| it.stage == Stage::Loading))
-    }
-
-    /// The member that speaks for this one, if it does not answer. No other one can take its place.
-    pub(super) fn needed(&self) -> Option<u64> {
-        Some(self.root(self.own)).filter(|id| self.members.get(id) == Some(&PeerProgram::Nothing))
     }
 
     /// The origin of a cluster that has everything that this member knows to be committed. Another one
@@ -141,10 +106,6 @@ impl View {
             };
             origin.filter(|origin| *id == root || own.is_continued_by(*origin))
         })
-    }
-
-    fn best_log(&self) -> Option<&TakeoverState> {
-        self.members.keys().filter_map(|id| self.standing(*id)).max_by_key(|it| it.last)
     }
 
     /// The voter with the best log among these members, if they are a majority for it.
@@ -204,6 +165,3 @@ impl TakeoverState {
         self.voters.iter().all(|voters| 2 * count(voters) > voters.len())
     }
 }
-
-#[cfg(test)]
-mod tests;

@@ -1,0 +1,38 @@
+//! The protocol by which the server takes a cluster over from etcd, and hands it back: no I/O, no clock.
+//!
+//! The members of both programs form one Raft cluster, in which only members with the same program can
+//! reach each other. A member keeps its term and its log when it changes the program. So an operator can
+//! change programs at any time, and the side with a majority has every committed entry.
+//!
+//! | file | decides |
+//! |---|---|
+//! | `view.rs` | the election of the donor, whose log begins a new cluster, and which cluster a member joins |
+//! | `files.rs` | what a stopped member must remember, and how it is handed back |
+//! | `history.rs` | whether two logs belong to one history |
+//! | `remedy.rs` | what the operator must do while a member waits |
+//!
+//! `search/` explores these decisions beside a model of etcd. The reasons are in
+//! docs/contributors/adr/server-0010-takeover.md.
+//!
+//! This package exists for the other packages of Driftless. Its items may change in any version.
+
+#![forbid(unsafe_code)]
+
+mod files;
+mod guard;
+mod history;
+mod remedy;
+#[cfg(test)]
+mod search;
+mod view;
+
+/// The items for the other packages of Driftless.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::files::{
+        EtcdLog, Files, KeptLog, NodeLog, Position, Promise, Rollback, Successor,
+    };
+    pub use crate::history::History;
+    pub use crate::remedy::{Relation, Remedy};
+    pub use crate::view::{Offer, Peer, Report, Stage, Step, View};
+}
