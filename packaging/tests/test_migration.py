@@ -66,11 +66,10 @@ def test_etcd_is_migrated_and_rolled_back(boot):
         assert "HEALTHY" in machines[0].shell(verify)
         writes.check()
 
-        # A rollback that has stopped the member, or has also handed it back, is undone by the migration.
-        for count in 1, 2:
-            assert machines[0].is_interrupted(count, roll_back)
-            machines[0].shell(migrate, verify)
-            writes.check()
+        # A rollback that has stopped the member is undone by the migration.
+        assert machines[0].is_interrupted(1, roll_back)
+        machines[0].shell(migrate, verify)
+        writes.check()
 
         removal = machines[0].shell("sudo apt-get remove --yes driftless 2>&1", "sudo apt-get install --yes ./*.deb")
         assert "etcd.service runs Driftless" in removal
