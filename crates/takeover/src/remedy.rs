@@ -79,8 +79,9 @@ impl View {
             self.peers.keys().find(|id| runs(**id) && has(**id, &[OtherLog, UnknownHistory]));
         let takes_part = |id| id == self.id || has(id, &[Migrated, UnknownHistory]);
         let waiting = || self.reports().filter(|(id, _)| takes_part(*id));
-        let can_roll_back =
-            |(_, it): (u64, &Report)| it.log == it.promise.last && !it.promise.needs_all_voters;
+        // Such a promise can keep every log of etcd from being elected.
+        let has_promised_more =
+            |(_, it): (u64, &Report)| it.log < it.promise.last || it.promise.needs_all_voters;
         let best = waiting().max_by_key(|(id, it)| (it.promise.last, *id));
         if !self.has_whole_history {
             Remedy::Migrate
@@ -95,9 +96,11 @@ impl View {
             Remedy::Restart(*id)
         } else if !self.own.is_majority(takes_part) || any(&[Relation::Etcd]) || self.is_busy() {
             Remedy::Migrate
-        } else if waiting().all(can_roll_back) {
-            if any(&[UnknownHistory]) { Remedy::CatchUp } else { Remedy::Migrate }
-        } else if any(&[Relation::Silent, OtherHistory]) {
+        } else if !any(&[UnknownHistory]) && !waiting().any(has_promised_more) {
+            Remedy::Migrate
+        } else if waiting().all(|(_, it)| it.can_roll_back) {
+            Remedy::CatchUp
+        } else if any(&[Relation::Silent, OtherHistory, UnknownHistory]) {
             Remedy::Force(best.map_or(self.id, |(id, _)| id))
         } else {
             Remedy::Migrate

@@ -4,7 +4,7 @@
 //! Raft (§5.2) in a term after etcd's. The winner is the *donor*: it creates a cluster from its log. The
 //! members exchange whole reports instead of messages, so a report may be lost, repeated or outdated.
 
-use crate::files::{Files, Position, Promise, Successor};
+use crate::files::{Files, Position, Promise, Rollback, Successor};
 use crate::guard::Guard;
 use crate::history::{Comparison, History};
 use serde::{Deserialize, Serialize};
@@ -30,6 +30,8 @@ pub struct Report {
     pub(crate) rejoins: Vec<u64>,
     /// The clusters whose log the operator has deleted here.
     pub(crate) deleted: Vec<u64>,
+    /// Whether a hand-back would accept it.
+    pub(crate) can_roll_back: bool,
 }
 
 /// The progress of a member that waits.
@@ -135,6 +137,7 @@ impl View {
             offer,
             rejoins: clusters_with(&|last| last == Some(promise.last)),
             deleted: clusters_with(&|last| last.is_none()),
+            can_roll_back: files.rollback() != Rollback::Refuse,
         };
         Self {
             id,

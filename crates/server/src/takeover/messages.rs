@@ -13,9 +13,9 @@ pub(super) const MANUAL: &str =
 pub(crate) const USE_TCP: &str = "Members of Driftless need plain TCP connections between their peer \
     URLs, in both directions: switch proxies from HTTP to TCP, and open the firewall";
 
-/// The remedy for logs that have no entry in common.
-pub(crate) const CATCH_UP: &str = "Run etcd on the migrated members until they have caught up, and then \
-    migrate a majority without a long break";
+/// The remedy if the migrated members cannot elect one of their logs.
+pub(crate) const CATCH_UP: &str = "Stop the migrated members, run `driftless hand-back` on each, and run \
+    etcd there until they have caught up. Then migrate a majority without a long break";
 
 /// Logs the reason for the wait when it changes, and repeats it now and then.
 pub(super) struct Messages {

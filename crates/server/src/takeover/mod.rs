@@ -4,14 +4,16 @@
 //! and `sockets.rs` serves clients and `pages.rs` meanwhile.
 
 pub(crate) mod checks;
+mod clients;
 pub(crate) mod messages;
+mod news;
 mod pages;
 pub(crate) mod peers;
 mod sockets;
 
 pub(crate) use peers::{Peer, probe};
 
-use crate::config::{Endpoint, MemberConfig};
+use crate::config::MemberConfig;
 use crate::edge::{ClientPort, Encryption};
 use crate::error::ServeError;
 use checks::{cannot_open, cannot_write, check_files, check_folders, failed, room};
@@ -19,9 +21,7 @@ use driftless::Tls;
 use driftless_backup::{Backup, BackupError, EtcdMember};
 use driftless_etcd_files::schema::Member;
 use driftless_member::data_dir::{ClusterEntry, EtcdDir, Reserved};
-use driftless_takeover::internal::{
-    self as protocol, NodeLog, Promise, Relation, Remedy, Step, Successor, View,
-};
+use driftless_takeover::internal::{NodeLog, Promise, Remedy, Step, Successor, View};
 use messages::Messages;
 use pages::Pages;
 use peers::{PeerEvent, PeerReport};
@@ -37,8 +37,6 @@ use tokio::time::{Instant, sleep_until};
 
 /// How long a member listens for a running cluster before it loads a state that it would not need.
 const LOAD_DELAY: Duration = Duration::from_millis(50);
-/// Clients wait in the queue of the port for this long, even if only the operator can end the wait.
-const QUEUE_TIME: Duration = Duration::from_secs(3);
 /// Further members in the reports of others are ignored.
 const MEMBERS_MAX: usize = 256;
 
@@ -424,98 +422,5 @@ impl<'a> Takeover<'a> {
     /// Whether the migration of further members would not help.
     fn is_blocked(&self) -> bool {
         matches!(self.own_path, Some(Err(_))) || self.view.remedy() != Remedy::Migrate
-    }
-
-    fn learn(&mut self, news: PeerEvent) {
-        let (id, peer) = match news {
-            PeerEvent::Reached(id, result) if id == self.id => return self.own_path = Some(result),
-            PeerEvent::Reached(id, result) => {
-                self.view.set_reached(id, result.is_ok());
-                return self.failures.extend(result.err().map(|why| (id, why)));
-            }
-            PeerEvent::ReachedBy { id, has_node } => {
-                if self.members.contains_key(&id) {
-                    self.view.set_reached_by(id);
-                    // The caller has just started, so the questions need not wait for their interval.
-                    if self.callers.insert((id, has_node)) {
-                        self.own.send_modify(|_| ());
-                    }
-                }
-                return;
-            }
-            PeerEvent::Report(report) if report.id == self.id => return,
-            PeerEvent::Report(report) => {
-                self.learn_members(report.members);
-                (report.id, protocol::Peer::Waiting(Box::new(report.report)))
-            }
-            PeerEvent::Running(id, offer, members) => {
-                let voters = members.iter().filter(|it| !it.is_learner).map(|it| it.id).collect();
-                self.learn_members(members);
-                self.view.set_reached(id, true);
-                (id, protocol::Peer::Running { offer, voters })
-            }
-            PeerEvent::Etcd(id, client_urls) => {
-                self.members.entry(id).and_modify(|member| member.client_urls = client_urls);
-                (id, protocol::Peer::Etcd)
-            }
-            PeerEvent::Silent(id, why) => {
-                self.failures.insert(id, why);
-                (id, protocol::Peer::Silent)
-            }
-        };
-        if id == self.id {
-            // Some networks do not let a machine reach its own public address.
-            self.own_path.get_or_insert(Ok(()));
-        } else if self.members.contains_key(&id) {
-            self.view.set_peer(id, peer);
-        }
-    }
-
-    /// Begins to ask the members that are new, and the own peer URL.
-    fn learn_members(&mut self, members: Vec<Member>) {
-        for member in members {
-            let is_excluded = self.config.force_new_cluster && member.id != self.id;
-            if is_excluded
-                || self.members.len() >= MEMBERS_MAX
-                || self.members.contains_key(&member.id)
-            {
-                continue;
-            }
-            if member.id != self.id {
-                self.view.set_peer(member.id, protocol::Peer::Silent);
-            }
-            let (own, news) = (self.own.subscribe(), self.news.clone());
-            self.tasks.spawn(peers::ask(member.clone(), self.tls.clone(), own, news));
-            self.members.insert(member.id, member);
-        }
-    }
-
-    /// Without a majority, etcd would end the watches of clients. So they wait here instead.
-    fn direct_clients(&mut self) {
-        let serves = self.view.etcd_has_majority();
-        let is_etcd = |member: &&Member| self.view.relation(member.id) == Relation::Etcd;
-        let etcd = self.members.values().filter(is_etcd).filter(|it| serves && !it.is_learner);
-        let urls = etcd.flat_map(|member| &member.client_urls);
-        let urls = urls.filter_map(|url| Endpoint::parse("advertise-client-urls", url).ok());
-        let targets: Vec<_> = urls.filter(|url| !self.is_own(url)).collect();
-        let is_held = targets.is_empty() && !self.view.is_busy();
-        self.held_since = is_held.then(|| self.held_since.unwrap_or_else(Instant::now));
-        let clients = match self.held_since {
-            _ if !targets.is_empty() => Clients::Forward(targets),
-            Some(since) if since.elapsed() >= QUEUE_TIME => Clients::Answer,
-            _ => Clients::Queue,
-        };
-        self.clients.send_if_modified(|known| std::mem::replace(known, clients.clone()) != clients);
-    }
-
-    /// Other members may advertise an address of the machine itself, such as `localhost:2379`.
-    fn is_own(&self, url: &Endpoint) -> bool {
-        let own =
-            || self.config.listen_client_urls.iter().chain(&self.config.advertise_client_urls);
-        let Endpoint::Tcp(tcp) = url else { return own().any(|own| own == url) };
-        let is_local =
-            tcp.is_unspecified() || ["localhost", "127.0.0.1", "[::1]"].contains(&tcp.host_name());
-        let has_port = |own: &Endpoint| matches!(own, Endpoint::Tcp(own) if own.port == tcp.port);
-        own().any(|own| own == url || is_local && has_port(own))
     }
 }
