@@ -1,7 +1,7 @@
 //! Commands that root runs on the data directory of another user.
 
 use crate::common::cluster::Cluster;
-use crate::common::{command, driftless, report_skipped, succeeded};
+use crate::common::{DRIFTLESS, command, driftless, report_skipped, succeeded};
 use std::fs;
 use std::os::unix::fs::{MetadataExt as _, chown, symlink};
 
@@ -38,6 +38,11 @@ fn root_leaves_files_that_the_user_of_the_member_can_open() {
     ]));
     succeeded(&driftless(["import", &file, "--data-dir", &imported]));
     assert_eq!(files_of_root(), "");
+
+    let restore = ["snapshot", "restore", &file, "--name=n1", &members, &data_dir, &wal_dir];
+    succeeded(&command(DRIFTLESS).args(restore).arg("--replace=a").output().unwrap());
+    assert_eq!(files_of_root(), "");
+    succeeded(&driftless(["data", "undo", "a", &data_dir, &wal_dir]));
 
     fs::create_dir(&private).unwrap();
     let key = format!("{private}/key");

@@ -3,6 +3,7 @@
 //! That user can change the directory meanwhile. So no link below it is followed, and a file with
 //! several names is left alone: both could lead to other files of root.
 
+use super::replacement::PREFIX;
 use super::{FILES, LOCK, MEMBER, UPGRADED, is_file_of_log};
 use driftless::RealDisk;
 use rustix::fs::{CWD, Dir, Mode, OFlags, openat};
@@ -68,9 +69,12 @@ impl Owner {
             let is_ours = |name: &str| {
                 [MEMBER, LOCK, UPGRADED, "fixtures"].contains(&name)
                     || is_file_of_log(name)
-                    || name.starts_with(super::replacement::PREFIX)
+                    || name.starts_with(PREFIX)
             };
             self.give_entries(&root, &is_ours)?;
+        }
+        if let Some(place) = self.log_folder.as_ref().filter(|it| it.missing.iter().count() == 1) {
+            self.give_entries(&place.existing, &|name| name.starts_with(PREFIX))?;
         }
         let named = self.log_folder.as_ref().map(|place| self.give_created(place)).transpose()?;
         // The user can write this record, so only segments count in the folder that it names.
