@@ -5,7 +5,7 @@ import shutil
 
 import pytest
 
-from support import Writes, eventually, manual, need, released, run, steps
+from support import Failed, Writes, eventually, manual, need, released, run, steps
 
 UNIT = """[Service]
 Type=notify
@@ -61,15 +61,18 @@ def test_etcd_is_migrated_and_rolled_back(boot):
         waiting = "waiting until a majority of the members is migrated"
         log = f"sudo journalctl _SYSTEMD_INVOCATION_ID={machines[0].unit('InvocationID', 'etcd')}"
         eventually(lambda: waiting in machines[0].shell(log))
+        with pytest.raises(Failed, match="still runs"):
+            machines[0].shell("sudo driftless data set-aside waiting --data-dir /var/lib/etcd")
         for machine in machines[1:]:
             interrupt_and_repeat(machine, migrate)
         assert "HEALTHY" in machines[0].shell(verify)
         writes.check()
 
-        # A rollback that has stopped the member is undone by the migration.
-        assert machines[0].is_interrupted(1, roll_back)
-        machines[0].shell(migrate, verify)
-        writes.check()
+        # A rollback that has stopped the member, or has also handed it back, is undone by the migration.
+        for count in 1, 2:
+            assert machines[0].is_interrupted(count, roll_back)
+            machines[0].shell(migrate, verify)
+            writes.check()
 
         removal = machines[0].shell("sudo apt-get remove --yes driftless 2>&1", "sudo apt-get install --yes ./*.deb")
         assert "etcd.service runs Driftless" in removal
