@@ -158,6 +158,11 @@ impl View {
         &self.own
     }
 
+    /// What runs at the peer URL of another member.
+    pub fn peer(&self, id: u64) -> Option<&Peer> {
+        self.peers.get(&id)
+    }
+
     /// Whether etcd is locked out.
     pub fn is_fenced(&self) -> bool {
         self.is_fenced

@@ -8,6 +8,7 @@ use driftless_harness::reserve_port;
 use serde_json::Value;
 use std::fs;
 use std::process::Output;
+use std::time::{Duration, Instant};
 
 const WRONG_ADVICE: [&str; 6] = ["remove", "replace", "delete", "empty", "recovery.md", "upgrade"];
 
@@ -42,13 +43,19 @@ fn walk(has_tls: bool) {
         ["n1", "n2", "n3"].into_iter().all(go).then_some(())
     });
 
+    let began = Instant::now();
     walk.switch("driftless", "n1");
-    walk.migration.cluster.expect_ready("n1");
+    let ready = walk.migration.cluster.process("n1").expect("ready to serve client requests");
+    // On a slow machine, etcd may really miss the timeout of a question.
+    let may_have_timed_out = began.elapsed() >= Duration::from_secs(3);
+    assert!(ready.contains("forwarded to etcd") || may_have_timed_out, "{ready}");
     walk.must_stay(&["n2", "n3"]);
     walk.expect("serves 0 waiting:n1");
 
     walk.migration.cluster.kill("n2");
     walk.expect("unavailable 0 down:n2 runs-etcd:n3 waiting:n1");
+    let page = || walk.page("n1", "/status");
+    expect_verdict("n1", "unavailable 0 down:n2 runs-etcd:n3 waiting:n1", page);
 
     walk.start("driftless", "n2");
     walk.migration.etcdctl("n1", &["put", "key", "value"]);
@@ -68,6 +75,7 @@ fn walk(has_tls: bool) {
     walk.switch("driftless", "n3");
     walk.expect("serves 1");
 
+    // etcd answers no clients until it has had a leader, so n1 is no endpoint.
     walk.hand_back("n1");
     walk.must_stay(&["n2", "n3"]);
     walk.expect_at(&["n2", "n3"], "serves 0 runs-etcd:n1");

@@ -104,7 +104,7 @@ impl<'a> Case<'a> {
     /// The members that run and have reported recently.
     fn reporting(&self) -> Vec<(&'a Member, &'a Facts)> {
         let running = self.members.iter().filter(|member| self.runs(member));
-        running.filter_map(|member| Some((member, member.fresh()?))).collect()
+        running.filter_map(|member| Some((member, self.facts(member)?))).collect()
     }
 
     /// The member that says that it leads, in the latest term that any member knows.

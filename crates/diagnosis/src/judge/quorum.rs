@@ -74,7 +74,7 @@ impl Case<'_> {
 
     /// What a member that runs lacks to follow the leader, as the rest of a sentence.
     pub(super) fn lack(&self, member: &Member) -> Option<&'static str> {
-        let own = member.fresh();
+        let own = self.facts(member);
         if own.is_some_and(|facts| facts.is_starting) {
             return Some("has started, but does not serve yet");
         }

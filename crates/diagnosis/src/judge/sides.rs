@@ -17,6 +17,12 @@ impl Case<'_> {
         found.filter(|it| *it != Program::Unknown).or(member.fresh().map(reported)).or(found)
     }
 
+    /// The recent facts of a member, unless they are from before it was handed back. etcd reports no version.
+    pub(super) fn facts<'m>(&self, member: &'m Member) -> Option<&'m Facts> {
+        let is_etcd = self.program(member) == Some(Program::Etcd);
+        member.fresh().filter(|facts| !is_etcd || facts.version.is_empty())
+    }
+
     fn voters_with(&self, program: Program) -> usize {
         self.members.iter().filter(|it| it.votes && self.program(it) == Some(program)).count()
     }
@@ -45,7 +51,8 @@ impl Case<'_> {
                 Some(Program::Waiting) if is_etcd => (
                     MigrationCause::Waiting,
                     "is migrated, and waits until a majority is. It does not vote meanwhile",
-                    "Migrate the next member. The server log of this one says what it waits for.",
+                    "Its server log says what it waits for. If it names no obstacle, migrate the next \
+                     member.",
                 ),
                 Some(Program::Waiting) => (
                     MigrationCause::Waiting,

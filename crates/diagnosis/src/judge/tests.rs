@@ -382,6 +382,9 @@ fn no_member_is_given_up_during_a_migration_and_only_one_side_counts() {
             for number in stopped() {
                 (members[number - 1].contact, members[number - 1].facts) = (Contact::Refused, None);
             }
+            for number in (1..=3).filter(|number| found[number - 1] == Some(Etcd)) {
+                facts(members, number).version.clear();
+            }
         });
         let count = |program| found.iter().filter(|it| **it == Some(program)).count();
         let largest = count(Etcd).max(count(Driftless));
@@ -412,4 +415,11 @@ fn a_voter_that_has_never_answered_the_leader_does_not_count() {
         facts(all, 1).uptime_s = 0;
     });
     assert_eq!(verdict, "degraded 0 behind:n3");
+}
+
+#[test]
+fn the_last_facts_of_a_member_that_was_handed_back_say_nothing_about_etcd() {
+    let verdict =
+        with_programs([Program::Etcd, Program::Etcd, Program::Driftless].map(Some), |_| ());
+    assert_eq!(verdict.summary, "A majority runs etcd. Whether it serves is not known here.");
 }

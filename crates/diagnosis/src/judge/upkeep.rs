@@ -94,7 +94,7 @@ impl Case<'_> {
     pub(super) fn versions(&mut self) {
         let mut groups: BTreeMap<_, Vec<&Member>> = BTreeMap::new();
         for member in self.members.iter().filter(|member| self.runs(member)) {
-            match member.fresh() {
+            match self.facts(member) {
                 Some(facts) => groups.entry(Version::of(facts)).or_default().push(member),
                 None if self.reports_nothing(member) => {
                     groups.entry(Version::default()).or_default().push(member);

@@ -25,7 +25,8 @@ impl<B: Backend> Diagnosis<B> {
             }
             let program = |(id, peer)| match peer {
                 Peer::Etcd => Some((id, Program::Etcd)),
-                _ => None,
+                Peer::Waiting => Some((id, Program::Waiting)),
+                Peer::Running(_) | Peer::Silent(_) => None,
             };
             let found = probes.join_all().await.into_iter().filter_map(program).collect();
             *self.probed.lock() = found;

@@ -21,7 +21,9 @@ use driftless::Tls;
 use driftless_backup::{Backup, BackupError, EtcdMember};
 use driftless_etcd_files::schema::Member;
 use driftless_member::data_dir::{ClusterEntry, EtcdDir, Reserved};
-use driftless_takeover::internal::{NodeLog, Promise, Remedy, Step, Successor, View};
+use driftless_takeover::internal::{
+    self as protocol, NodeLog, Promise, Remedy, Step, Successor, View,
+};
 use messages::Messages;
 use pages::Pages;
 use peers::{PeerEvent, PeerReport};
@@ -259,7 +261,7 @@ impl<'a> Takeover<'a> {
                 let how = match *self.clients.borrow() {
                     Clients::Forward(_) => "they are forwarded to etcd",
                     _ => {
-                        "they wait until the next member is migrated, because neither side has a majority"
+                        "they wait until the next member is migrated, because neither side has a majority that answers"
                     }
                 };
                 log::info!("ready to serve client requests: {how}");
@@ -410,10 +412,15 @@ impl<'a> Takeover<'a> {
     /// Returns whether the member is ready.
     fn publish_pages(&self, is_loaded: bool) -> bool {
         let is_forwarding = matches!(*self.clients.borrow(), Clients::Forward(_));
+        // Until its first answer or failure, a member may be part of a majority of etcd.
+        let is_unasked = |id: &u64| {
+            self.view.peer(*id) == Some(&protocol::Peer::Silent) && !self.failures.contains_key(id)
+        };
+        let has_asked_all = !self.members.keys().any(is_unasked);
         let is_ready = is_loaded
             && self.own_path.is_some()
             && !self.is_blocked()
-            && (is_forwarding || self.view.needs_next_migration());
+            && (is_forwarding || has_asked_all && self.view.needs_next_migration());
         self.pages
             .send_replace(Pages { is_ready, status: (!is_forwarding).then(|| self.status()) });
         is_ready

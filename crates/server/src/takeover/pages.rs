@@ -1,9 +1,11 @@
 //! The pages with which a member that waits answers probes and `driftless status`.
 
 use super::Takeover;
-use driftless_diagnosis::{Contact, Facts, StatusReport, judge};
+use driftless_diagnosis::{
+    Contact, Facts, Program, Programs, StatusPage, StatusReport, judge_with,
+};
 use driftless_etcd_files::schema::Member;
-use driftless_takeover::internal::Relation;
+use driftless_takeover::internal::Peer;
 
 /// The content of the pages.
 #[derive(Default)]
@@ -11,7 +13,7 @@ pub(super) struct Pages {
     /// Whether the next member can be migrated.
     pub(super) is_ready: bool,
     /// `None` while etcd serves.
-    pub(super) status: Option<StatusReport>,
+    pub(super) status: Option<StatusPage>,
 }
 
 impl Pages {
@@ -35,8 +37,17 @@ impl Pages {
 
 impl Takeover<'_> {
     /// The page `/status`.
-    pub(super) fn status(&self) -> StatusReport {
+    pub(super) fn status(&self) -> StatusPage {
         let hex = |id: u64| format!("{id:x}");
+        let program = |id: u64| match self.view.peer(id) {
+            _ if id == self.id => Some(Program::Waiting),
+            Some(Peer::Waiting(_)) => Some(Program::Waiting),
+            Some(Peer::Etcd) => Some(Program::Etcd),
+            Some(Peer::Running { .. }) => Some(Program::Driftless),
+            Some(Peer::Silent) | None => None,
+        };
+        let programs: Programs =
+            self.members.keys().filter_map(|id| Some((hex(*id), program(*id)?))).collect();
         let facts = Facts {
             is_starting: true,
             version: env!("CARGO_PKG_VERSION").to_owned(),
@@ -49,16 +60,15 @@ impl Takeover<'_> {
             peer_urls: member.peer_urls.clone(),
             client_urls: member.client_urls.clone(),
             votes: !member.is_learner,
-            contact: match self.view.relation(member.id) {
-                Relation::Silent if member.id != self.id => Contact::Failed,
-                _ => Contact::Connected,
-            },
+            contact: program(member.id).map_or(Contact::Failed, |_| Contact::Connected),
             facts: (member.id == self.id).then(|| facts.clone()),
             ..driftless_diagnosis::Member::default()
         };
         let mut members: Vec<_> = self.members.values().map(listed).collect();
         members.sort_by(|a, b| a.name.cmp(&b.name));
-        let verdict = judge(&mut members);
-        StatusReport { observer: hex(self.id), verdict, members, ..StatusReport::default() }
+        let verdict = judge_with(&mut members, &programs);
+        let report =
+            StatusReport { observer: hex(self.id), verdict, members, ..Default::default() };
+        StatusPage::new(report, programs)
     }
 }
