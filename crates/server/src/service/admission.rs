@@ -1,172 +1,194 @@
-//! The queue for a scarce resource, such as the threads for long reads.
+//! The queue for work that needs a thread for a long time: long reads, and password hashes.
 //!
-//! In a plain queue under overload, every call gets its turn just before its deadline, and none succeeds.
-//! This one refuses a call at once if it would not be done in time, so the resource serves only calls that
-//! succeed.
+//! It predicts nothing, and refuses nothing. Work leaves the queue when it gets a thread, when its
+//! deadline passes, or when its client has gone. [`Lines`] decides the order, without I/O.
 
-use super::call::Call;
 use crate::metrics::{Phase, Waiting};
 use crate::status::Status;
 use parking_lot::Mutex;
+use std::collections::BTreeMap;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::time::Duration;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 
-/// The longest time for which a call waits.
-const WAIT_MAX: Duration = Duration::from_secs(60);
-/// A call is admitted if it has this much more time than it is expected to need.
-const MARGIN: f64 = 1.25;
+/// Identifies a client connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct ConnectionId(u64);
 
-pub(super) struct Admission {
-    capacity: u32,
-    free: Arc<Semaphore>,
-    /// The amount that calls wait for.
-    wanted: AtomicU64,
-    pace: Arc<Mutex<Pace>>,
+impl ConnectionId {
+    pub(super) fn unique() -> Self {
+        static NEXT: AtomicU64 = AtomicU64::new(0);
+        Self(NEXT.fetch_add(1, Relaxed))
+    }
 }
 
-struct Pace {
-    /// The moving average of the time for which a permit is held.
-    held: Duration,
-    /// When a permit was last returned, or the resource was last unused. Clients that do not read
-    /// their responses return none.
-    moved: Instant,
-}
+/// Returns whether it was wasted: it has run, but its client no longer waited for the result.
+type Job = Box<dyn FnOnce() -> bool + Send>;
 
-/// A part of the resource, until this is dropped.
-pub(super) struct Permit {
-    _amount: OwnedSemaphorePermit,
-    since: Instant,
-    pace: Arc<Mutex<Pace>>,
-}
-
-/// The place of a call in the queue, until this is dropped.
-struct Place<'a>(&'a AtomicU64, u64);
+pub(super) struct Admission(Arc<Mutex<Lines<Job>>>);
 
 impl Admission {
-    /// `held` is the first estimate of the time for which a call needs its part.
-    pub(super) fn new(capacity: usize, held: Duration) -> Self {
-        let capacity = capacity.max(1);
-        Self {
-            capacity: capacity as u32,
-            free: Arc::new(Semaphore::new(capacity)),
-            wanted: AtomicU64::new(0),
-            pace: Arc::new(Mutex::new(Pace { held, moved: Instant::now() })),
-        }
+    /// A queue for `threads`, of which one connection may use `threads_each`.
+    pub(super) fn new(threads: usize, threads_each: usize) -> Self {
+        Self(Arc::new(Mutex::new(Lines::new(threads, threads_each))))
     }
 
-    /// Takes `amount`, or else everything, if it is free and no other call waits.
-    pub(super) fn try_enter(&self, amount: usize) -> Option<Permit> {
-        let taken = Arc::clone(&self.free).try_acquire_many_owned(self.limited(amount));
-        taken.ok().map(|amount| self.permit(amount))
-    }
-
-    /// Waits for it, in the order of arrival, if the call can be done by the deadline of its client.
-    pub(super) async fn enter(&self, amount: usize, call: Call) -> Result<Permit, Status> {
-        if let Some(permit) = self.try_enter(amount) {
-            return Ok(permit);
-        }
-        let (now, amount) = (Instant::now(), self.limited(amount));
-        let deadline = call.client_deadline.into_iter().fold(now + WAIT_MAX, Instant::min);
-        let place = Place(&self.wanted, amount.into());
-        let wanted = self.wanted.fetch_add(place.1, Relaxed) + place.1;
-        let held = {
-            let pace = self.pace.lock();
-            pace.held.max(now.saturating_duration_since(pace.moved))
+    /// Runs `work` on another thread when it is its turn. Work that has begun runs to its end.
+    pub(super) async fn run<T: Send + 'static>(
+        &self,
+        connection: ConnectionId,
+        deadline: Option<Instant>,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, Status> {
+        let (begin, begun) = oneshot::channel();
+        let (end, ended) = oneshot::channel();
+        let job = Box::new(move || {
+            let is_late = deadline.is_some_and(|deadline| deadline <= Instant::now());
+            !is_late && begin.send(()).is_ok() && end.send(work()).is_err()
+        });
+        let (ticket, next) = {
+            let (mut lines, now) = (self.0.lock(), Instant::now());
+            (lines.push(connection, job, now), lines.start(now))
         };
-        let turns = 1.0 + wanted as f64 / f64::from(self.capacity);
-        if held.mul_f64(turns * MARGIN) > deadline.saturating_duration_since(now) {
-            return Err(Status::TOO_MANY_REQUESTS);
+        let _place = Place { lines: &self.0, connection, ticket };
+        if let Some(first) = next {
+            let lines = Arc::clone(&self.0);
+            tokio::task::spawn_blocking(move || run_jobs(&lines, first));
         }
-        let _waiting = Waiting::begin(Phase::Queue);
-        let taken = timeout_at(deadline - held, Arc::clone(&self.free).acquire_many_owned(amount));
-        let taken = taken.await.map_err(|_| Status::TOO_MANY_REQUESTS)?;
-        Ok(self.permit(taken.map_err(|_| Status::STOPPED)?))
-    }
-
-    fn limited(&self, amount: usize) -> u32 {
-        amount.min(self.capacity as usize) as u32
-    }
-
-    fn permit(&self, amount: OwnedSemaphorePermit) -> Permit {
-        let since = Instant::now();
-        if amount.num_permits() + self.free.available_permits() == self.capacity as usize {
-            self.pace.lock().moved = since;
-        }
-        Permit { _amount: amount, since, pace: Arc::clone(&self.pace) }
+        let result = until(deadline, async {
+            let waiting = Waiting::begin(Phase::Queue);
+            begun.await?;
+            drop(waiting);
+            ended.await
+        });
+        result.await?.map_err(|_| match deadline {
+            Some(deadline) if deadline <= Instant::now() => Status::DEADLINE_EXCEEDED,
+            _ => Status::STOPPED,
+        })
     }
 }
 
-impl Drop for Permit {
-    fn drop(&mut self) {
-        let mut pace = self.pace.lock();
-        *pace = Pace { held: (3 * pace.held + self.since.elapsed()) / 4, moved: Instant::now() };
+/// Waits for `future`, but not beyond the deadline.
+pub(super) async fn until<T>(
+    deadline: Option<Instant>,
+    future: impl Future<Output = T>,
+) -> Result<T, Status> {
+    match deadline {
+        Some(deadline) => timeout_at(deadline, future).await.map_err(|_| Status::DEADLINE_EXCEEDED),
+        None => Ok(future.await),
     }
+}
+
+/// Runs jobs until none may start.
+fn run_jobs(lines: &Mutex<Lines<Job>>, first: (Turn, Job)) {
+    let mut next = Some(first);
+    while let Some((turn, job)) = next {
+        // A panic fails its call, and must not cost the queue a thread.
+        let was_wasted = catch_unwind(AssertUnwindSafe(job)).unwrap_or(false);
+        let (mut lines, now) = (lines.lock(), Instant::now());
+        lines.finish(turn, was_wasted, now);
+        next = lines.start(now);
+    }
+}
+
+/// Removes a job that still waits when it is dropped.
+struct Place<'a> {
+    lines: &'a Mutex<Lines<Job>>,
+    connection: ConnectionId,
+    ticket: u64,
 }
 
 impl Drop for Place<'_> {
     fn drop(&mut self) {
-        self.0.fetch_sub(self.1, Relaxed);
+        // The request in the job is freed after the lock.
+        let _job = self.lines.lock().remove(self.connection, self.ticket);
+    }
+}
+
+/// The waiting jobs of each connection. They start in the order of arrival, with two exceptions.
+///
+/// - Connections share time, not turns. After a job of one second, while five connections had jobs, the
+///   next job of that connection counts as arriving five seconds later. It still gets an idle thread.
+/// - Under overload, the oldest job starts just before its deadline, so no job would succeed. Therefore the
+///   newest job starts after a wasted one. This never happens twice in a row.
+struct Lines<J> {
+    free_threads: usize,
+    threads_each: usize,
+    lines: BTreeMap<ConnectionId, Line<J>>,
+    last_ticket: u64,
+    newest_is_next: bool,
+}
+
+struct Line<J> {
+    /// The jobs and their times of arrival, by ticket.
+    waiting: BTreeMap<u64, (Instant, J)>,
+    running: usize,
+    /// The jobs count as arriving no earlier than this.
+    not_before: Instant,
+}
+
+/// A job that runs.
+#[derive(Clone, Copy)]
+struct Turn {
+    connection: ConnectionId,
+    since: Instant,
+    was_newest: bool,
+}
+
+impl<J> Lines<J> {
+    fn new(threads: usize, threads_each: usize) -> Self {
+        let lines = BTreeMap::new();
+        Self { free_threads: threads, threads_each, lines, last_ticket: 0, newest_is_next: false }
+    }
+
+    /// Adds a job, and returns its ticket.
+    fn push(&mut self, connection: ConnectionId, job: J, now: Instant) -> u64 {
+        self.last_ticket += 1;
+        let empty = Line { waiting: BTreeMap::new(), running: 0, not_before: now };
+        self.lines.entry(connection).or_insert(empty).waiting.insert(self.last_ticket, (now, job));
+        self.last_ticket
+    }
+
+    fn remove(&mut self, connection: ConnectionId, ticket: u64) -> Option<J> {
+        Some(self.lines.get_mut(&connection)?.waiting.remove(&ticket)?.1)
+    }
+
+    /// Takes the next job, if one may start.
+    fn start(&mut self, now: Instant) -> Option<(Turn, J)> {
+        let free_threads = self.free_threads.checked_sub(1)?;
+        let was_newest = std::mem::take(&mut self.newest_is_next);
+        let open = self.lines.iter().filter(|(_, line)| line.running < self.threads_each);
+        let ranked = open.filter_map(|(&connection, line)| {
+            let rank = if was_newest {
+                (line.not_before.max(now), u64::MAX - line.waiting.last_key_value()?.0)
+            } else {
+                let (&ticket, &(arrival, _)) = line.waiting.first_key_value()?;
+                (line.not_before.max(arrival), ticket)
+            };
+            Some((rank, connection))
+        });
+        let (_, connection) = ranked.min()?;
+        let line = self.lines.get_mut(&connection)?;
+        let (_, (_, job)) =
+            if was_newest { line.waiting.pop_last() } else { line.waiting.pop_first() }?;
+        line.running += 1;
+        self.free_threads = free_threads;
+        Some((Turn { connection, since: now, was_newest }, job))
+    }
+
+    fn finish(&mut self, turn: Turn, was_wasted: bool, now: Instant) {
+        let is_busy = |line: &Line<J>| line.running > 0 || !line.waiting.is_empty();
+        self.lines.retain(|_, line| is_busy(line) || line.not_before > now);
+        let busy = self.lines.values().filter(|line| is_busy(line)).count() as u32;
+        let line = self.lines.get_mut(&turn.connection).expect("a line with a running job stays");
+        line.running -= 1;
+        line.not_before = line.not_before.max(turn.since + (now - turn.since) * busy);
+        self.free_threads += 1;
+        self.newest_is_next = was_wasted && !turn.was_newest;
     }
 }
 
 #[cfg(test)]
-pub(super) mod tests {
-    use super::*;
-    use crate::grpc::CallMetadata;
-    use crate::service::limits::Limits;
-    use tokio::task::JoinSet;
-    use tokio::time::sleep;
-
-    pub(in crate::service) fn call(timeout: Duration) -> Call {
-        let metadata = CallMetadata { timeout: Some(timeout), ..CallMetadata::default() };
-        Call::new(&metadata, &Limits::default())
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn a_resource_that_is_never_returned_refuses_at_once() {
-        let admission = Admission::new(1, Duration::ZERO);
-        let _stalled = admission.try_enter(1);
-        sleep(Duration::from_secs(5)).await;
-        let began = Instant::now();
-        let refused = admission.enter(1, call(Duration::from_secs(5))).await.err();
-        assert_eq!((refused, began.elapsed()), (Some(Status::TOO_MANY_REQUESTS), Duration::ZERO));
-    }
-
-    /// Clients repeat work of 100 ms on one thread for a minute, which allows 600 successes.
-    #[tokio::test(start_paused = true)]
-    async fn overload_keeps_the_rate_of_success_and_refusals_are_immediate() {
-        const WORK: Duration = Duration::from_millis(100);
-        const TIMEOUT: Duration = Duration::from_secs(5);
-        for (clients, first_estimate) in [(10, WORK), (60, WORK), (200, WORK), (200, WORK / 20)] {
-            let admission = Arc::new(Admission::new(1, first_estimate));
-            let end = Instant::now() + Duration::from_secs(60);
-            let mut running = JoinSet::new();
-            for _ in 0..clients {
-                let admission = Arc::clone(&admission);
-                running.spawn(async move {
-                    let (mut in_time, mut late) = (0, 0);
-                    while Instant::now() < end {
-                        let began = Instant::now();
-                        if let Ok(_turn) = admission.enter(1, call(TIMEOUT)).await {
-                            sleep(WORK).await;
-                            in_time += u32::from(began.elapsed() <= TIMEOUT);
-                        } else {
-                            late += u32::from(!began.elapsed().is_zero());
-                            sleep(Duration::from_secs(1)).await;
-                        }
-                    }
-                    (in_time, late)
-                });
-            }
-            let (in_time, late): (Vec<u32>, Vec<u32>) =
-                running.join_all().await.into_iter().unzip();
-            let (in_time, late) = (in_time.iter().sum::<u32>(), late.iter().sum::<u32>());
-            assert!(in_time > 570, "{clients} clients: {in_time}");
-            // With a wrong first estimate, a client waits in vain once at most.
-            assert!(late <= if first_estimate == WORK { 0 } else { clients }, "{clients}: {late}");
-        }
-    }
-}
+mod tests;

@@ -1,5 +1,6 @@
 //! [`Services`]: the services of a member, as one connection uses them.
 
+use super::admission::ConnectionId;
 use super::auth::{Account, Auth, Credentials, Requirement};
 use super::cluster::Cluster;
 use super::health::Health;
@@ -27,6 +28,7 @@ pub struct Services<B> {
 }
 
 struct ClientConnection<B> {
+    id: ConnectionId,
     shared: Arc<MemberServices<B>>,
     meter: Arc<ClientMeter>,
 }
@@ -59,6 +61,10 @@ impl<B> Services<B> {
 
     pub(crate) fn member(&self) -> &LocalMember<B> {
         &self.shared().member
+    }
+
+    pub(super) fn connection_id(&self) -> ConnectionId {
+        self.connection.id
     }
 
     pub(crate) fn auth(&self) -> &Auth<B> {
@@ -164,7 +170,10 @@ impl<B: Backend> Services<B> {
         let is_user = shared.member.limits().auth.certificate_users;
         let certificate_user = client.common_name.as_deref().filter(|_| is_user).map(Into::into);
         let meter = Arc::new(ClientMeter::new(shared.member.metrics(), client));
-        Self { connection: Arc::new(ClientConnection { shared, meter }), certificate_user }
+        Self {
+            connection: Arc::new(ClientConnection { id: ConnectionId::unique(), shared, meter }),
+            certificate_user,
+        }
     }
 
     /// The same services without the user of a certificate. For the JSON gateway, as in etcd: browsers

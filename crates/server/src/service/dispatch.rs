@@ -66,9 +66,9 @@ impl<B: Backend> Services<B> {
         // This future is as large as the largest one that is not boxed, so only the two most frequent
         // calls are not.
         match Unary::of(method).ok_or_else(|| unimplemented(method))? {
-            Unary::Range => kv.range(store, message, call).await,
+            Unary::Range => kv.range(store, message, self.connection_id(), call).await,
             Unary::Put => kv.put(store, message, call).await.map(|m| encode(&m)),
-            Unary::Txn => Box::pin(kv.txn(store, message, call)).await,
+            Unary::Txn => Box::pin(kv.txn(store, message, self.connection_id(), call)).await,
             Unary::DeleteRange => framed(kv.delete_range(store, message, call)).await,
             Unary::Compact => framed(kv.compact(store, decode(message)?, call)).await,
             Unary::LeaseGrant => framed(leases.lease_grant(store, decode(message)?, call)).await,
@@ -120,7 +120,7 @@ impl<B: Backend> Services<B> {
             | Unary::RoleDelete
             | Unary::RoleGrantPermission
             | Unary::RoleRevokePermission => {
-                Box::pin(auth.answer_auth(store, method, message, call)).await
+                Box::pin(auth.answer_auth(store, method, message, self.connection_id(), call)).await
             }
             Unary::HealthCheck => Ok(encode(&health.health_check(&decode(message)?)?)),
         }
@@ -165,7 +165,9 @@ impl<B: Backend> Services<B> {
         match Streaming::of(method).ok_or_else(|| unimplemented(method))? {
             // A watch is served while it waits for a leader, like one that is already open.
             Streaming::Watch => watches.watch(requests, responses, call, credentials).await,
-            Streaming::RangeStream => kv.range_stream(store, requests, responses, call).await,
+            Streaming::RangeStream => {
+                kv.range_stream(store, requests, responses, self.connection_id(), call).await
+            }
             Streaming::Snapshot => {
                 Box::pin(maintenance.snapshot(store, requests, responses, call)).await
             }

@@ -18,6 +18,7 @@ use super::tokens::{Tokens, new_token_key};
 use crate::backend::Backend;
 use crate::convert;
 use crate::grpc::{AuthToken, Method, encode};
+use crate::service::admission::ConnectionId;
 use crate::service::call::{Call, decode, off_thread};
 use crate::service::member::LocalMember;
 use crate::service::member::mismatched;
@@ -185,11 +186,12 @@ impl<B: Backend> Auth<B> {
         store: &Reader,
         method: Method,
         message: Bytes,
+        connection: ConnectionId,
         call: Call,
     ) -> Result<Bytes, Status> {
         match method {
             Method::Authenticate => {
-                self.authenticate(decode(message)?, call).await.map(|m| encode(&m))
+                self.authenticate(decode(message)?, connection, call).await.map(|m| encode(&m))
             }
             Method::AuthStatus => {
                 let (table, header) = self.latest_users(call).await?;
@@ -232,7 +234,7 @@ impl<B: Backend> Auth<B> {
             }
             method => {
                 self.member.wait_for_version(STORE_VERSION, call, Status::AUTH_NOT_AGREED).await?;
-                let command = self.auth_command(method, message, call).await?;
+                let command = self.auth_command(method, message, connection, call).await?;
                 match self.member.propose(store, &Command::Auth(command), call).await? {
                     Response::Auth { revision } => {
                         let header = Some(self.member.header(revision));
@@ -250,6 +252,7 @@ impl<B: Backend> Auth<B> {
         &self,
         method: Method,
         message: Bytes,
+        connection: ConnectionId,
         call: Call,
     ) -> Result<AuthCommand, Status> {
         let passwords = &self.passwords;
@@ -261,7 +264,7 @@ impl<B: Backend> Auth<B> {
                 check_name(&name)?;
                 let has_password = !options.is_some_and(|options| options.no_password);
                 let password = if has_password {
-                    Some(passwords.hash(password, &hashed_password, call).await?)
+                    Some(passwords.hash(password, &hashed_password, connection, call).await?)
                 } else {
                     None
                 };
@@ -270,7 +273,8 @@ impl<B: Backend> Auth<B> {
             Method::UserChangePassword => {
                 let pb::AuthUserChangePasswordRequest { name, password, hashed_password } =
                     decode(message)?;
-                let password = passwords.changed_hash(password, &hashed_password, call).await?;
+                let password =
+                    passwords.changed_hash(password, &hashed_password, connection, call).await?;
                 AuthCommand::ChangePassword { name, password }
             }
             Method::RoleAdd => {
@@ -286,6 +290,7 @@ impl<B: Backend> Auth<B> {
     async fn authenticate(
         &self,
         request: pb::AuthenticateRequest,
+        connection: ConnectionId,
         call: Call,
     ) -> Result<pb::AuthenticateResponse, Status> {
         let (mut table, _) = self.latest_users(call).await?;
@@ -297,7 +302,7 @@ impl<B: Backend> Auth<B> {
             // While it is held, a change of the users must copy all of them.
             drop(table);
             let password = request.password.clone();
-            if !self.passwords.verify(password, hash.clone(), call).await? {
+            if !self.passwords.verify(password, hash.clone(), connection, call).await? {
                 let name: String = request.name.chars().take(LOGGED_CHARS_MAX).collect();
                 log::warn!("the authentication of user {name:?} failed");
                 return Err(Status::AUTH_FAILED);

@@ -4,8 +4,8 @@
 //! that authenticate at once wait for each other, not the others for them. The threads have a normal
 //! priority, because a busy member would otherwise let every login time out.
 
-use crate::service::admission::Admission;
-use crate::service::call::{Call, off_thread};
+use crate::service::admission::{Admission, ConnectionId};
+use crate::service::call::Call;
 use crate::status::{Code, Status};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -13,10 +13,6 @@ use driftless_kv::auth::PasswordHash;
 use std::num::NonZero;
 use std::sync::{Arc, OnceLock};
 use std::thread::available_parallelism;
-use std::time::Duration;
-
-/// About how long a round of bcrypt takes. A hash of cost `n` has `2^n` rounds.
-const ROUND_TIME: Duration = Duration::from_micros(60);
 
 /// Bcrypt ignores further bytes.
 const PASSWORD_BYTES_MAX: usize = 72;
@@ -40,12 +36,8 @@ pub(super) struct Passwords {
 
 impl Passwords {
     pub(super) fn new(cost: u32) -> Self {
-        let cores = available_parallelism().map_or(1, NonZero::get);
-        Self {
-            cost,
-            threads: Admission::new(cores / 4, ROUND_TIME * 2_u32.saturating_pow(cost)),
-            decoy: Arc::default(),
-        }
+        let threads = (available_parallelism().map_or(1, NonZero::get) / 4).max(1);
+        Self { cost, threads: Admission::new(threads, threads), decoy: Arc::default() }
     }
 
     /// The hash of a new password. A client can send the hash instead.
@@ -53,6 +45,7 @@ impl Passwords {
         &self,
         password: String,
         hashed: &str,
+        connection: ConnectionId,
         call: Call,
     ) -> Result<PasswordHash, Status> {
         if password.is_empty() && !hashed.is_empty() {
@@ -62,8 +55,9 @@ impl Passwords {
             return Err(TOO_LONG);
         }
         // The command that follows has the timeout of a request.
-        let (cost, call) = (self.cost, Call { client_deadline: Some(call.deadline), ..call });
-        let hash = self.run(call, move || bcrypt::hash(password, cost)).await?;
+        let (cost, deadline) = (self.cost, Some(call.deadline));
+        let hash = self.threads.run(connection, deadline, move || bcrypt::hash(password, cost));
+        let hash = hash.await.map_err(|_| call.refusal(driftless::RequestError::TimedOut))?;
         let failed = |error| Status::with(Code::Unknown, format!("bcrypt: {error}"));
         hash.map(PasswordHash).map_err(failed)
     }
@@ -74,12 +68,13 @@ impl Passwords {
         &self,
         password: String,
         hashed: &str,
+        connection: ConnectionId,
         call: Call,
     ) -> Result<PasswordHash, Status> {
         if password.is_empty() && hashed.is_empty() {
             return Ok(PasswordHash(String::new()));
         }
-        self.hash(password, hashed, call).await
+        self.hash(password, hashed, connection, call).await
     }
 
     fn foreign_hash(&self, hashed: &str) -> Option<PasswordHash> {
@@ -95,53 +90,47 @@ impl Passwords {
         &self,
         password: String,
         hash: Option<PasswordHash>,
+        connection: ConnectionId,
         call: Call,
     ) -> Result<bool, Status> {
         let (cost, decoy) = (self.cost, Arc::clone(&self.decoy));
-        self.run(call, move || {
+        let verify = move || {
             if let Some(Ok(is_correct)) = hash.map(|hash| bcrypt::verify(&password, &hash.0)) {
                 return is_correct;
             }
             let hash = decoy.get_or_init(|| bcrypt::hash("", cost).unwrap_or_default());
             let _ = bcrypt::verify(password, hash);
             false
-        })
-        .await
-    }
-
-    /// Runs `work` on another thread when it is its turn.
-    async fn run<T: Send + 'static>(
-        &self,
-        call: Call,
-        work: impl FnOnce() -> T + Send + 'static,
-    ) -> Result<T, Status> {
-        let turn = self.threads.enter(1, call).await?;
-        // The work continues if the client stops waiting, so it owns its permit.
-        Ok(off_thread(move || (work(), turn)).await?.0)
+        };
+        self.threads.run(connection, call.client_deadline, verify).await
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::service::admission::tests::call;
+    use crate::grpc::CallMetadata;
+    use crate::service::limits::Limits;
+    use std::time::Duration;
 
     #[tokio::test]
     async fn passwords_are_hashed_and_verified() {
-        let (passwords, call) = (Passwords::new(4), call(Duration::from_secs(60)));
-        let hash = passwords.hash("secret".into(), "", call).await.unwrap();
+        let (passwords, id) = (Passwords::new(4), ConnectionId::unique());
+        let limits = Limits { request_timeout: Duration::from_secs(60), ..Limits::default() };
+        let call = Call::new(&CallMetadata::default(), &limits);
+        let hash = passwords.hash("secret".into(), "", id, call).await.unwrap();
         let verify = async |password: &str, hash: Option<&PasswordHash>| {
-            passwords.verify(password.into(), hash.cloned(), call).await.unwrap()
+            passwords.verify(password.into(), hash.cloned(), id, call).await.unwrap()
         };
         assert!(verify("secret", Some(&hash)).await);
         assert!(!verify("Secret", Some(&hash)).await && !verify("", None).await);
-        assert_eq!(passwords.hash("x".repeat(73), "", call).await, Err(TOO_LONG));
+        assert_eq!(passwords.hash("x".repeat(73), "", id, call).await, Err(TOO_LONG));
 
         let encoded = STANDARD.encode(&hash.0);
-        assert_eq!(passwords.hash(String::new(), &encoded, call).await, Ok(hash.clone()));
+        assert_eq!(passwords.hash(String::new(), &encoded, id, call).await, Ok(hash.clone()));
         let expensive = STANDARD.encode(hash.0.replacen("$04$", "$31$", 1));
         for wrong in ["?", "YWJj", &expensive] {
-            assert_eq!(passwords.hash(String::new(), wrong, call).await, Err(INVALID_HASH));
+            assert_eq!(passwords.hash(String::new(), wrong, id, call).await, Err(INVALID_HASH));
         }
     }
 }

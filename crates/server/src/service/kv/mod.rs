@@ -6,6 +6,7 @@ mod range_stream;
 use crate::backend::Backend;
 use crate::convert;
 use crate::grpc::{RangeFrame, encode};
+use crate::service::admission::ConnectionId;
 use crate::service::call::{Call, decode, off_thread};
 use crate::service::member::LocalMember;
 use crate::service::member::check_root;
@@ -52,6 +53,7 @@ impl<B: Backend> Kv<B> {
         &self,
         store: &Reader,
         message: Bytes,
+        connection: ConnectionId,
         call: Call,
     ) -> Result<Bytes, Status> {
         let range = convert::range(decode(message)?)?;
@@ -69,23 +71,28 @@ impl<B: Backend> Kv<B> {
         } else if let Some(response) = store.range_if_short(&range) {
             return range_frame(&self.member, &response?);
         }
-        Box::pin(self.range_off_thread(store, range, call)).await
+        Box::pin(self.range_off_thread(store, range, connection, call)).await
     }
 
     async fn range_off_thread(
         &self,
         store: &Reader,
         range: RangeRequest,
+        connection: ConnectionId,
         call: Call,
     ) -> Result<Bytes, Status> {
         // A single value that is on the disk does not wait for the lists of other clients.
-        let lane = (!range.range_end.is_empty()).then(|| self.long_reads.lane(store, [&range]));
+        let is_long = !range.range_end.is_empty();
         let (member, store) = (Arc::clone(&self.member), store.clone());
         let read = move || {
             let pause = || yield_to_consensus(member.backend());
             range_frame(&member, &store.range_with_pauses(&range, pause)?)
         };
-        if let Some(lane) = lane { lane.run(call, read).await } else { off_thread(read).await? }
+        if is_long {
+            self.long_reads.run(connection, call, read).await
+        } else {
+            off_thread(read).await?
+        }
     }
 
     pub(crate) async fn put(
@@ -130,6 +137,7 @@ impl<B: Backend> Kv<B> {
         &self,
         store: &Reader,
         message: Bytes,
+        connection: ConnectionId,
         call: Call,
     ) -> Result<Bytes, Status> {
         let bytes = message.len();
@@ -159,13 +167,17 @@ impl<B: Backend> Kv<B> {
         if let Some(response) = store.txn_if_short(&txn) {
             return read_txn_frame(&self.member, &txn, response?);
         }
-        let lane = is_long(&txn).then(|| self.long_reads.lane(store, reads(&txn)));
+        let is_long = is_long(&txn);
         let (member, store) = (Arc::clone(&self.member), store.clone());
         let read = move || match store.txn(&txn) {
             Some(response) => read_txn_frame(&member, &txn, response?),
             None => unreachable!("the store answers read-only transactions"),
         };
-        if let Some(lane) = lane { lane.run(call, read).await } else { off_thread(read).await? }
+        if is_long {
+            self.long_reads.run(connection, call, read).await
+        } else {
+            off_thread(read).await?
+        }
     }
 
     pub(crate) async fn compact(

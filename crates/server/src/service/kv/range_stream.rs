@@ -4,6 +4,7 @@ use super::{Kv, check_response_size};
 use crate::backend::Backend;
 use crate::convert;
 use crate::grpc::encode;
+use crate::service::admission::ConnectionId;
 use crate::service::call::{Call, Requests, Responses, load, only_request};
 use crate::status::{Code, Status};
 use driftless_api as pb;
@@ -28,6 +29,7 @@ impl<B: Backend> Kv<B> {
         store: &Reader,
         requests: impl Requests,
         responses: Responses,
+        connection: ConnectionId,
         call: Call,
     ) -> Result<(), Status> {
         let range = convert::range(only_request(requests).await?)?;
@@ -47,7 +49,6 @@ impl<B: Backend> Kv<B> {
         self.member.metrics().count_range();
         if !RangeParts::supports(&range) {
             // A target without an order means ascending. Sorting needs all keys at once.
-            let lane = self.long_reads.lane(store, [&range]);
             let (member, store) = (Arc::clone(&self.member), store.clone());
             let read = move || {
                 let whole = store.range(&range)?;
@@ -55,7 +56,7 @@ impl<B: Backend> Kv<B> {
                 let frame = framed(convert::range_response(whole, header));
                 check_response_size(frame.len()).map(|()| frame)
             };
-            let _ = responses.send(lane.run(call, read).await?).await;
+            let _ = responses.send(self.long_reads.run(connection, call, read).await?).await;
             return Ok(());
         }
         let mut parts = store.range_parts(&range, PART_BYTES);

@@ -33,6 +33,9 @@ impl<B: Backend> LocalMember<B> {
         if needs_user && lacks_user(store) {
             Box::pin(self.require_user(store, call)).await?;
         }
+        if call.client_deadline.is_some_and(|deadline| deadline <= Instant::now()) {
+            return Err(Status::DEADLINE_EXCEEDED);
+        }
         let applied = self
             .backend()
             .propose(command.encode_for(store.caller()), call.deadline)
