@@ -128,6 +128,10 @@ pub struct Connection<F> {
     pub(crate) resets: AbuseLimit,
     /// The most streams that were open at once.
     pub(crate) streams_peak: u32,
+    /// Whether the streams that the peer cancels count as `resets`.
+    pub(crate) counts_cancellations: bool,
+    /// The streams that the peer has opened and not reset. It may reset each once, also after our response.
+    pub(crate) resets_allowed: u32,
 
     pub(crate) streams: Streams,
     pub(crate) output: Output,
@@ -188,6 +192,8 @@ impl<F: RequestFields> Connection<F> {
             idle_frames: AbuseLimit::new(IDLE_FRAMES_MAX, Duration::from_secs(1)),
             resets: AbuseLimit::new(RESETS_MAX, Duration::from_secs(10)),
             streams_peak: 0,
+            counts_cancellations: true,
+            resets_allowed: 0,
             streams: Streams::default(),
             output,
             encoder: Encoder::default(),
@@ -199,6 +205,14 @@ impl<F: RequestFields> Connection<F> {
             has_responded: false,
             fields: PhantomData,
         }
+    }
+
+    /// Lets the peer cancel any number of streams. The caller knows what each [`Event::Reset`] has cost, and
+    /// must limit that itself.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn allowing_cancellations(self) -> Self {
+        Self { counts_cancellations: false, ..self }
     }
 
     /// Processes frames from the front of `input` until one of them causes an event. Returns `None` if

@@ -188,6 +188,7 @@ impl<F: RequestFields> Connection<F> {
         let decoded = self.decoder.decode(block, |field| head.add(field, bytes_max));
         decoded.map_err(|_| INVALID_HEADER_BLOCK)?;
         self.last_stream = id;
+        self.resets_allowed += 1;
         self.idle_frames.reset();
         if self.shutdown == Shutdown::Final {
             // GOAWAY has notified the peer that this request is not served.
@@ -261,12 +262,15 @@ impl<F: RequestFields> Connection<F> {
         if payload.len() != 4 {
             return fail(ErrorCode::FrameSizeError, "RST_STREAM must have four bytes");
         }
-        let Some(key) = self.streams.find(header.stream) else {
-            self.idle_frames.count(now)?;
-            return Ok(None);
-        };
-        // Requests that are cancelled at once cost only the server (CVE-2023-44487).
-        self.resets.count(now)?;
+        match self.resets_allowed.checked_sub(1) {
+            Some(allowed) => self.resets_allowed = allowed,
+            None => self.idle_frames.count(now)?,
+        }
+        let Some(key) = self.streams.find(header.stream) else { return Ok(None) };
+        if self.counts_cancellations {
+            // Requests that are cancelled at once cost only the server (CVE-2023-44487).
+            self.resets.count(now)?;
+        }
         self.remove(key);
         Ok(Some(Event::Reset { key }))
     }

@@ -483,6 +483,22 @@ fn cancelled_calls_are_limited() {
     assert_eq!(answered, 5_000, "every other call got its response");
 }
 
+/// After a stall, the resets of a client cross the responses to its calls.
+#[test]
+fn each_answered_stream_may_be_reset_once() {
+    use crate::grpc::{Code, Status};
+    let count = count_until_refused(40_000, |client, count| {
+        if count == 0 {
+            for number in 0..15_000 {
+                client.call(1 + 2 * number).deliver();
+                client.connection.respond_with_status(0, &Status::new(Code::Ok, ""));
+            }
+        }
+        client.send(kind::RST_STREAM, 0, 1 + 2 * (count % 15_000), &[0, 0, 0, 8]);
+    });
+    assert_eq!(count, 15_000 + 10_000);
+}
+
 #[test]
 fn many_streams_may_be_open_and_cancelled_if_there_is_no_limit() {
     let mut client = Client::without_preface(Limits { streams_max: u32::MAX, ..LIMITS });

@@ -2,8 +2,9 @@
 
 use crate::support::{Server, put_request, range_request, start, start_with};
 use bytes::Bytes;
-use driftless_server::grpc::{MESSAGE_BYTES_MAX, encode};
-use driftless_server::{Backend, ConnectionLimits, Limits, pb};
+use driftless_server::grpc::{self, CallMetadata, MESSAGE_BYTES_MAX, encode};
+use driftless_server::service::Call;
+use driftless_server::{Backend, ConnectionLimits, Limits, Status, pb};
 use h2::client::SendRequest;
 use http::{Method, Request};
 use prost::Message;
@@ -427,6 +428,74 @@ async fn gets_that_arrive_together_get_their_own_values_unless_they_are_reset() 
             assert_eq!(range_response(&payload).kvs[0].value, value);
         }
     }
+}
+
+/// As etcd's Go client does for each `KeepAliveOnce`.
+#[tokio::test]
+async fn streams_that_are_cancelled_after_their_answer_do_not_close_the_connection() {
+    let server = start().await;
+    let client = connect(&server, 1 << 20, 1 << 20).await;
+    let renewal = encode(&pb::LeaseKeepAliveRequest { id: 7 });
+    for _ in 0..1_500 {
+        let request = Request::post("http://x/etcdserverpb.Lease/LeaseKeepAlive")
+            .header("content-type", "application/grpc")
+            .body(())
+            .unwrap();
+        let mut ready = client.clone().ready().await.unwrap();
+        let (answer, mut sending) = ready.send_request(request, false).unwrap();
+        sending.send_data(renewal.clone(), false).unwrap();
+        answer.await.unwrap().into_body().data().await.unwrap().unwrap();
+        sending.send_reset(h2::Reason::CANCEL);
+    }
+}
+
+/// During a stall, a client gives up one call after the other. Enough of them cause pauses.
+#[tokio::test]
+async fn calls_that_are_cancelled_during_a_stall_have_no_effect_and_keep_the_connection() {
+    const CANCELLED: u32 = 30_000;
+    let server = start().await;
+    server.services.set_has_state(false);
+    let mut input = PREFACE_AND_SETTINGS.to_vec();
+    for number in 0..=CANCELLED {
+        let mut add_frame = |kind, flags, payload: &[u8]| {
+            input.extend([0, 0, payload.len() as u8, kind, flags]);
+            input.extend((1 + 2 * number).to_be_bytes());
+            input.extend(payload);
+        };
+        if number < CANCELLED {
+            add_frame(1, 4, b"\x83\x86\x04\x14/etcdserverpb.KV/Put\x0f\x10\x10application/grpc");
+            add_frame(0, 1, &encode(&put_request("k", "v")));
+            add_frame(3, 0, &[0, 0, 0, 8]);
+        } else {
+            add_frame(1, 5, b"\x82\x86\x04\x08/version");
+        }
+    }
+    let mut stream = TcpStream::connect(server.address).await.unwrap();
+    stream.write_all(&input).await.unwrap();
+    loop {
+        let mut head = [0; 9];
+        timeout(6 * TIMEOUT, stream.read_exact(&mut head)).await.unwrap().unwrap();
+        let [0, high, low, kind, _, id @ ..] = head else { panic!("{head:?}") };
+        assert_ne!(kind, 7, "GOAWAY");
+        if u32::from_be_bytes(id) == 1 + 2 * CANCELLED {
+            break;
+        }
+        let mut payload = vec![0; usize::from(u16::from_be_bytes([high, low]))];
+        stream.read_exact(&mut payload).await.unwrap();
+    }
+    server.services.set_has_state(true);
+    assert_eq!(server.kv().range(range_request("k", "")).await.unwrap().into_inner().count, 0);
+}
+
+#[tokio::test]
+async fn a_write_whose_deadline_has_passed_is_not_proposed() {
+    let server = start().await;
+    let metadata = CallMetadata { timeout: Some(Duration::ZERO), ..CallMetadata::default() };
+    let call = Call::new(&metadata, server.services.limits());
+    let put = put_request("k", "v").encode_to_vec().into();
+    let refused = server.services.unary(grpc::Method::Put, put, call, None).await;
+    assert_eq!(refused, Err(Status::DEADLINE_EXCEEDED));
+    assert_eq!(server.kv().range(range_request("k", "")).await.unwrap().into_inner().count, 0);
 }
 
 /// Reads from a socket until it is closed; fails if it stays open.

@@ -9,6 +9,7 @@ use driftless_http2::{CallWaker, WokenCalls};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
+use std::time::Duration;
 use tokio::sync::mpsc;
 
 /// A future that is polled when it was woken, not whenever its task is.
@@ -29,6 +30,8 @@ pub(super) struct Slot<F> {
     pub(super) granted: usize,
     /// The memory of the call, while the connection has shown no user.
     pub(super) held_bytes: usize,
+    /// The time that the input of the call has taken since its last answer, if that is measured.
+    pub(super) spent: Duration,
     pub(super) call_waker: Arc<CallWaker>,
     pub(super) waker: Waker,
 }
@@ -86,6 +89,7 @@ impl<F> Slot<F> {
             is_short: false,
             granted: 0,
             held_bytes: 0,
+            spent: Duration::ZERO,
             call_waker,
             waker,
         }

@@ -15,6 +15,7 @@ use driftless_http2::grpc::{Encoding, MessageFormat, UnaryBody};
 use driftless_http2::hpack::ResponseField;
 use driftless_http2::{HttpMethod, RequestHead, ResponseEnd, StreamKey};
 use std::task::{Context, Poll};
+use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 /// How much larger a window is than the message that it is for, so that a longer body is detected.
@@ -223,6 +224,7 @@ where
                     match call.poll_next(&mut context) {
                         Poll::Pending => return,
                         Poll::Ready(StreamPart::Frames(frames)) => {
+                            slot.spent = Duration::ZERO;
                             self.connection.send_data(key, frames);
                         }
                         Poll::Ready(StreamPart::End(status)) => {

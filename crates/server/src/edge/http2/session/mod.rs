@@ -9,6 +9,7 @@ mod fast_path;
 mod memory;
 mod plain;
 mod timeouts;
+mod waste;
 
 pub(super) use memory::Memory;
 
@@ -29,6 +30,7 @@ use std::time::Duration;
 use timeouts::Timeouts;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::Instant;
+use waste::Waste;
 
 /// The size of the read buffer.
 const READ_BYTES: usize = 64 << 10;
@@ -83,6 +85,8 @@ pub(super) struct Session<B, Io, A, F> {
     /// The number of frames and ready calls in this turn.
     steps: usize,
     error: Option<ConnectionError>,
+    /// `None` until the first reset. So long, the time of calls is not measured.
+    waste: Option<Waste>,
 
     woken_calls: Arc<WokenCalls>,
     /// The calls that were woken, and wait to be polled.
@@ -119,7 +123,7 @@ where
             io,
             services,
             answer,
-            connection: Connection::new(protocol_limits),
+            connection: Connection::new(protocol_limits).allowing_cancellations(),
             timeouts: Timeouts::new(&limits, &woken_calls),
             limits,
             slots: Vec::new(),
@@ -131,6 +135,7 @@ where
             steps: 0,
             partial: Vec::new(),
             error: None,
+            waste: None,
             stop,
             woken_calls,
             ready: VecDeque::new(),
@@ -208,6 +213,9 @@ where
 
     /// Reads and processes input. Returns whether there may be more.
     fn read(&mut self, context: &mut Context<'_>) -> io::Result<bool> {
+        if self.timeouts.is_paused() {
+            return Ok(false);
+        }
         let mut bytes = 0;
         if self.connection.wants_input() && std::mem::take(&mut self.has_backlog) {
             self.process_input(&[]);
@@ -254,11 +262,18 @@ where
     fn process_frames<'a>(&mut self, mut bytes: &'a [u8]) -> &'a [u8] {
         let now = self.timeouts.now.into_std();
         loop {
-            match self.connection.next_event(&mut bytes, now) {
+            let began = self.waste.as_ref().map(|_| Instant::now());
+            let event = self.connection.next_event(&mut bytes, now);
+            let called = match &event {
+                Ok(Some(Event::Request { key, .. } | Event::Data { key, .. })) => Some(*key),
+                _ => None,
+            };
+            match event {
                 Ok(Some(Event::Request { key, head, is_ended })) => {
                     while self.slots.len() <= key {
                         self.slots.push(Slot::new(&self.woken_calls, self.slots.len()));
                     }
+                    self.slots[key].spent = Duration::ZERO;
                     if let Err(error) = self.count_call(key, &head) {
                         self.error = Some(error);
                         return &[];
@@ -269,7 +284,7 @@ where
                     self.count_data(key, bytes.len(), is_ended);
                     self.receive_data(key, bytes, is_ended);
                 }
-                Ok(Some(Event::Reset { key })) => self.drop_call(key),
+                Ok(Some(Event::Reset { key })) => self.cancel_call(key),
                 Ok(None) => return bytes,
                 Err(error) => {
                     log::debug!("closing an HTTP/2 connection: {}", error.reason);
@@ -277,11 +292,24 @@ where
                     return &[];
                 }
             }
+            if let Some((began, key)) = began.zip(called) {
+                // A longer time means that the thread was suspended.
+                self.slots[key].spent += began.elapsed().min(TURN_TIME);
+            }
             if !bytes.is_empty() && (self.must_move() || self.has_used(2 * TURN_TIME)) {
                 self.has_backlog = true;
                 return bytes;
             }
         }
+    }
+
+    /// The stream of a call was reset. The time since its last answer was wasted.
+    fn cancel_call(&mut self, key: usize) {
+        let now = self.timeouts.now;
+        let spent = self.slots.get(key).map_or(Duration::ZERO, |slot| slot.spent);
+        let waste = self.waste.get_or_insert_with(|| Waste::new(now));
+        self.timeouts.paused_until = waste.add(spent, now);
+        self.drop_call(key);
     }
 
     /// Writes output. Returns whether there may be more.

@@ -81,6 +81,7 @@ where
             let Poll::Ready(part) = call.parts.poll_recv(&mut context) else { return };
             let page = match part {
                 Some(Part::Line(line)) => {
+                    slot.spent = std::time::Duration::ZERO;
                     if !std::mem::replace(&mut call.has_begun, true) {
                         let origin = call.origin.take();
                         let page =

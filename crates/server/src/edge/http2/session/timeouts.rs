@@ -21,6 +21,8 @@ pub(super) struct Timeouts {
     pub(super) write_blocked_since: Option<Instant>,
     /// Whether the peer has not confirmed the shutdown in time.
     pub(super) is_shutdown_unconfirmed: bool,
+    /// No input is read until then.
+    pub(super) paused_until: Option<Instant>,
     opened: Instant,
     last_input: Instant,
     ping_since: Option<Instant>,
@@ -42,6 +44,7 @@ impl Timeouts {
             shutdown_since: None,
             write_blocked_since: None,
             is_shutdown_unconfirmed: false,
+            paused_until: None,
             opened: now,
             last_input: now,
             ping_since: None,
@@ -49,6 +52,10 @@ impl Timeouts {
             stall_check: now,
             timer,
         }
+    }
+
+    pub(super) fn is_paused(&self) -> bool {
+        self.paused_until.is_some_and(|until| until > self.now)
     }
 
     /// The peer has sent something, and may be in the middle of a header block.
@@ -122,6 +129,7 @@ impl Timeouts {
             self.shutdown_since
                 .filter(|_| connection.awaits_shutdown_confirmation())
                 .map(|since| after(since, SHUTDOWN_TIMEOUT)),
+            self.paused_until.filter(|_| self.is_paused()),
             Some(after(self.stall_check, limits.write_timeout)),
         ]
         .into_iter()
