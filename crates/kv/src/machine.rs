@@ -111,7 +111,7 @@ impl Store {
     }
 
     fn replace_state(&self, mut state: StoreState) {
-        let (revision, clock_ms) = (state.revision, state.leases.records.clock_ms);
+        let (before, clock_ms) = (self.shared.revision(), state.leases.records.clock_ms);
         let old = {
             let mut current = self.shared.state.write();
             self.shared.generation.fetch_add(1, Ordering::Release);
@@ -120,11 +120,13 @@ impl Store {
             state.operations = current.operations;
             state.auth.epoch = Arc::clone(&current.auth.epoch);
             state.auth.publish();
-            std::mem::replace(&mut *current, state)
+            let old = std::mem::replace(&mut *current, state);
+            self.shared.publish_revision(&current);
+            old
         };
         // Releasing a large state takes time, so do it without the lock.
         drop(old);
-        self.shared.publish_revision(revision);
+        self.shared.notify_revision(before);
         self.shared.publish_leases(clock_ms);
     }
 
@@ -154,9 +156,11 @@ impl Store {
     ) -> Vec<Bytes> {
         let timed = self.batch_timer.as_ref().map(|timer| (timer, (timer.clock)()));
         let mut replies = Vec::with_capacity(commands.len());
-        let (written, lease_commands) = (state.written, state.leases.commands);
+        let (before, written, lease_commands) =
+            (state.revision, state.written, state.leases.commands);
         for (n, command) in commands.enumerate() {
             if pace == Pace::Long && n > 0 && n % COMMANDS_PER_LOCK == 0 {
+                self.shared.publish_revision(&state);
                 RwLockWriteGuard::bump(&mut state);
             }
             replies.push(apply(&mut state, command).encode());
@@ -168,11 +172,11 @@ impl Store {
         let sweep_max = if pace == Pace::Long { SWEEP_MAX } else { SWEEP_SHORT_MAX };
         self.shared.sweep(&mut state, sweep.min(sweep_max) as usize);
         self.record_bytes.store(state.versioned.arena.bytes().1 as u64, Ordering::Relaxed);
-        let revision = state.revision;
         let clock_ms = state.leases.records.clock_ms;
         let has_lease_commands = state.leases.commands != lease_commands;
+        self.shared.publish_revision(&state);
         drop(state);
-        self.shared.publish_revision(revision);
+        self.shared.notify_revision(before);
         if has_lease_commands {
             self.shared.publish_leases(clock_ms);
         }

@@ -249,8 +249,8 @@ impl Reader {
         }
     }
 
-    /// The revision of the last write. It changes at the end of a batch, although
-    /// [`Reader::range`] may already return writes of a batch that is being applied.
+    /// The current revision: that of the last write that a read can see, also in the middle of a
+    /// batch. It does not wait for the lock.
     pub fn revision(&self) -> i64 {
         self.shared.revision()
     }

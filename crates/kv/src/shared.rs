@@ -8,7 +8,7 @@ use crate::apply::Pinned;
 use crate::eviction::Eviction;
 use crate::lease::LeaseHook;
 use crate::store::StoreState;
-use parking_lot::{Mutex, RwLock, RwLockReadGuard};
+use parking_lot::{Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicI64, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -27,8 +27,9 @@ pub(crate) struct Shared {
     /// Increases when a batch is declined, and again when it is applied. So it is odd in between.
     pub(crate) long_batch_steps: AtomicU64,
     pub(crate) segment_bytes: usize,
-    /// The revision after the last complete batch. It can be read without the lock.
-    pub(crate) revision: AtomicI64,
+    /// The revision of the state, for readers without the lock. The two are equal whenever the
+    /// write lock is free, also in the middle of a batch.
+    revision: AtomicI64,
     /// How often the state was replaced: by a restored snapshot, or when it was cleared. Changes only
     /// under the write lock.
     pub(crate) generation: AtomicI64,
@@ -65,8 +66,16 @@ impl Shared {
         self.generation.load(Ordering::Acquire)
     }
 
-    pub(crate) fn publish_revision(&self, revision: i64) {
-        if self.revision.swap(revision, Ordering::AcqRel) != revision {
+    /// To be called before a writer that may have changed the revision releases the lock. Otherwise a
+    /// client could read a revision from the state, and then be told an earlier one.
+    pub(crate) fn publish_revision(&self, state: &RwLockWriteGuard<'_, StoreState>) {
+        self.revision.store(state.revision, Ordering::Release);
+    }
+
+    /// Calls the hooks if the revision is no longer `before`. To be called without the lock.
+    pub(crate) fn notify_revision(&self, before: i64) {
+        let revision = self.revision();
+        if revision != before {
             for hook in self.hooks.read().iter() {
                 hook(revision);
             }

@@ -96,11 +96,9 @@ impl Follower {
 
     /// Continues from the current revision.
     pub fn skip(&mut self) {
-        let revision = self.shared.revision();
-        if revision >= self.next_revision {
-            let state = self.shared.state.read();
-            self.pin = self.shared.pin(&state, revision);
-            self.next_revision = revision + 1;
+        if self.shared.revision() >= self.next_revision {
+            // The pin and the revision must be of one state, and a snapshot can replace it until here.
+            *self = Self::new(&self.shared);
         }
     }
 }

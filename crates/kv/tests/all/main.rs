@@ -10,6 +10,7 @@ mod auth;
 mod auth_property;
 mod compaction;
 mod concurrent_reads;
+mod current_revision;
 mod deferred_values;
 mod eviction;
 mod leases;
