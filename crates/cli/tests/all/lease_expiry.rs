@@ -76,6 +76,30 @@ fn the_remaining_time_survives_a_change_of_leader_and_a_restart() {
     assert!(exists(&cluster, "k"));
 }
 
+#[test]
+fn a_lease_does_not_run_down_without_a_majority() {
+    const TTL: u64 = 600;
+    const OUTAGE: Duration = Duration::from_secs(8);
+    let mut cluster = cluster();
+    let began = Instant::now();
+    let id = grant(&cluster, "k", &TTL.to_string());
+    // By then, the expiry is recorded, so that a new leader does not grant the full TTL.
+    eventually("five seconds have passed", || (left(&cluster, &id) < TTL - 5).then_some(()));
+    let leader = cluster.leader();
+    let followers = ["n1", "n2", "n3"].into_iter().filter(|name| *name != leader);
+    let followers: Vec<_> = followers.map(|name| cluster.process(name).pid()).collect();
+    for pid in &followers {
+        signal(*pid, Signal::STOP);
+    }
+    sleep(OUTAGE);
+    for pid in &followers {
+        signal(*pid, Signal::CONT);
+    }
+    let left = left(&cluster, &id);
+    let with_majority = began.elapsed().saturating_sub(OUTAGE).as_secs();
+    assert!(left + with_majority + 2 >= TTL, "{left} s left after {with_majority} s of service");
+}
+
 /// A leader is suspended until the lease would have expired, while its client renews it at the next
 /// leader.
 #[test]

@@ -4,8 +4,8 @@
 /// passed on the member's own clock since it was applied. While a member is down, its estimate
 /// does not advance.
 ///
-/// The estimate is never ahead of the leader's clock by more than the drift of the clocks, which
-/// [`LessorOptions::drift_ppm`](crate::lease::LessorOptions::drift_ppm) covers.
+/// A new leader of release 0.1.3 or earlier begins with this estimate. That ends no lease before its
+/// TTL has passed, but it counts an outage as time. So the server now begins with the replicated value.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct LeaseClock {
     replicated_ms: u64,

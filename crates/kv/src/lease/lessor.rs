@@ -1,7 +1,8 @@
 //! The lessor of a leader: it knows when each lease ends, and returns the commands to propose.
 //!
-//! It uses no clock. All times are milliseconds on one monotonic clock of the leader, which the
-//! caller reads.
+//! It reads no clock. The caller passes milliseconds of one monotonic clock of the leader. From them,
+//! the lessor derives the lease clock, which stands still during a stall. The times of leases are
+//! values of the lease clock, and the times of commands are those of the caller.
 
 use super::changes::{LeaseChange, LeaseState};
 use super::command::{Checkpoint, Expire, GrantId, LeaseCommand};
@@ -13,9 +14,9 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 const RECORD_AFTER_MS: u64 = 3_000;
 /// Expiries are collected for this time, and recorded with one command.
 const RECORD_INTERVAL_MS: u64 = 1_000;
-/// While expiries are recorded, the lease clock is replicated at least this often. After a restart
-/// of all members, it continues from the last value.
-const CLOCK_INTERVAL_MS: u64 = 5_000;
+/// While expiries are recorded, the lease clock is replicated at least this often. A new leader continues
+/// from the last value, so a recorded lease gains no more by an election than one without a record.
+const CLOCK_INTERVAL_MS: u64 = RECORD_AFTER_MS + RECORD_INTERVAL_MS;
 /// The time between two checkpoints under load. Renewals that need one share it.
 const CHECKPOINT_INTERVAL_MS: u64 = 100;
 /// After this time without renewals that need a checkpoint, the next ones do not wait for each other.
@@ -45,7 +46,7 @@ const QUEUEING_MS: u64 = 5;
 /// [`Lessor::poll`] must be called at least this often.
 const POLL_INTERVAL_MS: u64 = 500;
 /// If it was not called for this time, or if a command takes longer, then the process, the disks or
-/// the network have stalled.
+/// the network have stalled. Clients cannot renew then, so the lease clock stands still.
 const STALL_MS: u64 = 1_000;
 
 /// The options of a [`Lessor`].
@@ -86,9 +87,12 @@ pub struct NumberedCommand {
 pub struct Lessor {
     term: u64,
     options: LessorOptions,
-    /// The lease clock at the time when the lessor began.
-    began_clock_ms: u64,
     began_at_ms: u64,
+    /// The latest time that the caller has passed, and the lease clock at that time.
+    called_at_ms: u64,
+    clock_ms: u64,
+    /// The lease clock at the proposal of the latest command that was applied. There was a majority then.
+    confirmed_clock_ms: u64,
     leases: BTreeMap<i64, Managed>,
     /// The next time at which each lease needs attention. A renewal does not change the entry: it
     /// is corrected when its time has come.
@@ -119,7 +123,8 @@ pub struct Lessor {
     /// The number of leases that the next of these commands names. It is smaller if the leases have many
     /// keys, because a command leaves out those after its last key.
     leases_per_command: usize,
-    polled_at_ms: u64,
+    /// When the first command was proposed that has failed since the last one was applied.
+    failing_since_ms: Option<u64>,
     retry_at_ms: u64,
 }
 
@@ -157,6 +162,8 @@ enum Record {
 #[derive(Debug)]
 struct InFlight {
     proposed_at_ms: u64,
+    /// The lease clock at that time.
+    clock_ms: u64,
     content: Content,
 }
 
@@ -168,7 +175,7 @@ enum Content {
 
 impl Lessor {
     /// Begins at `now_ms` with the leases of the table, after [`LeaseCommand::TakeOver`] with this
-    /// term was applied. `clock_ms` is the estimated lease clock.
+    /// term was applied. `clock_ms` is the lease clock of the table.
     pub fn new(
         term: u64,
         leases: &[LeaseState],
@@ -179,8 +186,10 @@ impl Lessor {
         let mut lessor = Self {
             term,
             options,
-            began_clock_ms: clock_ms,
             began_at_ms: now_ms,
+            called_at_ms: now_ms,
+            clock_ms,
+            confirmed_clock_ms: clock_ms,
             leases: BTreeMap::new(),
             timers: BTreeSet::new(),
             to_record: BTreeSet::new(),
@@ -196,14 +205,13 @@ impl Lessor {
             in_flight_max: IN_FLIGHT_RANGE.0,
             fastest_ms: u64::MAX,
             leases_per_command: EXPIRED_MAX,
-            polled_at_ms: now_ms,
+            failing_since_ms: None,
             retry_at_ms: now_ms,
         };
         let manage = |lease: &LeaseState| {
-            let mut managed = lessor.new_lease(lease.grant, lease.ttl, now_ms);
+            let mut managed = lessor.new_lease(lease.grant, lease.ttl);
             if let Some(expiry_ms) = lease.expiry_ms {
-                let left_ms = expiry_ms.saturating_sub(clock_ms).max(options.grace_ms);
-                managed.deadline_ms = now_ms.saturating_add(left_ms);
+                managed.deadline_ms = expiry_ms.max(clock_ms.saturating_add(options.grace_ms));
                 managed.record = Record::Written;
             }
             managed.timer_ms = Some(managed.next_timer_ms());
@@ -223,9 +231,10 @@ impl Lessor {
 
     /// A lease was granted, or has ended.
     pub fn on_change(&mut self, change: LeaseChange, now_ms: u64) {
+        self.advance(now_ms);
         match change {
             LeaseChange::Granted { grant, ttl } => {
-                self.leases.insert(grant.id, self.new_lease(grant, ttl, now_ms));
+                self.leases.insert(grant.id, self.new_lease(grant, ttl));
                 self.schedule(grant.id);
             }
             LeaseChange::Ended(grant) => {
@@ -247,6 +256,8 @@ impl Lessor {
     /// check fails, the call has no effect that a client could notice, because another lessor
     /// decides.
     pub fn renew(&mut self, id: i64, from_ms: u64) -> Renewal {
+        self.advance(from_ms);
+        let from_ms = self.clock_at(from_ms);
         let Some(lease) = self.leases.get_mut(&id) else { return Renewal::NotFound };
         if lease.is_expiring {
             return Renewal::Pending;
@@ -275,7 +286,7 @@ impl Lessor {
     /// The time that a lease has left, in whole seconds. `None` if it does not exist.
     pub fn remaining_s(&self, id: i64, now_ms: u64) -> Option<i64> {
         let lease = self.leases.get(&id)?;
-        let left_ms = lease.deadline_ms.saturating_sub(now_ms);
+        let left_ms = lease.deadline_ms.saturating_sub(self.clock_at(now_ms));
         let factor = MILLION + u128::from(self.options.drift_ppm);
         let left_s = u128::from(left_ms) * MILLION / factor / 1_000;
         Some(i64::try_from(left_s).map_or(lease.ttl, |left_s| left_s.min(lease.ttl)))
@@ -286,10 +297,7 @@ impl Lessor {
     ///
     /// To be called at [`Self::next_poll_ms`], and again until it returns `None`.
     pub fn poll(&mut self, now_ms: u64) -> Option<NumberedCommand> {
-        if now_ms > self.polled_at_ms + STALL_MS {
-            self.begin_grace(now_ms);
-        }
-        self.polled_at_ms = now_ms;
+        self.advance(now_ms);
         self.run_timers(now_ms);
         if now_ms < self.next_command_ms() {
             return None;
@@ -303,28 +311,51 @@ impl Lessor {
         };
         self.commands += 1;
         let number = self.commands;
-        self.in_flight.insert(number, InFlight { proposed_at_ms: now_ms, content });
+        self.in_flight
+            .insert(number, InFlight { proposed_at_ms: now_ms, clock_ms: self.clock_ms, content });
         Some(NumberedCommand { number, command })
+    }
+
+    /// Whether to propose a command of [`Self::poll`] only after a read barrier. A leader that has lost
+    /// its majority does not know this at once, and what it appends meanwhile can be committed after the
+    /// outage. Renewals are not delayed by this, nor are the later commands for leases that end together.
+    #[doc(hidden)]
+    pub fn needs_barrier(&self, number: u64) -> bool {
+        match self.in_flight.get(&number).map(|command| &command.content) {
+            Some(Content::Checkpoint(records)) => records.iter().all(|(_, it)| it.is_some()),
+            Some(Content::Expire(leases)) => {
+                let mut leases = leases.iter().filter_map(|grant| self.leases.get(&grant.id));
+                leases.any(|lease| lease.deadline_ms > self.confirmed_clock_ms)
+            }
+            None => false,
+        }
     }
 
     /// The time of the next call of [`Self::poll`]. It changes with every other call.
     pub fn next_poll_ms(&self) -> u64 {
-        let mut next_ms = self.polled_at_ms + POLL_INTERVAL_MS;
-        if let Some((timer_ms, _)) = self.timers.first() {
-            next_ms = next_ms.min(*timer_ms);
+        let mut wait_ms = POLL_INTERVAL_MS;
+        if let Some((timer_ms, _)) = self.timers.first()
+            && self.called_at_ms < self.clock_stops_at_ms()
+        {
+            wait_ms = wait_ms.min(timer_ms.saturating_sub(self.clock_ms));
         }
-        next_ms.min(self.next_command_ms())
+        (self.called_at_ms + wait_ms).min(self.next_command_ms())
     }
 
     /// A command of [`Self::poll`] has a result: it was applied and had an effect, or its result
     /// is unknown. In the second case, it is repeated. Before this call, report all changes with
     /// [`Self::on_change`].
     pub fn completed(&mut self, number: u64, is_applied: bool, now_ms: u64) {
+        self.advance(now_ms);
         let Some(command) = self.in_flight.remove(&number) else { return };
         if now_ms > command.proposed_at_ms + STALL_MS {
             self.begin_grace(now_ms);
         }
-        if !is_applied {
+        if is_applied {
+            self.failing_since_ms = None;
+            self.confirmed_clock_ms = self.confirmed_clock_ms.max(command.clock_ms);
+        } else {
+            self.failing_since_ms.get_or_insert(command.proposed_at_ms);
             self.retry_at_ms = now_ms + RETRY_PAUSE_MS;
         }
         match command.content {
@@ -392,7 +423,7 @@ impl Lessor {
 
     /// A lease that begins now. It lasts longer than its TTL, because this member's clock may run
     /// too fast. Two milliseconds are added because times are rounded down.
-    fn new_lease(&self, grant: GrantId, ttl: i64, now_ms: u64) -> Managed {
+    fn new_lease(&self, grant: GrantId, ttl: i64) -> Managed {
         let ttl_ms = u128::from(ttl.unsigned_abs()) * 1_000;
         let duration_ms = ttl_ms * (MILLION + u128::from(self.options.drift_ppm)) / MILLION + 2;
         let duration_ms = u64::try_from(duration_ms).unwrap_or(u64::MAX);
@@ -400,17 +431,42 @@ impl Lessor {
             number: grant.number,
             ttl,
             duration_ms,
-            renewed_at_ms: now_ms,
-            deadline_ms: now_ms.saturating_add(duration_ms),
+            renewed_at_ms: self.clock_ms,
+            deadline_ms: self.clock_ms.saturating_add(duration_ms),
             timer_ms: None,
             record: Record::Absent,
             is_expiring: false,
         }
     }
 
-    /// The lease clock at a time after the lessor began.
-    fn clock_ms(&self, at_ms: u64) -> u64 {
-        self.began_clock_ms.saturating_add(at_ms.saturating_sub(self.began_at_ms))
+    /// Advances the lease clock to a time of the caller.
+    fn advance(&mut self, now_ms: u64) {
+        if now_ms > self.called_at_ms + STALL_MS {
+            self.begin_grace(now_ms);
+        }
+        if now_ms > self.called_at_ms {
+            (self.clock_ms, self.called_at_ms) = (self.clock_at(now_ms), now_ms);
+        }
+    }
+
+    /// The lease clock at a time of the caller. It is never faster than the caller's clock, so no lease ends
+    /// early. For the same reason, an earlier time can be converted as if there had been no stall since.
+    fn clock_at(&self, at_ms: u64) -> u64 {
+        match at_ms.checked_sub(self.called_at_ms) {
+            None => self.clock_ms.saturating_sub(self.called_at_ms - at_ms),
+            Some(passed_ms) if passed_ms > STALL_MS => self.clock_ms,
+            Some(passed_ms) => {
+                let runs_ms = self.clock_stops_at_ms().saturating_sub(self.called_at_ms);
+                self.clock_ms.saturating_add(passed_ms.min(runs_ms))
+            }
+        }
+    }
+
+    /// When the lease clock stops unless a command is applied.
+    fn clock_stops_at_ms(&self) -> u64 {
+        let oldest_ms = self.in_flight.values().next().map(|oldest| oldest.proposed_at_ms);
+        let since_ms = oldest_ms.into_iter().chain(self.failing_since_ms).min();
+        since_ms.map_or(u64::MAX, |since_ms| since_ms + STALL_MS)
     }
 
     fn schedule(&mut self, id: i64) {
@@ -427,13 +483,13 @@ impl Lessor {
 
     fn run_timers(&mut self, now_ms: u64) {
         for _ in 0..TIMERS_PER_POLL {
-            if self.timers.first().is_none_or(|(timer_ms, _)| *timer_ms > now_ms) {
+            if self.timers.first().is_none_or(|(timer_ms, _)| *timer_ms > self.clock_ms) {
                 return;
             }
             let Some((_, id)) = self.timers.pop_first() else { return };
             let Some(lease) = self.leases.get_mut(&id) else { continue };
             lease.timer_ms = None;
-            if lease.deadline_ms <= now_ms {
+            if lease.deadline_ms <= self.clock_ms {
                 if self.due.is_empty() {
                     self.expire_pace.begin(now_ms);
                     self.fastest_ms = u64::MAX;
@@ -441,7 +497,7 @@ impl Lessor {
                 self.due.push_back(id);
                 continue;
             }
-            if lease.record == Record::Absent && lease.renewed_at_ms + RECORD_AFTER_MS <= now_ms {
+            if lease.record == Record::Absent && lease.next_timer_ms() <= self.clock_ms {
                 lease.record = Record::Wanted;
                 self.to_record.insert(id);
             }
@@ -452,7 +508,7 @@ impl Lessor {
     /// When the next command is due. After a stall, the results of the earlier ones must be known first.
     fn next_command_ms(&self) -> u64 {
         let oldest = self.in_flight.values().next();
-        if oldest.is_some_and(|oldest| self.polled_at_ms > oldest.proposed_at_ms + STALL_MS) {
+        if oldest.is_some_and(|oldest| self.called_at_ms > oldest.proposed_at_ms + STALL_MS) {
             return u64::MAX;
         }
         self.next_checkpoint_ms().min(self.next_expire_ms()).max(self.retry_at_ms)
@@ -472,8 +528,12 @@ impl Lessor {
             at_ms + CHECKPOINT_INTERVAL_MS
         } else if !self.to_record.is_empty() {
             at_ms + RECORD_INTERVAL_MS
+        } else if let Some(since_ms) = self.failing_since_ms {
+            // Only a command that is applied starts the lease clock again.
+            since_ms + STALL_MS
         } else if self.recorded > 0 {
-            at_ms + CLOCK_INTERVAL_MS
+            // More often at first, so that leases also end if no leader stays for long.
+            at_ms + (at_ms - self.began_at_ms).clamp(RECORD_INTERVAL_MS, CLOCK_INTERVAL_MS)
         } else {
             u64::MAX
         };
@@ -489,7 +549,7 @@ impl Lessor {
 
     /// Checkpoints have increasing clocks, so that one that arrives late cannot undo another.
     fn checkpoint(&mut self, now_ms: u64) -> Checkpoint {
-        let clock_ms = self.clock_ms(now_ms).max(self.checkpoint_clock_ms + 1);
+        let clock_ms = self.clock_ms.max(self.checkpoint_clock_ms + 1);
         self.checkpoint_at_ms = now_ms;
         self.checkpoint_clock_ms = clock_ms;
         if !self.to_release.is_empty() {
@@ -519,8 +579,7 @@ impl Lessor {
                 // It was renewed since.
                 Record::Absent | Record::Removing => continue,
             }
-            let (grant, deadline_ms) = (lease.grant(id), lease.deadline_ms);
-            records.push((grant, Some(self.clock_ms(deadline_ms))));
+            records.push((lease.grant(id), Some(lease.deadline_ms)));
         }
         Checkpoint { term: self.term, clock_ms, records }
     }
@@ -531,7 +590,7 @@ impl Lessor {
             && let Some(id) = self.due.pop_front()
         {
             let Some(lease) = self.leases.get_mut(&id) else { continue };
-            if lease.is_expiring || lease.deadline_ms <= now_ms {
+            if lease.is_expiring || lease.deadline_ms <= self.clock_ms {
                 lease.is_expiring = true;
                 leases.push(lease.grant(id));
             }
@@ -562,7 +621,9 @@ impl Managed {
     /// When it expires, or its expiry must be recorded.
     fn next_timer_ms(&self) -> u64 {
         match self.record {
-            Record::Absent => self.deadline_ms.min(self.renewed_at_ms + RECORD_AFTER_MS),
+            Record::Absent => {
+                self.deadline_ms.min(self.renewed_at_ms.saturating_add(RECORD_AFTER_MS))
+            }
             Record::Wanted | Record::Written | Record::Removing => self.deadline_ms,
         }
     }

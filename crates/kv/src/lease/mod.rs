@@ -13,6 +13,12 @@
 //! table ([`Checkpoint`]), and a new leader continues from there. The next renewal of that lease
 //! must first remove the record, which takes a log entry that many leases share.
 //!
+//! # Outages
+//!
+//! The lease clock counts only the time in which a lessor worked. A new leader continues from the
+//! replicated value, because it cannot know whether clients could renew since then. A lessor stops
+//! the clock while its process is suspended, and while its commands are not applied.
+//!
 //! # Leases that end together
 //!
 //! A command ends a limited number of leases and keys, and others are executed before the next one. The

@@ -208,8 +208,8 @@ impl LeaseTable {
         }
     }
 
-    /// Advances the lease clock after a time in which it stood still, so that all members estimate it
-    /// from now on.
+    /// Advances the lease clock after a time in which it stood still, so that members of earlier
+    /// releases estimate it from now on.
     pub(crate) fn start_clock(&mut self) {
         // A snapshot of unused records may omit the clock, so that members would differ.
         if !self.records.are_unused() {

@@ -149,10 +149,11 @@ fn frequent_renewals_need_no_commands() {
 fn the_expiry_of_an_idle_lease_is_recorded_until_it_is_renewed() {
     let mut lessor = lessor();
     granted(&mut lessor, 1, 60, 2_000);
-    let commands = run(&mut lessor, 2_000, 14_000);
+    let commands = run(&mut lessor, 2_000, 12_900);
     let [(recorded_ms, record), (clock_ms, clock)] = &commands[..] else { panic!("{commands:?}") };
     assert_eq!((*recorded_ms, records(record)), (5_000, &[(grant(1), Some(62_062))][..]));
-    assert_eq!((*clock_ms, records(clock)), (10_000, &[][..]));
+    assert_eq!((*clock_ms, records(clock)), (9_000, &[][..]));
+    assert_eq!(run(&mut lessor, 12_900, 14_000).len(), 1);
 
     assert_eq!(lessor.renew(1, 14_100), Renewal::Pending);
     assert_eq!(lessor.renew(1, 14_100), Renewal::Pending);
@@ -215,7 +216,7 @@ fn clients_can_renew_first_after_a_change_of_leader_or_a_stall() {
     // The process is suspended for a minute.
     assert_eq!(lessor.poll(68_100), None);
     assert_eq!(lessor.renew(2, 69_000), Renewal::Renewed { ttl: 5 });
-    assert_eq!(ends(&run(&mut lessor, 69_000, 80_000)), [(70_100, 3), (74_007, 2)]);
+    assert_eq!(ends(&run(&mut lessor, 69_000, 80_000)), [(73_007, 3), (74_007, 2)]);
 }
 
 /// For example because the disks do not respond. A renewal that needs the command waits for it.
@@ -241,7 +242,7 @@ fn a_hundred_thousand_idle_leases_can_be_renewed_at_once() {
     let idle = |id| LeaseState { grant: grant(id), ttl: 60, expiry_ms: Some(50_000) };
     let leases: Vec<LeaseState> = (1..=101_000).map(idle).collect();
     let mut lessor = Lessor::new(2, &leases, 0, 0, OPTIONS);
-    assert_eq!(run(&mut lessor, 0, 2_000), []);
+    run(&mut lessor, 0, 2_000);
     for id in 1..=101_000 {
         assert_eq!(lessor.renew(id, 2_000), Renewal::Pending);
     }
@@ -333,7 +334,7 @@ fn only_one_checkpoint_is_in_flight() {
     let idle = |id| LeaseState { grant: grant(id), ttl: 60, expiry_ms: Some(50_000) };
     let mut lessor = Lessor::new(2, &[idle(1), idle(2)], 0, 0, OPTIONS);
     granted(&mut lessor, 3, 1, 1_000);
-    assert_eq!(lessor.poll(1_000), None);
+    assert_eq!(run(&mut lessor, 1_000, 1_000).len(), 1, "the lease clock is replicated");
     assert_eq!(lessor.renew(1, 1_900), Renewal::Pending);
     let release = lessor.poll(1_900).expect("a checkpoint");
     assert_eq!(records(&release.command), [(grant(1), None)]);

@@ -60,6 +60,8 @@ struct Member {
     offset_ms: u64,
     now_ms: Arc<AtomicU64>,
     clock: Arc<Mutex<LeaseClock>>,
+    /// Whether it begins with its estimate of the lease clock, like a member of release 0.1.3.
+    estimates: bool,
     suspended_until: Time,
     /// The term in which it believes to lead.
     term: Option<u64>,
@@ -125,6 +127,7 @@ impl Member {
             offset_ms: random.below(1 << 30),
             now_ms,
             clock,
+            estimates: random.one_in(3),
             suspended_until: 0,
             term: None,
             lessor: None,
@@ -163,7 +166,8 @@ impl Member {
     fn take_over(&mut self, now_ms: u64) {
         let Some(term) = self.term else { return };
         if let Some(managed) = self.store.reader().manage_leases(term) {
-            let clock_ms = self.clock.lock().at(now_ms);
+            let clock_ms =
+                if self.estimates { self.clock.lock().at(now_ms) } else { managed.clock_ms };
             assert!(clock_ms >= managed.clock_ms);
             let lessor = Lessor::new(term, &managed.leases, clock_ms, now_ms, self.options);
             self.lessor = Some((lessor, managed.changes));

@@ -3,7 +3,7 @@
 //! No lease may end before its TTL has passed since its last acknowledged renewal, in the time of the
 //! simulation. When it ends is decided by the clocks of the leaders, which drift.
 
-use driftless_kv::lease::{LeaseChanges, LeaseClock, LeaseCommand, Lessor, LessorOptions, Renewal};
+use driftless_kv::lease::{LeaseChanges, LeaseCommand, Lessor, LessorOptions, Renewal};
 use driftless_kv::{Command, PutRequest, Reader, Reply, Response};
 use driftless_sim::node::raft::NodeId;
 use driftless_sim::plan::Fault;
@@ -56,7 +56,6 @@ struct Held {
 #[derive(Default)]
 struct MemberLeases {
     run: u64,
-    clock: LeaseClock,
     term: Option<u64>,
     lessor: Option<(Lessor, LeaseChanges)>,
     is_taking_over: bool,
@@ -123,7 +122,6 @@ impl Leases {
         let now_ms = now_us / 1_000;
         let known = self.members.remove(&id).filter(|member| member.run == run);
         let mut member = known.unwrap_or_else(|| MemberLeases { run, ..MemberLeases::default() });
-        member.clock.observe(reader.lease_clock_ms(), now_ms);
         if member.term != leading_term {
             (member.term, member.lessor) = (leading_term, None);
         }
@@ -260,8 +258,7 @@ impl MemberLeases {
             && let Some(term) = self.term
             && let Some(managed) = reader.manage_leases(term)
         {
-            let clock_ms = self.clock.at(now_ms).max(managed.clock_ms);
-            let lessor = Lessor::new(term, &managed.leases, clock_ms, now_ms, options);
+            let lessor = Lessor::new(term, &managed.leases, managed.clock_ms, now_ms, options);
             self.lessor = Some((lessor, managed.changes));
         }
     }

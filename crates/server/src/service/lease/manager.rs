@@ -9,7 +9,7 @@ use crate::backend::Backend;
 use crate::service::member::LocalMember;
 use driftless::Status as NodeStatus;
 use driftless_kv::lease::{
-    LeaseChanges, LeaseClock, LeaseCommand, Lessor, LessorOptions, NumberedCommand, Renewal,
+    LeaseChanges, LeaseCommand, Lessor, LessorOptions, NumberedCommand, Renewal,
 };
 use driftless_kv::{Command, Reader, Reply, Response};
 use parking_lot::Mutex;
@@ -34,8 +34,6 @@ const NOT_FOUND: i64 = -1;
 pub(crate) struct LeaseManager {
     /// The origin of its times.
     began: Instant,
-    /// This member's estimate of the lease clock.
-    clock: Arc<Mutex<LeaseClock>>,
     /// Notified when the lessor may have something to do.
     wake: Arc<Notify>,
     active: Mutex<Option<ActiveLessor>>,
@@ -67,31 +65,27 @@ enum Attempt {
 
 impl LeaseManager {
     pub(crate) fn new(reader: &Reader) -> Self {
-        let began = Instant::now();
-        let clock = Arc::new(Mutex::new(LeaseClock::default()));
         let wake = Arc::new(Notify::new());
-        reader.on_leases(Box::new({
-            let (clock, wake) = (Arc::clone(&clock), Arc::clone(&wake));
-            move |clock_ms| {
-                clock.lock().observe(clock_ms, ms_since(began));
-                wake.notify_one();
-            }
-        }));
+        let notifier = Arc::clone(&wake);
+        reader.on_leases(Box::new(move |_| notifier.notify_one()));
         let progress = watch::Sender::new(());
-        Self { began, clock, wake, active: Mutex::new(None), progress }
+        Self { began: Instant::now(), wake, active: Mutex::new(None), progress }
     }
 
     fn now_ms(&self) -> u64 {
-        ms_since(self.began)
+        self.began.elapsed().as_millis() as u64
     }
 
-    /// The next command, and the time of the next poll.
-    fn poll(&self) -> (Option<NumberedCommand>, Instant) {
+    /// The next command with [`Lessor::needs_barrier`], and the time of the next poll.
+    fn poll(&self) -> (Option<(NumberedCommand, bool)>, Instant) {
         let mut active = self.active.lock();
         let now_ms = self.now_ms();
         let Some(active) = &mut *active else { return (None, Instant::now()) };
         active.follow_changes(now_ms);
-        let command = active.lessor.poll(now_ms);
+        let command = active.lessor.poll(now_ms).map(|command| {
+            let needs_barrier = active.lessor.needs_barrier(command.number);
+            (command, needs_barrier)
+        });
         (command, self.began + Duration::from_millis(active.lessor.next_poll_ms()))
     }
 
@@ -216,9 +210,8 @@ impl<B: Backend> Leases<B> {
         let grace = GRACE_MIN.max(self.member.limits().election_timeout * 3 / 2);
         let options = LessorOptions { grace_ms: grace.as_millis() as u64, drift_ppm: DRIFT_PPM };
         let mut active = manager.active.lock();
-        let now_ms = manager.now_ms();
-        let clock_ms = manager.clock.lock().at(now_ms).max(managed.clock_ms);
-        let lessor = Lessor::new(term, &managed.leases, clock_ms, now_ms, options);
+        let lessor =
+            Lessor::new(term, &managed.leases, managed.clock_ms, manager.now_ms(), options);
         *active = Some(ActiveLessor { lessor, changes: managed.changes });
         drop(active);
         manager.progress.send_replace(());
@@ -231,9 +224,14 @@ impl<B: Backend> Leases<B> {
         let mut proposed = JoinSet::new();
         while self.leading_term() == Some(term) {
             let (command, next_poll) = manager.poll();
-            if let Some(NumberedCommand { number, command }) = command {
+            if let Some((NumberedCommand { number, command }, needs_barrier)) = command {
                 let member = Arc::clone(&self.member);
-                proposed.spawn(async move { (number, propose_for_lessor(&member, command).await) });
+                proposed.spawn(async move {
+                    if needs_barrier && !has_majority(&member, term).await {
+                        return (number, None);
+                    }
+                    (number, propose_for_lessor(&member, command).await)
+                });
                 continue;
             }
             let next_poll = async {
@@ -296,6 +294,12 @@ impl<B: Backend> Leases<B> {
     }
 }
 
+/// Whether a read barrier passes in this term. It may also wait through an outage for the next leader.
+async fn has_majority(member: &LocalMember<impl Backend>, term: u64) -> bool {
+    let deadline = Instant::now() + member.limits().request_timeout;
+    member.backend().read_barrier(deadline).await.is_ok() && member.backend().term().0 == term
+}
+
 /// Whether the command had an effect. `None` if its result is unknown.
 async fn propose_for_lessor(
     member: &LocalMember<impl Backend>,
@@ -308,8 +312,4 @@ async fn propose_for_lessor(
         Ok(Reply(Ok(Response::Lessor { in_effect }))) => Some(in_effect),
         _ => None,
     }
-}
-
-fn ms_since(began: Instant) -> u64 {
-    began.elapsed().as_millis() as u64
 }
