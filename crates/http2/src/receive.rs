@@ -226,6 +226,8 @@ impl<F: RequestFields> Connection<F> {
             end: None,
             is_queued: false,
             is_stalled: false,
+            owed_bytes: 0,
+            checks_without_progress: 0,
         });
         self.update_streams_peak();
         Ok(Some(Event::Request { key, head, is_ended }))

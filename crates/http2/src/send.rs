@@ -21,10 +21,9 @@ impl<F: RequestFields> Connection<F> {
     /// Sends the whole response of a successful gRPC call: one message, in its frame.
     pub fn respond(&mut self, key: StreamKey, message: Bytes) {
         self.start_grpc_response(key);
+        let responds_at_once = self.responds_at_once(key, message.len());
         let Some(stream) = self.streams.get_mut(key) else { return };
-        let available = self.payload_max.min(self.send_window.available());
-        let fits = message.len() <= available.min(stream.send_window.available());
-        if fits && self.queue.is_empty() && self.output.len() < OUTPUT_FULL {
+        if responds_at_once {
             // The usual case. The window of the stream no longer matters.
             let out = self.output.buffer();
             frame::put_header(out, message.len(), kind::DATA, 0, stream.id);
@@ -35,6 +34,14 @@ impl<F: RequestFields> Connection<F> {
             self.queue_if_sendable(key);
         }
         self.end_response(key, ResponseEnd::Status(Status::new(Code::Ok, "")));
+    }
+
+    /// Whether [`Self::respond`] would copy a message of this size to the output, and not keep it.
+    #[doc(hidden)]
+    pub fn responds_at_once(&self, key: StreamKey, bytes: usize) -> bool {
+        let window = self.streams.get(key).map_or(0, |stream| stream.send_window.available());
+        let available = self.payload_max.min(self.send_window.available()).min(window);
+        bytes <= available && self.queue.is_empty() && self.output.len() < OUTPUT_FULL
     }
 
     /// Sends a response that consists of a gRPC status.
@@ -125,6 +132,23 @@ impl<F: RequestFields> Connection<F> {
         }
     }
 
+    /// Returns each stream with pending data, their size, and at how many of these checks in a row the peer had
+    /// accepted less than `progress_bytes` of them. Waiting for other streams that move is progress.
+    #[doc(hidden)]
+    pub fn check_unread(&mut self, progress_bytes: usize) -> Vec<(StreamKey, usize, u8)> {
+        let is_moving = std::mem::take(&mut self.sent_bytes) >= progress_bytes;
+        let mut unread = Vec::new();
+        for (key, stream) in self.streams.iter_mut() {
+            let bytes: usize = stream.pending.iter().map(Bytes::len).sum();
+            let owed = std::mem::replace(&mut stream.owed_bytes, bytes.min(progress_bytes));
+            let has_progress = owed == 0 || is_moving && stream.is_queued;
+            let checks = &mut stream.checks_without_progress;
+            *checks = if has_progress { 0 } else { checks.saturating_add(1) };
+            unread.extend((bytes > 0).then_some((key, bytes, *checks)));
+        }
+        unread
+    }
+
     /// Queues a stream that has pending data and an open window.
     pub(crate) fn queue_if_sendable(&mut self, key: StreamKey) {
         let Some(stream) = self.streams.get_mut(key) else { return };
@@ -159,6 +183,8 @@ impl<F: RequestFields> Connection<F> {
             }
             stream.send_window.consume(bytes);
             stream.is_stalled = false;
+            stream.owed_bytes = stream.owed_bytes.saturating_sub(bytes);
+            self.sent_bytes = self.sent_bytes.saturating_add(bytes);
             self.send_window.consume(bytes);
             self.has_responded = true;
             if ends_stream {

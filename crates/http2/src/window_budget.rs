@@ -36,6 +36,12 @@ impl WindowBudget {
         Some((key, bytes))
     }
 
+    /// Whether no request has a larger window now.
+    #[doc(hidden)]
+    pub fn is_unused(&self) -> bool {
+        self.granted == 0
+    }
+
     /// A request that was granted `bytes` has ended.
     pub fn release(&mut self, bytes: usize) {
         self.granted = self.granted.saturating_sub(bytes);

@@ -23,6 +23,7 @@ mod leases;
 mod locks;
 mod maintenance;
 mod members;
+mod memory;
 mod migration_status;
 mod owner;
 mod phases;

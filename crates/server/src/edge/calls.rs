@@ -3,23 +3,31 @@
 use super::body::{BodyReader, BodyWriter, Pieces as _, request_body};
 use crate::backend::Backend;
 use crate::grpc::{AuthToken, Method, PREFIX_BYTES};
-use crate::metrics::{CallTimer, StreamMeter};
+use crate::metrics::{CallTimer, Phase, StreamMeter, Waiting};
+use crate::service::budget::Holder;
 use crate::service::{Call, Requests, Services, off_thread};
 use crate::status::{Code, Status};
 use crate::yielding::yielding_to_consensus;
 use bytes::{Bytes, BytesMut};
+use driftless_api as pb;
 use driftless_http2::grpc::{Encoding, MessageBuffer, MessageFormat, compress_frame};
+use prost::Message as _;
 use std::future::poll_fn;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::task::{Context, Poll};
 use tokio::sync::{mpsc, oneshot};
+use tokio::time::Instant;
 
 /// How many framed messages of a stream may wait for a slow client.
 const STREAM_QUEUE: usize = 4;
 
 /// Larger messages are converted on another thread, so that the connections of this one do not wait.
 pub(super) const LONG_BYTES: usize = 64 << 10;
+
+/// Larger responses count in the budget from the beginning, and others if they cannot be sent at once.
+pub(super) const HELD_BYTES: usize = 16 << 10;
 
 /// Executes a unary call.
 pub(super) async fn unary<B: Backend>(
@@ -32,7 +40,7 @@ pub(super) async fn unary<B: Backend>(
 ) -> Result<Bytes, Status> {
     timer.received(&message);
     let mut end = EndTimer { services, timer, code: Code::Canceled };
-    let mut answer = pin!(services.unary(method, message, call, token));
+    let mut answer = pin!(unary_in_budget(services, method, message, call, token));
     let answer = poll_fn(|context| end.timer.around_poll(|| answer.as_mut().poll(context))).await;
     match &answer {
         Ok(frame) => end.timer.sent(frame),
@@ -40,6 +48,65 @@ pub(super) async fn unary<B: Backend>(
     }
     end.code = answer.as_ref().map_or_else(|status| status.code, |_| Code::Ok);
     answer
+}
+
+/// Executes a call when the budget has room for its response. The size of that is known only afterwards, so a
+/// read may be dropped and repeated.
+async fn unary_in_budget<B: Backend>(
+    services: &Services<B>,
+    method: Method,
+    message: Bytes,
+    mut call: Call,
+    token: Option<AuthToken>,
+) -> Result<Bytes, Status> {
+    let holder = services.holder();
+    // The waiting is not the cluster's fault, so its timeout begins afterwards.
+    let restarted = |call: Call| {
+        let deadline = Instant::now() + services.limits().request_timeout;
+        Call { deadline: call.client_deadline.map_or(deadline, |it| it.min(deadline)), ..call }
+    };
+    if !holder.has_room(0) {
+        Box::pin(async {
+            let _waiting = Waiting::begin(Phase::Queue);
+            let _turn = holder.waiting_calls.lock().await;
+            holder.wait_for_room(0).await;
+        })
+        .await;
+        call = restarted(call);
+    }
+    let mut turn = None;
+    loop {
+        let frame = services.unary(method, message.clone(), call, token.clone()).await?;
+        let bytes = frame.len();
+        if holder.has_room(bytes) || !is_read(method, &message) {
+            return Ok(if bytes > HELD_BYTES { holder.hold(frame) } else { frame });
+        }
+        drop(frame);
+        Box::pin(async {
+            let _waiting = Waiting::begin(Phase::Queue);
+            // One at a time, or all but one would be dropped again.
+            if turn.is_none() {
+                turn = Some(holder.waiting_reads.lock().await);
+            }
+            holder.wait_for_room(bytes).await;
+        })
+        .await;
+        call = restarted(call);
+    }
+}
+
+/// Whether a request reads keys and changes nothing.
+fn is_read(method: Method, message: &Bytes) -> bool {
+    fn only_reads(txn: &pb::TxnRequest) -> bool {
+        txn.success.iter().chain(&txn.failure).all(|op| match &op.request {
+            Some(pb::request_op::Request::RequestRange(_)) => true,
+            Some(pb::request_op::Request::RequestTxn(nested)) => only_reads(nested),
+            _ => false,
+        })
+    }
+    method == Method::Range
+        || method == Method::Txn
+            && pb::TxnRequest::decode(message.clone()).is_ok_and(|txn| only_reads(&txn))
 }
 
 /// Ends the timer of a call, also if the client cancels the call.
@@ -68,7 +135,7 @@ pub(super) async fn compress(frame: Bytes) -> Result<Bytes, Status> {
 }
 
 /// Keeps a response until its converted form is sent. The memory for unsent responses is limited, and
-/// a response counts as long as it exists (`service/kv/long_reads.rs`).
+/// a response counts as long as it exists (`service/budget.rs`).
 pub(super) fn keep_until_sent(response: Bytes, converted: Bytes) -> Bytes {
     struct Converted {
         bytes: Bytes,
@@ -110,11 +177,17 @@ pub(super) struct StreamCall {
     /// How the messages of the response are compressed.
     encoding: Encoding,
     meter: Arc<StreamMeter>,
+    /// Counts the responses, unless the service does.
+    holder: Option<Arc<Holder>>,
+    /// The bytes of the current message that have not been passed on.
+    missing_bytes: usize,
+    /// The bytes of the request that have not become messages.
+    unprocessed: Arc<AtomicUsize>,
 }
 
 /// The next part of the response of a streaming call.
 pub(super) enum StreamPart {
-    /// One or several framed messages.
+    /// Framed messages. The first and the last one may be incomplete.
     Frames(Bytes),
     /// The end of the response.
     End(Status),
@@ -136,8 +209,16 @@ impl StreamCall {
         let encoding = format.encoding();
         let mut timer = services.begin_timer(std::time::Instant::now(), method, token.as_ref());
         let meter = timer.stream_meter();
-        let requests =
-            FramedRequests { body, buffer: MessageBuffer::new(format), meter: Arc::clone(&meter) };
+        let unprocessed = Arc::new(AtomicUsize::new(0));
+        let requests = FramedRequests {
+            body,
+            buffer: MessageBuffer::new(format),
+            meter: Arc::clone(&meter),
+            unprocessed: Arc::clone(&unprocessed),
+        };
+        let is_shared = method == Method::Watch && encoding != Encoding::Gzip;
+        let holder = (!is_shared).then(|| Arc::clone(services.holder()));
+        let services = if is_shared { services.accepting_pieces() } else { services };
         tokio::spawn(async move {
             let stream = pin!(services.stream(method, requests, responses, call, token));
             let status = tokio::select! {
@@ -151,12 +232,39 @@ impl StreamCall {
             services.end_timer(&mut timer, status.code);
             let _ = end.send(status);
         });
-        Self { requests: writer, frames, ended, encoding, meter }
+        Self {
+            requests: writer,
+            frames,
+            ended,
+            encoding,
+            meter,
+            holder,
+            missing_bytes: 0,
+            unprocessed,
+        }
     }
 
     /// Adds data from the client.
     pub(super) fn push(&mut self, bytes: &[u8], is_ended: bool) {
+        self.unprocessed.fetch_add(bytes.len(), Relaxed);
         self.requests.push(bytes, is_ended);
+    }
+
+    pub(super) fn unprocessed_bytes(&self) -> usize {
+        self.unprocessed.load(Relaxed)
+    }
+
+    /// The bytes of messages in the next part of the response. A prefix is never split.
+    fn message_bytes(&mut self, frames: &[u8]) -> usize {
+        let (mut at, mut bytes) = (self.missing_bytes, frames.len());
+        while let Some(&[_, length @ ..]) =
+            frames.get(at..).and_then(<[u8]>::first_chunk::<PREFIX_BYTES>)
+        {
+            at += PREFIX_BYTES + u32::from_be_bytes(length) as usize;
+            bytes -= PREFIX_BYTES;
+        }
+        self.missing_bytes = at.saturating_sub(frames.len());
+        bytes
     }
 
     /// How many bytes the call has read since the last time.
@@ -168,10 +276,14 @@ impl StreamCall {
     pub(super) fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<StreamPart> {
         self.requests.wake_on_read(context);
         if let Some(frames) = std::task::ready!(self.frames.poll_recv(context)) {
-            self.meter.sent(&frames);
+            let bytes = self.message_bytes(&frames);
+            self.meter.sent_piece(bytes as u64);
             let is_compressed = self.encoding == Encoding::Gzip;
             let frames = if is_compressed { compress_each(frames) } else { frames };
-            return Poll::Ready(StreamPart::Frames(frames));
+            return Poll::Ready(StreamPart::Frames(match &self.holder {
+                Some(holder) if frames.len() > HELD_BYTES => holder.hold(frames),
+                _ => frames,
+            }));
         }
         let ended = std::task::ready!(Pin::new(&mut self.ended).poll(context));
         let unknown = Status::new(Code::Unknown, "the call ended without a status");
@@ -183,6 +295,7 @@ impl StreamCall {
 struct FramedRequests {
     body: BodyReader,
     buffer: MessageBuffer,
+    unprocessed: Arc<AtomicUsize>,
     meter: Arc<StreamMeter>,
 }
 
@@ -191,6 +304,10 @@ impl Requests for FramedRequests {
         loop {
             if let Some(message) = self.buffer.next_message()? {
                 self.meter.received(&message);
+                // A compressed message had fewer bytes.
+                let processed =
+                    |bytes: usize| Some(bytes.saturating_sub(PREFIX_BYTES + message.len()));
+                let _ = self.unprocessed.fetch_update(Relaxed, Relaxed, processed);
                 return Ok(Some(message));
             }
             match self.body.next_piece().await? {

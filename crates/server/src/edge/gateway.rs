@@ -121,6 +121,7 @@ async fn unary<B: Backend>(
     let frame = calls::unary(services, route.method, message, call, token, &mut timer).await?;
     let text = response_text(route.response, frame.clone(), ["", ""]).await?;
     let text = if text.len() > LONG_BYTES { keep_until_sent(frame, text) } else { text };
+    let text = services.holder().hold(text);
     Ok(Page { status: 200, content_type: JSON, text: timer.until_sent(text), ..Page::default() })
 }
 
@@ -149,7 +150,7 @@ async fn stream<B: Backend>(
             meter.sent(&frame);
             let text = response_text(route.response, frame, ["{\"result\":", "}\n"]).await?;
             // If this fails, the whole call ends.
-            let _ = parts.send(Part::Line(text)).await;
+            let _ = parts.send(Part::Line(services.holder().hold(text))).await;
             has_begun = true;
         }
         Ok::<bool, Status>(has_begun)

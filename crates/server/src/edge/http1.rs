@@ -11,6 +11,7 @@ use crate::backend::Backend;
 use crate::grpc::CallMetadata;
 use crate::service::Services;
 use crate::service::auth::Account;
+use crate::service::budget::{CHECK_INTERVAL, Holder, PROGRESS_BYTES, STALLED_CHECKS};
 use crate::status::{Code, Status};
 use bytes::Bytes;
 use driftless_http2::HttpMethod;
@@ -21,6 +22,7 @@ use hyper::http::uri::Authority;
 use hyper::{Method, Request, Response, StatusCode};
 use std::convert::Infallible;
 use std::pin::Pin;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::task::{Context, Poll, ready};
 use tokio::sync::mpsc;
 
@@ -85,6 +87,21 @@ pub(super) async fn respond<B: Backend>(
     let text = page.text.clone();
     account.set(idle_bytes(is_encrypted) + HTTP1_BYTES + text.len());
     Ok(response(&page, Either::Left(Full::new(text))))
+}
+
+/// Returns when the client does not read, and the budget needs the memory of its response.
+pub(super) async fn must_give_back(holder: &Holder, sent_bytes: &AtomicUsize) {
+    let (mut owed_bytes, mut checks) = (0, 0_u8);
+    loop {
+        tokio::time::sleep(CHECK_INTERVAL).await;
+        let is_stalled = sent_bytes.swap(0, Relaxed) < owed_bytes;
+        checks = if is_stalled { checks.saturating_add(1) } else { 0 };
+        let bytes = holder.bytes();
+        if holder.must_give_back(bytes) && checks >= STALLED_CHECKS {
+            return;
+        }
+        owed_bytes = bytes.min(PROGRESS_BYTES);
+    }
 }
 
 fn response(page: &Page, body: ResponseBody) -> Response<ResponseBody> {

@@ -1,6 +1,6 @@
 //! Accepts connections, and serves them with their version of HTTP.
 
-use super::http1::respond;
+use super::http1::{must_give_back, respond};
 use super::http2;
 use super::limits::ConnectionLimits;
 use super::memory::{CONNECTION_BYTES, HTTP1_BYTES};
@@ -180,6 +180,7 @@ async fn serve_http1<B: Backend>(
     account.add(HTTP1_BYTES);
     // `hyper` would wait for ever.
     stream.get_ref().set_write_timeout(limits.write_timeout);
+    let (holder, sent_bytes) = (Arc::clone(services.holder()), stream.get_mut().count_output());
     let mut connection = http1::Builder::new()
         .timer(TokioTimer::new())
         .header_read_timeout(limits.first_word.max(HTTP1_PAUSE_MAX))
@@ -193,6 +194,7 @@ async fn serve_http1<B: Backend>(
     let ended = tokio::select! {
         ended = &mut connection => Some(ended),
         () = stop => None,
+        () = must_give_back(&holder, &sent_bytes) => return,
     };
     let Some(ended) = ended else {
         Pin::new(&mut connection).graceful_shutdown();

@@ -11,6 +11,7 @@ use std::os::fd::AsFd;
 use std::path::PathBuf;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf};
@@ -76,6 +77,8 @@ pub(crate) struct Socket {
     transport: Transport,
     /// Counts the input until the connection is exempt.
     account: Option<Arc<Account>>,
+    /// Counts the output.
+    sent_bytes: Option<Arc<AtomicUsize>>,
 }
 
 enum Transport {
@@ -121,13 +124,25 @@ impl Drop for UnixSocket {
 
 impl Socket {
     fn new(transport: Transport) -> Self {
-        Self { transport, account: None }
+        Self { transport, account: None, sent_bytes: None }
     }
 
     /// Adds all further input to this account. The owner of the socket corrects the account when it has
     /// released the memory.
     pub(super) fn count_input(&mut self, account: Arc<Account>) {
         self.account = Some(account);
+    }
+
+    /// Returns a counter of all further output.
+    pub(super) fn count_output(&mut self) -> Arc<AtomicUsize> {
+        Arc::clone(self.sent_bytes.get_or_insert_default())
+    }
+
+    fn count_sent(&self, sent: Poll<io::Result<usize>>) -> Poll<io::Result<usize>> {
+        if let (Some(counter), Poll::Ready(Ok(bytes))) = (&self.sent_bytes, &sent) {
+            counter.fetch_add(*bytes, Relaxed);
+        }
+        sent
     }
 
     /// Removes the connection from the current runtime.
@@ -234,7 +249,8 @@ impl AsyncWrite for Socket {
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        on_socket!(self, stream => Pin::new(stream).poll_write(context, bytes))
+        let sent = on_socket!(self, stream => Pin::new(stream).poll_write(context, bytes));
+        self.count_sent(sent)
     }
 
     fn poll_write_vectored(
@@ -242,7 +258,9 @@ impl AsyncWrite for Socket {
         context: &mut Context<'_>,
         slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        on_socket!(self, stream => Pin::new(stream).poll_write_vectored(context, slices))
+        let sent =
+            on_socket!(self, stream => Pin::new(stream).poll_write_vectored(context, slices));
+        self.count_sent(sent)
     }
 
     fn is_write_vectored(&self) -> bool {

@@ -77,7 +77,11 @@ impl StreamMeter {
 
     /// Counts messages that are already framed.
     pub(crate) fn sent(&self, frames: &Bytes) {
-        let bytes = message_bytes(frames);
+        self.sent_piece(message_bytes(frames));
+    }
+
+    /// Counts bytes of messages, without their prefixes.
+    pub(crate) fn sent_piece(&self, bytes: u64) {
         self.meter.metrics.calls.sent(bytes);
         self.sent_bytes.fetch_add(bytes, Relaxed);
         self.add_load(Load { requests: 0, bytes, time_us: 0 });

@@ -2,6 +2,7 @@
 
 use super::admission::ConnectionId;
 use super::auth::{Account, Auth, Credentials, Requirement};
+use super::budget::{Budget, Holder};
 use super::cluster::Cluster;
 use super::health::Health;
 use super::kv::Kv;
@@ -25,12 +26,15 @@ pub struct Services<B> {
     connection: Arc<ClientConnection<B>>,
     /// The user of calls without a token: the common name in the certificate of the connection.
     certificate_user: Option<Arc<str>>,
+    /// Whether the responses of a watch may be passed on in pieces that are not whole messages.
+    pub(super) accepts_pieces: bool,
 }
 
 struct ClientConnection<B> {
     id: ConnectionId,
     shared: Arc<MemberServices<B>>,
     meter: Arc<ClientMeter>,
+    holder: Arc<Holder>,
 }
 
 /// The services that all connections share. Each owns its state.
@@ -44,12 +48,13 @@ pub(super) struct MemberServices<B> {
     pub(super) maintenance: Maintenance<B>,
     pub(super) health: Health<B>,
     diagnosis: Diagnosis<B>,
+    budget: Arc<Budget>,
 }
 
 impl<B> Clone for Services<B> {
     fn clone(&self) -> Self {
         let certificate_user = self.certificate_user.clone();
-        Self { connection: Arc::clone(&self.connection), certificate_user }
+        Self { connection: Arc::clone(&self.connection), certificate_user, ..*self }
     }
 }
 
@@ -75,6 +80,16 @@ impl<B> Services<B> {
         &self.shared().diagnosis
     }
 
+    /// The part of this connection in the budget for memory.
+    pub(crate) fn holder(&self) -> &Arc<Holder> {
+        &self.connection.holder
+    }
+
+    /// The same services for a watch whose responses go to a stream of bytes.
+    pub(crate) fn accepting_pieces(self) -> Self {
+        Self { accepts_pieces: true, ..self }
+    }
+
     pub(super) fn shared(&self) -> &MemberServices<B> {
         &self.connection.shared
     }
@@ -83,7 +98,8 @@ impl<B> Services<B> {
 impl<B: Backend> Services<B> {
     /// Creates the services of a member.
     pub fn new(backend: B, identity: Identity, limits: Limits, metrics: Arc<Metrics>) -> Self {
-        let hub = start_hub(&backend, &metrics);
+        let budget = Arc::new(Budget::default());
+        let hub = start_hub(&backend, &metrics, budget.holder());
         if let Some(history) = backend.wait_history() {
             metrics.explain_with(history);
         }
@@ -97,6 +113,7 @@ impl<B: Backend> Services<B> {
             maintenance: Maintenance::new(Arc::clone(&member), hub),
             health: Health::new(Arc::clone(&member)),
             diagnosis: Diagnosis::new(Arc::clone(&member)),
+            budget,
             auth,
             member,
         };
@@ -170,10 +187,9 @@ impl<B: Backend> Services<B> {
         let is_user = shared.member.limits().auth.certificate_users;
         let certificate_user = client.common_name.as_deref().filter(|_| is_user).map(Into::into);
         let meter = Arc::new(ClientMeter::new(shared.member.metrics(), client));
-        Self {
-            connection: Arc::new(ClientConnection { id: ConnectionId::unique(), shared, meter }),
-            certificate_user,
-        }
+        let (id, holder) = (ConnectionId::unique(), shared.budget.holder());
+        let connection = Arc::new(ClientConnection { id, shared, meter, holder });
+        Self { connection, certificate_user, accepts_pieces: false }
     }
 
     /// The same services without the user of a certificate. For the JSON gateway, as in etcd: browsers

@@ -8,6 +8,7 @@ use super::auth::{Requirement, is_checked_again, requirement, unimplemented};
 use super::call::{Call, Requests, Responses, decode};
 use super::connection::{MemberServices, Services};
 use super::lock::{Boxed, InnerCalls, Locks, WatchRequests};
+use super::watch::Recipient;
 use crate::backend::Backend;
 use crate::grpc::{AuthToken, Method, encode};
 use crate::status::Status;
@@ -164,7 +165,11 @@ impl<B: Backend> Services<B> {
         let credentials = self.credentials(token);
         match Streaming::of(method).ok_or_else(|| unimplemented(method))? {
             // A watch is served while it waits for a leader, like one that is already open.
-            Streaming::Watch => watches.watch(requests, responses, call, credentials).await,
+            Streaming::Watch => {
+                let holder = Arc::clone(self.holder());
+                let client = Recipient { responses, holder, accepts_pieces: self.accepts_pieces };
+                watches.watch(requests, client, call, credentials).await
+            }
             Streaming::RangeStream => {
                 kv.range_stream(store, requests, responses, self.connection_id(), call).await
             }

@@ -7,6 +7,7 @@
 
 mod admission;
 pub(crate) mod auth;
+pub(crate) mod budget;
 mod call;
 mod cluster;
 mod connection;

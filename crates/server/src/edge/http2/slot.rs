@@ -1,5 +1,6 @@
 //! The calls of a connection.
 
+use super::session::Request;
 use crate::edge::body::BodyWriter;
 use crate::edge::calls::StreamCall;
 use crate::edge::gateway::Part;
@@ -32,6 +33,7 @@ pub(super) struct Slot<F> {
     pub(super) held_bytes: usize,
     /// The time that the input of the call has taken since its last answer, if that is measured.
     pub(super) spent: Duration,
+    pub(super) request: Request,
     pub(super) call_waker: Arc<CallWaker>,
     pub(super) waker: Waker,
 }
@@ -90,6 +92,7 @@ impl<F> Slot<F> {
             granted: 0,
             held_bytes: 0,
             spent: Duration::ZERO,
+            request: Request::default(),
             call_waker,
             waker,
         }

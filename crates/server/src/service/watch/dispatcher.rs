@@ -5,6 +5,7 @@ use super::event::SharedRevision;
 use super::hub::{Hub, HubShared, Match};
 use crate::backend::Backend;
 use crate::metrics::Metrics;
+use crate::service::budget::Holder;
 use crate::service::call::load;
 use crate::status::Status;
 use driftless_kv::{Events, Unloaded};
@@ -24,8 +25,12 @@ const DELIVERIES_PER_TURN: usize = 2 << 10;
 const DISPATCH_TIME_MAX: Duration = Duration::from_millis(20);
 
 /// Creates a hub, and spawns its dispatcher on the current runtime.
-pub(crate) fn start_hub(backend: &impl Backend, metrics: &Arc<Metrics>) -> Hub {
-    let hub = Hub::new(backend, metrics);
+pub(crate) fn start_hub(
+    backend: &impl Backend,
+    metrics: &Arc<Metrics>,
+    holder: Arc<Holder>,
+) -> Hub {
+    let hub = Hub::new(backend, metrics, holder);
     tokio::spawn(run(Arc::downgrade(&hub.shared), Arc::clone(&hub.shared.new_entries)));
     hub
 }
@@ -77,14 +82,14 @@ impl Dispatcher<'_> {
     }
 
     async fn dispatch(&mut self, events: Unloaded<Events>) -> Result<(), Status> {
-        let HubShared { reader, metrics, state, .. } = self.hub;
+        let HubShared { reader, metrics, state, bytes, .. } = self.hub;
         let mut turn_left = DELIVERIES_PER_TURN;
         for revision in &load(events).await?.revisions {
             let with_previous = state.lock().find(revision, self.matches);
             if self.matches.is_empty() {
                 continue;
             }
-            let shared = SharedRevision::read(revision, &with_previous, reader).await?;
+            let shared = SharedRevision::read(revision, &with_previous, reader, bytes).await?;
             let mut rest = &self.matches[..];
             while !rest.is_empty() {
                 {

@@ -1,5 +1,6 @@
 //! Watch events. Each is encoded once and shared by all watchers.
 
+use super::shared_bytes::SharedBytes;
 use crate::convert;
 use crate::service::call::load;
 use crate::status::Status;
@@ -7,7 +8,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use driftless_api as pb;
 use driftless_kv::{Event, EventKind, KeyValue, Reader, RevisionEvents};
 use prost::Message;
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 
 /// The range of keys of a watcher.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -72,9 +73,11 @@ impl SharedRevision {
         revision: &RevisionEvents,
         with_previous: &[usize],
         reader: &Reader,
+        bytes: &Arc<SharedBytes>,
     ) -> Result<Self, Status> {
         let events = revision.events.iter().map(|event| SharedEvent {
             event: event.clone(),
+            bytes: Arc::clone(bytes),
             previous: None,
             plain: OnceLock::new(),
             with_previous: OnceLock::new(),
@@ -93,6 +96,7 @@ impl SharedRevision {
 #[derive(Debug)]
 pub(super) struct SharedEvent {
     event: Event,
+    bytes: Arc<SharedBytes>,
     previous: Option<KeyValue>,
     plain: OnceLock<Bytes>,
     with_previous: OnceLock<Bytes>,
@@ -127,7 +131,7 @@ impl SharedEvent {
         let mut field = BytesMut::with_capacity(event.encoded_len() + 6);
         field.put_u8(EVENTS_TAG);
         event.encode_length_delimited(&mut field).expect("BytesMut grows");
-        field.freeze()
+        self.bytes.share(self.event.kv.mod_revision, &self.event.kv.key, field.freeze())
     }
 }
 

@@ -7,9 +7,11 @@
 
 use super::event::{Range, SharedRevision};
 use super::index::Index;
+use super::shared_bytes::SharedBytes;
 use super::wakes::{ClientThread, Wakes};
 use crate::backend::Backend;
 use crate::metrics::{Count, Metrics};
+use crate::service::budget::{Holder, SMALL_BYTES};
 use bytes::Bytes;
 use driftless_kv::{EventKind, Events, Follower, Reader, RevisionEvents, Unloaded};
 use parking_lot::Mutex;
@@ -81,6 +83,7 @@ pub(crate) struct Hub {
 pub(super) struct HubShared {
     pub(super) reader: Reader,
     pub(super) metrics: Arc<Metrics>,
+    pub(super) bytes: Arc<SharedBytes>,
     pub(super) new_entries: Arc<Notify>,
     /// Lower revisions do not wake the dispatcher. Without watchers, most writes then cost no wake-up.
     wakes_from: Arc<AtomicI64>,
@@ -101,6 +104,7 @@ pub(super) struct Subscriptions {
     index: Index<(WatcherKey, bool)>,
     watchers: BTreeMap<WatcherKey, Watcher>,
     pub(super) wakes: Wakes,
+    holder: Arc<Holder>,
 }
 
 /// An event of a revision in the range of a watcher.
@@ -133,7 +137,11 @@ struct Watcher {
 impl Hub {
     /// Creates a hub for a member's store. It runs as a task of the current runtime until its
     /// last clone is dropped.
-    pub(super) fn new<B: Backend>(backend: &B, metrics: &Arc<Metrics>) -> Self {
+    pub(super) fn new<B: Backend>(
+        backend: &B,
+        metrics: &Arc<Metrics>,
+        holder: Arc<Holder>,
+    ) -> Self {
         let reader = backend.reader().clone();
         let new_entries = Arc::new(Notify::new());
         let notifier = Arc::clone(&new_entries);
@@ -153,10 +161,12 @@ impl Hub {
             index: Index::new(),
             watchers: BTreeMap::new(),
             wakes: Wakes::default(),
+            holder: Arc::clone(&holder),
         };
         let shared = Arc::new(HubShared {
             reader,
             metrics: Arc::clone(metrics),
+            bytes: Arc::new(SharedBytes::new(holder)),
             new_entries,
             wakes_from,
             dispatched: Notify::new(),
@@ -205,6 +215,10 @@ pub(super) struct HubStream {
 impl HubStream {
     pub(super) fn reader(&self) -> &Reader {
         &self.shared.reader
+    }
+
+    pub(super) fn bytes(&self) -> &Arc<SharedBytes> {
+        &self.shared.bytes
     }
 
     /// A unique number, to distribute periodic work over time.
@@ -297,8 +311,10 @@ impl Lagging {
 }
 
 impl Stream {
-    fn has_room(&self) -> bool {
-        self.queued_events < QUEUE_EVENTS_MAX && self.queued_bytes < QUEUE_BYTES_MAX
+    fn has_room(&self, holder: &Holder) -> bool {
+        self.queued_events < QUEUE_EVENTS_MAX
+            && self.queued_bytes < QUEUE_BYTES_MAX
+            && (self.queued_bytes < SMALL_BYTES || !holder.is_exhausted())
     }
 
     fn wake(&mut self, wakes: &mut Wakes) {
@@ -379,7 +395,7 @@ impl Subscriptions {
             let stream =
                 self.streams.get_mut(&key.0).expect("watchers are removed with their stream");
             stream.wake(&mut self.wakes);
-            if stream.has_room() {
+            if stream.has_room(&self.holder) {
                 let events = events.map(|event| event.field(watcher.prev_kv).clone()).collect();
                 stream.push(Delivery { watch_id: key.1, revision: revision.revision, events });
             } else {

@@ -9,14 +9,16 @@ mod event;
 mod hub;
 mod index;
 mod output;
+mod shared_bytes;
 mod stream;
 mod wakes;
 
 pub(crate) use dispatcher::start_hub;
 pub(crate) use hub::Hub;
+pub(super) use output::Recipient;
 
 use super::auth::{Auth, Credentials};
-use super::call::{Call, Requests, Responses};
+use super::call::{Call, Requests};
 use super::member::LocalMember;
 use crate::backend::Backend;
 use crate::status::Status;
@@ -38,11 +40,11 @@ impl<B: Backend> Watches<B> {
     pub(super) async fn watch(
         &self,
         requests: impl Requests,
-        responses: Responses,
+        recipient: Recipient,
         call: Call,
         credentials: Credentials<'_>,
     ) -> Result<(), Status> {
-        let stream = WatchStream::new(&self.member, &self.auth, &self.hub, responses, credentials);
+        let stream = WatchStream::new(&self.member, &self.auth, &self.hub, recipient, credentials);
         stream.run(requests, call.require_leader).await
     }
 }

@@ -3,7 +3,7 @@
 use super::Session;
 use super::fast_path::is_short;
 use crate::backend::Backend;
-use crate::edge::calls::{LONG_BYTES, StreamCall, StreamPart};
+use crate::edge::calls::{HELD_BYTES, LONG_BYTES, StreamCall, StreamPart};
 use crate::edge::http2::head::{CallHead, Path};
 use crate::edge::http2::slot::CallState;
 use crate::edge::work::{Answer, UnaryCall, Work};
@@ -130,7 +130,10 @@ where
     }
 
     fn grant_windows(&mut self) {
-        while let Some((key, bytes)) = self.window_budget.grant_next() {
+        // While memory is short, each connection sends one large request at a time.
+        while (self.window_budget.is_unused() || !self.services.holder().is_exhausted())
+            && let Some((key, bytes)) = self.window_budget.grant_next()
+        {
             self.slots[key].granted = bytes;
             self.connection.grow_receive_window(key, bytes);
         }
@@ -138,6 +141,7 @@ where
 
     /// A request was processed or dropped: others may have its part of the budget.
     fn release_window(&mut self, key: StreamKey) {
+        self.release_request(key);
         let granted = std::mem::take(&mut self.slots[key].granted);
         if granted > 0 {
             self.window_budget.release(granted);
@@ -199,7 +203,13 @@ where
                 slot.state = CallState::Idle;
                 self.release_window(key);
                 match answer {
-                    Answer::Message(message) => {
+                    Answer::Message(mut message) => {
+                        if !self.connection.responds_at_once(key, message.len()) {
+                            self.holdings.is_waiting = true;
+                            if message.len() <= HELD_BYTES {
+                                message = self.services.holder().hold(message);
+                            }
+                        }
                         if message.len() > LONG_BYTES {
                             self.mark_expensive(key);
                         }
@@ -207,14 +217,18 @@ where
                     }
                     Answer::Compressed(message) => {
                         self.start_grpc_response(key, Encoding::Gzip);
-                        self.connection.send_data(key, message);
+                        self.holdings.is_waiting = true;
+                        self.connection.send_data(key, self.services.holder().hold(message));
                         let end = ResponseEnd::Status(Status::new(Code::Ok, "").into());
                         self.connection.end_response(key, end);
                     }
                     Answer::Refused(status) => {
                         self.connection.respond_with_status(key, &status.into());
                     }
-                    Answer::Page(page) => self.send_page(key, is_head, page),
+                    Answer::Page(mut page) => {
+                        page.text = self.services.holder().hold(page.text);
+                        self.send_page(key, is_head, page);
+                    }
                 }
             }
             CallState::Streaming { call } => {
@@ -234,6 +248,7 @@ where
                         }
                     }
                 }
+                self.holdings.is_waiting = true;
             }
             CallState::Gateway(_) => self.poll_gateway(key),
         }

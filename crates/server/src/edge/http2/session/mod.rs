@@ -4,6 +4,7 @@
 //! ready, and writes all their output at once. Unary calls are futures that this task owns, not tasks of
 //! their own. The memory of a call is reused for the next.
 
+mod budget;
 mod calls;
 mod fast_path;
 mod memory;
@@ -11,6 +12,7 @@ mod plain;
 mod timeouts;
 mod waste;
 
+pub(super) use budget::Request;
 pub(super) use memory::Memory;
 
 use super::head::CallHead;
@@ -19,6 +21,7 @@ use crate::backend::Backend;
 use crate::edge::limits::ConnectionLimits;
 use crate::edge::work::{Answer, Work};
 use crate::service::Services;
+use budget::Holdings;
 use driftless_http2::{Connection, ConnectionError, Event, Limits, WindowBudget, WokenCalls};
 use std::cell::Cell;
 use std::collections::VecDeque;
@@ -50,6 +53,7 @@ const SLOTS_KEPT: usize = 64;
 /// The numbers of futures that are not calls.
 const TIMER: usize = usize::MAX;
 const STOP: usize = usize::MAX - 1;
+const BUDGET: usize = usize::MAX - 2;
 
 thread_local! {
     /// The read buffer, which all connections of a thread share.
@@ -76,6 +80,7 @@ pub(super) struct Session<B, Io, A, F> {
     slots: Vec<Slot<F>>,
     window_budget: WindowBudget,
     memory: Memory,
+    holdings: Holdings,
     /// The number of short calls since the last expensive one.
     short_calls: usize,
     is_on_fast_path: bool,
@@ -129,6 +134,7 @@ where
             slots: Vec::new(),
             window_budget: WindowBudget::default(),
             memory,
+            holdings: Holdings::default(),
             short_calls: 0,
             is_on_fast_path: false,
             has_backlog: false,
@@ -180,6 +186,7 @@ where
             self.slots.truncate(SLOTS_KEPT);
         }
         self.count_memory();
+        self.update_budget();
         let is_more_to_poll = !self.ready.is_empty();
         if is_more_to_poll || is_more_to_read || is_more_to_write || is_unblocked {
             // Other tasks have their turn first.
@@ -203,6 +210,7 @@ where
                     }
                 }
                 TIMER => self.timeouts.check(&mut self.connection, &self.limits)?,
+                BUDGET => self.check_progress(),
                 key => self.poll_call(key),
             }
             if self.ready.is_empty() || self.must_move() || self.has_used(TURN_TIME) {
@@ -282,7 +290,9 @@ where
                 }
                 Ok(Some(Event::Data { key, bytes, is_ended })) => {
                     self.count_data(key, bytes.len(), is_ended);
-                    self.receive_data(key, bytes, is_ended);
+                    if self.hold_request(key, bytes.len(), is_ended) {
+                        self.receive_data(key, bytes, is_ended);
+                    }
                 }
                 Ok(Some(Event::Reset { key })) => self.cancel_call(key),
                 Ok(None) => return bytes,

@@ -72,6 +72,7 @@ where
 
     /// Continues a call through the JSON gateway.
     pub(super) fn poll_gateway(&mut self, key: StreamKey) {
+        self.holdings.is_waiting = true;
         let slot = &mut self.slots[key];
         let mut context = Context::from_waker(&slot.waker);
         let CallState::Gateway(call) = &mut slot.state else { return };
@@ -107,6 +108,7 @@ where
 
     /// Sends a response in plain HTTP, for HEAD without its body.
     pub(super) fn send_page(&mut self, key: StreamKey, is_head: bool, page: Page) {
+        self.holdings.is_waiting = true;
         put_head(&mut self.connection, key, &page, Some(page.text.len()));
         if !is_head {
             self.connection.send_data(key, page.text);

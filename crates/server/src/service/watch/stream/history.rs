@@ -38,16 +38,28 @@ impl<B: Backend> WatchStream<'_, B> {
                 return self.cancel_compacted(watch_id, compacted.compact_revision).await;
             }
         };
-        let next = events.next_revision;
-        let mut batch = Batch { revision: next - 1, ..Batch::default() };
-        for revision in &events.revisions {
+        let (mut next, mut batch) = (events.next_revision, Batch::default());
+        for revision in events.revisions {
+            // The store has not counted the previous values.
+            if batch.bytes >= 2 * BATCH_BYTES {
+                next = revision.revision;
+                break;
+            }
             let is_accepted = |n: &usize| filters.accept(revision.events[*n].kind);
             let accepted: Vec<usize> = (0..revision.events.len()).filter(is_accepted).collect();
             let with_previous = if *prev_kv { &accepted[..] } else { &[] };
-            let shared = SharedRevision::read(revision, with_previous, reader).await?;
+            let shared =
+                SharedRevision::read(&revision, with_previous, reader, self.hub.bytes()).await?;
             for n in accepted {
                 batch.push(shared.events[n].field(*prev_kv).clone());
             }
+        }
+        batch.revision = next - 1;
+        if !self.output.has_room(batch.bytes) {
+            // It is read again afterwards.
+            let bytes = std::mem::take(&mut batch).bytes;
+            self.lagging.push_back(watch_id);
+            return self.output.wait_for_room(bytes).await;
         }
         self.check_users().await?;
         let Some(watcher) = self.watchers.get_mut(&watch_id) else { return Ok(()) };

@@ -5,7 +5,7 @@ mod progress;
 
 use super::event::{Range, response_bytes};
 use super::hub::{Filters, Hub, HubStream, Lagging};
-use super::output::{CANCELED, Output};
+use super::output::{CANCELED, Output, Recipient};
 use crate::backend::Backend;
 use crate::grpc::MESSAGE_BYTES_MAX;
 use crate::metrics::Count;
@@ -29,7 +29,7 @@ const NO_WATCHER: i64 = -1;
 /// Maximum number of watchers on a stream.
 const WATCHERS_MAX: usize = 100_000;
 
-/// The approximate size of a response with events. Several responses wait for each slow client, so
+/// The approximate size of a response with events and their previous values. Several responses wait for each slow client, so
 /// larger ones would need too much memory.
 const BATCH_BYTES: usize = 64 << 10;
 
@@ -87,14 +87,14 @@ impl<'a, B: Backend> WatchStream<'a, B> {
         member: &'a LocalMember<B>,
         auth: &'a Auth<B>,
         hub: &Hub,
-        responses: Responses,
+        recipient: Recipient,
         credentials: Credentials<'a>,
     ) -> Self {
         let wake = Arc::new(Notify::new());
         let stopping = member.stopping();
         Self {
-            output: Output::new(responses.clone(), stopping.clone()),
-            responses,
+            responses: recipient.responses.clone(),
+            output: Output::new(recipient, stopping.clone()),
             credentials,
             user: auth.stream_user(credentials),
             auth_epoch: member.backend().reader().auth_epoch(),

@@ -1,0 +1,259 @@
+//! The memory of a member stays within the formula of the manual, whatever its clients leave unread.
+#![cfg(target_os = "linux")]
+
+use crate::common::{DRIFTLESS, Process, command};
+use bytes::{Buf as _, Bytes, BytesMut};
+use driftless_api as pb;
+use driftless_harness::{ServerMember, initial_cluster};
+use driftless_server::grpc::encode;
+use h2::client::{ResponseFuture, SendRequest};
+use h2::{Reason, RecvStream, SendStream};
+use prost::Message;
+use std::time::Duration;
+use tokio::net::TcpStream;
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+
+const MB: usize = 1_000_000;
+const PATIENCE: Duration = Duration::from_secs(240);
+
+/// The formula in `docs/operators/operations.md`, for a store whose values are all cached.
+fn formula(store_bytes: usize, connections: usize, waiting_calls: usize) -> usize {
+    2 * store_bytes + 200 * MB + 800 * MB + connections * MB / 2 + waiting_calls * MB / 50
+}
+
+struct Member {
+    process: Process,
+    address: String,
+    _directory: tempfile::TempDir,
+}
+
+struct Call {
+    response: ResponseFuture,
+    _request: SendStream<Bytes>,
+}
+
+struct Messages {
+    body: RecvStream,
+    buffer: BytesMut,
+    _request: SendStream<Bytes>,
+}
+
+impl Member {
+    fn start() -> Self {
+        let (member, directory) = (ServerMember::on_loopback("m"), tempfile::tempdir().unwrap());
+        let options = member.options(&directory.path().join("m"), &initial_cluster([&member]));
+        let mut process = Process::spawn(command(DRIFTLESS).arg("serve").args(options));
+        process.expect("ready to serve client requests");
+        Self { process, address: member.client_address, _directory: directory }
+    }
+
+    async fn connect(&self) -> SendRequest<Bytes> {
+        let stream = TcpStream::connect(&self.address).await.unwrap();
+        stream.set_nodelay(true).unwrap();
+        let mut builder = h2::client::Builder::new();
+        builder.initial_connection_window_size(1 << 30);
+        let (client, connection) = builder.handshake(stream).await.unwrap();
+        tokio::spawn(connection);
+        client
+    }
+
+    fn peak_bytes(&self) -> usize {
+        let status = std::fs::read_to_string(format!("/proc/{}/status", self.process.pid()));
+        let status = status.unwrap();
+        let mut words = status.split_whitespace().skip_while(|word| *word != "VmHWM:");
+        words.nth(1).unwrap().parse::<usize>().unwrap() << 10
+    }
+}
+
+async fn call(client: &SendRequest<Bytes>, path: &str, body: Bytes, is_ended: bool) -> Call {
+    let request = http::Request::post(format!("http://x/etcdserverpb.{path}"));
+    let request = request.header("content-type", "application/grpc").body(()).unwrap();
+    let mut client = client.clone().ready().await.unwrap();
+    let (response, mut request) = client.send_request(request, false).unwrap();
+    request.send_data(body, is_ended).unwrap();
+    Call { response, _request: request }
+}
+
+impl Call {
+    async fn messages(self) -> Result<Messages, h2::Error> {
+        let Self { response, _request: request } = self;
+        let body = timeout(PATIENCE, response).await.unwrap()?.into_body();
+        Ok(Messages { body, buffer: BytesMut::new(), _request: request })
+    }
+}
+
+impl Messages {
+    async fn next<M: Message + Default>(&mut self) -> Result<M, h2::Error> {
+        loop {
+            if let Some(length) = self.buffer.get(1..5).map(|mut it| it.get_u32() as usize)
+                && self.buffer.len() >= 5 + length
+            {
+                return Ok(M::decode(self.buffer.split_to(5 + length).freeze().slice(5..)).unwrap());
+            }
+            let piece = timeout(PATIENCE, self.body.data()).await.unwrap().unwrap()?;
+            self.body.flow_control().release_capacity(piece.len())?;
+            self.buffer.extend_from_slice(&piece);
+        }
+    }
+}
+
+fn put_request(key: &str, bytes: usize) -> Bytes {
+    let (key, value) = (key.to_owned().into(), vec![7; bytes].into());
+    encode(&pb::PutRequest { key, value, ..Default::default() })
+}
+
+async fn put(client: &SendRequest<Bytes>, key: &str, bytes: usize) {
+    let put = call(client, "KV/Put", put_request(key, bytes), true).await;
+    put.messages().await.unwrap().next::<pb::PutResponse>().await.unwrap();
+}
+
+async fn get(client: &SendRequest<Bytes>, key: &'static str) -> Call {
+    let request = pb::RangeRequest { key: key.into(), ..Default::default() };
+    call(client, "KV/Range", encode(&request), true).await
+}
+
+async fn watch(client: &SendRequest<Bytes>, key: &str, start_revision: i64) -> Messages {
+    let key = key.to_owned().into();
+    let create =
+        pb::WatchCreateRequest { key, start_revision, prev_kv: true, ..Default::default() };
+    let request_union = Some(pb::watch_request::RequestUnion::CreateRequest(create));
+    let watch = call(client, "Watch/Watch", encode(&pb::WatchRequest { request_union }), false);
+    let mut messages = watch.await.messages().await.unwrap();
+    assert!(messages.next::<pb::WatchResponse>().await.unwrap().created);
+    messages
+}
+
+#[tokio::test]
+async fn watchers_that_do_not_read_share_their_events_and_miss_none() {
+    let member = Member::start();
+    let (writer, mut watchers) = (member.connect().await, Vec::new());
+    for _ in 0..100 {
+        watchers.push(watch(&member.connect().await, "k", 0).await);
+    }
+    for _ in 0..12 {
+        put(&writer, "k", MB).await;
+    }
+    for _ in 0..50 {
+        watchers.push(watch(&member.connect().await, "k", 2).await);
+    }
+    for number in [0, 149] {
+        let mut next = 2;
+        while next < 14 {
+            for event in watchers[number].next::<pb::WatchResponse>().await.unwrap().events {
+                assert_eq!(event.kv.unwrap().mod_revision, next);
+                assert_eq!(event.prev_kv.map(|it| it.value.len()), (next > 2).then_some(MB));
+                next += 1;
+            }
+        }
+    }
+    let peak = member.peak_bytes();
+    println!("peak: {} MB", peak / MB);
+    assert!(peak < 300 * MB, "{peak}");
+}
+
+#[tokio::test]
+async fn previous_values_count_in_the_size_of_a_response() {
+    let member = Member::start();
+    let client = member.connect().await;
+    let keys = ["a", "b", "c", "d"];
+    for bytes in [MB, 1] {
+        for key in keys {
+            put(&client, key, bytes).await;
+        }
+    }
+    let (key, range_end) = ("a".into(), "z".into());
+    let create = pb::WatchCreateRequest {
+        key,
+        range_end,
+        start_revision: 6,
+        prev_kv: true,
+        ..Default::default()
+    };
+    let request_union = Some(pb::watch_request::RequestUnion::CreateRequest(create));
+    let watch = call(&client, "Watch/Watch", encode(&pb::WatchRequest { request_union }), false);
+    let mut messages = watch.await.messages().await.unwrap();
+    assert!(messages.next::<pb::WatchResponse>().await.unwrap().created);
+    for revision in 6..10 {
+        let response: pb::WatchResponse = messages.next().await.unwrap();
+        assert_eq!((response.header.unwrap().revision, response.events.len()), (revision, 1));
+    }
+}
+
+/// The neighbours ask for 2 GB, and read nothing.
+#[tokio::test]
+async fn unread_responses_stay_within_the_formula_and_others_are_served() {
+    let member = Member::start();
+    let reader = member.connect().await;
+    put(&reader, "k", MB).await;
+    let mut watcher = watch(&member.connect().await, "k", 2).await;
+    let (mut neighbours, mut calls) = (Vec::new(), Vec::new());
+    for _ in 0..4 {
+        let client = member.connect().await;
+        for _ in 0..500 {
+            calls.push(get(&client, "k").await);
+        }
+        neighbours.push(client);
+    }
+    // Above the limit, a connection gets no more before it has read or lost what it has.
+    let mut begun = JoinSet::new();
+    for call in calls {
+        begun.spawn(call.messages());
+    }
+    let mut unread = Vec::new();
+    while unread.len() < 600 {
+        unread.push(begun.join_next().await.unwrap().unwrap());
+        if unread.len() % 50 == 0 {
+            put(&reader, "other", MB / 4).await;
+            let mut messages = get(&reader, "k").await.messages().await.unwrap();
+            assert_eq!(messages.next::<pb::RangeResponse>().await.unwrap().kvs[0].value.len(), MB);
+        }
+    }
+    let peak = member.peak_bytes();
+    println!("peak: {} MB", peak / MB);
+    assert!(peak < formula(4 * MB, 6, 2_000), "{peak}");
+    // It holds little, so it has lost nothing.
+    assert_eq!(watcher.next::<pb::WatchResponse>().await.unwrap().events.len(), 1);
+    for response in unread {
+        if let Err(error) = async { response?.next::<pb::RangeResponse>().await }.await {
+            return assert_eq!(error.reason(), Some(Reason::CANCEL));
+        }
+    }
+    panic!("no response was cancelled");
+}
+
+#[tokio::test]
+#[ignore = "long: .ci/run runs it"]
+async fn a_client_that_reads_gets_more_than_the_budget() {
+    let member = Member::start();
+    let client = member.connect().await;
+    put(&client, "k", MB).await;
+    let mut responses = JoinSet::new();
+    for _ in 0..320 {
+        let get = get(&client, "k").await;
+        responses.spawn(async {
+            let response: pb::RangeResponse = get.messages().await?.next().await?;
+            Ok::<_, h2::Error>(response.kvs[0].value.len())
+        });
+    }
+    while let Some(bytes) = responses.join_next().await {
+        assert_eq!(bytes.unwrap().unwrap(), MB);
+    }
+}
+
+#[tokio::test]
+async fn incomplete_requests_are_taken_back() {
+    let member = Member::start();
+    let (incomplete, mut refusals) = (put_request("k", MB).slice(..100_000), JoinSet::new());
+    let client = member.connect().await;
+    for _ in 0..1_500 {
+        let watch = call(&client, "Watch/Watch", incomplete.clone(), false).await;
+        refusals.spawn(async { watch.messages().await?.next::<pb::WatchResponse>().await });
+    }
+    let error = refusals.join_next().await.unwrap().unwrap().unwrap_err();
+    assert_eq!(error.reason(), Some(Reason::REFUSED_STREAM));
+    put(&member.connect().await, "k", MB).await;
+    let peak = member.peak_bytes();
+    println!("peak: {} MB", peak / MB);
+    assert!(peak < formula(MB, 2, 1_500), "{peak}");
+}
