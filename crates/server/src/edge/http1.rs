@@ -156,3 +156,30 @@ impl Body for Lines {
         })
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::service::budget::Budget;
+    use std::sync::Arc;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_connection_is_closed_only_if_it_is_stalled_and_memory_is_short() {
+        for (held, sent, is_closed) in
+            [(1 << 30, 1, true), (1 << 30, PROGRESS_BYTES, false), (1 << 20, 0, false)]
+        {
+            let (holder, sent_bytes) = (Arc::new(Budget::default()).holder(), AtomicUsize::new(0));
+            let _response = holder.charge(held);
+            let read = async {
+                for _ in 0..20 {
+                    sent_bytes.fetch_add(sent, Relaxed);
+                    tokio::time::sleep(CHECK_INTERVAL / 2).await;
+                }
+            };
+            tokio::select! {
+                () = must_give_back(&holder, &sent_bytes) => assert!(is_closed),
+                () = read => assert!(!is_closed),
+            }
+        }
+    }
+}
