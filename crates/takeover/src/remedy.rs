@@ -82,6 +82,7 @@ impl View {
         // Such a promise can keep every log of etcd from being elected.
         let has_promised_more =
             |(_, it): (u64, &Report)| it.log < it.promise.last || it.promise.needs_all_voters;
+        let can_roll_back = |id| waiting().any(|(other, it)| other == id && it.can_roll_back);
         let best = waiting().max_by_key(|(id, it)| (it.promise.last, *id));
         if !self.has_whole_history {
             Remedy::Migrate
@@ -98,9 +99,9 @@ impl View {
             Remedy::Migrate
         } else if !any(&[UnknownHistory]) && !waiting().any(has_promised_more) {
             Remedy::Migrate
-        } else if waiting().all(|(_, it)| it.can_roll_back) {
+        } else if self.own.is_majority(can_roll_back) {
             Remedy::CatchUp
-        } else if any(&[Relation::Silent, OtherHistory, UnknownHistory]) {
+        } else if any(&[Relation::Silent, OtherHistory]) {
             Remedy::Force(best.map_or(self.id, |(id, _)| id))
         } else {
             Remedy::Migrate
