@@ -68,9 +68,11 @@ pub(crate) fn run(arguments: &HandBackArguments) -> Result<(), Failure> {
         let folders = kept.join(" and ");
         format!("The files of Driftless are in {folders}. Keep them until etcd serves: with them, the member can rejoin Driftless.\n")
     });
+    let log = arguments.wal_dir.as_ref().map(|it| format!(", and --wal-dir {}", it.display()));
     print(&format!(
-        "{shown} belongs to etcd\n{}{}Next: start etcd with this member's usual options.\n",
+        "{shown} belongs to etcd\n{}{}Next: start etcd with this member's usual options{}.\n",
         content.unwrap_or_default(),
         kept.unwrap_or_default(),
+        log.unwrap_or_default(),
     ))
 }

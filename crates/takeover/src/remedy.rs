@@ -84,6 +84,11 @@ impl View {
             |(_, it): (u64, &Report)| it.log < it.promise.last || it.promise.needs_all_voters;
         let can_roll_back = |id| waiting().any(|(other, it)| other == id && it.can_roll_back);
         let best = waiting().max_by_key(|(id, it)| (it.promise.last, *id));
+        // A majority is migrated, and an election cannot end.
+        let is_stuck = self.own.is_majority(takes_part)
+            && !any(&[Relation::Etcd])
+            && !self.is_busy()
+            && (any(&[UnknownHistory]) || waiting().any(has_promised_more));
         if !self.has_whole_history {
             Remedy::Migrate
         } else if any(&[Unreachable, NotHeard]) {
@@ -95,9 +100,7 @@ impl View {
             Remedy::Replace
         } else if let Some(id) = outdated {
             Remedy::Restart(*id)
-        } else if !self.own.is_majority(takes_part) || any(&[Relation::Etcd]) || self.is_busy() {
-            Remedy::Migrate
-        } else if !any(&[UnknownHistory]) && !waiting().any(has_promised_more) {
+        } else if !is_stuck {
             Remedy::Migrate
         } else if self.own.is_majority(can_roll_back) {
             Remedy::CatchUp

@@ -228,7 +228,7 @@ impl View {
                 return Step::Fence;
             }
             Step::Vote(candidate) => {
-                (self.own.promise.term, self.own.vote) = (term, Some(candidate))
+                (self.own.promise.term, self.own.vote) = (term, Some(candidate));
             }
             Step::Create(_) => self.own.stage = Stage::Donor,
             Step::Wait | Step::Fence | Step::Join(_) => {}
@@ -245,7 +245,9 @@ impl View {
             let takes_part = |id| match self.peers.get(&id) {
                 _ if id == self.id => true,
                 _ if !self.is_linked(id) => false,
-                Some(Peer::Waiting(report)) => report.may_join(offer),
+                Some(Peer::Waiting(report)) => {
+                    report.may_join(offer) && self.shares_history(report, &offer.cluster)
+                }
                 Some(Peer::Running { offer: theirs, .. }) => {
                     theirs.as_ref().is_none_or(|theirs| theirs.cluster.id == offer.cluster.id)
                 }
@@ -261,6 +263,14 @@ impl View {
         };
         let (offer, _) = offers.filter(is_possible).max_by_key(|(offer, _)| offer.last_term)?;
         Some(&offer.cluster)
+    }
+
+    /// Whether another member will find that it belongs to the history of a cluster which this one joins.
+    fn shares_history(&self, other: &Report, cluster: &Successor) -> bool {
+        let is_same = |history: &History| history.compare(&other.history) == Comparison::Same;
+        other.offer.as_ref().is_some_and(|offer| offer.cluster.id == cluster.id)
+            || is_same(&self.history)
+            || is_same(&cluster.history)
     }
 
     /// Whether a cluster belongs to the history of this member.

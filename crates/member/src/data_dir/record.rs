@@ -4,6 +4,7 @@ use super::disk::{self, remove, sync};
 use super::{DataDir, MEMBER};
 use driftless_takeover::internal::{History, Position, Successor};
 use serde::{Deserialize, Serialize};
+use std::os::unix::fs::{MetadataExt as _, lchown};
 use std::{fs, io};
 
 const RECORD: &str = "member/origin";
@@ -108,6 +109,9 @@ impl DataDir {
     pub(super) fn set_record(&self, record: &Record) -> io::Result<()> {
         let text = serde_json::to_vec(record)?;
         disk::replace(&self.at(RECORD), &self.at(NEW_RECORD), &text)?;
+        // A hand-back by root may be killed long before it gives its files to the member's user.
+        let owner = self.at(MEMBER).metadata()?;
+        let _ = lchown(self.at(RECORD), Some(owner.uid()), Some(owner.gid()));
         sync(&self.at(MEMBER))
     }
 

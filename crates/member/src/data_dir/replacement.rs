@@ -13,7 +13,7 @@
 //! and an undo needs no disk space. The numbers order the replacements of one directory without a clock.
 
 use super::disk::{copy, create_directory, create_file, remove, rename, sync};
-use super::{FILES, GUARD, LOCK, MEMBER, Owner, UPGRADED, is_file_of_log, log_dir};
+use super::{ETCD_LOG, FILES, GUARD, LOCK, MEMBER, Owner, UPGRADED, is_file_of_log, log_dir};
 use driftless::RealDisk;
 use rustix::fs::{FlockOperation, flock};
 use sha1::{Digest as _, Sha1};
@@ -95,6 +95,15 @@ pub enum ReplacementError {
     /// The option `--wal-dir` is missing or wrong.
     #[error("the log of this member is in {0}: repeat the command with --wal-dir {0}")]
     WalDir(PathBuf),
+    /// The option `--wal-dir` is missing, and only etcd knows its value.
+    #[error("the log of etcd is not in this directory: repeat the command with etcd's --wal-dir")]
+    EtcdWalDir,
+    /// The old data cannot be used without its log.
+    #[error(
+        "the log of the old data is missing in {0}, so nothing was changed. etcd empties its --wal-dir \
+         when it starts without data. Restore that folder, or keep the present data"
+    )]
+    LogMissing(PathBuf),
     /// A file operation failed.
     #[error("{0}. Fix the cause, and repeat the command")]
     Io(#[from] io::Error),
@@ -232,6 +241,12 @@ impl Replacement {
             _ => self.check()?,
         }
         let _locks = self.lock_data()?;
+        if let (Phase::Done, [data, log]) = (self.record.phase, &self.places()[..])
+            && has_log_elsewhere(&data.kept.join(OLD))
+            && !log.kept.exists()
+        {
+            return Err(ReplacementError::LogMissing(log.kept.clone()));
+        }
         if matches!(self.record.phase, Phase::NewIn | Phase::Done | Phase::NewOut) {
             self.advance(Phase::NewOut)?;
             self.places().iter().try_for_each(|place| place.move_out(NEW))?;
@@ -271,6 +286,10 @@ impl Replacement {
             && last.number > self.record.number
         {
             return Err(ReplacementError::Superseded(last.label.clone()));
+        }
+        let is_etcd = self.root.join(GUARD).is_dir();
+        if !has_moved && self.wal_dir.is_none() && is_etcd && has_log_elsewhere(&self.root) {
+            return Err(ReplacementError::EtcdWalDir);
         }
         let given = self.read(WAL_DIR)?;
         let given = (has_moved && !given.is_empty()).then(|| PathBuf::from(given));
@@ -361,6 +380,12 @@ impl Replacement {
 /// The label of a replacement that was interrupted while it moved the data of this directory.
 pub(super) fn unfinished_in(root: &Path) -> Option<String> {
     records_in(root).ok()?.into_iter().find(Record::is_moving).map(|it| it.label)
+}
+
+/// Whether the data in this directory, of either program, has its log in a `--wal-dir`.
+fn has_log_elsewhere(root: &Path) -> bool {
+    root.join(GUARD).is_dir() && names_in(&root.join(ETCD_LOG)).is_ok_and(|names| names.is_empty())
+        || root.join(FILES).join(RealDisk::LOG_FOLDER).exists()
 }
 
 /// The data directory or the directory of the log.

@@ -230,3 +230,15 @@ fn a_log_in_another_directory_needs_its_option() {
     machine.restore("a").unwrap();
     assert!(matches!(without().undo(), Err(ReplacementError::WalDir(_))));
 }
+
+#[test]
+fn the_log_of_etcd_is_neither_left_behind_nor_missing_after_an_undo() {
+    let machine = Machine::with(&["data/member/snap/db", "wal/0.wal"]);
+    let without_option = Replacement::open(&machine.at("data"), None, "a").unwrap().begin("a");
+    assert!(matches!(without_option, Err(ReplacementError::EtcdWalDir)));
+    machine.restore("a").unwrap();
+    // As etcd does when it starts without data.
+    durably(|| fs::remove_dir_all(machine.at("wal")).unwrap());
+    assert!(matches!(machine.undo("a"), Err(ReplacementError::LogMissing(_))));
+    assert!(machine.at(STATE).exists());
+}

@@ -176,7 +176,7 @@ async fn check_paths(
                         )),
                         // A restored log is recognised by its keys, which only the member compares.
                         Relation::UnknownHistory if files.last.0 > 1 => findings.obstacles.push(format!(
-                            "{name} has waited for so long that the logs have no entry in common, and \
+                            "the log of {name} has no entry in common with this one, so \
                              clients would pause until a further member is migrated. {CATCH_UP}"
                         )),
                         _ => {}

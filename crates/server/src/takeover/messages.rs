@@ -81,18 +81,24 @@ impl Takeover<'_> {
         let remedy = match self.view.remedy() {
             Remedy::Migrate => {
                 let others = others.join(", ");
-                return format!("waiting until a majority of the members is migrated: {others}. {way_back}");
+                return format!(
+                    "waiting until a majority of the members is migrated: {others}. {way_back}"
+                );
             }
             Remedy::Connect => USE_TCP.to_owned(),
-            Remedy::CatchUp => format!("Migrate the other members. If they are down: {CATCH_UP}"),
+            Remedy::CatchUp => {
+                format!("Migrate the other members, if there are any. Otherwise: {CATCH_UP}")
+            }
             Remedy::Restart(id) => format!(
-                "Start the members that do not answer. If that does not help, stop {}, run `driftless \
+                "If all members run and this does not end, stop {}, run `driftless \
                  hand-back` there, and start it again",
                 self.name(id)
             ),
-            Remedy::Replace => "A majority runs Driftless without this member. If that cluster has the \
-                right data, replace this member (docs/guides/replace-member.md). Otherwise, stop those members"
-                .to_owned(),
+            Remedy::Replace => {
+                "A majority runs Driftless without this member. If that cluster has the \
+                right data, replace this member. Otherwise, stop those members"
+                    .to_owned()
+            }
             Remedy::Force(id) => format!(
                 "Start Driftless on the members that do not answer. If they are lost for good, stop all \
                  others, and start {} with --force-new-cluster",
