@@ -183,7 +183,7 @@ async fn serve_once(
     let builder = peer_pages.serve_on(builder);
     let builder = builder.unassigned_addresses(unassigned);
     let node = start_node(&config, builder, start_mode, addresses).map_err(ServeError::Start)?;
-    let first_index = taken_over.map(|taken_over| taken_over.first_index);
+    let first_snapshot = taken_over.map(|it| (it.first_index, it.creation_time));
     // A member also starts on a full disk.
     let _ = data_dir.set_quota(config.quota_backend_bytes.map_or(-1, u64::cast_signed));
     let runtimes = client_threads.runtimes();
@@ -274,7 +274,7 @@ async fn serve_once(
 
     let result = tokio::select! {
         () = stopped => Ok(ControlFlow::Break(())),
-        () = etcd::stalls(services.backend(), &config, first_index) => Ok(ControlFlow::Continue(())),
+        () = etcd::stalls(services.backend(), &config, first_snapshot) => Ok(ControlFlow::Continue(())),
         ended = node.wait() => match ended {
             // As in etcd, removal is not a failure.
             Err(NodeFailure::Stopped(StopReason::Removed)) => {

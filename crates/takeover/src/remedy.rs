@@ -121,6 +121,7 @@ impl View {
         let is_migrated = |id| id == self.id || self.relation(id) == Relation::Migrated;
         self.peers.values().any(|peer| *peer == Peer::Etcd)
             && !self.etcd_has_majority()
+            && !self.is_busy()
             && !self.best_log().is_majority(is_migrated)
             && self.remedy() == Remedy::Migrate
     }

@@ -212,6 +212,12 @@ impl View {
         self.reached_by.insert(id);
     }
 
+    /// Offers the cluster that this donor creates, so that the others start their nodes meanwhile.
+    pub fn set_created(&mut self, cluster: Successor) {
+        assert_eq!(self.own.stage, Stage::Donor, "only the winner of an election has a cluster");
+        self.own.offer = Some(Offer { last_term: cluster.first.term, cluster });
+    }
+
     /// Takes the next step.
     pub fn advance(&mut self) -> Step {
         let (step, term) = match self.cluster_to_join() {

@@ -43,7 +43,9 @@ fn with_failed_transfer(has_wal_dir: bool) -> Migration {
     for name in ["n1", "n2"] {
         migration.start("driftless", name, &NO_ELECTION);
     }
-    migration.cluster.process("n1").expect(RUNS);
+    for name in ["n1", "n2"] {
+        migration.cluster.process(name).expect(RUNS);
+    }
     let snapshots = migration.cluster.files("n1").join("snapshots");
     fs::remove_dir(&snapshots).and_then(|()| fs::write(&snapshots, "")).unwrap();
     migration.migrate("n2", &[]);

@@ -57,16 +57,20 @@ pub(super) fn add_members(origin: &mut Origin, taken_over: &TakenOver) {
     origin.unassigned.clear();
 }
 
-/// Returns when a new cluster has no leader for long, before it has committed an entry after `first_index`.
-/// The member then returns to the takeover, which may choose another log.
+/// Returns when a new cluster has no leader for long, before it has committed an entry after its first
+/// snapshot. The member then returns to the takeover, which may choose another log. `first_snapshot` has
+/// its index, and the time that the donor may need for it.
 pub(super) async fn stalls(
     backend: &impl Backend,
     config: &MemberConfig,
-    first_index: Option<u64>,
+    first_snapshot: Option<(u64, Duration)>,
 ) {
-    let (limit, mut led_at) =
-        (WAIT_MIN.max(ELECTIONS_MAX * config.election_timeout), Instant::now());
-    while first_index.is_some_and(|first| backend.status().commit_index.0 <= first) {
+    let Some((first_index, creation_time)) = first_snapshot else {
+        return std::future::pending().await;
+    };
+    let limit = WAIT_MIN.max(ELECTIONS_MAX * config.election_timeout) + creation_time;
+    let mut led_at = Instant::now();
+    while backend.status().commit_index.0 <= first_index {
         if backend.status().leader.is_some() {
             led_at = Instant::now();
         } else if led_at.elapsed() >= limit {

@@ -39,6 +39,8 @@ use tokio::time::{Instant, sleep_until};
 
 /// How long a member listens for a running cluster before it loads a state that it would not need.
 const LOAD_DELAY: Duration = Duration::from_millis(50);
+/// The speed at which a slow donor writes its state.
+const CREATED_BYTES_PER_SECOND: u64 = 20_000_000;
 /// Further members in the reports of others are ignored.
 const MEMBERS_MAX: usize = 256;
 
@@ -48,6 +50,8 @@ pub(crate) struct TakenOver {
     pub(crate) members: Vec<Member>,
     /// The index of the cluster's first snapshot. The takeover ends when a later entry is committed.
     pub(crate) first_index: u64,
+    /// How long the donor may still need to write that snapshot.
+    pub(crate) creation_time: Duration,
     /// Keeps a hand-back out until the node has its own lock.
     pub(crate) _files: Arc<EtcdMember>,
 }
@@ -362,8 +366,10 @@ impl<'a> Takeover<'a> {
         let (mut secret, first_index) = ([0; 32], cluster.first.index);
         getrandom::fill(&mut secret).map_err(|error| ServeError::System(error.into()))?;
         cluster.id = state.successor_id(secret).map_err(|error| failed(self.config, error))?;
-        let (term, directory, id) =
-            (self.enter(cluster).await?, Arc::clone(&self.directory), self.id);
+        let term = self.enter(cluster.clone()).await?;
+        self.view.set_created(cluster);
+        self.publish_report();
+        let (directory, id) = (Arc::clone(&self.directory), self.id);
         let created = spawn_blocking(move || {
             let target = directory.reserve().map_err(BackupError::Create)?;
             state.continue_cluster(id, term - 1, secret, target).map(|()| state)
@@ -389,7 +395,9 @@ impl<'a> Takeover<'a> {
 
     fn taken_over(&self, first_index: u64) -> TakenOver {
         let members = self.members.values().cloned().collect();
-        TakenOver { members, first_index, _files: Arc::clone(&self.files) }
+        let creation_time =
+            Duration::from_secs(self.files.database_bytes() / CREATED_BYTES_PER_SECOND);
+        TakenOver { members, first_index, creation_time, _files: Arc::clone(&self.files) }
     }
 
     async fn on_disk(

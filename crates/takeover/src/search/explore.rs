@@ -92,7 +92,9 @@ pub(super) fn walk(start: &World, scope: Scope, seed: u64) -> Result<(), Failure
             Action::Restore(_) if world.machines.iter().any(|it| it.disk.history() == 1) => {
                 8 * u8::from(is_operator)
             }
-            Action::Kill(_) | Action::CopyFiles(_) => 4 * u8::from(is_operator),
+            Action::Kill(_) | Action::CopyFiles(_) | Action::FailToCreate(_) => {
+                4 * u8::from(is_operator)
+            }
             action if action.is_of_operator() => u8::from(is_operator),
             _ if is_operator => 0,
             Action::Elect(..) | Action::Write(_) | Action::Purge(_) => 3,
@@ -184,6 +186,7 @@ fn actions(world: &World, scope: Scope) -> Vec<Action> {
         }
         if scope == Scope::Everything {
             actions.push(Action::CopyFiles(id));
+            actions.extend(world.is_creating(id).then_some(Action::FailToCreate(id)));
             actions.extend(machine.log().map(|_| Action::RaiseTerm(id)));
         }
         if matches!(machine.program, Program::Waiting(_) | Program::WaitingInRelease(_)) {

@@ -27,6 +27,8 @@ pub(super) enum Action {
     CopyFiles(usize),
     BringBackOldFiles(usize),
     LoseDisk(usize),
+    /// The donor has offered its cluster, but ends before its files are complete.
+    FailToCreate(usize),
     /// The first member can no longer open connections to the second, or can again.
     ToggleCut(usize, usize),
     // Either program.
@@ -117,6 +119,17 @@ impl World {
         (0..2).find(|history| self.is_majority(|id| self.is_intact(id, *history)))
     }
 
+    /// Whether the member is a donor whose node has done nothing yet.
+    pub(super) fn is_creating(&self, id: usize) -> bool {
+        let Machine { disk, program, .. } = &self.machines[id];
+        let is_new = |Node { cluster, log }: &Node| {
+            (log.last(), log.term.into(), disk.promise.term)
+                == (cluster.first, cluster.first.term, cluster.first.term)
+                && disk.kept.iter().all(|(kept, _)| *kept != cluster.id)
+        };
+        *program == Program::Node && disk.node.as_ref().is_some_and(is_new)
+    }
+
     /// Whether frames of Driftless pass in this direction.
     pub(super) fn has_path(&self, from: usize, to: usize) -> bool {
         !self.cuts.contains(&(from, to)) && !self.proxies.contains(&(from, to))
@@ -191,6 +204,14 @@ impl World {
             Action::Purge(id) => {
                 let disk = &mut self.machines[id].disk;
                 disk.purged = disk.purged.max(disk.etcd.commit - 1);
+            }
+            Action::FailToCreate(id) => {
+                let machine = &mut self.machines[id];
+                machine.run(Program::None);
+                machine.disk.node = None;
+                self.joined.retain(|(cluster, member)| {
+                    (*member, *cluster & 0xff) != (id, machine.disk.promise.term)
+                });
             }
             Action::Ask(id, other) => self.ask(id, other),
             Action::Advance(id) => self.advance(id)?,
