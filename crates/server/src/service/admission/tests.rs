@@ -1,3 +1,5 @@
+//! The order in which the queue gives turns, and the work that it drops.
+
 use super::*;
 use std::sync::mpsc;
 use std::time::Duration;
