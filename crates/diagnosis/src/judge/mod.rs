@@ -115,8 +115,11 @@ impl<'a> Case<'a> {
 
     /// Whether a member that runs is taken for the leader. It may report no facts.
     fn leader_known(&self) -> bool {
-        let leads = |id: &String| self.members.iter().any(|it| it.id == *id && self.runs(it));
-        self.reporting().iter().any(|(_, facts)| facts.leader.as_ref().is_some_and(leads))
+        self.reporting().iter().any(|(_, facts)| self.follows_running_member(facts))
+    }
+
+    fn follows_running_member(&self, facts: &Facts) -> bool {
+        self.members.iter().any(|it| facts.leader.as_ref() == Some(&it.id) && self.runs(it))
     }
 
     /// What the other members that have reported recently say about a member.
@@ -156,6 +159,8 @@ impl<'a> Case<'a> {
         let (total, working) =
             (voters().count(), voters().filter(|it| self.is_working(it)).count());
         let survives = quorum::spare(self.members, |it| self.is_working(it)).unwrap_or(0);
+        let unknown = voters().filter(|it| self.has_no_known_fault(it) && !self.is_working(it));
+        let unknown = list(unknown.map(Member::label));
         let unseen = self.unseen_majority();
         let outage = self.outage().filter(|_| unseen.is_none());
         let has_absent = self.findings.iter().any(|it| it.cause <= Cause::CutOff)
@@ -175,6 +180,10 @@ impl<'a> Case<'a> {
         let more = if working < total { " more" } else { "" };
         let cluster = if self.is_etcd() { "The etcd cluster" } else { "The cluster" };
         let summary = outage.or(unseen).unwrap_or_else(|| match survives {
+            n if !unknown.is_empty() => format!(
+                "{cluster} serves, but the state of {unknown} is not known here. Failures that it \
+                 is known to survive: {n}."
+            ),
             0 => format!("{cluster} serves, but survives no{more} failures of voters."),
             1 => format!("{cluster} survives the failure of 1{more} voter."),
             n => format!("{cluster} survives the failure of {n}{more} voters."),

@@ -33,6 +33,11 @@ pub(super) fn is_broken(facts: &Facts, link: &Link) -> bool {
     silence(facts, link).is_some() || fails(link.contact) && link.failing_ms >= SETTLED_MS
 }
 
+/// Whether the other end has sent something, or has answered the last probe.
+pub(super) fn is_answered(link: &Link) -> bool {
+    [link.heard_ms, link.probed_ms].into_iter().flatten().any(|ms| ms <= PROBED_MS)
+}
+
 /// Whether a member is known to run, but to accept no connections of clients.
 fn is_full(member: &Member) -> bool {
     member.fresh().is_some_and(|facts| facts.is_at_connection_limit)

@@ -1,6 +1,6 @@
 //! Whether entries are committed, and which voters could form a quorum now.
 
-use super::presence::is_broken;
+use super::presence::{is_answered, is_broken};
 use super::{Case, list, majority};
 use crate::{Cause, Contact, Facts, Member, Program, Service};
 use std::collections::BTreeMap;
@@ -57,8 +57,25 @@ impl Case<'_> {
         self.runs(member) && !links.any(|link| link.to == member.id && is_broken(facts, link))
     }
 
-    /// Whether a member could be part of a quorum now.
+    /// Whether a member is known to be able to be part of a quorum now.
     pub(super) fn is_working(&self, member: &Member) -> bool {
+        self.has_no_known_fault(member) && self.is_confirmed(member)
+    }
+
+    /// Whether there is a recent sign that a member leads or follows the leader. Another follower cannot give
+    /// that sign: a member also answers its probes while it is cut off from the leader.
+    fn is_confirmed(&self, member: &Member) -> bool {
+        let mut of_leader = self.leader().into_iter().flat_map(|(_, facts)| &facts.links);
+        match (of_leader.find(|link| link.to == member.id), member.fresh()) {
+            (Some(link), _) => is_answered(link),
+            (None, Some(own)) => self.follows_running_member(own),
+            (None, None) => self.links_to(member).iter().any(|(_, facts, link)| {
+                facts.leader.as_ref() == Some(&member.id) && is_answered(link)
+            }),
+        }
+    }
+
+    pub(super) fn has_no_known_fault(&self, member: &Member) -> bool {
         use Cause::{Behind, CutOff, Differs, Failing, FullDisk};
         // The unknown cause may be its link or its disk.
         let fails_writes = self.has(member, &[Failing])

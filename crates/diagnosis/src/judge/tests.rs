@@ -423,3 +423,47 @@ fn the_last_facts_of_a_member_that_was_handed_back_say_nothing_about_etcd() {
         with_programs([Program::Etcd, Program::Etcd, Program::Driftless].map(Some), |_| ());
     assert_eq!(verdict.summary, "A majority runs etcd. Whether it serves is not known here.");
 }
+
+#[test]
+fn a_voter_counts_only_with_a_recent_sign_that_it_works() {
+    // An idle follower, n2, has no recent facts of the others.
+    let idle = |change: &dyn Fn(&mut [Member])| {
+        let mut all = healthy();
+        (facts(&mut all, 2).is_idle, facts(&mut all, 2).age_ms) = (true, 0);
+        link(&mut all, 2, 1).heard_ms = Some(60_000);
+        (facts(&mut all, 1).age_ms, facts(&mut all, 3).age_ms) = (60_000, 60_000);
+        change(&mut all);
+        let verdict = judge(&mut all);
+        let allowed: Vec<bool> = all.iter().map(|it| may_stop(&all, it).is_ok()).collect();
+        (verdict.survives, allowed, verdict.summary.contains("is not known here"))
+    };
+    // n3 may be cut off from the leader, although it answers probes.
+    assert_eq!(idle(&|_| ()), (0, vec![false, false, true], true));
+    assert_eq!(idle(&|all| fail(all, 2, 3, 25_000)), (0, vec![false, false, true], false));
+    assert_eq!(idle(&|all| link(all, 2, 1).probed_ms = None), (0, vec![false; 3], true));
+    for reporting in [1, 3] {
+        assert_eq!(idle(&|all| facts(all, reporting).age_ms = 0), (1, vec![true; 3], false));
+    }
+    let leaderless = |all: &mut [Member]| (facts(all, 3).age_ms, facts(all, 3).leader) = (0, None);
+    assert_eq!(idle(&leaderless).0, 0);
+    // It has hung since before the leader's first probe.
+    let unprobed = |all: &mut [Member]| {
+        (facts(all, 1).age_ms, facts(all, 1).is_idle) = (0, true);
+        (link(all, 1, 3).heard_ms, link(all, 1, 3).probed_ms) = (Some(60_000), None);
+    };
+    assert_eq!(idle(&unprobed), (0, vec![false, false, true], true));
+}
+
+#[test]
+fn the_report_of_a_later_version_is_readable() {
+    let page = r#"{"later": 1, "programs": {"a": "later"},
+        "verdict": {"state": "degraded", "survives": 1, "later": [], "problems": [
+            {"cause": "later", "text": "t", "remedy": "r", "link": "page#later", "later": {}}]},
+        "members": [{"id": "a", "contact": "later", "later": null, "facts": {"later": 1.5,
+            "failing": ["later"], "links": [{"contact": "later", "later": 1}], "disk": {"later": 1}}}]}"#;
+    let report: StatusReport = serde_json::from_str(page).unwrap();
+    assert_eq!(serde_json::from_str::<StatusPage>(page).unwrap().report, report);
+    let problem = &report.verdict.problems[0];
+    assert_eq!((problem.cause, problem.name()), (Cause::Unknown, "later"));
+    assert_eq!(report.members[0].facts.as_ref().unwrap().failing, [Service::Other]);
+}

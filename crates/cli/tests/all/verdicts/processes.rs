@@ -124,7 +124,8 @@ fn mixed_versions() {
     cluster.expect(&Expected::degraded(MixedVersions, "n3", 1));
     // The members exchange their measurements through the leader, which this release cannot do.
     super::make_leader(&cluster, "n3");
-    cluster.expect(&Expected::degraded(MixedVersions, "n3", 1));
+    // So n2 knows nothing of n1, and does not count it.
+    cluster.expect(&Expected::degraded(MixedVersions, "n3", 1).observed_by(None));
     cluster.stop("n3");
     let upgraded = cluster.command("n3", "new", &cluster.initial_cluster(3), &TIMING);
     cluster.running.push(("n3".to_owned(), Process::spawn(upgraded)));
