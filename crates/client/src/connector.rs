@@ -6,6 +6,7 @@ use crate::{Endpoint, Error};
 use driftless_api as pb;
 use driftless_api::client::{ClientChannel, HealthClient, Login};
 use driftless_tls::{Stream, Tls, TlsOptions};
+use driftless_url::{canonical, socket_name};
 use hyper_util::rt::TokioIo;
 use std::error::Error as _;
 use std::io;
@@ -92,13 +93,13 @@ impl Connector {
     /// Connects to a member.
     #[doc(hidden)]
     pub async fn open(&self, endpoint: &Endpoint) -> io::Result<Stream<TcpStream>> {
-        self.secure(TcpStream::connect(endpoint.as_str()).await?, endpoint).await
+        self.secure(dial(endpoint.as_str()).await?, endpoint).await
     }
 
     /// Whether the server at `endpoint` has a certificate that is valid for `other`.
     #[doc(hidden)]
     pub async fn has_certificate_of(&self, endpoint: &Endpoint, other: &Endpoint) -> bool {
-        let Ok(stream) = TcpStream::connect(endpoint.as_str()).await else { return false };
+        let Ok(stream) = dial(endpoint.as_str()).await else { return false };
         self.uses_tls(other) && self.secure(stream, other).await.is_ok()
     }
 
@@ -199,6 +200,11 @@ impl Connector {
     }
 }
 
+/// Opens a TCP connection to `host:port`.
+pub(crate) async fn dial(address: &str) -> io::Result<TcpStream> {
+    TcpStream::connect(socket_name(address)?).await
+}
+
 /// Connects to a member without TLS.
 pub fn connect(endpoint: &Endpoint, within: Duration) -> Connecting<'_, Channel> {
     Box::pin(async move { opened(within, channel_builder(endpoint, within)?.connect()).await })
@@ -209,7 +215,7 @@ fn channel_builder(
     endpoint: &Endpoint,
     within: Duration,
 ) -> Result<tonic::transport::Endpoint, String> {
-    let builder = tonic::transport::Endpoint::from_shared(format!("http://{endpoint}"))
+    let builder = tonic::transport::Endpoint::from_shared(canonical(&format!("http://{endpoint}")))
         .map_err(|error| error.to_string())?
         .connect_timeout(within)
         .tcp_nodelay(true)
@@ -238,7 +244,7 @@ pub async fn accepts_connections(member: &pb::Member, within: Duration) -> io::R
     let mut reached = Err(io::ErrorKind::AddrNotAvailable.into());
     for url in &member.peer_urls {
         let Ok(endpoint) = url.parse::<Endpoint>() else { continue };
-        let calling = TcpStream::connect(endpoint.as_str());
+        let calling = dial(endpoint.as_str());
         reached = timeout(within, calling).await.unwrap_or(Err(io::ErrorKind::TimedOut.into()));
         if reached.is_ok() {
             break;

@@ -1,8 +1,8 @@
 //! Reads a page of a member's port for clients, such as `/status`.
 
+use crate::connector::dial;
 use crate::{Connector, Endpoint};
 use std::io;
-use tokio::net::TcpStream;
 
 /// A larger page is not from a member.
 const PAGE_BYTES_MAX: usize = 4 << 20;
@@ -17,7 +17,7 @@ impl Connector {
         path: &str,
         connected: impl FnOnce(),
     ) -> io::Result<Option<Vec<u8>>> {
-        let stream = TcpStream::connect(endpoint.as_str()).await?;
+        let stream = dial(endpoint.as_str()).await?;
         connected();
         let stream = self.secure(stream, endpoint).await?;
         let (mut sender, connection) =

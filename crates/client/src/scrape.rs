@@ -1,8 +1,8 @@
 //! Reads a member's `/metrics`.
 
+use crate::connector::dial;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
-use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 /// The text of `/metrics`.
@@ -20,7 +20,7 @@ impl Metrics {
 
 /// The metrics of the member at `host:port`, if it answers within `max_wait`.
 pub async fn scrape(endpoint: &str, max_wait: Duration) -> Option<Metrics> {
-    let fetching = async { fetch(TcpStream::connect(endpoint).await.ok()?, endpoint).await };
+    let fetching = async { fetch(dial(endpoint).await.ok()?, endpoint).await };
     timeout(max_wait, fetching).await.ok()?
 }
 

@@ -3,9 +3,8 @@
 
 use crate::url::elements;
 use crate::{ConfigError, Url};
+use driftless_url::socket_addresses;
 use sha1::{Digest, Sha1};
-use std::collections::BTreeSet;
-use std::net::{SocketAddr, ToSocketAddrs};
 
 /// The initial cluster, from `--initial-cluster` and `--initial-cluster-token`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -119,7 +118,7 @@ impl InitialCluster {
         if let Some(advertised) = advertised {
             let advertised = Url::parse_list("initial-advertise-peer-urls", advertised)?;
             let named = &member.peer_urls;
-            if !are_same(named, &advertised) && !have_same_addresses(named, &advertised) {
+            if !are_same(named, &advertised) {
                 let list = |urls: &[Url]| {
                     urls.iter().map(Url::to_string).collect::<Vec<String>>().join(",")
                 };
@@ -135,27 +134,20 @@ impl InitialCluster {
     }
 }
 
-/// Whether both lists contain the same URLs, in any order.
+/// Whether both lists contain the same URLs, in any order. As in etcd, one list may contain a host
+/// name, and the other its address.
 fn are_same(some: &[Url], others: &[Url]) -> bool {
-    let holds = |urls: &[Url], url: &Url| urls.iter().any(|known| known.is_same(url));
+    let addresses = |url: &Url| socket_addresses(&url.address()).unwrap_or_default();
+    let leads_to = |one: &Url, other: &Url| {
+        (one.is_tls(), one.port) == (other.is_tls(), other.port) && {
+            let found = addresses(one);
+            addresses(other).iter().any(|it| found.contains(it))
+        }
+    };
+    let holds = |urls: &[Url], url: &Url| {
+        urls.iter().any(|it| it.is_same(url)) || urls.iter().any(|it| leads_to(it, url))
+    };
     some.iter().all(|url| holds(others, url)) && others.iter().all(|url| holds(some, url))
-}
-
-/// Whether the hosts of both lists resolve to the same addresses. As in etcd, one list may contain
-/// a host name, and the other its address.
-fn have_same_addresses(some: &[Url], others: &[Url]) -> bool {
-    let ports = |urls: &[Url]| -> BTreeSet<(bool, u16)> {
-        urls.iter().map(|url| (url.is_tls(), url.port)).collect()
-    };
-    if ports(some) != ports(others) {
-        return false;
-    }
-    let addresses = |urls: &[Url]| -> Option<BTreeSet<SocketAddr>> {
-        let found: Result<Vec<_>, _> =
-            urls.iter().map(|url| url.address().to_socket_addrs()).collect();
-        Some(found.ok()?.into_iter().flatten().filter(SocketAddr::is_ipv4).collect())
-    };
-    addresses(some).is_some_and(|found| !found.is_empty() && Some(found) == addresses(others))
 }
 
 fn strings(urls: &[Url]) -> Vec<String> {

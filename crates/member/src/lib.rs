@@ -27,3 +27,6 @@ pub use read_only::{VerifyError, verify_log};
 #[doc(hidden)]
 pub use url::elements;
 pub use url::{Endpoint, Url};
+
+#[doc(hidden)]
+pub use driftless_url::{canonical, ip_address, share_address, socket_addresses, socket_name};

@@ -2,9 +2,8 @@
 //! schemes are `https` and `unixs`.
 
 use crate::ConfigError;
-use driftless_url::{Malformed, Scheme, host_and_port, split_scheme};
+use driftless_url::{Malformed, Scheme, host_and_port, ip_address, share_address, split_scheme};
 use std::fmt;
-use std::net::IpAddr;
 
 /// The schemes of Unix sockets.
 const UNIX: &str = "unix://";
@@ -81,18 +80,24 @@ impl Url {
         self.host.starts_with(UNIX) || self.host.starts_with(UNIXS)
     }
 
-    /// Whether both URLs have the same scheme, host and port. The case of the host is ignored.
+    /// Whether both URLs have the same scheme, host and port. Their spelling is ignored.
     #[doc(hidden)]
     pub fn is_same(&self, other: &Self) -> bool {
-        self.port == other.port && self.host.eq_ignore_ascii_case(&other.host)
+        share_address([self.to_string()], [other.to_string()])
     }
 
     /// Whether the host is `0.0.0.0` or `[::]`, which means all addresses of a machine. Other
     /// machines cannot connect to it.
     #[doc(hidden)]
     pub fn is_unspecified(&self) -> bool {
-        let host = self.host_name().trim_start_matches('[').trim_end_matches(']');
-        host.parse::<IpAddr>().is_ok_and(|address| address.is_unspecified())
+        ip_address(self.host_name()).is_some_and(|(ip, _)| ip.is_unspecified())
+    }
+
+    /// Whether only this machine can connect to the host.
+    #[doc(hidden)]
+    pub fn is_loopback(&self) -> bool {
+        let host = self.host_name();
+        ip_address(host).map_or(host.eq_ignore_ascii_case("localhost"), |(ip, _)| ip.is_loopback())
     }
 }
 

@@ -12,6 +12,7 @@ use driftless::{
 };
 use driftless_api as pb;
 use driftless_member::data_dir::DataDir;
+use driftless_member::share_address;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::task::JoinSet;
@@ -156,8 +157,7 @@ async fn has_run_before(config: &Options<'_>) -> Result<bool, OriginError> {
             }
             Peer::Running(members) => {
                 let mut served = members.iter().filter(|member| !member.client_urls.is_empty());
-                has_run |=
-                    served.any(|member| member.peer_urls.iter().any(|url| own.contains(url)));
+                has_run |= served.any(|member| share_address(&member.peer_urls, own.iter()));
             }
             Peer::Etcd | Peer::Waiting | Peer::Silent(_) => {}
         }
@@ -255,8 +255,7 @@ fn from_cluster(
 
 /// The name in `--initial-cluster` of the member with one of these URLs.
 fn name_of(config: &Options<'_>, urls: &[String]) -> String {
-    let has_url =
-        |named: &&InitialMember| strings(&named.peer_urls).iter().any(|url| urls.contains(url));
+    let has_url = |named: &&InitialMember| share_address(strings(&named.peer_urls), urls);
     let named = config.initial_cluster.members.iter().find(has_url);
     named.map(|named| named.name.clone()).unwrap_or_default()
 }

@@ -23,7 +23,8 @@ impl VerifiedAddresses {
         let refused = Err(TlsFailure::Address(address));
         let hosts = Certificate::parse(der).and_then(|certificate| certificate.hosts());
         let Some(Hosts { names, addresses }) = hosts else { return refused };
-        if names.is_empty() && addresses.is_empty() || addresses.contains(&address) {
+        let is_listed = addresses.iter().any(|it| it.to_canonical() == address);
+        if names.is_empty() && addresses.is_empty() || is_listed {
             return Ok(());
         }
         let verified = (address, der.to_vec());

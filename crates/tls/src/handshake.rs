@@ -73,7 +73,8 @@ fn server_name(authority: &str) -> &str {
         return file;
     }
     let host = authority.rsplit_once(':').map_or(authority, |(host, _)| host);
-    host.trim_start_matches('[').trim_end_matches(']')
+    // A certificate has no zones.
+    host.trim_start_matches('[').split([']', '%']).next().unwrap_or(host)
 }
 
 #[cfg(test)]
@@ -86,6 +87,7 @@ mod tests {
             ("member-1:2380", "member-1"),
             ("10.0.0.1:2380", "10.0.0.1"),
             ("[::1]:2380", "::1"),
+            ("[fe80::1%25eth0]:2380", "fe80::1"),
             ("/run/driftless/member-1", "member-1"),
         ] {
             assert_eq!(server_name(authority), expected);

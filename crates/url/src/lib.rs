@@ -6,6 +6,9 @@
 
 #![forbid(unsafe_code)]
 
+use std::io;
+use std::net::{IpAddr, SocketAddr, ToSocketAddrs as _};
+
 /// The scheme of an address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scheme {
@@ -65,6 +68,63 @@ pub fn host_and_port(text: &str) -> Result<(&str, u16), Malformed<'_>> {
     Ok((host, port.parse().map_err(|_| Malformed::Port(port))?))
 }
 
+/// The IP address that a host is, and its zone. `None` for a host name.
+///
+/// `[::ffff:10.0.0.1]` is `10.0.0.1`. A zone follows `%25`, as in a URL (RFC 6874), or `%`. Only a
+/// link-local address has one.
+pub fn ip_address(host: &str) -> Option<(IpAddr, Option<&str>)> {
+    let host = host.strip_prefix('[').and_then(|it| it.strip_suffix(']')).unwrap_or(host);
+    let (ip, zone) = host.split_once('%').map_or((host, None), |(ip, zone)| (ip, Some(zone)));
+    let ip = ip.parse::<IpAddr>().ok()?.to_canonical();
+    let zone = zone.filter(|_| matches!(ip, IpAddr::V6(ip) if ip.is_unicast_link_local()));
+    Some((ip, zone.map(|it| it.strip_prefix("25").filter(|it| !it.is_empty()).unwrap_or(it))))
+}
+
+/// `host:port` in the form that the system's resolver takes.
+pub fn socket_name(text: &str) -> io::Result<(String, u16)> {
+    let parts = text.rsplit_once(':').and_then(|(host, port)| Some((host, port.parse().ok()?)));
+    let invalid = || io::Error::new(io::ErrorKind::InvalidInput, "invalid socket address");
+    let (host, port) = parts.ok_or_else(invalid)?;
+    let host = match ip_address(host) {
+        Some((ip, Some(zone))) => format!("{ip}%{zone}"),
+        Some((ip, None)) => ip.to_string(),
+        None => host.to_owned(),
+    };
+    Ok((host, port))
+}
+
+/// The addresses of `host:port`. The lookup of a host name blocks the thread.
+pub fn socket_addresses(text: &str) -> io::Result<Vec<SocketAddr>> {
+    Ok(socket_name(text)?.to_socket_addrs()?.collect())
+}
+
+/// One spelling for all spellings of an address, to compare them. IDs are derived from the given one.
+pub fn canonical(address: &str) -> String {
+    let address = address.trim().trim_end_matches('/');
+    let (scheme, rest) = match split_scheme(address) {
+        (Scheme::Tcp { tls }, rest) => (if tls { "https://" } else { "http://" }, rest),
+        (Scheme::Missing, rest) => ("", rest),
+        _ => return address.to_owned(),
+    };
+    match socket_name(rest) {
+        Ok((host, port)) if host.contains(':') => format!("{scheme}[{host}]:{port}"),
+        Ok((host, port)) => format!("{scheme}{}:{port}", host.to_ascii_lowercase()),
+        Err(_) => address.to_owned(),
+    }
+}
+
+/// Whether two lists have an address in common, in any spelling.
+pub fn share_address(
+    some: impl IntoIterator<Item: AsRef<str>>,
+    others: impl IntoIterator<Item: AsRef<str>>,
+) -> bool {
+    let some: Vec<String> = some.into_iter().map(|it| canonical(it.as_ref())).collect();
+    others
+        .into_iter()
+        .map(|it| canonical(it.as_ref()))
+        .any(|it| !it.is_empty() && some.contains(&it))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -96,5 +156,37 @@ mod tests {
         }
         assert_eq!(host_and_port("h"), Err(Malformed::NoPort));
         assert_eq!(host_and_port("h:65536"), Err(Malformed::Port("65536")));
+    }
+
+    #[test]
+    fn all_spellings_of_an_address_are_the_same_and_no_others() {
+        let groups: [&[&str]; 10] = [
+            &["http://[::1]:1", "HTTP://[0:0:0:0:0:0:0:1]:01/", "http://[::0001%25lo]:1"],
+            &["https://[::1]:1"],
+            &["http://[::1]:2"],
+            &["[2001:db8::a]:1", "[2001:0DB8:0::A]:1", "[2001:db8::0.0.0.10]:1"],
+            &["127.0.0.1:1", "[::ffff:127.0.0.1]:1", "[::FFFF:7f00:1]:1"],
+            &["[fe80::1%eth0]:1", "[FE80:0::1%25eth0]:1"],
+            &["[fe80::1%25]:1", "[fe80::1%2525]:1"],
+            &["http://node:1", "http://Node:1"],
+            &["unix://node:1"],
+            &["unix://Node:1"],
+        ];
+        let all = || (0..).zip(groups).flat_map(|(n, all)| all.iter().map(move |it| (n, it)));
+        for (group, one) in all() {
+            for (other_group, other) in all() {
+                assert_eq!(share_address([one], [other]), group == other_group, "{one} {other}");
+            }
+        }
+        assert!(!share_address([""], [""]));
+    }
+
+    #[cfg(target_os = "linux")]
+    #[test]
+    fn a_zone_is_the_name_or_the_number_of_an_interface() {
+        for zone in ["%25lo", "%lo", "%251", "%1"] {
+            let found = socket_addresses(&format!("[fe80::1{zone}]:7")).unwrap();
+            assert_eq!(found, ["[fe80::1%1]:7".parse().unwrap()], "{zone}");
+        }
     }
 }

@@ -138,7 +138,7 @@ impl<M: StateMachine> Builder<M> {
         for (id, address) in (1..).zip(addresses.filter(|it: &String| !it.trim().is_empty())) {
             // The list replaces an address that was given for this ID before.
             self.members.remove(&NodeId(id));
-            let is_repeated = self.members.values().any(|other| other.trim() == address.trim());
+            let is_repeated = driftless_url::share_address(self.members.values(), [&address]);
             if is_repeated || !address::parse(&address).all(|it| it.is_complete()) {
                 self.bad_member = Some(address.clone());
             }

@@ -4,10 +4,11 @@ use crate::error::StartError;
 use crate::net::address::{self, Address};
 use crate::net::security::{Security, no_tls};
 use crate::net::unix_socket::{UnixPeerListener, as_stream, unix_path};
+use driftless_url::{host_and_port, ip_address, socket_addresses};
 use socket2::{Domain, Protocol, SockRef, Socket, Type};
 use std::future::poll_fn;
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, Shutdown, SocketAddr, TcpListener, ToSocketAddrs};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, Shutdown, SocketAddr, TcpListener};
 use std::task::Poll;
 use tokio::net::TcpStream;
 
@@ -33,7 +34,7 @@ impl Binder {
     /// Listens on `host:port`. Returns no listeners if earlier ones of this binder already cover
     /// the address.
     pub fn bind(&mut self, address: &str) -> io::Result<Vec<TcpListener>> {
-        let mut addresses: Vec<SocketAddr> = address.to_socket_addrs()?.collect();
+        let mut addresses = socket_addresses(address)?;
         // IPv4 comes first, so that an error is returned if its port is in use: clients without
         // IPv6 must be able to connect.
         addresses.sort_by_key(SocketAddr::is_ipv6);
@@ -74,7 +75,7 @@ impl Binder {
     fn covers(&self, address: SocketAddr) -> bool {
         self.bound.iter().any(|bound| {
             let is_of_all = bound.ip().is_unspecified() && (bound.is_ipv6() || address.is_ipv4());
-            bound.port() == address.port() && (bound.ip() == address.ip() || is_of_all)
+            *bound == address || is_of_all && bound.port() == address.port()
         })
     }
 }
@@ -148,10 +149,11 @@ impl PeerListener {
         security: Option<&dyn Security>,
     ) -> Result<Self, StartError> {
         let mut parsed: Vec<Address<'_>> = address::parse(addresses).collect();
-        let is_unspecified = |address: &Address<'_>| {
-            address.host.starts_with("0.0.0.0:") || address.host.starts_with("[::]:")
+        let unspecified = |address: &Address<'_>| {
+            let (ip, _) = ip_address(host_and_port(address.host).ok()?.0)?;
+            ip.is_unspecified().then_some(ip)
         };
-        parsed.sort_by_key(|address| !is_unspecified(address));
+        parsed.sort_by_key(|address| unspecified(address).is_none());
         let mut listeners: Vec<PeerPort<tokio::net::TcpListener>> = Vec::new();
         let mut unix_listeners = Vec::new();
         for address in &parsed {
@@ -185,9 +187,9 @@ impl PeerListener {
             return Err(StartError::Listen { address: addresses.to_owned(), error });
         };
         let mut address = first.listener.local_addr().map_err(StartError::System)?;
-        if parsed.first().is_some_and(|address| address.host.starts_with("0.0.0.0:")) {
+        if let Some(ip) = parsed.first().and_then(unspecified) {
             // Report the configured address, although the socket may be bound to `[::]`.
-            address.set_ip(std::net::Ipv4Addr::UNSPECIFIED.into());
+            address.set_ip(ip);
         }
         Ok(Self { listeners, unix_listeners, address })
     }

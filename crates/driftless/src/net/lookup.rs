@@ -9,6 +9,7 @@ use driftless_node::Members;
 use driftless_node::codec::PeerFrame;
 use driftless_node::codec::frame::{HEADER_BYTES, frame_len};
 use driftless_node::raft::NodeId;
+use driftless_url::share_address;
 use std::io;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -134,6 +135,10 @@ async fn exchange(
     stream.read_exact(&mut frame[HEADER_BYTES..]).await?;
     match PeerFrame::decode(&frame.into()) {
         Ok((_, PeerFrame::LookupReply { cluster_id, member, membership, addresses })) => {
+            // The other member compares the addresses as text.
+            let is_own =
+                |(_, it): &(&NodeId, &String)| share_address(own.split(','), it.split(','));
+            let member = member.or_else(|| addresses.iter().find(is_own).map(|(id, _)| *id));
             let address = |id| addresses.get(&id).cloned();
             let members = Members::of(&membership, address);
             Ok(LookupResult { cluster_id: ClusterId(cluster_id), member, members })

@@ -5,10 +5,11 @@
 //! clients, so each lookup has its own thread. There is at most one lookup for each host.
 
 use crate::net::unix_socket::{connect_unix, unix_path};
+use driftless_url::{canonical, socket_addresses};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::io;
-use std::net::{SocketAddr, ToSocketAddrs};
+use std::net::SocketAddr;
 use tokio::net::TcpStream;
 use tokio::sync::watch;
 
@@ -20,10 +21,10 @@ static LOOKUPS: Mutex<BTreeMap<String, Lookup>> = Mutex::new(BTreeMap::new());
 
 /// The addresses of `host:port`.
 pub(crate) async fn resolve(host: &str) -> io::Result<Vec<SocketAddr>> {
-    if let Ok(address) = host.parse() {
+    if let Ok(address) = canonical(host).parse() {
         return Ok(vec![address]);
     }
-    let mut lookup = begin(host, |host| Ok(host.to_socket_addrs()?.collect()))?;
+    let mut lookup = begin(host, socket_addresses)?;
     let found = lookup.wait_for(Option::is_some).await.map_err(io::Error::other)?;
     found.clone().unwrap_or_else(|| Ok(Vec::new())).map_err(io::Error::other)
 }

@@ -2,6 +2,7 @@
 
 use crate::config::{MemberConfig, Url};
 use driftless_api as pb;
+use driftless_member::canonical;
 use std::collections::BTreeSet;
 
 /// The log message about the `--initial-*` options of member `own`, which has
@@ -43,11 +44,11 @@ fn urls<'a>(texts: impl Iterator<Item = &'a str>) -> Option<BTreeSet<String>> {
     let texts = texts.map(str::trim).filter(|text| !text.is_empty());
     let url = |text| Url::parse_list("initial-cluster", text).ok();
     let urls: Option<Vec<Vec<Url>>> = texts.map(url).collect();
-    Some(urls?.iter().flatten().map(Url::to_string).collect())
+    Some(urls?.iter().flatten().map(|url| canonical(&url.to_string())).collect())
 }
 
 fn known_urls<'a>(members: impl IntoIterator<Item = &'a pb::Member>) -> BTreeSet<String> {
-    members.into_iter().flat_map(|member| &member.peer_urls).cloned().collect()
+    members.into_iter().flat_map(|member| &member.peer_urls).map(|url| canonical(url)).collect()
 }
 
 #[cfg(test)]

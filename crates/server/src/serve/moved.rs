@@ -6,6 +6,7 @@ use crate::config::MemberConfig;
 use crate::origin::advertised_peer_urls;
 use crate::service::urls_of;
 use driftless::{ClusterId, MemberChange, NodeId, RequestError, Tls, lookup_with_tls};
+use driftless_member::{Url, share_address};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -31,7 +32,7 @@ pub(super) async fn publish_new_address<B: Backend>(
     };
     let is_taken = |member: &driftless::Member| {
         let urls = urls_of(member.address.as_deref().unwrap_or_default());
-        urls_of(&new).iter().any(|url| urls.contains(url))
+        share_address(urls_of(&new), urls)
     };
     let members = backend.members().members;
     // Options that lack members are from an earlier time.
@@ -65,5 +66,5 @@ pub(super) async fn publish_new_address<B: Backend>(
 
 /// Whether one of these URLs can be reached only from this machine.
 fn is_local(urls: &str) -> bool {
-    ["//localhost:", "//127.", "//[::1]"].iter().any(|host| urls.contains(host))
+    urls.split(',').any(|url| Url::parse("peer-urls", url).is_ok_and(|url| url.is_loopback()))
 }

@@ -68,8 +68,11 @@ fn load<'a>(
         IdentityFiles { certificate: directory.join("cert.pem"), key: directory.join("key.pem") };
     let is_missing = !files.certificate.exists() || !files.key.exists();
     options.identity = Some(files.clone());
-    let hosts = hosts.map(|host| host.trim_start_matches('[').trim_end_matches(']'));
-    let hosts = hosts.chain(["localhost", "127.0.0.1", "::1"]).map(str::to_owned).collect();
+    let hosts = hosts.chain(["localhost", "127.0.0.1", "::1"]);
+    let name = |host: &str| {
+        driftless_member::ip_address(host).map_or(host.to_owned(), |it| it.0.to_string())
+    };
+    let hosts = hosts.map(name).collect();
     let create = move || {
         let path = files.certificate.display();
         create(&files, &hosts, years)

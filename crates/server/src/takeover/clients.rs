@@ -35,9 +35,12 @@ impl Takeover<'_> {
         let own =
             || self.config.listen_client_urls.iter().chain(&self.config.advertise_client_urls);
         let Endpoint::Tcp(tcp) = url else { return own().any(|own| own == url) };
+        let is_host = |host| tcp.is_same(&tcp.with_host_name(host));
         let is_local =
-            tcp.is_unspecified() || ["localhost", "127.0.0.1", "[::1]"].contains(&tcp.host_name());
-        let has_port = |own: &Endpoint| matches!(own, Endpoint::Tcp(own) if own.port == tcp.port);
-        own().any(|own| own == url || is_local && has_port(own))
+            tcp.is_unspecified() || ["localhost", "127.0.0.1", "[::1]"].into_iter().any(is_host);
+        own().any(|own| match own {
+            Endpoint::Tcp(own) => own.is_same(tcp) || is_local && own.port == tcp.port,
+            _ => false,
+        })
     }
 }

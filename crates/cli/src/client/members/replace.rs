@@ -12,7 +12,7 @@ use clap::Args;
 use driftless_api as pb;
 use driftless_api::client::{ClusterClient, MaintenanceClient};
 use driftless_client::{Cluster, Endpoint, Error, accepts_connections};
-use driftless_member::Url;
+use driftless_member::{Url, share_address};
 use serde_json::json;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -66,7 +66,7 @@ async fn attempt(ReplaceArguments { old_id, new }: &ReplaceArguments) -> Result<
     }
     let members = agreed_members(&cluster).await?;
     let old = members.iter().find(|it| it.id == *old_id);
-    let has_url = |member: &pb::Member| member.peer_urls.iter().any(|url| urls.contains(url));
+    let has_url = |member: &pb::Member| share_address(&member.peer_urls, &urls);
     for other in members.iter().filter(|it| it.id != *old_id) {
         let shown = display_name(other);
         // etcd and earlier releases record no name before the first start.

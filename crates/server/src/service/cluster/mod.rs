@@ -18,7 +18,7 @@ use driftless::{MemberChange, MemberKind, Members, NodeId, RequestError};
 use driftless_api as pb;
 use driftless_kv::Reader;
 use driftless_kv::{Command, MemberAttributes, MemberIntent};
-use driftless_member::{Url, member_id};
+use driftless_member::{Url, member_id, share_address};
 use reconfig_check::ReconfigCheck;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -437,7 +437,7 @@ fn peer_urls(texts: &[String]) -> Result<Vec<String>, Status> {
 /// Whether a member other than `except` has one of these URLs.
 fn has_url(members: &[pb::Member], urls: &[String], except: Option<u64>) -> bool {
     let others = members.iter().filter(|member| Some(member.id) != except);
-    others.flat_map(|member| &member.peer_urls).any(|url| urls.contains(url))
+    share_address(others.flat_map(|member| &member.peer_urls), urls)
 }
 
 #[cfg(test)]
