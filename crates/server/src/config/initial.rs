@@ -24,6 +24,9 @@ pub struct InitialOptions {
     pub advertise_peer_urls: Option<String>,
     /// Where DNS lists the members, until they are in `cluster`.
     pub(crate) srv: Option<SrvDiscovery>,
+    /// Whether the discovery has found all advertised URLs in `cluster`. A second comparison would apply
+    /// the search list to its hosts.
+    pub(crate) has_found_itself: bool,
     /// The peer URL if `--initial-advertise-peer-urls` is not given.
     default_peer_url: String,
     /// An unsupported option that was given, and the reason why it is refused.
@@ -69,6 +72,7 @@ impl InitialOptions {
             token: text(&options::INITIAL_CLUSTER_TOKEN),
             cluster_id: text(&options::INITIAL_CLUSTER_ID),
             advertise_peer_urls: text(&options::INITIAL_ADVERTISE_PEER_URLS),
+            has_found_itself: false,
             default_peer_url,
             unsupported,
             file: file.map(str::to_owned),
@@ -116,7 +120,7 @@ impl InitialOptions {
             let urls = Url::parse_list(options::INITIAL_ADVERTISE_PEER_URLS.name, urls)?;
             InitialCluster::of_one(name, urls, token)
         };
-        cluster.check_self(name, advertised)?;
+        cluster.check_self(name, advertised.filter(|_| !self.has_found_itself))?;
         if let Some(text) = &self.cluster_id {
             cluster.id = cluster_id(text)?;
         }

@@ -11,10 +11,11 @@ use crate::config::{MemberConfig, SrvDiscovery, Url};
 use crate::error::{OriginError, ServeError};
 use driftless::owner_of;
 use driftless_member::data_dir::DataDir;
+use driftless_member::{share_address, socket_addresses};
 use driftless_tls::dns::Resolver;
 use std::collections::BTreeSet;
 use std::io;
-use std::net::{SocketAddr, ToSocketAddrs as _};
+use std::net::SocketAddr;
 
 /// The configuration with the members that DNS lists. A member with data does not ask.
 pub(crate) async fn discover(
@@ -37,7 +38,7 @@ fn discover_with(
         return Ok(config);
     };
     let own = config.initial.peer_urls_to_discover().map_err(ServeError::Config)?;
-    let (mut members, mut problems, mut is_listed) = (Vec::new(), Vec::new(), false);
+    let (mut members, mut problems, mut listed) = (Vec::new(), Vec::new(), BTreeSet::new());
     let joins = config.initial.state.as_ref().is_some_and(|it| it.eq_ignore_ascii_case("existing"));
     let services = services(resolver, &domain, &suffix)?;
     if services.is_empty() {
@@ -58,13 +59,18 @@ fn discover_with(
                 }
                 Err(error) => return Err(OriginError::DnsLookup { name: host, error }.into()),
             };
-            let is_own = |own: &&Url| !addresses(&own.address()).is_disjoint(&found);
+            // The system may find another address for the same name, because it applies the search list.
+            let is_own = |own: &&Url| {
+                share_address([own.address()], [format!("{host}:{port}")])
+                    || socket_addresses(&own.address())
+                        .is_ok_and(|own| own.iter().any(|it| found.contains(it)))
+            };
             match own.iter().find(is_own) {
                 Some(own) if own.is_tls() != (scheme == "https") => {
                     problems.push(format!("{url} has another scheme than {own}"));
                 }
-                Some(_) => {
-                    is_listed = true;
+                Some(own) => {
+                    listed.insert(own);
                     members.push(format!("{}={url}", config.name));
                 }
                 None => members.extend(names.next().map(|name| format!("{name}={url}"))),
@@ -72,7 +78,7 @@ fn discover_with(
         }
     }
     let members = members.join(",");
-    if !is_listed {
+    if listed.is_empty() {
         problems.extend((!members.is_empty()).then(|| format!("found {members}")));
         let peer_urls = own.iter().map(Url::to_string).collect::<Vec<_>>().join(",");
         return Err(OriginError::NotInDns { peer_urls, details: problems.join("; ") }.into());
@@ -84,6 +90,7 @@ fn discover_with(
         tls.server_name = Some(domain.trim_end_matches('.').to_owned());
     }
     config.initial.cluster = Some(members);
+    config.initial.has_found_itself = listed.len() == own.len();
     Ok(config)
 }
 
@@ -122,8 +129,4 @@ fn addresses_of_target(
         return Err(io::Error::other("the host has no address"));
     }
     Ok(found.into_iter().map(|ip| SocketAddr::new(ip, port)).collect())
-}
-
-fn addresses(host_and_port: &str) -> BTreeSet<SocketAddr> {
-    host_and_port.to_socket_addrs().into_iter().flatten().collect()
 }

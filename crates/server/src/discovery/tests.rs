@@ -20,6 +20,10 @@ fn records(name: &str) -> Result<Vec<RData>, ResponseCode> {
         "_etcd-server._tcp.failing.test" => vec![srv("localhost.", 1), srv("fails.test.", 2)],
         "_etcd-server._tcp.early.test" => vec![srv("localhost.", 1), srv("absent.test.", 2)],
         "_etcd-server._tcp.short.test" => vec![srv("localhost.", 1), srv("searched.", 2)],
+        "_etcd-server._tcp.named.test" => vec![srv("searched.test.", 1)],
+        "9.0.0.127.in-addr.arpa" => (0..9)
+            .map(|n| RData::PTR(PTR(host(&format!("m.{}.test.", n.to_string().repeat(60))))))
+            .collect(),
         "searched.test" => vec![RData::A(std::net::Ipv4Addr::LOCALHOST.into())],
         "7.2.0.192.in-addr.arpa" => {
             (0..60).map(|n| RData::PTR(PTR(host(&format!("m.service-{n}.test."))))).collect()
@@ -32,6 +36,7 @@ fn records(name: &str) -> Result<Vec<RData>, ResponseCode> {
 fn reply(query: &[u8], bytes_max: usize) -> Vec<u8> {
     let mut reply = Message::from_vec(query).unwrap().into_response();
     let (name, kind) = (reply.queries[0].name().clone(), reply.queries[0].query_type());
+    reply.metadata.recursion_available = true;
     match records(&name.to_ascii()) {
         Ok(records) => {
             let records = records.into_iter().filter(|data| data.record_type() == kind);
@@ -49,24 +54,25 @@ fn reply(query: &[u8], bytes_max: usize) -> Vec<u8> {
     bytes
 }
 
-/// The first of its two name servers has no TCP, and refuses each query. The second one sends at most
-/// `udp_bytes_max` over UDP.
+/// The first two name servers have no TCP. One refuses each query, and the other sends empty replies, because
+/// it does not recurse. The third one sends at most `udp_bytes_max` over UDP.
 fn resolver(resolv_conf: &str, udp_bytes_max: usize) -> Resolver {
     let bind = |_| {
         let tcp = TcpListener::bind("127.0.0.1:0").ok()?;
         Some((UdpSocket::bind(tcp.local_addr().ok()?).ok()?, tcp))
     };
     let (udp, tcp) = (0..100).find_map(bind).unwrap();
-    let broken = UdpSocket::bind("127.0.0.1:0").unwrap();
-    let servers = vec![broken.local_addr().unwrap(), udp.local_addr().unwrap()];
-    for (socket, refuses) in [(broken, true), (udp, false)] {
+    let broken = |code| (UdpSocket::bind("127.0.0.1:0").unwrap(), Some(code));
+    let sockets = [broken(ResponseCode::Refused), broken(ResponseCode::NoError), (udp, None)];
+    let servers = sockets.iter().map(|(socket, _)| socket.local_addr().unwrap()).collect();
+    for (socket, code) in sockets {
         std::thread::spawn(move || {
             let mut query = [0; 512];
             while let Ok((length, from)) = socket.recv_from(&mut query) {
                 let mut refusal = Message::from_vec(&query[..length]).unwrap().into_response();
-                refusal.metadata.response_code = ResponseCode::Refused;
+                refusal.metadata.response_code = code.unwrap_or(ResponseCode::NoError);
                 let answer = reply(&query[..length], udp_bytes_max);
-                let answer = if refuses { refusal.to_vec().unwrap() } else { answer };
+                let answer = if code.is_some() { refusal.to_vec().unwrap() } else { answer };
                 socket.send_to(&answer, from).unwrap();
             }
         });
@@ -115,6 +121,27 @@ fn a_truncated_reply_is_requested_again_over_tcp() {
     for udp_bytes_max in [512, 500] {
         let names = resolver("options timeout:2", udp_bytes_max).names([192, 0, 2, 7].into());
         assert_eq!(names.unwrap().len(), 60);
+    }
+}
+
+/// The handshake of a peer ends before a lookup times out.
+#[test]
+fn all_names_of_a_peer_are_found_without_a_timeout() {
+    let started = std::time::Instant::now();
+    for udp_bytes_max in [512, 500] {
+        let names = resolver("options timeout:30", udp_bytes_max).names([127, 0, 0, 9].into());
+        assert_eq!(names.unwrap().len(), 9);
+    }
+    assert!(started.elapsed().as_secs() < 30, "it has waited for UDP");
+}
+
+/// The system's resolver does not know the target.
+#[test]
+fn a_member_finds_itself_without_a_second_lookup_of_the_target() {
+    for own in ["http://127.0.0.1:1", "http://[::ffff:7f00:1]:1", "http://Searched.test:1"] {
+        let config = discovered(own, "--discovery-srv=named.test").unwrap();
+        let cluster = config.initial.bootstrap("me").unwrap().cluster;
+        assert_eq!(cluster.members[0].peer_urls[0].to_string(), "http://searched.test:1");
     }
 }
 
