@@ -11,20 +11,6 @@ use std::io::IsTerminal as _;
 use std::path::Path;
 use std::process::Command;
 
-/// The options that both programs also read from the environment.
-const VARIABLES: [&str; 10] = [
-    "CACERT",
-    "CERT",
-    "COMMAND_TIMEOUT",
-    "DIAL_TIMEOUT",
-    "ENDPOINTS",
-    "INSECURE_SKIP_TLS_VERIFY",
-    "INSECURE_TRANSPORT",
-    "KEY",
-    "PASSWORD",
-    "USER",
-];
-
 /// The command of etcd's tool for the call of this process, or `None` if this program answers the call.
 pub(crate) fn command() -> Option<Command> {
     let words: Vec<_> = std::env::args_os().collect();
@@ -43,7 +29,7 @@ pub(crate) fn command() -> Option<Command> {
     let tool = tools.into_iter().find(|tool| knows(tool, arguments));
     let mut command = Command::new(tool.or((!is_also_ours).then_some(named))?);
     command.args(arguments);
-    for name in VARIABLES {
+    for name in driftless_server::config::CLIENT_VARIABLES {
         let option = format!("--{}", name.to_lowercase().replace('_', "-"));
         let is_option = |word: &OsString| word.to_string_lossy().split('=').next() == Some(&option);
         // `etcdctl` refuses an option together with its variable. Here the option takes precedence.

@@ -138,7 +138,10 @@ fn main() -> ExitCode {
     let result = match arguments.command {
         Command::Up(arguments) => up::run(&arguments),
         Command::Serve { options } => return driftless_server::serve_command(options),
-        Command::Client(command) => client::run(command),
+        Command::Client(command) => {
+            warn_about_variables();
+            client::run(command)
+        }
         Command::Bench(arguments) => bench::run(&arguments),
         Command::Torture(arguments) => torture::run(arguments),
         Command::Sim(arguments) => match sim_command::run(&arguments) {
@@ -163,6 +166,15 @@ fn main() -> ExitCode {
         Command::Completion { shell } => print_completion(shell),
     };
     result.map_or_else(Failure::report, |()| ExitCode::SUCCESS)
+}
+
+/// The `ETCD_` variables are left to the server.
+fn warn_about_variables() {
+    let text = |it: std::ffi::OsString| it.to_string_lossy().into_owned();
+    let all: Vec<_> = std::env::vars_os().map(|(name, value)| (text(name), text(value))).collect();
+    for warning in driftless_server::config::variable_warnings(&all, &["DRIFTLESS_"]) {
+        output::notify(&warning);
+    }
 }
 
 fn print_completion(shell: clap_complete::Shell) -> Result<(), Failure> {

@@ -35,6 +35,7 @@ mod replacements;
 mod restarts;
 mod restores;
 mod rollouts;
+mod settings;
 mod slow_requests;
 mod supervisor;
 mod takeover;

@@ -1,7 +1,7 @@
 //! Reads the command line, the environment variables and the configuration file.
 
 use super::given::{add_environment, from_arguments};
-use super::{ConfigError, MemberConfig, file, image, options};
+use super::{ConfigError, MemberConfig, file, image, options, variable_warnings};
 use std::path::Path;
 
 /// The action that a command line requests.
@@ -36,9 +36,9 @@ impl CommandLine {
         let flags = given.iter().count();
         let environment: Vec<_> = environment.into_iter().collect();
         let is_in_image = environment.iter().any(|(name, _)| name == image::VARIABLE);
+        let mut warnings = variable_warnings(&environment, &["ETCD_", "DRIFTLESS_"]);
         add_environment(&mut given, environment);
         let path = given.get(&options::CONFIG_FILE)?;
-        let mut warnings = Vec::new();
         if let Some(path) = &path {
             if flags > 0 && given.iter().count() > 1 {
                 warnings.push(format!(

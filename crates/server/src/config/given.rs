@@ -85,8 +85,7 @@ pub(super) fn from_arguments(
 }
 
 /// Adds the options in `ETCD_*` environment variables, except those that were given as flags.
-/// Unknown variables are ignored, because they are for other programs. For example, Kubernetes sets
-/// `ETCD_PORT` for a service called `etcd`.
+/// Unknown variables are no error, because they may be for other programs.
 pub(super) fn add_environment(
     given: &mut Given,
     environment: impl IntoIterator<Item = (String, String)>,

@@ -14,6 +14,9 @@ const INTRODUCTION: &str = "\
 or from a YAML file that `--config-file` names. With a file, all other options are ignored. Durations are written as `1m30s`, in the
 file also as nanoseconds.
 
+An `ETCD_` or `DRIFTLESS_` variable that names no option gets a warning with the nearest name, and without its value. The variables that
+Kubernetes sets for a Service get none. The client commands warn about `DRIFTLESS_` variables.
+
 The `--initial-*` options are used only by a member [without data](operations.md#the---initial--options).
 
 This page is generated from the table of options in the source code.

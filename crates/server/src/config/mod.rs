@@ -22,6 +22,7 @@ mod released;
 mod tls;
 mod unsupported;
 mod values;
+mod variables;
 
 #[cfg(test)]
 mod tests;
@@ -40,3 +41,5 @@ pub use member::MemberConfig;
 pub use released::{Invocation, ServeConfig};
 pub use tls::TlsConfig;
 pub(crate) use tls::{CLIENT_OPTIONS, PEER_OPTIONS, TlsOptionNames};
+#[doc(hidden)]
+pub use variables::{CLIENT_VARIABLES, variable_warnings};

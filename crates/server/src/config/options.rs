@@ -300,7 +300,12 @@ pub(super) fn find(name: &str) -> Option<&'static Flag> {
 
 /// The option whose name has the smallest edit distance to `given`, if one is similar enough.
 pub(super) fn similar(given: &str) -> Option<&'static str> {
-    let distances = all().map(|flag| (strsim::levenshtein(given, flag.name), flag.name));
+    nearest(given, all().map(|flag| flag.name))
+}
+
+/// The same for any names.
+pub(super) fn nearest<'a>(given: &str, names: impl Iterator<Item = &'a str>) -> Option<&'a str> {
+    let distances = names.map(|name| (strsim::levenshtein(given, name), name));
     let (distance, name) = distances.min()?;
     (distance <= (name.len() / 3).max(2) && distance < given.chars().count()).then_some(name)
 }

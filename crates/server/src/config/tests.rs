@@ -494,6 +494,30 @@ fn the_environment_variables_of_etcd_are_accepted() {
     assert_eq!(config.warnings, [] as [String; 0]);
 }
 
+#[test]
+fn a_variable_that_names_no_option_gets_a_warning_without_its_value() {
+    for (name, end) in [
+        ("ETCD_AUTO_COMPACTON_RETENTION", "mean ETCD_AUTO_COMPACTION_RETENTION?"),
+        ("ETCD_EXPERIMENTAL_MAX_LEARNER", "mean ETCD_MAX_LEARNERS?"),
+        ("DRIFTLESS_DATA_DIR", "mean ETCD_DATA_DIR?"),
+        ("DRIFTLESS_PASWORD", "mean DRIFTLESS_PASSWORD?"),
+        ("ETCD_ENDPOINTS", "mean DRIFTLESS_ENDPOINTS?"),
+        ("ETCD_PORT", "names no option"),
+    ] {
+        let warnings = parse_with(&[], &[(name, "secret")]).unwrap().warnings;
+        let [warning] = &warnings[..] else { panic!("{name}: {warnings:?}") };
+        assert!(warning.contains(name) && warning.ends_with(end), "{warning}");
+        assert!(!warning.contains("secret"), "{warning}");
+    }
+    let mut names = ["ETCDCTL_API", "DRIFTLESS_CACERT", "ETCD_LOCK_KEY"].map(String::from).to_vec();
+    for service in ["ETCD", "ETCD_CLIENT", "DRIFTLESS"] {
+        let ends = ["SERVICE_HOST", "SERVICE_PORT_CLIENT", "PORT", "PORT_2379_TCP_ADDR"];
+        names.extend(ends.map(|end| format!("{service}_{end}")));
+    }
+    let environment: Vec<_> = names.iter().map(|name| (name.as_str(), "1")).collect();
+    assert_eq!(parse_with(&[], &environment).unwrap().warnings, [] as [String; 0]);
+}
+
 /// A static pod's command line as kubeadm writes it.
 #[test]
 fn the_command_line_of_kubeadm_is_accepted() {

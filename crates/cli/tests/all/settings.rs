@@ -1,0 +1,41 @@
+//! Misspelled variables, and the spellings of addresses.
+
+use crate::common::cluster::Cluster;
+use crate::common::{DRIFTLESS, command, failed, succeeded};
+use driftless_member::member_id;
+
+#[test]
+fn a_client_command_warns_about_a_misspelled_variable() {
+    let cluster = Cluster::of_one();
+    let mut put = command(DRIFTLESS);
+    put.args(["put", "a", "1"]).env("DRIFTLESS_ENDPOINTS", cluster.endpoint("n1"));
+    let output = put.env("DRIFTLESS_PASWORD", "secret").output().expect("the program is built");
+    assert!(output.status.success(), "{output:?}");
+    let said = String::from_utf8_lossy(&output.stderr);
+    assert!(said.contains("DRIFTLESS_PASSWORD?") && !said.contains("secret"), "{said}");
+}
+
+/// These are IPv4 addresses, so the machine needs no IPv6.
+#[test]
+fn members_bootstrap_and_join_with_any_spelling_of_their_addresses() {
+    let mut cluster = Cluster::of(2);
+    let [n1, n2] = ["n1", "n2"].map(|name| cluster.place(name).2);
+    let (listed, own) = ("http://[::ffff:7f00:1]", "http://[0:0:0:0:0:FFFF:127.0.0.1]");
+    let start = |cluster: &mut Cluster, name, port, state, all: &str| {
+        let options =
+            ["listen", "initial-advertise"].map(|it| format!("--{it}-peer-urls={own}:{port}"));
+        cluster.start(name, state, all, &[&options[0], &options[1], "--initial-cluster-token=t"]);
+        cluster.expect_ready(name);
+    };
+    start(&mut cluster, "n1", n1, "new", &format!("n1={listed}:{n1}"));
+    let id = format!("{:x}", member_id(&[format!("{listed}:{n1}")], "t"));
+    assert_eq!(cluster.listed("n1")[0]["id"], id);
+
+    let add = |url: String| cluster.run(&["member", "add", "n2", "--peer-urls", &url]);
+    assert!(failed(&add(format!("{own}:{n1}")), 1).contains("already"));
+    succeeded(&add(format!("{listed}:{n2}")));
+    start(&mut cluster, "n2", n2, "existing", &format!("n1={own}:{n1},n2={own}:{n2}"));
+    let endpoint = format!("[::ffff:127.0.0.1]:{}", cluster.place("n2").1);
+    let client = crate::common::Client { endpoints: endpoint };
+    client.exec(&["put", "a", "1"]);
+}
