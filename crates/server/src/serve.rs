@@ -145,7 +145,9 @@ async fn serve_once(
     }
     let data_dir = DataDir::open(&config.data_dir).map_err(unusable)?;
     let mut origin = origin(&config, &data_dir, &tls.peers).await?;
-    taken_over.iter().for_each(|taken_over| etcd::add_members(&mut origin, taken_over));
+    if let Some(taken_over) = &taken_over {
+        etcd::add_members(&mut origin, taken_over);
+    }
     let Origin { identity, start_mode, is_witness, addresses, unassigned } = origin;
     // A member with data keeps its name if it has no `--name`.
     let name = if start_mode.is_none() { "" } else { &config.name };

@@ -252,7 +252,7 @@ impl View {
                 _ if id == self.id => true,
                 _ if !self.is_linked(id) => false,
                 Some(Peer::Waiting(report)) => {
-                    report.may_join(offer) && self.shares_history(report, &offer.cluster)
+                    report.may_join(offer) && report.recognises(&offer.cluster)
                 }
                 Some(Peer::Running { offer: theirs, .. }) => {
                     theirs.as_ref().is_none_or(|theirs| theirs.cluster.id == offer.cluster.id)
@@ -269,14 +269,6 @@ impl View {
         };
         let (offer, _) = offers.filter(is_possible).max_by_key(|(offer, _)| offer.last_term)?;
         Some(&offer.cluster)
-    }
-
-    /// Whether another member will find that it belongs to the history of a cluster which this one joins.
-    fn shares_history(&self, other: &Report, cluster: &Successor) -> bool {
-        let is_same = |history: &History| history.compare(&other.history) == Comparison::Same;
-        other.offer.as_ref().is_some_and(|offer| offer.cluster.id == cluster.id)
-            || is_same(&self.history)
-            || is_same(&cluster.history)
     }
 
     /// Whether a cluster belongs to the history of this member.
@@ -373,7 +365,8 @@ impl View {
 
     fn sample_history(&mut self) {
         let others = self.peers.keys().filter_map(|id| Some(&self.waiting(*id)?.history));
-        self.own.history = self.history.sample(others);
+        let clusters = self.peers.values().filter_map(|peer| Some(&peer.offer()?.cluster.history));
+        self.own.history = self.history.sample(others.chain(clusters));
     }
 }
 
@@ -387,6 +380,12 @@ impl Report {
             && Guard::JoinWithEarlierFiles.check(!self.deleted.contains(&id))
             && (self.rejoins.contains(&id)
                 || Guard::JoinLaterTerm.check(self.promise.last.term < offer.last_term))
+    }
+
+    /// Whether its member has found that a cluster belongs to its history.
+    fn recognises(&self, cluster: &Successor) -> bool {
+        self.offer.as_ref().is_some_and(|offer| offer.cluster.id == cluster.id)
+            || self.history.compare(&cluster.history) == Comparison::Same
     }
 
     /// Only a voter can be elected in the new cluster, and send its state to the others.

@@ -34,7 +34,9 @@ fn expect_cluster(migration: &mut Migration, program: &str, names: &[&str]) {
     migration.etcdctl(names[0], &["put", program, "v"]);
     let revisions = migration.revisions(names[0]);
     assert!(revisions.contains_key("acknowledged"), "{revisions:?}");
-    names.iter().for_each(|name| assert_eq!(migration.revisions(name), revisions, "{name}"));
+    for name in names {
+        assert_eq!(migration.revisions(name), revisions, "{name}");
+    }
 }
 
 /// n2 is the donor, and has been elected in its cluster, but n1 could not store the state.
@@ -200,7 +202,9 @@ fn an_http_proxy_between_the_members_is_named_and_etcd_is_not_locked_out() {
         thread::spawn(move || proxy(&listener, port));
         (name, format!("--listen-peer-urls=http://127.0.0.1:{port}"))
     });
-    options.iter().for_each(|(name, option)| migration.start("etcd", name, &[option]));
+    for (name, option) in &options {
+        migration.start("etcd", name, &[option]);
+    }
     migration.etcdctl("n1", &["put", "acknowledged", "v"]);
     eventually("the preflight names the proxy", || {
         let output =
@@ -253,7 +257,9 @@ fn migrations_that_release_0_1_3_has_left_are_finished_and_rolled_back() {
         let refused = driftless(["hand-back", migration.cluster.data_dir("n1").to_str().unwrap()]);
         assert!(failed(&refused, 1).contains("Start Driftless on this member"), "{situation}");
         expect_cluster(&mut migration, "driftless", &NAMES);
-        NAMES.iter().for_each(|name| migration.hand_back(name));
+        for name in NAMES {
+            migration.hand_back(name);
+        }
         expect_cluster(&mut migration, "etcd", &NAMES);
     }
 }

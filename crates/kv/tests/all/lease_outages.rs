@@ -114,7 +114,10 @@ impl World {
         }
         let reader = self.store.reader();
         let (seed, served_ms) = (self.seed, self.served_ms);
-        for (_, lease) in self.leases.extract_if(.., |id, _| reader.lease(*id).is_none()) {
+        let ended: BTreeMap<_, _>;
+        let leases = std::mem::take(&mut self.leases).into_iter();
+        (ended, self.leases) = leases.partition(|(id, _)| reader.lease(*id).is_none());
+        for lease in ended.into_values() {
             assert!(self.now_ms >= lease.promised_ms, "seed {seed}: {lease:?}");
             assert!(served_ms >= lease.earliest_ms, "seed {seed}, at {served_ms}: {lease:?}");
             self.survived.extend(lease.faults);

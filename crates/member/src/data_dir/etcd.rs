@@ -40,10 +40,8 @@ impl EtcdDir {
             Ok(_) if this.is_fenced() && !this.has_ended().map_err(DataDirError::Open)? => {}
             other => return other.map(|_| None),
         }
-        let completed = this.fence().and_then(|()| match this.0.files().exists() {
-            true => Ok(()),
-            false => this.0.keep_node(),
-        });
+        let keep_node = |()| if this.0.files().exists() { Ok(()) } else { this.0.keep_node() };
+        let completed = this.fence().and_then(keep_node);
         completed.map_err(|error| DataDirError::Open(error.into()))?;
         Ok(Some(this))
     }

@@ -129,7 +129,8 @@ impl HandBack {
         let mut history = record.cluster.as_ref().map(|it| it.history.clone()).unwrap_or_default();
         // A member that was added after the takeover has no record of it.
         let cluster = record.cluster.as_ref().map_or(bootstrap_id, |cluster| cluster.id);
-        [cluster, bootstrap_id].into_iter().for_each(|id| history.add_cluster(id));
+        history.add_cluster(cluster);
+        history.add_cluster(bootstrap_id);
         record.handed_back = Some((last, history));
         record.note_kept(cluster, self.directory.next_kept_number(), last);
         self.directory.set_record(&record)

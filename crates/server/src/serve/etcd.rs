@@ -78,7 +78,7 @@ pub(super) async fn stalls(
         }
         sleep(CHECK_INTERVAL).await;
     }
-    std::future::pending().await
+    std::future::pending::<()>().await;
 }
 
 /// To be called when the member has the state of its cluster.

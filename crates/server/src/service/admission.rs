@@ -116,7 +116,7 @@ impl Drop for Place<'_> {
 struct Lines<J> {
     free_threads: usize,
     threads_each: usize,
-    lines: BTreeMap<ConnectionId, Line<J>>,
+    by_connection: BTreeMap<ConnectionId, Line<J>>,
     last_ticket: u64,
     newest_is_next: bool,
 }
@@ -139,27 +139,37 @@ struct Turn {
 
 impl<J> Lines<J> {
     fn new(threads: usize, threads_each: usize) -> Self {
-        let lines = BTreeMap::new();
-        Self { free_threads: threads, threads_each, lines, last_ticket: 0, newest_is_next: false }
+        let by_connection = BTreeMap::new();
+        Self {
+            free_threads: threads,
+            threads_each,
+            by_connection,
+            last_ticket: 0,
+            newest_is_next: false,
+        }
     }
 
     /// Adds a job, and returns its ticket.
     fn push(&mut self, connection: ConnectionId, job: J, now: Instant) -> u64 {
         self.last_ticket += 1;
         let empty = Line { waiting: BTreeMap::new(), running: 0, not_before: now };
-        self.lines.entry(connection).or_insert(empty).waiting.insert(self.last_ticket, (now, job));
+        self.by_connection
+            .entry(connection)
+            .or_insert(empty)
+            .waiting
+            .insert(self.last_ticket, (now, job));
         self.last_ticket
     }
 
     fn remove(&mut self, connection: ConnectionId, ticket: u64) -> Option<J> {
-        Some(self.lines.get_mut(&connection)?.waiting.remove(&ticket)?.1)
+        Some(self.by_connection.get_mut(&connection)?.waiting.remove(&ticket)?.1)
     }
 
     /// Takes the next job, if one may start.
     fn start(&mut self, now: Instant) -> Option<(Turn, J)> {
         let free_threads = self.free_threads.checked_sub(1)?;
         let was_newest = std::mem::take(&mut self.newest_is_next);
-        let open = self.lines.iter().filter(|(_, line)| line.running < self.threads_each);
+        let open = self.by_connection.iter().filter(|(_, line)| line.running < self.threads_each);
         let ranked = open.filter_map(|(&connection, line)| {
             let rank = if was_newest {
                 (line.not_before.max(now), u64::MAX - line.waiting.last_key_value()?.0)
@@ -170,7 +180,7 @@ impl<J> Lines<J> {
             Some((rank, connection))
         });
         let (_, connection) = ranked.min()?;
-        let line = self.lines.get_mut(&connection)?;
+        let line = self.by_connection.get_mut(&connection)?;
         let (_, (_, job)) =
             if was_newest { line.waiting.pop_last() } else { line.waiting.pop_first() }?;
         line.running += 1;
@@ -180,9 +190,10 @@ impl<J> Lines<J> {
 
     fn finish(&mut self, turn: Turn, was_wasted: bool, now: Instant) {
         let is_busy = |line: &Line<J>| line.running > 0 || !line.waiting.is_empty();
-        self.lines.retain(|_, line| is_busy(line) || line.not_before > now);
-        let busy = self.lines.values().filter(|line| is_busy(line)).count() as u32;
-        let line = self.lines.get_mut(&turn.connection).expect("a line with a running job stays");
+        self.by_connection.retain(|_, line| is_busy(line) || line.not_before > now);
+        let busy = self.by_connection.values().filter(|line| is_busy(line)).count() as u32;
+        let line =
+            self.by_connection.get_mut(&turn.connection).expect("a line with a running job stays");
         line.running -= 1;
         line.not_before = line.not_before.max(turn.since + (now - turn.since) * busy);
         self.free_threads += 1;

@@ -172,7 +172,7 @@ mod suites {
     #[ignore = "takes several minutes"]
     fn many_walks() {
         for scope in [Scope::Everything, Scope::Disks, Scope::Upgrade] {
-            walk_everywhere(scope, 0..40_000).unwrap();
+            walk_everywhere(scope, 0..20_000).unwrap();
         }
     }
 

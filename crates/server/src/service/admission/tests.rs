@@ -28,7 +28,7 @@ fn connections_share_time_and_not_turns() {
         }
         assert!(long_in_a_row <= if short_jobs == 0 { 4 } else { 1 }, "after {short_jobs}");
     }
-    for line in lines.lines.values() {
+    for line in lines.by_connection.values() {
         assert!(line.waiting.len() < 9_990, "no connection starves");
     }
 }
@@ -55,7 +55,7 @@ fn under_overload_every_second_job_succeeds() {
                 arrived += 1;
                 lines.push(ConnectionId(arrived % connections), now + 4_950 * MS, now);
             }
-            for line in lines.lines.values_mut() {
+            for line in lines.by_connection.values_mut() {
                 line.waiting.retain(|_, (_, deadline)| *deadline > now);
             }
             let (turn, deadline) = lines.start(now).unwrap();
@@ -64,7 +64,7 @@ fn under_overload_every_second_job_succeeds() {
             in_time += u32::from(deadline >= now);
         }
         assert!(in_time >= 500, "{connections} connections: {in_time}");
-        assert!(lines.lines.len() < 500, "idle connections are forgotten");
+        assert!(lines.by_connection.len() < 500, "idle connections are forgotten");
     }
 }
 
@@ -83,7 +83,10 @@ async fn work_is_dropped_after_its_deadline_or_its_client_and_other_work_waits()
         let expired = run("expired", Some(Instant::now() + MS)).await;
         assert_eq!(expired, Err(Status::DEADLINE_EXCEEDED));
         assert!(tokio::time::timeout(MS, run("cancelled", None)).await.is_err());
-        assert!(admission.0.lock().lines[&connection].waiting.len() <= 1, "only the long one");
+        assert!(
+            admission.0.lock().by_connection[&connection].waiting.len() <= 1,
+            "only the long one"
+        );
         release.send(()).unwrap();
         run("patient", None).await
     };
