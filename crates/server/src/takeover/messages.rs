@@ -87,7 +87,10 @@ impl Takeover<'_> {
             }
             Remedy::Connect => USE_TCP.to_owned(),
             Remedy::CatchUp => {
-                format!("Migrate the other members, if there are any. Otherwise: {CATCH_UP}")
+                format!(
+                    "Migrate the other members, if there are any. Otherwise: {CATCH_UP}. If that does \
+                 not help, stop any member whose files are from the other side of a restore"
+                )
             }
             Remedy::Restart(id) => format!(
                 "If all members run and this does not end, stop {}, run `driftless \

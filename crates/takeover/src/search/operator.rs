@@ -33,7 +33,13 @@ struct Operator {
 
 impl Operator {
     fn migrate(&mut self) -> Result<(), Violation> {
-        for _ in 0..REMEDIES_MAX {
+        for attempt in 0..REMEDIES_MAX {
+            // If a catch-up does not help, the message says to stop a member with the wrong files.
+            for id in self.world.ids().filter(|_| attempt == REMEDIES_MAX / 2) {
+                if self.world.machines[id].disk.history() != self.history {
+                    self.world.apply(Action::LoseDisk(id))?;
+                }
+            }
             for id in self.world.ids() {
                 let program = &self.world.machines[id].program;
                 let is_outdated =
