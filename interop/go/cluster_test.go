@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -50,6 +51,12 @@ type cluster struct {
 // startCluster returns when all members are ready.
 func startCluster(t *testing.T, secure bool) *cluster {
 	t.Helper()
+	return startClusterOf(t, serveCommand(), secure)
+}
+
+// startClusterOf starts each member with these words.
+func startClusterOf(t *testing.T, serve []string, secure bool) *cluster {
+	t.Helper()
 	c := newCluster(t)
 	scheme := "http"
 	var options []string
@@ -68,7 +75,7 @@ func startCluster(t *testing.T, secure bool) *cluster {
 	}
 	for n, m := range c.members {
 		name, peerURL, _ := strings.Cut(peers[n], "=")
-		m.command = append(serveCommand(),
+		m.command = append(slices.Clone(serve),
 			"--name", name, "--data-dir", filepath.Join(c.dir, name),
 			"--listen-client-urls", m.clientURL, "--advertise-client-urls", m.clientURL,
 			"--listen-peer-urls", peerURL, "--initial-advertise-peer-urls", peerURL,

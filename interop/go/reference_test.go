@@ -31,11 +31,7 @@ type object = map[string]any
 // startPair returns when both servers are ready. It skips the test without etcd 3.7.
 func startPair(t *testing.T, scheme string, options ...string) pair {
 	t.Helper()
-	version, _ := exec.Command(*reference, "--version").Output()
-	if !regexp.MustCompile(`etcd Version: 3\.([7-9]|\d\d)`).Match(version) {
-		fmt.Printf("SKIPPED: %s needs etcd 3.7 or newer: build interop/etcd, and name it with -etcd\n", t.Name())
-		t.SkipNow()
-	}
+	requireEtcd(t)
 	c := newCluster(t)
 	start := func(name string, command ...string) server {
 		ports := freePorts(t, 3)
@@ -56,6 +52,15 @@ func startPair(t *testing.T, scheme string, options ...string) pair {
 		return server{t, url(scheme, 0)}
 	}
 	return pair{start("etcd", *reference), start("driftless", serveCommand()...)}
+}
+
+// requireEtcd skips the test without etcd 3.7.
+func requireEtcd(t *testing.T) {
+	version, _ := exec.Command(*reference, "--version").Output()
+	if !regexp.MustCompile(`etcd Version: 3\.([7-9]|\d\d)`).Match(version) {
+		fmt.Printf("SKIPPED: %s needs etcd 3.7 or newer: build interop/etcd, and name it with -etcd\n", t.Name())
+		t.SkipNow()
+	}
 }
 
 // answers reports whether a GET on a new connection succeeds.
