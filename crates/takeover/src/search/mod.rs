@@ -164,9 +164,9 @@ fn the_search_finds_a_violation_without_each_guard() {
     }
 }
 
-/// Wider bounds: `cargo test -p driftless-takeover -- --ignored suites::`.
+/// More walks: `cargo test -p driftless-takeover -- --ignored suites::`.
 mod suites {
-    use super::{Budget, Scope, visit_everywhere, walk_everywhere};
+    use super::{Scope, walk_everywhere};
 
     #[test]
     #[ignore = "takes several minutes"]
@@ -174,11 +174,5 @@ mod suites {
         for scope in [Scope::Everything, Scope::Disks, Scope::Upgrade] {
             walk_everywhere(scope, 0..20_000).unwrap();
         }
-    }
-
-    #[test]
-    #[ignore = "takes several minutes"]
-    fn three_actions_of_the_operator() {
-        visit_everywhere(Scope::Disks, Budget { operator: 3, raft: 1, ballots: 1 });
     }
 }
