@@ -3,7 +3,7 @@
 //! client is not used: it hides the flags of a reply, and ignores a reply that is truncated within a record.
 
 use hickory_resolver::Hosts;
-use hickory_resolver::proto::op::{Edns, Message, Query, ResponseCode};
+use hickory_resolver::proto::op::{Edns, Message, MessageType, Query, ResponseCode};
 use hickory_resolver::proto::rr::{Name, RData, Record, RecordType};
 use std::collections::BTreeSet;
 use std::io::{self, Read as _, Write as _};
@@ -185,7 +185,9 @@ fn ask_over_tcp(server: SocketAddr, request: &Message, timeout: Duration) -> io:
 
 fn reply_to(request: &Message, bytes: &[u8]) -> Option<Message> {
     let reply = Message::from_vec(bytes).ok()?;
-    (reply.metadata.id == request.metadata.id && reply.queries == request.queries).then_some(reply)
+    let is_answer = reply.metadata.message_type == MessageType::Response;
+    (is_answer && reply.metadata.id == request.metadata.id && reply.queries == request.queries)
+        .then_some(reply)
 }
 
 fn absolute(name: &str) -> io::Result<Name> {

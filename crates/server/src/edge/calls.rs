@@ -5,7 +5,7 @@ use crate::backend::Backend;
 use crate::grpc::{AuthToken, Method, PREFIX_BYTES};
 use crate::metrics::{CallTimer, Phase, StreamMeter, Waiting};
 use crate::service::budget::Holder;
-use crate::service::{Call, Requests, Services, off_thread};
+use crate::service::{Call, Requests, Services, off_thread, until};
 use crate::status::{Code, Status};
 use crate::yielding::yielding_to_consensus;
 use bytes::{Bytes, BytesMut};
@@ -66,12 +66,12 @@ async fn unary_in_budget<B: Backend>(
         Call { deadline: call.client_deadline.map_or(deadline, |it| it.min(deadline)), ..call }
     };
     if !holder.has_room(0) {
-        Box::pin(async {
+        Box::pin(until(call.client_deadline, async {
             let _waiting = Waiting::begin(Phase::Queue);
             let _turn = holder.waiting_calls.lock().await;
             holder.wait_for_room(0).await;
-        })
-        .await;
+        }))
+        .await?;
         call = restarted(call);
     }
     let mut turn = None;
@@ -82,15 +82,15 @@ async fn unary_in_budget<B: Backend>(
             return Ok(if bytes > HELD_BYTES { holder.hold(frame) } else { frame });
         }
         drop(frame);
-        Box::pin(async {
+        Box::pin(until(call.client_deadline, async {
             let _waiting = Waiting::begin(Phase::Queue);
             // One at a time, or all but one would be dropped again.
             if turn.is_none() {
                 turn = Some(holder.waiting_reads.lock().await);
             }
             holder.wait_for_room(bytes).await;
-        })
-        .await;
+        }))
+        .await?;
         call = restarted(call);
     }
 }

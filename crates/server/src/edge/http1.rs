@@ -11,7 +11,7 @@ use crate::backend::Backend;
 use crate::grpc::CallMetadata;
 use crate::service::Services;
 use crate::service::auth::Account;
-use crate::service::budget::{CHECK_INTERVAL, Holder, PROGRESS_BYTES, STALLED_CHECKS};
+use crate::service::budget::{CHECK_INTERVAL, Holder, STALLED_CHECKS};
 use crate::status::{Code, Status};
 use bytes::Bytes;
 use driftless_http2::HttpMethod;
@@ -100,7 +100,7 @@ pub(super) async fn must_give_back(holder: &Holder, sent_bytes: &AtomicUsize) {
         if holder.must_give_back(bytes) && checks >= STALLED_CHECKS {
             return;
         }
-        owed_bytes = bytes.min(PROGRESS_BYTES);
+        owed_bytes = bytes.min(holder.read_bytes_min());
     }
 }
 
@@ -161,6 +161,7 @@ impl Body for Lines {
 mod tests {
     use super::*;
     use crate::service::budget::Budget;
+    use crate::service::budget::PROGRESS_BYTES;
     use std::sync::Arc;
 
     #[tokio::test(start_paused = true)]

@@ -170,6 +170,9 @@ impl Socket {
             let _ = stream.set_nodelay(true);
             let keepalive = TcpKeepalive::new().with_time(KEEPALIVE).with_interval(KEEPALIVE);
             let _ = SockRef::from(stream).set_tcp_keepalive(&keepalive);
+            // Otherwise the kernel takes megabytes at once, and a slow reader looks stalled in between.
+            #[cfg(target_os = "linux")]
+            let _ = SockRef::from(stream).set_tcp_notsent_lowat(128 << 10);
         }
     }
 

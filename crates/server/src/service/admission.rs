@@ -71,7 +71,7 @@ impl Admission {
 }
 
 /// Waits for `future`, but not beyond the deadline.
-pub(super) async fn until<T>(
+pub(crate) async fn until<T>(
     deadline: Option<Instant>,
     future: impl Future<Output = T>,
 ) -> Result<T, Status> {

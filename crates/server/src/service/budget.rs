@@ -6,7 +6,8 @@
 //! - A connection gets further responses only as fast as it reads them ([`Holder::has_room`]).
 //! - Of the connections that do not read, those that hold the most lose it ([`Holder::must_give_back`]).
 //!
-//! Finding them takes a few seconds. Meanwhile, large reads of all clients wait at [`CEILING_BYTES`].
+//! Finding them takes a few seconds. Meanwhile, large reads of all clients wait at [`CEILING_BYTES`], and
+//! while they do, a client that reads slowly counts as one that does not read.
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -28,6 +29,8 @@ pub(crate) const SMALL_BYTES: usize = 64 << 10;
 /// A client is stalled if it has moved less than [`PROGRESS_BYTES`] in each of two such intervals.
 pub(crate) const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 pub(crate) const PROGRESS_BYTES: usize = 16 << 10;
+/// The least progress while other clients wait at the ceiling.
+const URGENT_PROGRESS_BYTES: usize = 1 << 20;
 pub(crate) const STALLED_CHECKS: u8 = 2;
 
 /// The budget of a member.
@@ -38,6 +41,8 @@ pub(crate) struct Budget {
     /// The bytes and the number of each holder for whose client something waited at its last check.
     reports: Mutex<BTreeSet<(usize, u64)>>,
     freed: Notify,
+    /// Each call that waits at the ceiling has a clone.
+    waiting_at_ceiling: Arc<()>,
 }
 
 /// The part of one connection, or of the events that all share.
@@ -112,8 +117,16 @@ impl Holder {
             if self.has_room(bytes) {
                 return;
             }
+            let is_at_ceiling = self.has_room(0);
+            let _waiting = is_at_ceiling.then(|| Arc::clone(&self.budget.waiting_at_ceiling));
             freed.await;
         }
+    }
+
+    /// How much a client must read in each [`CHECK_INTERVAL`] now.
+    pub(crate) fn read_bytes_min(&self) -> usize {
+        let is_urgent = Arc::strong_count(&self.budget.waiting_at_ceiling) > 1;
+        if is_urgent { URGENT_PROGRESS_BYTES } else { PROGRESS_BYTES }
     }
 
     /// Counts a response until its last clone is dropped.
@@ -223,7 +236,12 @@ mod tests {
 
         let more = hog.charge(CEILING_BYTES);
         assert!(other.has_room(SMALL_BYTES) && !other.has_room(SMALL_BYTES + 1));
-        tokio::join!(biased; other.wait_for_room(usize::MAX), async { drop(more) });
+        assert_eq!(hog.read_bytes_min(), PROGRESS_BYTES);
+        tokio::join!(biased; other.wait_for_room(usize::MAX), async {
+            assert_eq!(hog.read_bytes_min(), URGENT_PROGRESS_BYTES);
+            drop(more);
+        });
+        assert_eq!(hog.read_bytes_min(), PROGRESS_BYTES);
     }
 
     #[test]

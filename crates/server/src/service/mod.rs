@@ -23,6 +23,7 @@ mod tokens;
 mod watch;
 
 pub use crate::version::{ETCD_CLUSTER_VERSION, ETCD_VERSION};
+pub(crate) use admission::until;
 pub(crate) use call::off_thread;
 pub use call::{Call, Requests, Responses};
 pub use connection::Services;

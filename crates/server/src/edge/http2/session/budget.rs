@@ -96,7 +96,7 @@ where
         if self.holdings.next_check.take_if(|timer| timer.poll().is_ready()).is_none() {
             return;
         }
-        let mut waiting = self.connection.check_unread(PROGRESS_BYTES);
+        let mut waiting = self.connection.check_unread(self.services.holder().read_bytes_min());
         for key in 0..self.slots.len() {
             let is_incomplete = match &self.slots[key].state {
                 CallState::Receiving(_) => true,

@@ -16,7 +16,7 @@ pub(super) use budget::Request;
 pub(super) use memory::Memory;
 
 use super::head::CallHead;
-use super::slot::{Slot, Wakeable};
+use super::slot::{CallState, Slot, Wakeable};
 use crate::backend::Backend;
 use crate::edge::limits::ConnectionLimits;
 use crate::edge::work::{Answer, Work};
@@ -316,7 +316,10 @@ where
     /// The stream of a call was reset. The time since its last answer was wasted.
     fn cancel_call(&mut self, key: usize) {
         let now = self.timeouts.now;
-        let spent = self.slots.get(key).map_or(Duration::ZERO, |slot| slot.spent);
+        let spent = self.slots.get(key).map_or(Duration::ZERO, |slot| match slot.state {
+            CallState::Streaming { .. } if !slot.spent.is_zero() => slot.spent + Waste::TASK_TIME,
+            _ => slot.spent,
+        });
         let waste = self.waste.get_or_insert_with(|| Waste::new(now));
         self.timeouts.paused_until = waste.add(spent, now);
         self.drop_call(key);

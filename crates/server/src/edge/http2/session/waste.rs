@@ -22,6 +22,9 @@ pub(super) struct Waste {
 }
 
 impl Waste {
+    /// The task of a streaming call runs outside of the connection's turns, so its time is not measured.
+    pub(super) const TASK_TIME: Duration = Duration::from_micros(50);
+
     pub(super) fn new(now: Instant) -> Self {
         Self { earned_at: now }
     }

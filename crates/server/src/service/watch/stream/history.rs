@@ -31,6 +31,8 @@ impl<B: Backend> WatchStream<'_, B> {
         else {
             return Ok(());
         };
+        // The batch counts in the budget once it is read, and must not wait for its own memory.
+        let had_room = self.output.has_room(usize::MAX);
         let ((key, range_end), reader) = (range.as_request(), self.hub.reader());
         let events = match reader.range_events_unloaded(key, range_end, behind.next, BATCH_BYTES) {
             Ok(events) => load(events).await?,
@@ -55,7 +57,7 @@ impl<B: Backend> WatchStream<'_, B> {
             }
         }
         batch.revision = next - 1;
-        if !self.output.has_room(batch.bytes) {
+        if !had_room && !self.output.has_room(batch.bytes) {
             // It is read again afterwards.
             let bytes = std::mem::take(&mut batch).bytes;
             self.lagging.push_back(watch_id);
