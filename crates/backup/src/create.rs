@@ -80,7 +80,7 @@ impl NewCluster {
         self
     }
 
-    /// The same members, which refuse those that were restored under another label.
+    /// Makes the members refuse those that were restored under another label.
     #[doc(hidden)]
     #[must_use]
     pub fn with_label(self, label: &str) -> Self {

@@ -47,7 +47,7 @@ pub(crate) struct DataArguments {
     wal_dir: Option<PathBuf>,
 }
 
-/// Runs it.
+/// Runs `driftless data`.
 pub(crate) fn run(command: &DataCommand) -> Result<(), Failure> {
     let (DataCommand::SetAside(arguments) | DataCommand::Undo(arguments)) = command;
     let DataArguments { label, data_dir, wal_dir } = arguments;

@@ -1,10 +1,10 @@
-//! What runs at the address of each member during a migration from etcd or a rollback, and the causes that follow.
+//! The program at the address of each member during a migration from etcd or a rollback, and the causes that follow.
 
 use crate::StatusReport;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// What answers at the address of a member.
+/// The program that answers at the address of a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
@@ -32,7 +32,7 @@ pub struct StatusPage {
     /// The fields that all releases know.
     #[serde(flatten)]
     pub report: StatusReport,
-    /// What this member has found at the peer ports.
+    /// The programs that this member has found at the peer ports.
     #[serde(default)]
     pub programs: Programs,
 }

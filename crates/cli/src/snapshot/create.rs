@@ -252,7 +252,7 @@ impl RestoreOptions {
         }
     }
 
-    /// The same in place of existing data. The first start of the member moves the log to `--wal-dir`.
+    /// Restores in place of existing data. The first start of the member moves the log to `--wal-dir`.
     fn replace(
         &self,
         label: &str,

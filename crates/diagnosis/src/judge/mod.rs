@@ -28,7 +28,7 @@ pub fn judge(members: &mut [Member]) -> Verdict {
     judge_with(members, &Programs::new())
 }
 
-/// The same for an observer that knows what runs at the addresses of members.
+/// Derives the verdict for an observer that knows the program at each member's address.
 pub fn judge_with(members: &mut [Member], programs: &Programs) -> Verdict {
     let mut case = Case { members, programs, findings: Vec::new() };
     case.sides();

@@ -56,7 +56,7 @@ pub(crate) struct TakenOver {
     pub(crate) _files: Arc<EtcdMember>,
 }
 
-/// What the service manager is told.
+/// The state that the member reports to the service manager.
 #[derive(Clone, Copy)]
 pub(crate) enum Readiness {
     /// The member has done all that it can alone.

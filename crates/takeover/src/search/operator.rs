@@ -16,7 +16,7 @@ pub(super) fn check_ways_out(world: &World, uses_release: bool) -> Result<(), Vi
     let mut operator = Operator { world: world.clone(), history, is_intact, uses_release };
     operator.world.cuts.clear();
     let mut other = operator.clone();
-    // The way forward includes the repair of the proxies, and the way back does not.
+    // The migration includes the repair of the proxies, and the rollback does not.
     operator.world.proxies.clear();
     let forward = operator.migrate();
     let back = if is_intact { other.roll_back() } else { Ok(()) };

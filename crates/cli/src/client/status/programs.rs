@@ -22,7 +22,7 @@ pub(super) async fn is_etcd(
         )
 }
 
-/// What the members have found at the peer ports. Members of two clusters accuse each other, so the
+/// The programs that members report for the peer ports. Members of two clusters accuse each other, so the
 /// first page decides which one is meant.
 pub(super) fn reported<'a>(pages: impl Iterator<Item = &'a StatusPage>) -> Programs {
     let mut programs = Programs::new();
