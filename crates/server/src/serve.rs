@@ -181,7 +181,9 @@ async fn serve_once(
     let _evictor = evictor.transpose().map_err(ServeError::System)?;
     let builder =
         Builder::new(node_id, cluster_id, files, store).tls(tls.peers.clone()).options(options);
-    let peer_pages = PeerPages::new(identity.cluster_id, data_dir.record());
+    // A member whose takeover has ended can serve without its record.
+    let record = data_dir.record().inspect_err(|error| log::warn!("{error}")).unwrap_or_default();
+    let peer_pages = PeerPages::new(identity.cluster_id, record);
     let builder = peer_pages.serve_on(builder);
     let builder = builder.unassigned_addresses(unassigned);
     let node = start_node(&config, builder, start_mode, addresses).map_err(ServeError::Start)?;

@@ -148,9 +148,9 @@ pub fn hand_back_with(root: &Path, options: &HandBackOptions) -> Result<HandedBa
     member.apply_committed()?;
     check_state(&member)?;
     check_learners(&member, options.learners_max)?;
-    let version = options.cluster_version;
+    let (version, recorded) = (options.cluster_version, directory.record()?.cluster_version);
     let version =
-        version.unwrap_or_else(|| ClusterVersion::of_takeover(&directory, &change.old_database()));
+        version.unwrap_or_else(|| ClusterVersion::of_takeover(recorded, &change.old_database()));
     change.begin()?;
     let fits = |file_bytes| quota::check(&directory, options.quota_bytes, file_bytes);
     let written = write(&mut member, &change, version, fits)?;

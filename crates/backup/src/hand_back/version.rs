@@ -3,7 +3,6 @@
 
 use crate::database::{CLUSTER_VERSION, DatabaseFile};
 use driftless_etcd_files::bbolt::Entry;
-use driftless_member::data_dir::DataDir;
 use std::path::Path;
 
 /// A version of etcd that can continue a cluster.
@@ -15,8 +14,7 @@ impl ClusterVersion {
 
     /// The version that the takeover has recorded; after one by release 0.1.2, that in the database
     /// which it has kept. Without either, the version with which every supported etcd starts.
-    pub(super) fn of_takeover(directory: &DataDir, database: &Path) -> Self {
-        let recorded = directory.record().cluster_version;
+    pub(super) fn of_takeover(recorded: Option<String>, database: &Path) -> Self {
         let stored =
             recorded.or_else(|| DatabaseFile::unverified(database).ok()?.cluster_version());
         stored.and_then(|text| text.parse().ok()).unwrap_or(Self::ALL[0])

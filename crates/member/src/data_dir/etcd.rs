@@ -78,9 +78,9 @@ impl EtcdDir {
         outdated.into_iter().chain(kept.into_iter().flatten()).collect()
     }
 
-    /// The record of this member.
+    /// The record of this member. It is empty if the file is damaged, which [`EtcdDir::files`] reports.
     pub fn record(&self) -> super::Record {
-        self.0.record()
+        self.0.record().unwrap_or_default()
     }
 
     /// The directory of the node's log and snapshots.
@@ -281,6 +281,27 @@ mod tests {
             directory.fence().unwrap();
             assert!(directory.is_fenced());
             assert_whole(&directory);
+        }
+    }
+
+    #[test]
+    fn a_damaged_record_does_not_end_a_takeover() {
+        let home = tempfile::tempdir().unwrap();
+        let directory = etcd(home.path());
+        directory.fence().unwrap();
+        let (first, (origin, history)) = (Position { term: 3, index: 9 }, Default::default());
+        let cluster = driftless_takeover::internal::Successor { id: 7, first, origin, history };
+        let entry =
+            super::super::ClusterEntry { cluster, etcd_members: vec![1], cluster_version: None };
+        directory.enter_cluster(entry, None).unwrap();
+        directory.prepare_node(5, 1, 3).unwrap();
+        assert!(EtcdDir::find(home.path()).unwrap().is_some());
+
+        let path = home.path().join("member/origin");
+        let whole = fs::read(&path).unwrap();
+        for damaged in [&[][..], &whole[..whole.len() / 2], &[0xff; 9]] {
+            fs::write(&path, damaged).unwrap();
+            assert!(matches!(EtcdDir::find(home.path()), Err(DataDirError::Open(_))));
         }
     }
 

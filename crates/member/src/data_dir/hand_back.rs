@@ -125,7 +125,7 @@ impl HandBack {
     /// Records what a later takeover needs: that the node's log ends with `last`, and that etcd's
     /// continues the history of the cluster with this bootstrap ID.
     pub fn record(&self, last: Position, bootstrap_id: u64) -> io::Result<()> {
-        let mut record = self.directory.record();
+        let mut record = self.directory.record()?;
         let mut history = record.cluster.as_ref().map(|it| it.history.clone()).unwrap_or_default();
         // A member that was added after the takeover has no record of it.
         let cluster = record.cluster.as_ref().map_or(bootstrap_id, |cluster| cluster.id);

@@ -101,9 +101,19 @@ impl Record {
 
 impl DataDir {
     /// The record of this member. It is empty unless the member has taken part in a migration.
-    pub fn record(&self) -> Record {
-        let text = fs::read_to_string(self.at(RECORD)).unwrap_or_default();
-        Record::parse(&text).unwrap_or_default()
+    pub fn record(&self) -> io::Result<Record> {
+        let path = self.at(RECORD);
+        let failed = |cause: &dyn std::fmt::Display| {
+            io::Error::other(format!(
+                "{} {cause}, and a migration or a rollback needs it: see `driftless member replace`",
+                path.display()
+            ))
+        };
+        match fs::read_to_string(&path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Record::default()),
+            Err(error) => Err(failed(&format_args!("cannot be read ({error})"))),
+            Ok(text) => Record::parse(&text).ok_or_else(|| failed(&"is damaged")),
+        }
     }
 
     pub(super) fn set_record(&self, record: &Record) -> io::Result<()> {

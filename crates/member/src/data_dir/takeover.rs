@@ -44,7 +44,7 @@ pub fn successor_id(members: &Membership, checksum: u32) -> u64 {
 impl EtcdDir {
     /// Reads the state of the protocol. `log` is the content of [`EtcdDir::log`].
     pub fn files(&self, log: EtcdLog) -> Result<Files, OpenError> {
-        let (record, node) = (self.record_with_kept(), self.node_log(log.last)?);
+        let (record, node) = (self.record_with_kept()?, self.node_log(log.last)?);
         let mut stored = self.stored_promise()?.map(|it| it.promise).unwrap_or_default();
         let mut kept: Vec<_> = (record.kept.iter())
             .map(|kept| {
@@ -65,8 +65,8 @@ impl EtcdDir {
     }
 
     /// The record, with the log that a hand-back by release 0.1.3 has kept without a note.
-    fn record_with_kept(&self) -> super::Record {
-        let mut record = self.0.record();
+    fn record_with_kept(&self) -> io::Result<super::Record> {
+        let mut record = self.0.record()?;
         if let (true, Some(cluster)) = (record.is_released, &record.cluster)
             && let Some((number, folder)) = self.0.last_kept_folder()
             && let Ok((_, Recovered { trail, .. })) = open_log(&folder)
@@ -74,12 +74,12 @@ impl EtcdDir {
         {
             record.note_kept(cluster.id, number, position(trail.last()));
         }
-        record
+        Ok(record)
     }
 
     /// The log of the node, if the member has one from a takeover. `etcd_last` ends etcd's log.
     pub(super) fn node_log(&self, etcd_last: Position) -> Result<Option<NodeLog>, OpenError> {
-        let (true, Some(cluster)) = (self.has_node()?, self.0.record().cluster) else {
+        let (true, Some(cluster)) = (self.has_node()?, self.0.record()?.cluster) else {
             return Ok(None);
         };
         let (_, Recovered { hard_state, trail, .. }) = open_log(&self.0.files())?;
@@ -137,7 +137,7 @@ impl EtcdDir {
     pub fn leave_cluster(&self, last: Option<Position>) -> io::Result<()> {
         match last {
             Some(last) => {
-                let mut record = self.0.record();
+                let mut record = self.0.record()?;
                 let cluster =
                     record.cluster.as_ref().expect("a node's log is read with its cluster").id;
                 record.note_kept(cluster, self.0.next_kept_number(), last);
@@ -157,7 +157,7 @@ impl EtcdDir {
         if !is_member {
             self.leave_cluster(node.map(|node| node.last))?;
         }
-        let mut record = self.record_with_kept();
+        let mut record = self.record_with_kept()?;
         record.cluster = Some(entry.cluster);
         (record.etcd_members, record.cluster_version) = (entry.etcd_members, entry.cluster_version);
         self.0.set_record(&record)?;
@@ -189,7 +189,7 @@ impl EtcdDir {
         }
         let (mut log, Recovered { hard_state, trail, .. }) = open_log(&files)?;
         // With this ID, the node refuses the members of an earlier or a later takeover.
-        let founding = BootstrapId(self.0.record().cluster.map_or(0, |cluster| cluster.id));
+        let founding = BootstrapId(self.0.record()?.cluster.map_or(0, |cluster| cluster.id));
         if trail.last().index == Index(0) && founding.is_complete() {
             log.know_cluster(KnownCluster { founding, ..KnownCluster::default() })?;
         }
