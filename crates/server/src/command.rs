@@ -36,7 +36,7 @@ pub fn serve_command(arguments: impl IntoIterator<Item = String>) -> ExitCode {
         }
         Ok(CommandLine::Help) => return print(&config::help()),
         Err(error) => {
-            logger::refuse_start(&error);
+            logger::refuse_start(&with_variable_warnings(&error));
             return ExitCode::from(WRONG_CONFIGURATION);
         }
     };
@@ -100,12 +100,19 @@ pub fn preflight_command(arguments: impl IntoIterator<Item = String>) -> ExitCod
         Ok(CommandLine::Version | CommandLine::Help) => return print(&config::help()),
         Err(error) => {
             let mut findings = Findings::default();
-            findings.obstacles.push(error.to_string());
+            findings.obstacles.push(with_variable_warnings(&error));
             findings
         }
     };
     print(&findings.report());
     if findings.obstacles.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+}
+
+/// A misspelled variable may be the cause of the error.
+fn with_variable_warnings(error: &config::ConfigError) -> String {
+    let environment: Vec<_> = environment().collect();
+    let warnings = config::variable_warnings(&environment, &["ETCD_", "DRIFTLESS_"]);
+    [vec![error.to_string()], warnings].concat().join("\nnote: ")
 }
 
 fn environment() -> impl Iterator<Item = (String, String)> {
