@@ -41,6 +41,8 @@ mod cost;
 mod encoding;
 mod eviction;
 mod history;
+#[doc(hidden)]
+pub mod internal;
 mod key_value;
 pub mod lease;
 mod machine;

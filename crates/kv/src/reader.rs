@@ -90,14 +90,28 @@ impl Reader {
         self.range_with_pauses(request, || {})
     }
 
-    /// The same, and calls `pause` between the steps, without the lock.
+    /// Like [`Reader::range`], and calls `pause` between the steps, without the lock.
     pub fn range_with_pauses(
         &self,
         request: &RangeRequest,
         mut pause: impl FnMut(),
     ) -> Result<RangeResponse, ReadError> {
+        let proceed = &mut || {
+            pause();
+            true
+        };
+        self.range_while(request, proceed).expect("the read is never given up")
+    }
+
+    /// See [`crate::internal::range_while`].
+    pub(crate) fn range_while(
+        &self,
+        request: &RangeRequest,
+        proceed: &mut dyn FnMut() -> bool,
+    ) -> Option<Result<RangeResponse, ReadError>> {
         loop {
-            if let Some(answer) = self.try_range(request, &mut pause) {
+            let answer = self.try_range(request, proceed);
+            if answer.is_some() || !proceed() {
                 return answer;
             }
         }
@@ -156,11 +170,11 @@ impl Reader {
         state.readable(request.revision)
     }
 
-    /// `None` if a snapshot was restored meanwhile.
+    /// `None` if a snapshot was restored meanwhile, or the read was given up.
     fn try_range(
         &self,
         request: &RangeRequest,
-        pause: &mut dyn FnMut(),
+        proceed: &mut dyn FnMut() -> bool,
     ) -> Option<Result<RangeResponse, ReadError>> {
         let mut state = self.shared.state.read();
         let now = state.revision;
@@ -177,7 +191,7 @@ impl Reader {
             return Some(Ok(response));
         }
         let pin = self.shared.pin(&state, at);
-        let scan = scan_in_steps(&mut state, &pin, request, at, pause)?;
+        let scan = scan_in_steps(&mut state, &pin, request, at, proceed)?;
         drop(state);
         Some(Ok(scan.finish(now)))
     }
@@ -202,6 +216,15 @@ impl Reader {
     /// Executes a read-only transaction on a single state, in steps like [`Reader::range`]. `None` if one of
     /// its branches could write, so that it must be replicated.
     pub fn txn(&self, txn: &TxnRequest) -> Option<Result<TxnResponse, ReadError>> {
+        self.txn_while(txn, &mut || true)
+    }
+
+    /// See [`crate::internal::txn_while`].
+    pub(crate) fn txn_while(
+        &self,
+        txn: &TxnRequest,
+        proceed: &mut dyn FnMut() -> bool,
+    ) -> Option<Result<TxnResponse, ReadError>> {
         loop {
             let mut state = self.shared.state.read();
             let reads = match self.decide(&state, txn)? {
@@ -211,11 +234,16 @@ impl Reader {
             let (now, pin) = (state.revision, self.shared.pin(&state, state.compact_revision));
             let response = reads.run(|range| {
                 let at = if range.revision > 0 { range.revision } else { now };
-                let scan = scan_in_steps(&mut state, &pin, range, at, &mut || {});
+                let scan = scan_in_steps(&mut state, &pin, range, at, proceed);
                 let finish = || scan.map(|scan| scan.finish(now)).unwrap_or_default();
                 RwLockReadGuard::unlocked_fair(&mut state, finish)
             });
-            if !pin.is_outdated() {
+            let is_outdated = pin.is_outdated();
+            drop(state);
+            if !proceed() {
+                return None;
+            }
+            if !is_outdated {
                 return Some(response);
             }
         }
@@ -385,13 +413,13 @@ impl Reader {
 }
 
 /// Scans a range at a pinned revision, and releases the lock between the steps. `None` if a snapshot was
-/// restored meanwhile.
+/// restored meanwhile, or if `proceed` has returned `false`.
 fn scan_in_steps<'r>(
     state: &mut RwLockReadGuard<'_, StoreState>,
     pin: &Pin,
     request: &'r RangeRequest,
     revision: i64,
-    pause: &mut dyn FnMut(),
+    proceed: &mut dyn FnMut() -> bool,
 ) -> Option<Scan<'r>> {
     let mut scan = Scan::new(request);
     while !pin.is_outdated() {
@@ -401,8 +429,8 @@ fn scan_in_steps<'r>(
         // With unfair unlocking, a long read would block the writer.
         RwLockReadGuard::unlocked_fair(state, || {
             scan.end_step();
-            pause();
-        });
+            proceed().then_some(())
+        })?;
     }
     None
 }

@@ -3,11 +3,10 @@
 use super::page::{AllowedOrigin, Page};
 use crate::config::AllowList;
 use std::borrow::Cow;
-use std::sync::Arc;
-use tokio::sync::Semaphore;
 
 /// The rules for requests that are not gRPC.
 #[derive(Clone, Debug)]
+#[non_exhaustive]
 pub struct HttpAccess {
     /// Whether the JSON gateway is served.
     pub gateway: bool,
@@ -17,8 +16,6 @@ pub struct HttpAccess {
     /// machine of a user from web pages whose host name changes to an address of this machine
     /// (CVE-2018-5702).
     pub hosts: AllowList,
-    /// The memory for long requests to the gateway, in KiB.
-    pub(super) long_requests: Arc<Semaphore>,
 }
 
 impl Default for HttpAccess {
@@ -28,13 +25,9 @@ impl Default for HttpAccess {
 }
 
 impl HttpAccess {
-    /// How much memory long requests to the gateway may use together, in KiB.
-    pub(super) const LONG_REQUESTS_KIB: usize = 64 << 10;
-
     /// Rules with these lists.
     pub fn new(gateway: bool, origins: AllowList, hosts: AllowList) -> Self {
-        let long_requests = Arc::new(Semaphore::new(Self::LONG_REQUESTS_KIB));
-        Self { gateway, origins, hosts, long_requests }
+        Self { gateway, origins, hosts }
     }
 
     /// The value of `access-control-allow-origin` for a request with this `origin`.

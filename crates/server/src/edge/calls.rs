@@ -216,9 +216,10 @@ impl StreamCall {
             meter: Arc::clone(&meter),
             unprocessed: Arc::clone(&unprocessed),
         };
-        let is_shared = method == Method::Watch && encoding != Encoding::Gzip;
-        let holder = (!is_shared).then(|| Arc::clone(services.holder()));
-        let services = if is_shared { services.accepting_pieces() } else { services };
+        let is_counted = matches!(method, Method::Watch | Method::RangeStream | Method::Snapshot)
+            && encoding != Encoding::Gzip;
+        let holder = (!is_counted).then(|| Arc::clone(services.holder()));
+        let services = if is_counted { services.accepting_pieces() } else { services };
         tokio::spawn(async move {
             let stream = pin!(services.stream(method, requests, responses, call, token));
             let status = tokio::select! {

@@ -3,15 +3,16 @@
 //! Each request becomes the message that a gRPC client would send, and goes to the same services. The
 //! responses of a stream are lines, each with one JSON object.
 
-use super::access::HttpAccess;
 use super::body::Pieces;
 use super::calls::{self, LONG_BYTES, keep_until_sent, split_frames};
 use super::limits::ConnectionLimits;
+use super::memory::INPUT_FACTOR;
 use super::page::{JSON, Page};
 use crate::backend::Backend;
 use crate::gateway::{Documents, Message, Route, find_route, to_json, to_protobuf};
 use crate::grpc::{CallMetadata, Kind, OVERHEAD_BYTES_MAX, PREFIX_BYTES};
 use crate::metrics::StreamMeter;
+use crate::service::budget::{Charge, Holder};
 use crate::service::{Call, Requests, Services, off_thread};
 use crate::status::{Code, Status};
 use bytes::{Bytes, BytesMut};
@@ -36,8 +37,6 @@ const NOT_AN_OBJECT: Status = Status::new(Code::InvalidArgument, "a request must
 const INCOMPLETE: Status =
     Status::new(Code::InvalidArgument, "the request ended within a JSON object");
 const TOO_SLOW: Status = Status::new(Code::DeadlineExceeded, "the request did not arrive in time");
-const TOO_MANY_LONG: Status =
-    Status::new(Code::ResourceExhausted, "too many long requests at the same time");
 const MALFORMED_RESPONSE: Status =
     Status::new(Code::Internal, "the response cannot be converted to JSON");
 
@@ -85,8 +84,8 @@ pub(super) fn start<B: Backend>(
         message_bytes: 0,
         progress_timeout: limits.first_word,
         due: None,
-        access: Arc::clone(&limits.http),
-        permit: None,
+        holder: Arc::clone(services.holder()),
+        long_message: None,
         meter: None,
     };
     tokio::spawn(async move {
@@ -240,9 +239,9 @@ struct JsonBody<P> {
     /// How long the client may take for [`PROGRESS_BYTES`] of a message.
     progress_timeout: Duration,
     due: Option<Instant>,
-    access: Arc<HttpAccess>,
-    /// Allows a message that is longer than [`LONG_BYTES`].
-    permit: Option<OwnedSemaphorePermit>,
+    holder: Arc<Holder>,
+    /// The place and the memory of a message that is longer than [`LONG_BYTES`].
+    long_message: Option<(OwnedSemaphorePermit, Charge)>,
     /// Counts the messages of a stream.
     meter: Option<Arc<StreamMeter>>,
 }
@@ -262,7 +261,6 @@ impl<P: Pieces> JsonBody<P> {
             Some(json) => encode(message, &json, bytes_max)?,
             None => Bytes::new(),
         };
-        self.permit = None;
         // Some clients send the whole body before they read a response.
         while self.next_piece().await?.is_some() {}
         Ok(encoded)
@@ -282,8 +280,8 @@ impl<P: Pieces> JsonBody<P> {
                 self.message_bytes = self.documents.len();
                 return Ok(Some(json));
             }
-            if self.documents.len() > LONG_BYTES && self.permit.is_none() {
-                self.permit = Some(self.acquire_permit().await?);
+            if self.documents.len() > LONG_BYTES {
+                self.count_long_message().await?;
             }
             match self.next_piece().await? {
                 Some(piece) => self.documents.push(&piece),
@@ -311,14 +309,18 @@ impl<P: Pieces> JsonBody<P> {
         if self.message_bytes > self.json_bytes_max() { Err(self.too_large()) } else { Ok(piece) }
     }
 
-    /// Waits until there is memory for a long message.
-    async fn acquire_permit(&mut self) -> Result<OwnedSemaphorePermit, Status> {
-        let semaphore = Arc::clone(&self.access.long_requests);
-        // One message may always use all of it.
-        let kib = (self.json_bytes_max() >> 10).min(HttpAccess::LONG_REQUESTS_KIB);
-        let permit = semaphore.acquire_many_owned(kib as u32);
-        let permit = timeout_at(Instant::now() + self.progress_timeout, permit).await;
-        permit.ok().and_then(Result::ok).ok_or(TOO_MANY_LONG)
+    /// Counts the incomplete message in the budget, after waiting for a place of this connection.
+    async fn count_long_message(&mut self) -> Result<(), Status> {
+        let place = if let Some((place, _)) = self.long_message.take() {
+            place
+        } else {
+            // The waiting is not the client's fault.
+            self.due = None;
+            let places = Arc::clone(&self.holder.long_json_requests);
+            places.acquire_owned().await.map_err(|_| Status::STOPPED)?
+        };
+        self.long_message = Some((place, self.holder.charge(INPUT_FACTOR * self.documents.len())));
+        Ok(())
     }
 
     /// The maximum size of a message as JSON, which is larger because of base64 and the names.
@@ -341,7 +343,7 @@ impl<P: Pieces> Requests for JsonBody<P> {
         let message = if self.is_stream {
             // Not on another thread: a service may cancel this and call it again.
             let json = self.next_json().await?;
-            self.permit = None;
+            self.long_message = None;
             json.map(|json| encode(self.message, &json, self.message_bytes_max)).transpose()?
         } else if std::mem::replace(&mut self.is_read, true) {
             None

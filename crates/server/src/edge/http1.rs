@@ -96,7 +96,7 @@ pub(super) async fn must_give_back(holder: &Holder, sent_bytes: &AtomicUsize) {
         tokio::time::sleep(CHECK_INTERVAL).await;
         let is_stalled = sent_bytes.swap(0, Relaxed) < owed_bytes;
         checks = if is_stalled { checks.saturating_add(1) } else { 0 };
-        let bytes = holder.bytes();
+        let bytes = holder.response_bytes();
         if holder.must_give_back(bytes) && checks >= STALLED_CHECKS {
             return;
         }
@@ -170,7 +170,7 @@ mod tests {
             [(1 << 30, 1, true), (1 << 30, PROGRESS_BYTES, false), (1 << 20, 0, false)]
         {
             let (holder, sent_bytes) = (Arc::new(Budget::default()).holder(), AtomicUsize::new(0));
-            let _response = holder.charge(held);
+            let _response = holder.hold(vec![0; held].into());
             let read = async {
                 for _ in 0..20 {
                     sent_bytes.fetch_add(sent, Relaxed);

@@ -1,4 +1,5 @@
-//! The queue for work that needs a thread for a long time: long reads, and password hashes.
+//! The queue for work that needs a thread for a long time: long reads, hashes of the store, and password
+//! hashes.
 //!
 //! It predicts nothing, and refuses nothing. Work leaves the queue when it gets a thread, when its
 //! deadline passes, or when its client has gone. [`Lines`] decides the order, without I/O.
@@ -27,12 +28,20 @@ impl ConnectionId {
 /// Returns whether it was wasted: it has run, but its client no longer waited for the result.
 type Job = Box<dyn FnOnce() -> bool + Send>;
 
+#[derive(Clone)]
 pub(super) struct Admission(Arc<Mutex<Lines<Job>>>);
 
 impl Admission {
     /// A queue for `threads`, of which one connection may use `threads_each`.
     pub(super) fn new(threads: usize, threads_each: usize) -> Self {
         Self(Arc::new(Mutex::new(Lines::new(threads, threads_each))))
+    }
+
+    /// The queue for reads of many keys. Its threads have a normal priority: consensus would have to wait
+    /// for a thread that is suspended while it holds the lock of the store.
+    pub(super) fn for_long_reads() -> Self {
+        let half = (std::thread::available_parallelism().map_or(1, usize::from) / 2).max(1);
+        Self::new(2 * half, half)
     }
 
     /// Runs `work` on another thread when it is its turn. Work that has begun runs to its end.
@@ -42,11 +51,23 @@ impl Admission {
         deadline: Option<Instant>,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, Status> {
+        self.run_while_wanted(connection, deadline, |_| Some(work())).await
+    }
+
+    /// Like [`Self::run`], for work that asks whether its result is still wanted, and else returns `None`.
+    pub(super) async fn run_while_wanted<T: Send + 'static>(
+        &self,
+        connection: ConnectionId,
+        deadline: Option<Instant>,
+        work: impl FnOnce(&dyn Fn() -> bool) -> Option<T> + Send + 'static,
+    ) -> Result<T, Status> {
         let (begin, begun) = oneshot::channel();
         let (end, ended) = oneshot::channel();
         let job = Box::new(move || {
             let is_late = deadline.is_some_and(|deadline| deadline <= Instant::now());
-            !is_late && begin.send(()).is_ok() && end.send(work()).is_err()
+            !is_late
+                && begin.send(()).is_ok()
+                && work(&|| !end.is_closed()).is_none_or(|result| end.send(result).is_err())
         });
         let (ticket, next) = {
             let (mut lines, now) = (self.0.lock(), Instant::now());

@@ -15,13 +15,20 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::SeqCst};
 use std::time::Duration;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, Semaphore};
 
 const LIMIT_BYTES: usize = 256 << 20;
 const CEILING_BYTES: usize = 512 << 20;
 
+/// The unread responses that are allowed even at the ceiling. Otherwise, requests that wait for room for
+/// their responses could fill the budget for good.
+const RESPONSES_AT_CEILING_BYTES: usize = 32 << 20;
+
 /// What each connection may add while the budget is exhausted, so that clients that read are served.
 const OVERDRAFT_BYTES: usize = 256 << 10;
+
+/// The share of a connection in the queue of Raft, which has 64 MiB by default.
+pub(crate) const WRITES_BYTES: usize = 8 << 20;
 
 /// A response of up to this size does not wait at the ceiling.
 pub(crate) const SMALL_BYTES: usize = 64 << 10;
@@ -37,6 +44,8 @@ pub(crate) const STALLED_CHECKS: u8 = 2;
 #[derive(Debug, Default)]
 pub(crate) struct Budget {
     used: AtomicUsize,
+    /// The part of `used` that responses hold.
+    responses: AtomicUsize,
     holders_opened: AtomicU64,
     /// The bytes and the number of each holder for whose client something waited at its last check.
     reports: Mutex<BTreeSet<(usize, u64)>>,
@@ -50,7 +59,7 @@ pub(crate) struct Budget {
 pub(crate) struct Holder {
     budget: Arc<Budget>,
     number: u64,
-    bytes: AtomicUsize,
+    response_bytes: AtomicUsize,
     /// The part of them that was added while the budget was exhausted.
     overdraft: AtomicUsize,
     /// Its entry in [`Budget::reports`]; 0: none.
@@ -59,6 +68,10 @@ pub(crate) struct Holder {
     /// The queues of the calls that wait for room.
     pub(crate) waiting_calls: tokio::sync::Mutex<()>,
     pub(crate) waiting_reads: tokio::sync::Mutex<()>,
+    /// The places for long requests in JSON. Flow control limits those in gRPC.
+    pub(crate) long_json_requests: Arc<Semaphore>,
+    /// See [`WRITES_BYTES`].
+    pub(crate) writes: Semaphore,
 }
 
 /// Bytes that count until this is dropped.
@@ -66,7 +79,16 @@ pub(crate) struct Holder {
 pub(crate) struct Charge {
     holder: Arc<Holder>,
     bytes: usize,
-    is_overdraft: bool,
+    kind: Kind,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Kind {
+    /// A request, or an event that watchers share.
+    Other,
+    Response,
+    /// A response that was added while the budget was exhausted.
+    Overdraft,
 }
 
 /// A buffer with its charge.
@@ -77,23 +99,29 @@ pub(crate) struct Held {
 }
 
 impl Budget {
+    pub(crate) fn used_bytes(&self) -> usize {
+        self.used.load(SeqCst)
+    }
+
     pub(crate) fn holder(self: &Arc<Self>) -> Arc<Holder> {
         Arc::new(Holder {
             budget: Arc::clone(self),
             number: self.holders_opened.fetch_add(1, SeqCst),
-            bytes: AtomicUsize::new(0),
+            response_bytes: AtomicUsize::new(0),
             overdraft: AtomicUsize::new(0),
             reported: AtomicUsize::new(0),
             checks_in_the_way: AtomicUsize::new(0),
             waiting_calls: tokio::sync::Mutex::default(),
             waiting_reads: tokio::sync::Mutex::default(),
+            long_json_requests: Arc::new(Semaphore::new(4)),
+            writes: Semaphore::new(WRITES_BYTES),
         })
     }
 }
 
 impl Holder {
-    pub(crate) fn bytes(&self) -> usize {
-        self.bytes.load(SeqCst)
+    pub(crate) fn response_bytes(&self) -> usize {
+        self.response_bytes.load(SeqCst)
     }
 
     pub(crate) fn is_exhausted(&self) -> bool {
@@ -108,7 +136,9 @@ impl Holder {
     pub(crate) fn has_room(&self, bytes: usize) -> bool {
         !self.is_exhausted()
             || self.overdraft.load(SeqCst) < OVERDRAFT_BYTES
-                && (bytes <= SMALL_BYTES || !self.is_at_ceiling())
+                && (bytes <= SMALL_BYTES
+                    || !self.is_at_ceiling()
+                    || self.budget.responses.load(SeqCst) <= RESPONSES_AT_CEILING_BYTES)
     }
 
     pub(crate) async fn wait_for_room(&self, bytes: usize) {
@@ -131,22 +161,26 @@ impl Holder {
 
     /// Counts a response until its last clone is dropped.
     pub(crate) fn hold(self: &Arc<Self>, response: Bytes) -> Bytes {
-        let charge = self.add(response.len(), self.is_exhausted());
+        let kind = if self.is_exhausted() { Kind::Overdraft } else { Kind::Response };
+        let charge = self.add(response.len(), kind);
         Bytes::from_owner(Held { bytes: response, _charge: charge })
     }
 
     /// Counts memory that does not delay the calls of this holder.
     pub(crate) fn charge(self: &Arc<Self>, bytes: usize) -> Charge {
-        self.add(bytes, false)
+        self.add(bytes, Kind::Other)
     }
 
-    fn add(self: &Arc<Self>, bytes: usize, is_overdraft: bool) -> Charge {
+    fn add(self: &Arc<Self>, bytes: usize, kind: Kind) -> Charge {
         self.budget.used.fetch_add(bytes, SeqCst);
-        self.bytes.fetch_add(bytes, SeqCst);
-        if is_overdraft {
+        if kind != Kind::Other {
+            self.budget.responses.fetch_add(bytes, SeqCst);
+            self.response_bytes.fetch_add(bytes, SeqCst);
+        }
+        if kind == Kind::Overdraft {
             self.overdraft.fetch_add(bytes, SeqCst);
         }
-        Charge { holder: Arc::clone(self), bytes, is_overdraft }
+        Charge { holder: Arc::clone(self), bytes, kind }
     }
 
     /// To be called after each [`CHECK_INTERVAL`], with the bytes that wait for the client. Returns whether
@@ -198,15 +232,21 @@ impl Charge {
 
 impl Drop for Charge {
     fn drop(&mut self) {
-        let Holder { budget, bytes, overdraft, .. } = &*self.holder;
-        bytes.fetch_sub(self.bytes, SeqCst);
-        let has_repaid = self.is_overdraft && {
-            let before = overdraft.fetch_sub(self.bytes, SeqCst);
-            before >= OVERDRAFT_BYTES && before - self.bytes < OVERDRAFT_BYTES
+        let Holder { budget, response_bytes, overdraft, .. } = &*self.holder;
+        // Subtracts this charge, and returns whether the counter has fallen to one of the levels.
+        let falls_to = |counter: &AtomicUsize, levels: &[usize]| {
+            let before = counter.fetch_sub(self.bytes, SeqCst);
+            levels.iter().any(|&level| before > level && before - self.bytes <= level)
         };
-        let before = budget.used.fetch_sub(self.bytes, SeqCst);
-        let falls_to = |level| before > level && before - self.bytes <= level;
-        if has_repaid || falls_to(LIMIT_BYTES) || falls_to(CEILING_BYTES) {
+        let mut has_made_room = falls_to(&budget.used, &[LIMIT_BYTES, CEILING_BYTES]);
+        if self.kind != Kind::Other {
+            response_bytes.fetch_sub(self.bytes, SeqCst);
+            has_made_room |= falls_to(&budget.responses, &[RESPONSES_AT_CEILING_BYTES]);
+        }
+        if self.kind == Kind::Overdraft {
+            has_made_room |= falls_to(overdraft, &[OVERDRAFT_BYTES - 1]);
+        }
+        if has_made_room {
             budget.freed.notify_waiters();
         }
     }
@@ -234,7 +274,9 @@ mod tests {
         assert!(!slow.has_room(0) && other.has_room(usize::MAX));
         tokio::join!(biased; slow.wait_for_room(0), async { drop(unread) });
 
-        let more = hog.charge(CEILING_BYTES);
+        let _requests = hog.charge(CEILING_BYTES);
+        assert!(other.has_room(usize::MAX), "requests alone do not keep their responses waiting");
+        let more = hog.hold(vec![0; RESPONSES_AT_CEILING_BYTES].into());
         assert!(other.has_room(SMALL_BYTES) && !other.has_room(SMALL_BYTES + 1));
         assert_eq!(hog.read_bytes_min(), PROGRESS_BYTES);
         tokio::join!(biased; other.wait_for_room(usize::MAX), async {

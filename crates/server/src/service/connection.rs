@@ -1,6 +1,6 @@
 //! [`Services`]: the services of a member, as one connection uses them.
 
-use super::admission::ConnectionId;
+use super::admission::{Admission, ConnectionId};
 use super::auth::{Account, Auth, Credentials, Requirement};
 use super::budget::{Budget, Holder};
 use super::cluster::Cluster;
@@ -105,12 +105,13 @@ impl<B: Backend> Services<B> {
         }
         let member = Arc::new(LocalMember::new(backend, identity, limits, metrics));
         let auth = Arc::new(Auth::new(Arc::clone(&member)));
+        let long_reads = Admission::for_long_reads();
         let shared = MemberServices {
-            kv: Kv::new(Arc::clone(&member)),
+            kv: Kv::new(Arc::clone(&member), long_reads.clone()),
             watches: Watches::new(Arc::clone(&member), Arc::clone(&auth), hub.clone()),
             leases: Leases::new(Arc::clone(&member), Arc::clone(&auth)),
             cluster: Cluster::new(Arc::clone(&member)),
-            maintenance: Maintenance::new(Arc::clone(&member), hub),
+            maintenance: Maintenance::new(Arc::clone(&member), hub, long_reads),
             health: Health::new(Arc::clone(&member)),
             diagnosis: Diagnosis::new(Arc::clone(&member)),
             budget,
@@ -240,5 +241,12 @@ impl<B: Backend> Services<B> {
 pub fn render_metrics<B: Backend>(services: &Services<B>) -> String {
     let member = services.member();
     let report = services.diagnosis().report(false, None).report;
-    crate::metrics::render(member.backend(), member.metrics(), &member.condition(), &report)
+    let client_bytes = services.shared().budget.used_bytes();
+    crate::metrics::render(
+        member.backend(),
+        member.metrics(),
+        &member.condition(),
+        &report,
+        client_bytes,
+    )
 }

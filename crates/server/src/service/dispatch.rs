@@ -64,13 +64,14 @@ impl<B: Backend> Services<B> {
         token: Option<&AuthToken>,
     ) -> Result<Bytes, Status> {
         let MemberServices { auth, kv, leases, cluster, maintenance, health, .. } = self.shared();
+        let (connection, holder) = (self.connection_id(), self.holder());
         // This future is as large as the largest one that is not boxed, so only the two most frequent
         // calls are not.
         match Unary::of(method).ok_or_else(|| unimplemented(method))? {
-            Unary::Range => kv.range(store, message, self.connection_id(), call).await,
-            Unary::Put => kv.put(store, message, call).await.map(|m| encode(&m)),
-            Unary::Txn => Box::pin(kv.txn(store, message, self.connection_id(), call)).await,
-            Unary::DeleteRange => framed(kv.delete_range(store, message, call)).await,
+            Unary::Range => kv.range(store, message, connection, call).await,
+            Unary::Put => kv.put(store, message, holder, call).await.map(|m| encode(&m)),
+            Unary::Txn => Box::pin(kv.txn(store, message, connection, holder, call)).await,
+            Unary::DeleteRange => framed(kv.delete_range(store, message, holder, call)).await,
             Unary::Compact => framed(kv.compact(store, decode(message)?, call)).await,
             Unary::LeaseGrant => framed(leases.lease_grant(store, decode(message)?, call)).await,
             Unary::LeaseRevoke => framed(leases.lease_revoke(store, decode(message)?, call)).await,
@@ -93,8 +94,8 @@ impl<B: Backend> Services<B> {
             Unary::Status => Ok(encode(&maintenance.member_status())),
             Unary::Alarm => framed(maintenance.alarm(store, decode(message)?, call)).await,
             Unary::Defragment => framed(maintenance.defragment(call)).await,
-            Unary::Hash => framed(maintenance.hash()).await,
-            Unary::HashKv => framed(maintenance.hash_kv(decode(message)?)).await,
+            Unary::Hash => framed(maintenance.hash(connection, call)).await,
+            Unary::HashKv => framed(maintenance.hash_kv(decode(message)?, connection, call)).await,
             Unary::Downgrade => framed(maintenance.downgrade(decode(message)?, call)).await,
             Unary::Load => Ok(encode(&maintenance.heaviest_load())),
             Unary::Standby => framed(maintenance.standby(store, decode(message)?, call)).await,
@@ -121,7 +122,7 @@ impl<B: Backend> Services<B> {
             | Unary::RoleDelete
             | Unary::RoleGrantPermission
             | Unary::RoleRevokePermission => {
-                Box::pin(auth.answer_auth(store, method, message, self.connection_id(), call)).await
+                Box::pin(auth.answer_auth(store, method, message, connection, call)).await
             }
             Unary::HealthCheck => Ok(encode(&health.health_check(&decode(message)?)?)),
         }
@@ -171,10 +172,18 @@ impl<B: Backend> Services<B> {
                 watches.watch(requests, client, call, credentials).await
             }
             Streaming::RangeStream => {
-                kv.range_stream(store, requests, responses, self.connection_id(), call).await
+                kv.range_stream(
+                    store,
+                    requests,
+                    responses,
+                    (self.connection_id(), self.holder()),
+                    call,
+                )
+                .await
             }
             Streaming::Snapshot => {
-                Box::pin(maintenance.snapshot(store, requests, responses, call)).await
+                Box::pin(maintenance.snapshot(store, requests, responses, self.holder(), call))
+                    .await
             }
             Streaming::LeaseKeepAlive => {
                 leases.lease_keep_alive(requests, responses, call, credentials).await

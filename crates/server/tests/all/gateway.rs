@@ -28,7 +28,7 @@ async fn exchange(server: &Server, head: &str, body: &[u8]) -> (u16, String, Str
     (code, head.to_ascii_lowercase(), body.to_owned())
 }
 
-async fn post(server: &Server, path: &str, body: &str) -> (u16, Value) {
+pub async fn post(server: &Server, path: &str, body: &str) -> (u16, Value) {
     let length = body.len();
     let head = format!("POST {path} HTTP/1.1\r\nHost: x\r\nContent-Length: {length}");
     let (code, _, body) = exchange(server, &head, body.as_bytes()).await;

@@ -3,6 +3,7 @@
 
 mod anonymous;
 mod auth;
+mod budget;
 mod cluster;
 mod connections;
 mod elections;

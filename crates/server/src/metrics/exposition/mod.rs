@@ -51,6 +51,7 @@ pub(crate) fn render(
     metrics: &Metrics,
     member: &MemberCondition,
     report: &driftless_diagnosis::StatusReport,
+    client_bytes: usize,
 ) -> String {
     let mut text = Text(String::with_capacity(16 << 10));
     node::node(&mut text, backend, member);
@@ -60,6 +61,11 @@ pub(crate) fn render(
         store::store(&mut text, backend.reader(), metrics, member.quota);
     }
     metrics.calls.write(&mut text, metrics.access_log.as_ref());
+    text.gauge(
+        "driftless_client_memory_bytes",
+        "Memory that requests, unread responses and watch events hold.",
+        client_bytes,
+    );
     process::process(&mut text, metrics);
     text.0
 }

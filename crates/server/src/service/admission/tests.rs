@@ -101,3 +101,21 @@ async fn a_panic_fails_only_its_call() {
     assert_eq!(failed, Err(Status::STOPPED));
     assert_eq!(admission.run(connection, None, || 7).await, Ok(7));
 }
+
+#[tokio::test]
+async fn work_ends_when_its_client_has_gone() {
+    let (admission, connection) = (Admission::new(1, 1), ConnectionId::unique());
+    let (begin, begun) = oneshot::channel();
+    let endless = admission.run_while_wanted(connection, None, |is_wanted| {
+        begin.send(()).unwrap();
+        while is_wanted() {
+            std::thread::yield_now();
+        }
+        None::<()>
+    });
+    tokio::select! {
+        result = endless => panic!("{result:?}"),
+        _ = begun => {}
+    }
+    assert_eq!(admission.run(connection, None, || 7).await, Ok(7));
+}

@@ -1,12 +1,13 @@
 //! `etcdserverpb.KV`.
 
-mod long_reads;
 mod range_stream;
+mod writes;
 
 use crate::backend::Backend;
 use crate::convert;
 use crate::grpc::{RangeFrame, encode};
-use crate::service::admission::ConnectionId;
+use crate::service::admission::{Admission, ConnectionId};
+use crate::service::budget::Holder;
 use crate::service::call::{Call, decode, off_thread};
 use crate::service::member::LocalMember;
 use crate::service::member::check_root;
@@ -17,11 +18,11 @@ use crate::yielding::yield_to_consensus;
 use bytes::Bytes;
 use driftless_api as pb;
 use driftless_kv::Reader;
+use driftless_kv::internal::{range_while, txn_while};
 use driftless_kv::{
     Command, PointResponse, RangeRequest, RangeResponse, RequestOp, Response, TxnRequest,
     TxnResponse,
 };
-use long_reads::LongReads;
 use prost::Message;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -40,12 +41,12 @@ const ANONYMOUS_TXN_BYTES_MAX: usize = 64 << 10;
 /// Reads and writes of keys.
 pub(super) struct Kv<B> {
     member: Arc<LocalMember<B>>,
-    long_reads: LongReads,
+    long_reads: Admission,
 }
 
 impl<B: Backend> Kv<B> {
-    pub(super) fn new(member: Arc<LocalMember<B>>) -> Self {
-        Self { long_reads: LongReads::new(), member }
+    pub(super) fn new(member: Arc<LocalMember<B>>, long_reads: Admission) -> Self {
+        Self { member, long_reads }
     }
 
     /// Returns the framed response.
@@ -84,14 +85,29 @@ impl<B: Backend> Kv<B> {
         // A single value that is on the disk does not wait for the lists of other clients.
         let is_long = !range.range_end.is_empty();
         let (member, store) = (Arc::clone(&self.member), store.clone());
-        let read = move || {
-            let pause = || yield_to_consensus(member.backend());
-            range_frame(&member, &store.range_with_pauses(&range, pause)?)
-        };
+        self.read_off_thread(is_long, connection, call, move |is_wanted| {
+            let proceed = &mut || {
+                yield_to_consensus(member.backend());
+                is_wanted()
+            };
+            let response = range_while(&store, &range, proceed)?;
+            Some(response.map_err(Status::from).and_then(|it| range_frame(&member, &it)))
+        })
+        .await
+    }
+
+    /// Runs `read`, which returns a framed response, or `None` once its argument says that the client has gone.
+    async fn read_off_thread(
+        &self,
+        is_long: bool,
+        connection: ConnectionId,
+        call: Call,
+        read: impl FnOnce(&dyn Fn() -> bool) -> Option<Result<Bytes, Status>> + Send + 'static,
+    ) -> Result<Bytes, Status> {
         if is_long {
-            self.long_reads.run(connection, call, read).await
+            self.long_reads.run_while_wanted(connection, call.client_deadline, read).await?
         } else {
-            off_thread(read).await?
+            off_thread(|| read(&|| true)).await?.expect("a read that is wanted has a result")
         }
     }
 
@@ -99,13 +115,14 @@ impl<B: Backend> Kv<B> {
         &self,
         store: &Reader,
         message: Bytes,
+        holder: &Holder,
         call: Call,
     ) -> Result<pb::PutResponse, Status> {
         let bytes = message.len();
         let put = convert::put(decode(message)?)?;
         self.check_size(bytes)?;
         self.member.check_quota()?;
-        match self.member.propose(store, &Command::Put(put), call).await? {
+        match self.write(store, &Command::Put(put), bytes, holder, call).await? {
             Response::Put(response) => {
                 let header = self.member.header(response.revision);
                 Ok(convert::put_response(response, header))
@@ -118,12 +135,13 @@ impl<B: Backend> Kv<B> {
         &self,
         store: &Reader,
         message: Bytes,
+        holder: &Holder,
         call: Call,
     ) -> Result<pb::DeleteRangeResponse, Status> {
         let bytes = message.len();
         let delete = convert::delete_range(decode(message)?)?;
         self.check_size(bytes)?;
-        match self.member.propose(store, &Command::DeleteRange(delete), call).await? {
+        match self.write(store, &Command::DeleteRange(delete), bytes, holder, call).await? {
             Response::DeleteRange(response) => {
                 let header = self.member.header(response.revision);
                 Ok(convert::delete_range_response(response, header))
@@ -138,6 +156,7 @@ impl<B: Backend> Kv<B> {
         store: &Reader,
         message: Bytes,
         connection: ConnectionId,
+        holder: &Holder,
         call: Call,
     ) -> Result<Bytes, Status> {
         let bytes = message.len();
@@ -156,7 +175,7 @@ impl<B: Backend> Kv<B> {
             if txn.puts() {
                 self.member.check_quota()?;
             }
-            return match self.member.propose(store, &Command::Txn(txn), call).await? {
+            return match self.write(store, &Command::Txn(txn), bytes, holder, call).await? {
                 Response::Txn(response) => txn_frame(&self.member, response),
                 other => Err(mismatched(&other)),
             };
@@ -169,15 +188,11 @@ impl<B: Backend> Kv<B> {
         }
         let is_long = is_long(&txn);
         let (member, store) = (Arc::clone(&self.member), store.clone());
-        let read = move || match store.txn(&txn) {
-            Some(response) => read_txn_frame(&member, &txn, response?),
-            None => unreachable!("the store answers read-only transactions"),
-        };
-        if is_long {
-            self.long_reads.run(connection, call, read).await
-        } else {
-            off_thread(read).await?
-        }
+        self.read_off_thread(is_long, connection, call, move |is_wanted| {
+            let response = txn_while(&store, &txn, &mut || is_wanted())?;
+            Some(response.map_err(Status::from).and_then(|it| read_txn_frame(&member, &txn, it)))
+        })
+        .await
     }
 
     pub(crate) async fn compact(

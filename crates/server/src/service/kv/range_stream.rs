@@ -5,6 +5,7 @@ use crate::backend::Backend;
 use crate::convert;
 use crate::grpc::encode;
 use crate::service::admission::ConnectionId;
+use crate::service::budget::Holder;
 use crate::service::call::{Call, Requests, Responses, load, only_request};
 use crate::status::{Code, Status};
 use driftless_api as pb;
@@ -29,7 +30,7 @@ impl<B: Backend> Kv<B> {
         store: &Reader,
         requests: impl Requests,
         responses: Responses,
-        connection: ConnectionId,
+        (connection, holder): (ConnectionId, &Arc<Holder>),
         call: Call,
     ) -> Result<(), Status> {
         let range = convert::range(only_request(requests).await?)?;
@@ -49,6 +50,7 @@ impl<B: Backend> Kv<B> {
         self.member.metrics().count_range();
         if !RangeParts::supports(&range) {
             // A target without an order means ascending. Sorting needs all keys at once.
+            let _turn = holder.waiting_reads.lock().await;
             let (member, store) = (Arc::clone(&self.member), store.clone());
             let read = move || {
                 let whole = store.range(&range)?;
@@ -56,11 +58,21 @@ impl<B: Backend> Kv<B> {
                 let frame = framed(convert::range_response(whole, header));
                 check_response_size(frame.len()).map(|()| frame)
             };
-            let _ = responses.send(self.long_reads.run(connection, call, read).await?).await;
+            let frame = loop {
+                holder.wait_for_room(usize::MAX).await;
+                let frame =
+                    self.long_reads.run(connection, call.client_deadline, read.clone()).await??;
+                // Other connections may have taken the room meanwhile.
+                if holder.has_room(frame.len()) {
+                    break frame;
+                }
+            };
+            let _ = responses.send(holder.hold(frame)).await;
             return Ok(());
         }
         let mut parts = store.range_parts(&range, PART_BYTES);
         loop {
+            holder.wait_for_room(usize::MAX).await;
             let (response, is_last) = match load(parts.next_part_unloaded()?).await? {
                 RangePart::Keys(kvs) if kvs.is_empty() => {
                     tokio::task::yield_now().await;
@@ -72,7 +84,7 @@ impl<B: Backend> Kv<B> {
                     (convert::range_response(end, header), true)
                 }
             };
-            if responses.send(framed(response)).await.is_err() || is_last {
+            if responses.send(holder.hold(framed(response))).await.is_err() || is_last {
                 return Ok(());
             }
             // The next part may be ready at once, but others have their turn.

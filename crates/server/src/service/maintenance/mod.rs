@@ -6,6 +6,7 @@ mod standby;
 
 use crate::backend::Backend;
 use crate::metrics::{Label, Load};
+use crate::service::admission::{Admission, ConnectionId};
 use crate::service::call::{Call, off_thread};
 use crate::service::member::LocalMember;
 use crate::service::watch::Hub;
@@ -52,13 +53,14 @@ const UNKNOWN_ACTION: Status = Status::new(Code::Unknown, "etcdserver: unknown m
 pub(super) struct Maintenance<B> {
     member: Arc<LocalMember<B>>,
     watches: Hub,
+    long_reads: Admission,
     /// The answers of `HashKV` for the highest revisions.
     hashes: Mutex<BTreeMap<i64, StateHash>>,
 }
 
 impl<B: Backend> Maintenance<B> {
-    pub(super) fn new(member: Arc<LocalMember<B>>, watches: Hub) -> Self {
-        Self { member, watches, hashes: Mutex::default() }
+    pub(super) fn new(member: Arc<LocalMember<B>>, watches: Hub, long_reads: Admission) -> Self {
+        Self { member, watches, long_reads, hashes: Mutex::default() }
     }
 
     pub(crate) fn member_status(&self) -> pb::StatusResponse {
@@ -132,9 +134,16 @@ impl<B: Backend> Maintenance<B> {
     }
 
     /// The hash of this member's whole store.
-    pub(crate) async fn hash(&self) -> Result<pb::HashResponse, Status> {
+    pub(crate) async fn hash(
+        &self,
+        connection: ConnectionId,
+        call: Call,
+    ) -> Result<pb::HashResponse, Status> {
         let reader = self.member.backend().reader().clone();
-        let hash = off_thread(move || reader.hash_all()).await??;
+        let hash = self
+            .long_reads
+            .run(connection, call.client_deadline, move || reader.hash_all())
+            .await??;
         Ok(pb::HashResponse {
             header: Some(self.member.header(hash.revision)),
             hash: (hash.hash ^ hash.hash >> 32) as u32,
@@ -144,10 +153,15 @@ impl<B: Backend> Maintenance<B> {
     pub(crate) async fn hash_kv(
         &self,
         request: pb::HashKvRequest,
+        connection: ConnectionId,
+        call: Call,
     ) -> Result<pb::HashKvResponse, Status> {
         let reader = self.member.backend().reader().clone();
         let revision = request.revision;
-        let hash = off_thread(move || reader.hash(revision)).await??;
+        let hash = self
+            .long_reads
+            .run(connection, call.client_deadline, move || reader.hash(revision))
+            .await??;
         let hash = self.as_before_compaction(revision, hash);
         Ok(pb::HashKvResponse {
             header: Some(self.member.header(self.member.backend().reader().revision())),

@@ -6,6 +6,7 @@
 use super::Maintenance;
 use crate::backend::Backend;
 use crate::grpc::encode;
+use crate::service::budget::Holder;
 use crate::service::call::{Call, Requests, Responses, off_thread, only_request};
 use crate::service::tokens::new_token_key;
 use crate::status::{Code, Status};
@@ -15,6 +16,7 @@ use driftless_api as pb;
 use driftless_backup::snapshot_stream::{ClusterData, SnapshotPlan, StreamError};
 use driftless_kv::Reader;
 use std::ops::ControlFlow;
+use std::sync::Arc;
 
 /// The size of the data in a response, as in etcd.
 const BLOB_BYTES: usize = 32 << 10;
@@ -26,6 +28,7 @@ impl<B: Backend> Maintenance<B> {
         store: &Reader,
         requests: impl Requests,
         responses: Responses,
+        holder: &Arc<Holder>,
         call: Call,
     ) -> Result<(), Status> {
         let pb::SnapshotRequest {} = only_request(requests).await?;
@@ -64,10 +67,12 @@ impl<B: Backend> Maintenance<B> {
             if *stopping.borrow() {
                 return Err(Status::STOPPED);
             }
+            holder.wait_for_room(usize::MAX).await;
             let part;
             // The thread is free while the client receives the part.
             (part, stream) = off_thread(move || (stream.next_part(), stream)).await?;
             let Some(part) = part?.map(Bytes::from) else { return Ok(()) };
+            let _counted = holder.charge(part.len());
             for from in (0..part.len()).step_by(BLOB_BYTES) {
                 let blob = part.slice(from..part.len().min(from + BLOB_BYTES));
                 remaining_bytes -= blob.len() as u64;
@@ -78,7 +83,7 @@ impl<B: Backend> Maintenance<B> {
                     blob,
                     version: ETCD_CLUSTER_VERSION.to_owned(),
                 };
-                if responses.send(encode(&response)).await.is_err() {
+                if responses.send(holder.hold(encode(&response))).await.is_err() {
                     return Ok(());
                 }
             }

@@ -67,11 +67,12 @@ mod tests {
 
     #[test]
     fn equal_events_count_once() {
-        let shared = SharedBytes::new(Arc::new(Budget::default()).holder());
+        let budget = Arc::new(Budget::default());
+        let shared = SharedBytes::new(budget.holder());
         let events = [1, 1, 2].map(|it| shared.share(7, b"k", vec![it; SHARED_BYTES_MIN].into()));
         assert_eq!(events.each_ref().map(|event| event[0]), [1, 1, 2]);
-        assert_eq!(shared.holder.bytes(), 2 * SHARED_BYTES_MIN);
+        assert_eq!(budget.used_bytes(), 2 * SHARED_BYTES_MIN);
         drop(events);
-        assert_eq!(shared.holder.bytes(), 0);
+        assert_eq!(budget.used_bytes(), 0);
     }
 }

@@ -50,7 +50,8 @@ where
         let held = match state {
             CallState::Receiving(_) => request.bytes + bytes,
             CallState::Streaming { call } => call.unprocessed_bytes() + bytes,
-            // The gateway limits its requests by itself.
+            // The gateway counts the rest of a long request.
+            CallState::Gateway(_) => (request.bytes + bytes).min(SMALL_BYTES),
             _ => return true,
         };
         // Flow control cannot delay the beginning of a request, and there may be any number of them.
