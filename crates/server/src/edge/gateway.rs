@@ -6,20 +6,20 @@
 use super::body::Pieces;
 use super::calls::{self, LONG_BYTES, keep_until_sent, split_frames};
 use super::limits::ConnectionLimits;
-use super::memory::INPUT_FACTOR;
+use super::long_json::LongJson;
 use super::page::{JSON, Page};
 use crate::backend::Backend;
 use crate::gateway::{Documents, Message, Route, find_route, to_json, to_protobuf};
 use crate::grpc::{CallMetadata, Kind, OVERHEAD_BYTES_MAX, PREFIX_BYTES};
 use crate::metrics::StreamMeter;
-use crate::service::budget::{Charge, Holder};
+use crate::service::budget::Holder;
 use crate::service::{Call, Requests, Services, off_thread};
 use crate::status::{Code, Status};
 use bytes::{Bytes, BytesMut};
 use driftless_http2::HttpMethod;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{OwnedSemaphorePermit, mpsc};
+use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout, timeout_at};
 
 /// How many parts of a response may wait for a slow client.
@@ -37,6 +37,8 @@ const NOT_AN_OBJECT: Status = Status::new(Code::InvalidArgument, "a request must
 const INCOMPLETE: Status =
     Status::new(Code::InvalidArgument, "the request ended within a JSON object");
 const TOO_SLOW: Status = Status::new(Code::DeadlineExceeded, "the request did not arrive in time");
+const STALLED: Status =
+    Status::new(Code::Unavailable, "the request has stalled, and the member needs its memory");
 const MALFORMED_RESPONSE: Status =
     Status::new(Code::Internal, "the response cannot be converted to JSON");
 
@@ -240,8 +242,8 @@ struct JsonBody<P> {
     progress_timeout: Duration,
     due: Option<Instant>,
     holder: Arc<Holder>,
-    /// The place and the memory of a message that is longer than [`LONG_BYTES`].
-    long_message: Option<(OwnedSemaphorePermit, Charge)>,
+    /// The current message, if it is longer than [`LONG_BYTES`].
+    long_message: Option<LongJson>,
     /// Counts the messages of a stream.
     meter: Option<Arc<StreamMeter>>,
 }
@@ -278,10 +280,16 @@ impl<P: Pieces> JsonBody<P> {
         loop {
             if let Some(json) = self.documents.next_document().map_err(|_| NOT_AN_OBJECT)? {
                 self.message_bytes = self.documents.len();
+                self.long_message.iter_mut().for_each(LongJson::complete);
                 return Ok(Some(json));
             }
             if self.documents.len() > LONG_BYTES {
-                self.count_long_message().await?;
+                if self.long_message.is_none() {
+                    // The waiting is not the client's fault.
+                    self.due = None;
+                    self.long_message = Some(LongJson::begin(&self.holder).await);
+                }
+                self.long_message.iter_mut().for_each(|it| it.set_bytes(self.documents.len()));
             }
             match self.next_piece().await? {
                 Some(piece) => self.documents.push(&piece),
@@ -298,7 +306,15 @@ impl<P: Pieces> JsonBody<P> {
             self.body.next_piece().await?
         } else {
             let due = *self.due.get_or_insert_with(|| Instant::now() + self.progress_timeout);
-            timeout_at(due, self.body.next_piece()).await.map_err(|_| TOO_SLOW)??
+            let piece = timeout_at(due, self.body.next_piece());
+            let piece = match &mut self.long_message {
+                None => piece.await,
+                Some(long) => tokio::select! {
+                    piece = piece => piece,
+                    () = long.must_give_back() => return Err(STALLED),
+                },
+            };
+            piece.map_err(|_| TOO_SLOW)??
         };
         let length = piece.as_ref().map_or(0, Bytes::len);
         let steps = |bytes: usize| bytes / PROGRESS_BYTES;
@@ -307,20 +323,6 @@ impl<P: Pieces> JsonBody<P> {
         }
         self.message_bytes += length;
         if self.message_bytes > self.json_bytes_max() { Err(self.too_large()) } else { Ok(piece) }
-    }
-
-    /// Counts the incomplete message in the budget, after waiting for a place of this connection.
-    async fn count_long_message(&mut self) -> Result<(), Status> {
-        let place = if let Some((place, _)) = self.long_message.take() {
-            place
-        } else {
-            // The waiting is not the client's fault.
-            self.due = None;
-            let places = Arc::clone(&self.holder.long_json_requests);
-            places.acquire_owned().await.map_err(|_| Status::STOPPED)?
-        };
-        self.long_message = Some((place, self.holder.charge(INPUT_FACTOR * self.documents.len())));
-        Ok(())
     }
 
     /// The maximum size of a message as JSON, which is larger because of base64 and the names.

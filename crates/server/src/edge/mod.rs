@@ -11,6 +11,7 @@ mod http1;
 mod http2;
 mod limits;
 mod listen;
+mod long_json;
 mod memory;
 mod opening;
 mod operator;

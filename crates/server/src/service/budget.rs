@@ -71,7 +71,7 @@ pub(crate) struct Holder {
     /// The places for long requests in JSON. Flow control limits those in gRPC.
     pub(crate) long_json_requests: Arc<Semaphore>,
     /// See [`WRITES_BYTES`].
-    pub(crate) writes: Semaphore,
+    pub(crate) writes: Arc<Semaphore>,
 }
 
 /// Bytes that count until this is dropped.
@@ -114,12 +114,17 @@ impl Budget {
             waiting_calls: tokio::sync::Mutex::default(),
             waiting_reads: tokio::sync::Mutex::default(),
             long_json_requests: Arc::new(Semaphore::new(4)),
-            writes: Semaphore::new(WRITES_BYTES),
+            writes: Arc::new(Semaphore::new(WRITES_BYTES)),
         })
     }
 }
 
 impl Holder {
+    /// A further holder in this budget.
+    pub(crate) fn another(&self) -> Arc<Self> {
+        self.budget.holder()
+    }
+
     pub(crate) fn response_bytes(&self) -> usize {
         self.response_bytes.load(SeqCst)
     }

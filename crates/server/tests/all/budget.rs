@@ -11,7 +11,7 @@ use std::time::Duration;
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 const MIB: usize = 1 << 20;
 const PUT: &str = "/etcdserverpb.KV/Put";
@@ -120,6 +120,14 @@ async fn a_connection_has_only_its_share_of_the_queue_of_writes() {
         server.backend.set_quorum_time(Duration::ZERO);
         server.put("other", "connection").await;
         assert_eq!((server.backend.most_waiting(), calls.try_join_next().is_none()), (share, true));
+        if share == 8 {
+            // Large writes stay in the queue after their calls were cancelled, and keep the share.
+            server.backend.set_quorum_time(hour);
+            calls.shutdown().await;
+            let late = call(&client, PUT, encode(&flood), usize::MAX);
+            assert!(timeout(Duration::from_millis(500), late).await.is_err());
+            assert_eq!(server.backend.most_waiting(), share);
+        }
     }
 }
 

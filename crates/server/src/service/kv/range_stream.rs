@@ -10,6 +10,7 @@ use crate::service::call::{Call, Requests, Responses, load, only_request};
 use crate::status::{Code, Status};
 use driftless_api as pb;
 use driftless_kv::Reader;
+use driftless_kv::internal::range_while;
 use driftless_kv::{KeyValue, RangePart, RangeParts, SortOrder};
 use std::sync::Arc;
 
@@ -52,16 +53,17 @@ impl<B: Backend> Kv<B> {
             // A target without an order means ascending. Sorting needs all keys at once.
             let _turn = holder.waiting_reads.lock().await;
             let (member, store) = (Arc::clone(&self.member), store.clone());
-            let read = move || {
-                let whole = store.range(&range)?;
-                let header = member.header(whole.revision);
-                let frame = framed(convert::range_response(whole, header));
-                check_response_size(frame.len()).map(|()| frame)
+            let read = move |is_wanted: &dyn Fn() -> bool| {
+                let whole = range_while(&store, &range, &mut || is_wanted())?;
+                Some(whole.map_err(Status::from).and_then(|whole| {
+                    let header = member.header(whole.revision);
+                    let frame = framed(convert::range_response(whole, header));
+                    check_response_size(frame.len()).map(|()| frame)
+                }))
             };
             let frame = loop {
                 holder.wait_for_room(usize::MAX).await;
-                let frame =
-                    self.long_reads.run(connection, call.client_deadline, read.clone()).await??;
+                let frame = self.read_off_thread(true, connection, call, read.clone()).await?;
                 // Other connections may have taken the room meanwhile.
                 if holder.has_room(frame.len()) {
                     break frame;

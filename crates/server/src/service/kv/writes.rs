@@ -6,13 +6,16 @@
 use super::Kv;
 use crate::backend::Backend;
 use crate::metrics::{Phase, Waiting};
-use crate::service::budget::{Holder, WRITES_BYTES};
+use crate::service::budget::{Holder, SMALL_BYTES, WRITES_BYTES};
 use crate::service::call::Call;
 use crate::status::Status;
 use bytes::Bytes;
 use driftless::RequestError;
 use driftless_kv::{Command, DeleteRangeRequest, PutRequest, RangeRequest, Reader};
 use driftless_kv::{RequestOp, Response, TxnRequest};
+use std::pin::Pin;
+use std::sync::Arc;
+use tokio::runtime::Handle;
 use tokio::time::timeout_at;
 
 /// The least that a write counts. A connection has at most 4,096 writes in the queue.
@@ -37,24 +40,42 @@ impl<B: Backend> Kv<B> {
         let returned = returned_ranges(command);
         let is_large = !returned.is_empty() && !store.reads_at_most(&returned, SMALL_RESPONSE_KEYS);
         let least = if is_large { LARGE_RESPONSE_BYTES } else { SMALL_WRITE_BYTES };
-        let share = bytes.clamp(least, WRITES_BYTES) as u32;
-        let _share = match holder.writes.try_acquire_many(share) {
-            Ok(share) if !is_large => Some(share),
-            taken => {
-                let wait = async {
-                    let _waiting = Waiting::begin(Phase::Queue);
-                    let share = match taken {
-                        Ok(share) => Some(share),
-                        Err(_) => holder.writes.acquire_many(share).await.ok(),
-                    };
-                    holder.wait_for_room(least).await;
-                    share
-                };
-                let share = Box::pin(timeout_at(call.deadline, wait)).await;
-                share.map_err(|_| call.refusal(RequestError::TimedOut))?
-            }
+        let share = bytes.clamp(least, WRITES_BYTES);
+        if share <= SMALL_BYTES
+            && let Ok(_share) = holder.writes.try_acquire_many(share as u32)
+        {
+            return self.member.propose(store, command, call).await;
+        }
+        let wait = async {
+            let _waiting = Waiting::begin(Phase::Queue);
+            holder.wait_for_room(least).await;
+            Arc::clone(&holder.writes).acquire_many_owned(share as u32).await
         };
-        self.member.propose(store, command, call).await
+        let share = Box::pin(timeout_at(call.deadline, wait)).await;
+        let share = share.map_err(|_| call.refusal(RequestError::TimedOut))?;
+        let (member, store, command) = (Arc::clone(&self.member), store.clone(), command.clone());
+        let mut proposal = Proposal(None);
+        let pending = proposal.0.insert(Box::pin(async move {
+            let _share = share;
+            member.propose(&store, &command, call).await
+        }));
+        let response = pending.await;
+        proposal.0 = None;
+        response
+    }
+}
+
+/// A write that keeps its share if its call is cancelled, because it stays in the queue. Small writes that
+/// find room need none of this: the defence against resets limits their rate.
+struct Proposal(Option<Pin<Box<Pending>>>);
+
+type Pending = dyn Future<Output = Result<Response, Status>> + Send;
+
+impl Drop for Proposal {
+    fn drop(&mut self) {
+        if let (Some(pending), Ok(runtime)) = (self.0.take(), Handle::try_current()) {
+            runtime.spawn(pending);
+        }
     }
 }
 
