@@ -28,7 +28,7 @@ jobs:
           fetch-depth: 0
       - uses: actions/setup-go@v5
         with:
-          go-version-file: interop/etcd/go.mod
+          go-version-file: checks/interop/etcd/go.mod
       - uses: actions/setup-node@v4
         with:
           node-version: 20

@@ -21,7 +21,7 @@ jobs:
       # The image has etcd's own etcdctl and etcdutl.
       - uses: actions/setup-go@v5
         with:
-          go-version-file: interop/etcd/go.mod
+          go-version-file: checks/interop/etcd/go.mod
       - run: |
           git config --global --add safe.directory "$PWD"
           apt-get update && apt-get install --yes debhelper help2man lintian python3-venv umoci

@@ -1,14 +1,14 @@
 //! The page about the differences from etcd (`docs/operators/etcd.md`), generated from the list
-//! that the tests with etcd use (`interop/differences.toml`).
+//! that the tests with etcd use (`checks/interop/differences.toml`).
 
 use crate::workspace::Workspace;
 use crate::{Failure, Findings};
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
-const LIST: &str = "interop/differences.toml";
+const LIST: &str = "checks/interop/differences.toml";
 const DOCUMENT: &str = "docs/operators/etcd.md";
-const TESTS: &str = "interop/tests";
+const TESTS: &str = "checks/interop/tests";
 
 const INTRODUCTION: &str = "\
 # Differences from etcd

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// The programs in `fuzz/src/bin`.
+/// The programs in `checks/fuzz/src/bin`.
 const TARGETS: [&str; 11] = [
     "http2",
     "hpack",
@@ -100,7 +100,7 @@ fn build(workspace: &Workspace, folder: &Path) -> Result<PathBuf, Failure> {
     let built = Command::new(env!("CARGO"))
         .args(["build", "--release", "--locked", "--target", host])
         .arg("--manifest-path")
-        .arg(workspace.path("fuzz/Cargo.toml"))
+        .arg(workspace.path("checks/fuzz/Cargo.toml"))
         .env("CARGO_TARGET_DIR", folder)
         .env("RUSTFLAGS", COVERAGE_FLAGS)
         .status()?;

@@ -37,7 +37,7 @@ Development commands of this workspace.
   cargo xtask check --deep [HOURS]  runs the model checker with wide bounds, then with wider ones
                                     for the rest of 6 HOURS; the tests run it with small bounds
   cargo xtask differences [--write] checks the list of differences from etcd
-                                    (interop/differences.toml); --write updates their page
+                                    (checks/interop/differences.toml); --write updates their page
   cargo xtask fuzz [SECONDS]        fuzzes each parser for 60 SECONDS; --replay FILE runs an input
                                     that failed
   cargo xtask h2spec                runs the HTTP/2 conformance suite against a member; needs Go

@@ -17,7 +17,7 @@ const UNFINISHED: [&str; 3] = [concat!("TO", "DO"), concat!("FIX", "ME"), concat
 /// Runs all checks of this command.
 pub(crate) fn check(workspace: &Workspace) -> Result<Findings, Failure> {
     let mut findings = Findings::new();
-    for folder in ["crates", "examples", "xtask", "interop"] {
+    for folder in ["crates", "examples", "xtask", "checks/interop"] {
         for file in workspace.files(folder, "rs")? {
             let text = workspace.read(&file)?;
             findings.extend(check_source(&file, &text));

@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 /// Where the archives of the released data are; their names are the commits.
-const RELEASES: &str = "released";
+const RELEASES: &str = "checks/released";
 /// The programs of a release that are upgraded.
 const PROGRAMS: [&str; 2] = ["driftless", "counter"];
 /// An example of this version, which is also built with each release that has typed data.

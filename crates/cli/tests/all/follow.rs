@@ -1,5 +1,5 @@
 //! `driftless follow`: a new cluster copies a running one, and takes over from it. Here both are
-//! Driftless; `interop` has the same with etcd.
+//! Driftless; `checks/interop` has the same with etcd.
 
 use crate::common::cluster::Cluster;
 use crate::common::{Client, DRIFTLESS, Process, command, eventually, failed};

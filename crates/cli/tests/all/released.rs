@@ -1,6 +1,6 @@
 //! Opens data directories that an earlier release wrote.
 //!
-//! `released/` holds an archive for each release: the directories of a stopped cluster of three
+//! `checks/released/` holds an archive for each release: the directories of a stopped cluster of three
 //! voters and a learner, and what its clients read there before it was stopped.
 
 use crate::common::cluster::Cluster;
@@ -25,7 +25,7 @@ const LEARNER: &str = "d";
 const AGREED: &str = "all members support version";
 
 fn unpacked(release: &str) -> TempDir {
-    let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../released").join(release);
+    let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../checks/released").join(release);
     let archive = File::open(archive.with_extension("tar.gz")).expect("archive of the release");
     let home = tempfile::tempdir().expect("temporary directory");
     tar::Archive::new(flate2::read::GzDecoder::new(archive)).unpack(&home).expect("intact archive");

@@ -86,7 +86,10 @@ fn a_rollout_or_its_rollback_ends_with_one_cluster_and_every_acknowledged_write(
         };
         println!("{plan:?}");
         if command(plan.etcd).arg("--version").output().is_err() {
-            return report_skipped(&format!("a rollout needs {0}: build interop/{0}", plan.etcd));
+            return report_skipped(&format!(
+                "a rollout needs {0}: build checks/interop/{0}",
+                plan.etcd
+            ));
         }
         Rollout::new(plan).run(&mut random);
     });

@@ -231,13 +231,13 @@ fn an_http_proxy_between_the_members_is_named_and_etcd_is_not_locked_out() {
     expect_cluster(&mut migration, "etcd", &NAMES);
 }
 
-/// The directories that release 0.1.3 has left in this situation (released/README.md).
+/// The directories that release 0.1.3 has left in this situation (checks/released/README.md).
 fn left_by_the_release(situation: &str) -> Migration {
     let mut migration = Migration::new(3, false);
     for (place, peer_port) in migration.cluster.places.iter_mut().zip(25791..=25793) {
         (place.1, place.2) = (peer_port + 3, peer_port);
     }
-    let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../released/migration");
+    let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../checks/released/migration");
     let archive = fs::File::open(released.join(format!("fe0b28bd-{situation}.tar.gz"))).unwrap();
     tar::Archive::new(flate2::read::GzDecoder::new(archive))
         .unpack(&migration.cluster.home)

@@ -234,7 +234,7 @@ fn chain(directory: &Path, change: impl FnOnce([&mut CertificateParams; 2])) -> 
     TlsOptions::mutual(&own, &own, trusted)
 }
 
-/// `interop/go` compares many more chains with etcd.
+/// `checks/interop/go` compares many more chains with etcd.
 #[tokio::test]
 async fn the_fields_of_issuers_count_for_clients_and_servers() {
     type Change = fn([&mut CertificateParams; 2]);

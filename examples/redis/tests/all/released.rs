@@ -51,7 +51,8 @@ struct Released {
 
 impl Released {
     fn unpack(name: &str, first_peer_port: u16) -> Self {
-        let archive = format!("{}/../../released/redis/{name}.tar.gz", env!("CARGO_MANIFEST_DIR"));
+        let archive =
+            format!("{}/../../checks/released/redis/{name}.tar.gz", env!("CARGO_MANIFEST_DIR"));
         let (archive, home) = (File::open(archive).unwrap(), TempDir::new().unwrap());
         tar::Archive::new(flate2::read::GzDecoder::new(archive)).unpack(&home).unwrap();
         let expected = fs::read_to_string(home.path().join("expected.txt")).unwrap();

@@ -1,4 +1,4 @@
-//! The application that wrote `released/typed`: a job queue with delays and leases. Its types and
+//! The application that wrote `checks/released/typed`: a job queue with delays and leases. Its types and
 //! its `apply` must not change, because the archives contain its snapshots and commands.
 
 use driftless::{App, Bytes, Context, Queries, TimerId};

@@ -135,7 +135,8 @@ async fn assert_state(members: &[Member], state: &Jobs) {
 }
 
 fn unpacked(release: &str) -> (TempDir, Expected) {
-    let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../released/typed").join(release);
+    let archive =
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("../../checks/released/typed").join(release);
     let archive = File::open(archive.with_extension("tar.gz")).unwrap();
     let home = tempfile::tempdir().unwrap();
     tar::Archive::new(flate2::read::GzDecoder::new(archive)).unpack(&home).unwrap();

@@ -1,0 +1,14 @@
+// The server of etcd 3.6, whose data directories the tests take over:
+//
+//	go -C checks/interop/etcd-3.6 build -o DIRECTORY/
+package main
+
+import (
+	"os"
+
+	"go.etcd.io/etcd/server/v3/etcdmain"
+)
+
+func main() {
+	etcdmain.Main(os.Args)
+}
