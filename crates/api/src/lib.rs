@@ -1,11 +1,12 @@
-//! The etcd v3 API: its messages, [client stubs](client) and the [table of calls](method).
+//! Part of the server: the messages, [client stubs](client) and [table of calls](method) of the etcd v3 API.
 //!
 //! Services, messages and field numbers are etcd's public ones (`etcdserverpb`, `mvccpb`, `authpb`,
 //! `v3lockpb`, `v3electionpb`) and those of `grpc.health.v1`. Fields above 1000 and the service
 //! `driftless.Maintenance` are additions. Byte fields are [`bytes::Bytes`], so decoded messages share
 //! the buffer in which they arrived.
 //!
-//! `cargo xtask api --write` generates the code from `api.schema`.
+//! `api.schema` states each message and call once. `cargo xtask api --write` generates `src/generated/`
+//! from it.
 
 mod call;
 mod channel;

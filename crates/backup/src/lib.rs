@@ -1,4 +1,4 @@
-//! Backups in etcd's format, and moving between etcd and Driftless.
+//! Part of the server: backups in etcd's format, and migration between etcd and Driftless.
 //!
 //! - [`save_snapshot`] saves the state of a running cluster, and a [`BackupDaemon`] records all its
 //!   changes in a [continuous backup](continuous).
@@ -7,9 +7,14 @@
 //!   that starts with this content.
 //! - [`follow()`] keeps a standby cluster identical to a running etcd, until clients switch to it.
 //!
+//! # Code map
+//!
 //! `snapshot_stream.rs` writes the snapshots that `Maintenance.Snapshot` sends. `database.rs` reads a
 //! database, `loader.rs` builds the store from it, and `replay.rs` applies etcd's log. `auth.rs` converts
 //! users and roles, and `supplement.rs` has the state for which etcd's format has no place.
+//!
+//! `continuous/` has the files of continuous backups, and `daemon/` records them. `follow/` copies a
+//! running cluster. `hand_back/` translates a member's log for etcd.
 
 #![forbid(unsafe_code)]
 

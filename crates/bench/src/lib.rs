@@ -1,5 +1,8 @@
-//! The load of `driftless bench`: on one thread: clients in a closed loop, each of which sends its next request
-//! after the reply to the last one, or the [`kubernetes`] workload. Unlike the command, this package is optimised in every release build.
+//! Part of the server: the load generator of `driftless bench`.
+//!
+//! The load runs on one thread. It is either the [`kubernetes`] workload, or clients in a closed loop,
+//! each of which sends its next request after the reply to the previous request. Unlike the command,
+//! this package is optimised in every release build.
 
 mod clients;
 mod connection;

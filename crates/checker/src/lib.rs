@@ -1,5 +1,7 @@
-//! A model checker for the Raft algorithm: it visits every state that a small cluster can reach,
-//! and checks the invariants.
+//! Part of the simulator: a model checker for the Raft algorithm.
+//!
+//! The checker visits every state that a small cluster can reach within given bounds, and checks the
+//! invariants. The lesson "Watch Raft decide" uses it too, so that a visitor can break a rule.
 //!
 //! It runs the algorithm's own code, [`driftless_raft`], not a model of it. Messages arrive in any
 //! order or never, writes become durable late, and members crash at any moment. The search is
@@ -47,6 +49,12 @@
 //! The library uses no threads, files or clocks, and compiles for `wasm32-unknown-unknown`.
 //! Where panics unwind, a panic of the algorithm is reported as a violation; elsewhere it ends
 //! the program.
+//!
+//! # Code map
+//!
+//! `state.rs` has a state of the cluster, and `transition.rs` computes the states that follow from it.
+//! `search.rs` and `deep.rs` contain the two searches, and `invariants.rs` the invariants. `mutation.rs`
+//! lists the rules that can be broken on purpose.
 
 mod action;
 mod bounds;

@@ -1,4 +1,6 @@
-//! The `driftless` command: a local cluster, a single member, a client, and tools.
+//! The server: the `driftless` command, with a local cluster, a single member, a client and tools.
+//!
+//! This crate has the arguments and the output of the command. `up/` supervises a local cluster.
 
 #![forbid(unsafe_code)]
 

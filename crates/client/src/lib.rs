@@ -1,8 +1,8 @@
-//! A client for Driftless and etcd, which continues at another member when one fails.
+//! Part of the server: a client for Driftless and etcd, with failover between members.
 //!
 //! A [`Cluster`] repeats a read until a member answers, and sends a write only once. [`Revisions`] is a
 //! watch without gaps, and a [`LeaseSession`] keeps a lease alive. The messages and the stubs of the
-//! calls are in [`api`].
+//! calls are in [`api`]. The `driftless` command and its tools use this client.
 //!
 //! ```no_run
 //! use driftless_client::api::{PutRequest, WatchCreateRequest, client::KvClient};

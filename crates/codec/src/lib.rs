@@ -1,5 +1,6 @@
-//! The encoding of the protocol between members and of the log. Formats are versioned, and
-//! every length is checked before it is used.
+//! Part of the library: the encoding of peer frames and log records.
+//!
+//! Formats are versioned. Every length is checked before it is used, or memory is allocated for it.
 
 #![forbid(unsafe_code)]
 

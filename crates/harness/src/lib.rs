@@ -1,6 +1,6 @@
-//! Runs members as child processes, for the tests and benchmarks of all packages: reserved ports,
-//! etcd's options, output line by line, and waiting for conditions.
+//! For development: runs members as child processes, for the tests and benchmarks of all packages.
 //!
+//! The harness reserves ports, passes etcd's options, reads output line by line, and waits for conditions.
 //! An unexpected result is a panic, with the output of the process.
 
 mod ports;

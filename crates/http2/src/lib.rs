@@ -1,4 +1,4 @@
-//! HTTP/2 and gRPC framing for servers, without I/O.
+//! Part of the server: HTTP/2 and gRPC framing, without I/O.
 //!
 //! [`Connection`] is the server side of an HTTP/2 connection as a state machine: input becomes events,
 //! responses become output. It knows no socket, runtime or clock. [`grpc`] parses and writes the
@@ -40,6 +40,11 @@
 //! connection.advance_output(output);
 //! assert_eq!(connection.open_streams(), 0);
 //! ```
+//!
+//! # Code map
+//!
+//! `connection.rs` has the state of a connection. `receive.rs` processes received frames, and `send.rs`
+//! writes frames.
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! A multi-version key-value state machine with the semantics of etcd.
+//! Part of the server: a multi-version key-value state machine with the semantics of etcd.
 //!
 //! Each write creates a revision. All versions of a key are kept until they are compacted, and
 //! can be read at any revision. Requests and responses have etcd's fields, so an etcd server
@@ -27,6 +27,20 @@
 //!
 //! Check each command with [`check`] before you propose it. A proposed command that can be
 //! decoded is applied. Errors are replies too, and are the same on every member.
+//!
+//! # Code map
+//!
+//! | path | contents |
+//! |---|---|
+//! | `machine.rs` | the implementation of `StateMachine` |
+//! | `store/`, `lease/`, `auth/`, `standby/` | the replicated tables |
+//! | `apply/` | the execution of commands |
+//! | `reader.rs`, `reader/` | reads |
+//! | `permissions.rs` | the check of every command and every read of keys |
+//! | `eviction.rs` | the eviction of old values to a storage of the host |
+//! | `store/index/counts.rs` | the number of keys in a range, at any revision |
+//! | `lease/lessor.rs` | the lessor, which decides for a leader when leases end |
+//! | `lease/queues.rs` | the order of the waiters of a lock |
 
 #![forbid(unsafe_code)]
 

@@ -1,8 +1,10 @@
-//! The durable log of a node: one set of segment files for many groups, one sync for all
-//! waiting records, and snapshots as files.
+//! Part of the library: the durable log of a node.
+//!
+//! One set of segment files serves many groups, and all waiting records share one write and one sync.
+//! Snapshots are separate files.
 //!
 //! The code is synchronous, and has a single owner. It works on a small [`Disk`] trait: a real
-//! member runs it on a thread, the simulator on a simulated disk.
+//! member runs it on a thread, the simulator on a simulated disk. Both disks contain the same bytes.
 
 #![forbid(unsafe_code)]
 

@@ -1,6 +1,6 @@
-//! The trait that users implement: a deterministic state machine.
+//! Part of the library: the trait of a deterministic state machine, which users implement.
 //!
-//! It supports state machines with their own disk. A state machine in memory returns
+//! The trait supports state machines with their own disk. A state machine in memory returns
 //! `Durable::default()` from [`StateMachine::open`], and is restored from the newest snapshot
 //! and the log.
 

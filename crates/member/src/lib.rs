@@ -1,7 +1,9 @@
-//! What a server starts from: its data directory, its file of values, and the initial cluster.
+//! Part of the server: the data directory, the value file and the initial cluster of a member.
 //!
 //! `driftless-server` starts a member from these, and `driftless-backup` creates them for a restore.
 //! Programs use those two packages, which re-export the types that they need.
+//!
+//! `data_dir/` owns the layout of the data directory, and `value_file/` stores evicted values.
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! The deterministic host of a Raft member.
+//! Part of the library: the deterministic host of a Raft member.
 //!
 //! [`Node`] combines the Raft algorithm, the log, the state machine, client sessions, snapshots,
 //! request forwarding and the peer handshake. It is driven by events: it takes an [`Event`] and
@@ -6,8 +6,25 @@
 //! The production runtime (`driftless`) and the simulator (`driftless-sim`) therefore run the same
 //! code.
 //!
-//! Each folder has one struct with a part of the node's state, and does not know the `Node`. The
-//! files in `node/` handle the events, and connect these parts with the Raft algorithm.
+//! # Code map
+//!
+//! `port/` has the events and the actions. Some actions are jobs, whose completion returns as an event.
+//! The files in `node/` handle the events, and connect the following parts with the Raft algorithm. Each
+//! part owns its state, and does not know the `Node`.
+//!
+//! | path | state |
+//! |---|---|
+//! | `apply/` | the progress of applying entries, and the client sessions |
+//! | `storage/` | the payloads in memory, the jobs of the log, and its free space |
+//! | `peers/` | the links to peers, and their handshake |
+//! | `requests/` | pending proposals, reads and requests to the leader |
+//! | `membership/` | membership changes and leadership transfers |
+//! | `replication/` | when entries were sent to followers, and the commit notices that are held back |
+//! | `snapshots/` | the snapshots that are taken, sent and received |
+//! | `comparison/` | the comparison of the members' states (ADR 8) |
+//! | `timekeeper.rs` | when a leader appends a tick of the agreed time (ADR 9) |
+//!
+//! The ADRs are in `docs/contributors/adr/`.
 
 #![forbid(unsafe_code)]
 

@@ -1,13 +1,16 @@
-//! The engine behind the page "Watch Raft decide": evaluates a run of a Raft cluster, and returns every
-//! step of it, with the reason, the rule of the paper and the line of code behind each decision.
+//! Part of the simulator: the engine of the lesson "Watch Raft decide".
+//!
+//! The engine evaluates a run of a Raft cluster, and returns every step of it, with the reason, the rule
+//! of the paper and the line of code behind each decision.
 //!
 //! It runs the algorithm of the product, [`driftless_raft`], in virtual time, with a small host around
 //! it. The simulator's host is the product's whole node, whose messages travel over connections. Here,
 //! a visitor can hold, drop or repeat each message, as in the paper.
 //!
 //! A [`Run`] is plain data: a seed, the servers, and the visitor's actions. Equal runs have equal steps,
-//! and an action changes no step before it. The page calls the engine with JSON ([`call`]);
-//! `page/src/engine.ts` documents the types. There is no I/O, so the engine runs in a browser, too.
+//! and an action changes no step before it. The lesson calls the engine with JSON ([`call`]);
+//! `page/src/engine.ts` documents the types, and `page/src/scenes.json` contains the scenes. There is no
+//! I/O, so the engine runs in a browser, too.
 //!
 //! # Code map
 //!
@@ -15,7 +18,8 @@
 //! its decisions and carries out its effects. `delivery.rs` moves messages, `client.rs` is the client,
 //! and `actions.rs` does what the visitor wants. `recorder.rs` records the steps. `safety.rs` checks the
 //! safety properties. `explore.rs` lets the model checker find a run that violates one.
-//! `recording.rs` records the runs of another simulator in the same form.
+//! `recording.rs` records the end of a run of another simulator in the same form, so that the lesson
+//! can show it.
 
 mod actions;
 mod client;

@@ -1,10 +1,25 @@
-//! A server for the etcd v3 API, health checks and metrics, based on `driftless-kv` and `driftless`.
+//! Part of the server: the etcd v3 API, health checks and metrics, on `driftless-kv` and `driftless`.
 //!
 //! To embed a member, read its options with [`config::CommandLine`], and pass them to [`run`] or
 //! [`serve()`]. [`serve_command`] does both, like `driftless serve`.
 //!
+//! # Code map
+//!
 //! The layers, from the outside: `edge` (connections, HTTP), `grpc` (frames, metadata) and `gateway`
 //! (JSON), `service` (the RPCs), `convert` (message types), `backend` (the replicated store).
+//!
+//! In `edge/http2/`, one `Session` task owns each connection, with its socket and all its unary calls. In
+//! `service/`, `LocalMember` is the member, `Services` a connection, and `Call` one call. Each service has
+//! a folder with its state.
+//!
+//! | path | work |
+//! |---|---|
+//! | `config/` | reads the options |
+//! | `takeover/` | runs first if the data directory is etcd's |
+//! | `origin.rs` | determines the member's identity before the node starts |
+//! | `serve.rs` | starts and stops the member |
+//! | `metrics/` | counts calls, and reports the metrics |
+//! | `diagnosis/` | measures the member's facts each second, and exchanges them through the leader, so a report never waits for another member |
 
 #![forbid(unsafe_code)]
 

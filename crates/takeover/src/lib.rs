@@ -1,4 +1,4 @@
-//! The protocol by which the server takes a cluster over from etcd, and hands it back: no I/O, no clock.
+//! Part of the server: the protocol of the migration from etcd and of the rollback, without I/O or clocks.
 //!
 //! The members of both programs form one Raft cluster, in which only members with the same program can
 //! reach each other. A member keeps its term and its log when it changes the program. So an operator can
@@ -11,7 +11,7 @@
 //! | `history.rs` | whether two logs belong to one history |
 //! | `remedy.rs` | what the operator must do while a member waits |
 //!
-//! `search/` explores these decisions beside a model of etcd. The reasons are in
+//! `search/` explores all orders of these decisions beside a model of etcd. The reasons are in
 //! docs/contributors/adr/server-0010-takeover.md.
 //!
 //! This package exists for the other packages of Driftless. Its items may change in any version.

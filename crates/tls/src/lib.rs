@@ -1,5 +1,7 @@
-//! TLS for members and their clients: which certificates they present, which ones they accept, and
-//! how files are replaced while connections are open.
+//! Part of the library: TLS for members, their clients and the `driftless` command.
+//!
+//! This crate loads certificates, verifies those of the other side, and reloads replaced files while
+//! connections are open.
 //!
 //! [`TlsOptions`] names the files and the requirements. [`Tls`] loads them, accepts and opens
 //! connections. `rustls` implements the protocol.

@@ -1,5 +1,7 @@
-//! `driftless torture`: kills and pauses real processes with real disks at random, while
-//! clients read and write, and checks the result.
+//! Part of the server: `driftless torture`, which tests a cluster with real faults.
+//!
+//! The command kills and pauses real processes with real disks at random, while clients read and write,
+//! and checks the result.
 //!
 //! `nemesis.rs` injects the faults, and `reshape.rs` changes the membership instead. `load.rs` runs the
 //! clients, `record.rs` keeps their results, and `checks.rs` checks them.

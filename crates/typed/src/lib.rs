@@ -1,10 +1,24 @@
-//! A serde struct as a state machine. Applications use this package through `driftless`.
+//! Part of the library: a serde struct as a state machine.
+//!
+//! Applications use this package through `driftless`.
 //!
 //! An [`App`] has commands, replies and one function. [`Typed`] makes it a
 //! [`StateMachine`](driftless_machine::StateMachine): it encodes them, keeps the agreed time and the
 //! timers, applies each request of a client once, and takes snapshots without a pause. The
 //! client and its port are here too.
 //! There are no threads, sockets or clocks here, so the simulator runs the same code.
+//!
+//! # Code map
+//!
+//! | path | contents |
+//! |---|---|
+//! | `replica.rs` | one copy of the state: the application, its timers (`agenda.rs`) and the sessions of its clients |
+//! | `copies.rs` | several such copies, for snapshots without a pause (ADR 10) |
+//! | `feed.rs` | the recent events, for subscribers (ADR 12) |
+//! | `encoding/` | the rules for what is stored and what is equal |
+//! | `remote/` | the client with its retries, and the port, which `driftless` and `driftless-sim` drive |
+//!
+//! The ADRs are in `docs/contributors/adr/`.
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! The one parser of addresses, for the library, the server's options and the client.
+//! Part of the library: the parser of addresses, which the server's options and the client use too.
 //!
 //! An address is `host:port`, `http://host:port`, `https://host:port`, `unix://path` or
 //! `unixs://path`. Each caller decides which of these it accepts, and has its own error messages.

@@ -1,5 +1,7 @@
-//! The key-value store in the simulator: its clients, the model of their results, and the recording
-//! of a run for the page "Watch Raft decide". `driftless sim` runs it.
+//! Part of the simulator: the workload of the key-value store, which `driftless sim` runs.
+//!
+//! `clients/` has the clients of the store, and the model of their results. `recorder/` observes a run,
+//! and passes it to `driftless-play` for the lesson "Watch Raft decide".
 //!
 //! The functions are not generic, so the simulator is compiled for the store once, in this package.
 

@@ -1,4 +1,4 @@
-//! Lets `cargo run` and `cargo test --workspace` share one build.
+//! For development: lets `cargo run` and `cargo test --workspace` share one build.
 //!
 //! Cargo compiles a dependency, and all packages that use it, once for each set of features. This
 //! package is a default member of the workspace, so the command gets the features that the tests
