@@ -8,12 +8,14 @@ mod differences;
 mod fuzz;
 mod h2spec;
 mod imports;
+mod interface;
 mod links;
 mod messages;
 mod mutations;
 mod page;
 mod paper;
 mod readme;
+mod release;
 mod rule_mutations;
 mod search;
 mod site;
@@ -43,6 +45,8 @@ Development commands of this workspace.
   cargo xtask h2spec                runs the HTTP/2 conformance suite against a member; needs Go
   cargo xtask imports [--write]     checks the dependencies between the packages (the table in
                                     xtask/src/imports.rs); --write updates ARCHITECTURE.md
+  cargo xtask interface             compares the public items with those of the last release, and compiles
+                                    the programs of all releases; needs cargo-semver-checks
   cargo xtask page --out DIR        writes the lesson of `driftless play` as static files, which can be
                                     hosted anywhere; needs the target wasm32-unknown-unknown
   cargo xtask paper [--write]       checks that every rule of the paper and the thesis has its code
@@ -110,6 +114,7 @@ fn run(words: &[&str]) -> Result<Option<Findings>, Failure> {
         ["h2spec"] => h2spec::run(&workspace)?,
         ["imports"] => imports::check(&workspace)?,
         ["imports", "--write"] => imports::write(&workspace)?,
+        ["interface"] => interface::check(&workspace)?,
         ["page", "--out", out] => page::run(&workspace, out)?,
         ["site", "--out", out] => site::run(&workspace, out, true)?,
         ["site", "--out", out, "--without-lesson"] => site::run(&workspace, out, false)?,

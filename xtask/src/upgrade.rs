@@ -6,11 +6,11 @@
 //! on the library are upgraded: see [`upgrade_library`] and [`upgrade_typed`].
 
 use crate::workspace::Workspace;
-use crate::{Failure, Findings, upgrade_library, upgrade_typed};
+use crate::{Failure, Findings, release, upgrade_library, upgrade_typed};
 use std::fs;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 
 /// Where the archives of the released data are; their names are the commits.
 const RELEASES: &str = "checks/released";
@@ -89,21 +89,7 @@ fn releases(workspace: &Workspace) -> Result<Vec<String>, Failure> {
 /// the settings for dependencies of this version, so that those are not compiled again.
 fn build(workspace: &Workspace, release: &str, typed: Option<&Path>) -> Result<(), Failure> {
     let sources = workspace.target().join("upgrade/source");
-    unpack(workspace, release, &sources)?;
-    let mut profile = workspace.manifest("Cargo.toml")?["profile"].clone();
-    let packages = profile["dev"]["package"].as_table_mut().ok_or("the profile has no packages")?;
-    packages.retain(|name, _| !name.starts_with("driftless") && name != "redb");
-    // Cargo names its results by the version, the relative path and the profile of a package. Without
-    // a profile of their own, the packages of a release with this version number would replace ours.
-    for name in own_packages(&sources)? {
-        let settings = toml::Table::from_iter([("codegen-units".to_owned(), 3.into())]);
-        packages.insert(name, settings.into());
-    }
-    let path = sources.join("Cargo.toml");
-    let mut manifest: toml::Table = fs::read_to_string(&path)?.parse()?;
-    manifest.insert("profile".to_owned(), profile);
-    fs::write(path, manifest.to_string())?;
-
+    release::unpack_for_build(workspace, release, &sources)?;
     let mut cargo = Command::new(env!("CARGO"));
     cargo.args(["build", "--locked", "--package", "driftless-cli", "--package", "counter"]);
     if typed.is_some() {
@@ -123,30 +109,6 @@ fn build(workspace: &Workspace, release: &str, typed: Option<&Path>) -> Result<(
     }
     if let Some(typed) = typed {
         fs::copy(workspace.target().join("debug/examples").join(TYPED_EXAMPLE), typed)?;
-    }
-    Ok(())
-}
-
-/// The names of the packages whose code is in `sources`.
-fn own_packages(sources: &Path) -> Result<Vec<String>, Failure> {
-    let lock: toml::Table = fs::read_to_string(sources.join("Cargo.lock"))?.parse()?;
-    let packages = lock["package"].as_array().ok_or("Cargo.lock has no packages")?;
-    let own = packages.iter().filter(|package| package.get("source").is_none());
-    Ok(own.filter_map(|package| Some(package["name"].as_str()?.to_owned())).collect())
-}
-
-fn unpack(workspace: &Workspace, release: &str, into: &Path) -> Result<(), Failure> {
-    // All releases use one folder, and their files get the current time (`-m`). Otherwise Cargo takes
-    // what it has compiled for another release.
-    let _ = fs::remove_dir_all(into);
-    fs::create_dir_all(into)?;
-    let mut git = Command::new("git");
-    git.args(["archive", "--format=tar", release]).current_dir(workspace.path(""));
-    let mut archive = git.stdout(Stdio::piped()).spawn()?;
-    let stdout = archive.stdout.take().ok_or("git has no output")?;
-    let unpacked = Command::new("tar").arg("-xm").current_dir(into).stdin(stdout).status()?;
-    if !archive.wait()?.success() || !unpacked.success() {
-        return Err(format!("{release} cannot be taken from the history: fetch all of it").into());
     }
     Ok(())
 }
