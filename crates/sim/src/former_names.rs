@@ -3,7 +3,7 @@
 use crate::report::Situation;
 
 // Re-exports, because variants cannot be imported through a type alias.
-pub use crate::fault::{PlannedFault as Planned, RequestedChange as Wish, Target as Who};
+pub use crate::plan::fault::{PlannedFault as Planned, RequestedChange as Wish, Target as Who};
 
 /// Keeps the former names of variants without fields as constants.
 macro_rules! renamed_variants {

@@ -1,9 +1,9 @@
 //! Observers: they receive everything that happens in a simulation, for example to record it. An
 //! observer cannot change the run, and a run without one does no work for it.
 
-use crate::clock::Clock;
-use crate::member::SimMember;
-use crate::network::{ConnectionId, End, Network, Process};
+use crate::cluster::member::SimMember;
+use crate::engine::clock::Clock;
+use crate::engine::network::{ConnectionId, End, Network, Process};
 use crate::plan::{Fault, Target};
 use crate::property::Failure;
 use crate::workload::Workload;

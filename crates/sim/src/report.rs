@@ -1,8 +1,8 @@
 //! Counts the faults and situations that occurred in a run, so that no check passes only
 //! because the situation that it checks never occurred.
 
-use crate::distance::DISTANT_SITUATIONS;
-use crate::joining::JOINING_SITUATIONS;
+use crate::operator::joining::JOINING_SITUATIONS;
+use crate::plan::distance::DISTANT_SITUATIONS;
 use std::fmt;
 
 macro_rules! situations {

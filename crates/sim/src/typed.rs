@@ -6,13 +6,13 @@
 //! members' own processes, and from clients through their ports.
 
 use crate::campaign::Campaign;
-use crate::emitted::EventLog;
-use crate::fault::Fault;
+use crate::clients::emitted::EventLog;
+use crate::clients::remote_clients::RemoteApp;
 use crate::linearizable::Model;
 use crate::plan::Plan;
+use crate::plan::fault::Fault;
 use crate::property::{Failure, Property};
 use crate::random::{Random, hash_bytes};
-use crate::remote_clients::RemoteApp;
 use crate::workload::{Ask, Request, Workload};
 use crate::world::World;
 use bytes::Bytes;

@@ -1,9 +1,9 @@
 //! The part of a simulation that depends on the state machine: its clients.
 
-use crate::application::Host;
+use crate::clients::application::Host;
+use crate::cluster::machine_work::frozen_bytes;
 use crate::history::History;
 use crate::linearizable::Model;
-use crate::machine_work::frozen_bytes;
 use crate::random::{Random, hash_bytes};
 use bytes::Bytes;
 use driftless_node::machine::StateMachine;

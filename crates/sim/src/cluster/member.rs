@@ -1,19 +1,19 @@
 //! A member: its disk and clock, which survive its processes, and the current process, if one
 //! runs.
 
-use crate::application::AskResult;
-use crate::clock::{Clock, WorldTime};
-use crate::disk::SimDisk;
-use crate::event_text::describe_start;
-use crate::expected_log::ExpectedLog;
-use crate::joining::Join;
-use crate::network::{ConnectionId, PeerAddress, Process};
+use crate::clients::application::AskResult;
+use crate::cluster::disk::SimDisk;
+use crate::engine::clock::{Clock, WorldTime};
+use crate::engine::event_text::describe_start;
+use crate::engine::network::{ConnectionId, PeerAddress, Process};
+use crate::faults::rot::DiskDamage;
+use crate::invariants::expected_log::ExpectedLog;
 use crate::observer::EventKind;
+use crate::operator::joining::Join;
 use crate::plan::{Plan, Sabotage, zone};
 use crate::property::{Breach, Property, ensure};
 use crate::random::Random;
 use crate::report::Situation;
-use crate::rot::DiskDamage;
 use crate::workload::Workload;
 use crate::world::{FaultEnd, SimEvent, ToNode, World};
 use bytes::Bytes;

@@ -3,9 +3,9 @@
 //! They send bursts and single calls with all kinds of timeouts, repeat request IDs, subscribe to events,
 //! and are replaced by new clients. The application judges each result.
 
-use crate::emitted::EventLog;
-use crate::network::Process;
-use crate::ports::{Pipe, PortEvent, SimPort};
+use crate::clients::emitted::EventLog;
+use crate::clients::ports::{Pipe, PortEvent, SimPort};
+use crate::engine::network::Process;
 use crate::property::{Breach, Property, ensure};
 use crate::random::Random;
 use crate::workload::Workload;

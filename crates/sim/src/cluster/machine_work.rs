@@ -1,7 +1,7 @@
 //! The state machine and the snapshots of a member.
 
-use crate::member::{Running, SnapshotWork};
-use crate::network::Process;
+use crate::cluster::member::{Running, SnapshotWork};
+use crate::engine::network::Process;
 use crate::plan::Sabotage;
 use crate::property::{Breach, Property, ensure};
 use crate::random::hash_bytes;

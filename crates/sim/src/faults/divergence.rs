@@ -1,6 +1,6 @@
 //! Faults in the state of a member, which the members must find by comparing their states.
 
-use crate::network::Process;
+use crate::engine::network::Process;
 use crate::property::{Breach, Property, ensure};
 use crate::random::Random;
 use crate::workload::Workload;

@@ -5,9 +5,9 @@
 //! its own simulations, in which one member at a time is lost and all others work, so that a
 //! missing leader can have no other cause.
 
-use crate::clock::WorldTime;
-use crate::fault::{Fault, PlannedFault, RequestedChange, Target};
+use crate::engine::clock::WorldTime;
 use crate::plan::Plan;
+use crate::plan::fault::{Fault, PlannedFault, RequestedChange, Target};
 use crate::property::{Check, ensure};
 use crate::random::Random;
 use crate::report::Situation;

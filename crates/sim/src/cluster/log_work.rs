@@ -1,8 +1,8 @@
 //! The log of a member: each batch takes virtual time and is executed at its end, so that a
 //! crash before then leaves it half done.
 
-use crate::member::{GROUP, Running, SimMember};
-use crate::network::Process;
+use crate::cluster::member::{GROUP, Running, SimMember};
+use crate::engine::network::Process;
 use crate::observer::EventKind;
 use crate::plan::Sabotage;
 use crate::property::{Breach, ensure};

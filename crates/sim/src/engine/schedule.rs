@@ -1,6 +1,6 @@
 //! The scheduled events, in the order of their times.
 
-use crate::clock::WorldTime;
+use crate::engine::clock::WorldTime;
 use crate::world::SimEvent;
 use std::cmp::Ordering;
 use std::collections::BinaryHeap;

@@ -2,9 +2,9 @@
 //! [`Plan::asks_leader`](crate::Plan::asks_leader). The application on the leader returns each
 //! request as its reply.
 
-use crate::clock::WorldTime;
-use crate::member::SimMember;
-use crate::network::Process;
+use crate::cluster::member::SimMember;
+use crate::engine::clock::WorldTime;
+use crate::engine::network::Process;
 use crate::property::{Breach, ensure};
 use crate::random::Random;
 use crate::report::Situation;

@@ -1,12 +1,17 @@
 //! Executes faults and ends them.
 
-use crate::member::Suspended;
-use crate::network::Process;
+pub(crate) mod divergence;
+pub(crate) mod lost_disks;
+pub(crate) mod rot;
+pub(crate) mod witnesses;
+
+use crate::cluster::member::Suspended;
+use crate::engine::network::Process;
+use crate::faults::rot::DiskDamage;
 use crate::observer::EventKind;
 use crate::plan::{Fault, Sabotage, Target};
 use crate::property::Breach;
 use crate::report::Situation;
-use crate::rot::DiskDamage;
 use crate::workload::Workload;
 use crate::world::{FaultEnd, Phase, SimEvent, ToNode, World};
 use driftless_node::machine::StateMachine;
@@ -152,7 +157,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
         self.after(for_us, SimEvent::FaultEnd(FaultEnd::DiskSpace(id)));
     }
 
-    pub(crate) fn member(&mut self, id: NodeId) -> &mut crate::member::SimMember<M> {
+    pub(crate) fn member(&mut self, id: NodeId) -> &mut crate::cluster::member::SimMember<M> {
         self.members.get_mut(&id).expect("a member of this world")
     }
 

@@ -4,10 +4,10 @@
 //! arrives. The sender doubles its timeout after each attempt (RFC 6298), so a stall can outlast the
 //! loss by as long as the loss lasted. Congestion windows are not simulated.
 
-use crate::clock::WorldTime;
-use crate::fault::{Fault, PlannedFault};
-use crate::network::{ConnectionId, End};
+use crate::engine::clock::WorldTime;
+use crate::engine::network::{ConnectionId, End};
 use crate::plan::Plan;
+use crate::plan::fault::{Fault, PlannedFault};
 use crate::random::Random;
 use crate::workload::Workload;
 use crate::world::World;

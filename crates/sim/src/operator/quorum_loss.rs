@@ -5,7 +5,7 @@
 //! committed entries. The simulation picks such a survivor, as the documentation recommends,
 //! so that all invariants still apply.
 
-use crate::member::{SimMember, open};
+use crate::cluster::member::{SimMember, open};
 use crate::observer::EventKind;
 use crate::operator::ChangeReason;
 use crate::plan::RequestedChange;

@@ -1,7 +1,7 @@
 //! The application on each member: background work of a workload that runs beside the state machine,
 //! with the member's own clock.
 
-use crate::network::Process;
+use crate::engine::network::Process;
 use crate::property::{Breach, Property};
 use crate::workload::{Ask, Workload};
 use crate::world::{Phase, SimEvent, ToNode, World};

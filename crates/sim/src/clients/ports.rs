@@ -3,9 +3,9 @@
 //! A connection carries bytes in order, in pieces of any size. While faults occur, it may break, or
 //! fall silent without either side being told.
 
-use crate::clock::WorldTime;
-use crate::network::Process;
-use crate::remote_clients::{RemoteApp, RemoteEvent};
+use crate::clients::remote_clients::{RemoteApp, RemoteEvent};
+use crate::engine::clock::WorldTime;
+use crate::engine::network::Process;
 use crate::workload::Workload;
 use crate::world::{Phase, SimEvent, ToNode, World};
 use bytes::Bytes;

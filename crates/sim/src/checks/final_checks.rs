@@ -1,12 +1,12 @@
 //! The end of a run: waits until the cluster has recovered from all faults, then checks the
 //! final state.
 
+use crate::cluster::member::SimMember;
+use crate::faults::rot::DiskDamage;
 use crate::linearizable::{Verdict, check};
-use crate::member::SimMember;
 use crate::observer::EventKind;
 use crate::property::{Breach, Property, ensure};
 use crate::report::Situation;
-use crate::rot::DiskDamage;
 use crate::workload::Workload;
 use crate::world::{Phase, SimEvent, World};
 use driftless_node::log::{Log, verify};

@@ -1,9 +1,9 @@
 //! Connections between members: dialling, frames, breaks.
 
-use crate::event_text::describe_message;
-use crate::fault::Sabotage;
-use crate::member::{DialTarget, SimMember};
-use crate::network::{Call, Connection, ConnectionId, End, Process, parse_addresses};
+use crate::cluster::member::{DialTarget, SimMember};
+use crate::engine::event_text::describe_message;
+use crate::engine::network::{Call, Connection, ConnectionId, End, Process, parse_addresses};
+use crate::plan::fault::Sabotage;
 use crate::property::{Breach, ensure};
 use crate::report::Situation;
 use crate::workload::Workload;

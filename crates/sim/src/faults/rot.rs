@@ -1,6 +1,6 @@
 //! Disks that return corrupted data.
 
-use crate::member::{GROUP, SimMember};
+use crate::cluster::member::{GROUP, SimMember};
 use crate::random::Random;
 use crate::report::Situation;
 use crate::workload::Workload;

@@ -5,8 +5,8 @@
 //! A join takes only a few round trips, so planned faults rarely hit it. Each join therefore has
 //! faults of its own. A run ends only when every join is complete.
 
-use crate::fault::{Fault, Target};
-use crate::network::Process;
+use crate::engine::network::Process;
+use crate::plan::fault::{Fault, Target};
 use crate::property::Breach;
 use crate::random::Random;
 use crate::workload::Workload;

@@ -1,9 +1,9 @@
 //! Members that change their peer address: the operator announces the new address before or
 //! after the move, and repeats it until it is committed.
 
-use crate::fault::Target;
-use crate::network::PeerAddress;
+use crate::engine::network::PeerAddress;
 use crate::operator::ChangeReason;
+use crate::plan::fault::Target;
 use crate::random::Random;
 use crate::report::Situation;
 use crate::workload::Workload;

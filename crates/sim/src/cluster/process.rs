@@ -1,14 +1,14 @@
 //! A process: the steps of its node, and the work that the node requests.
 
-use crate::clock::wall_clock;
-use crate::member::SnapshotWork;
-use crate::network::Process;
+use crate::cluster::member::SnapshotWork;
+use crate::engine::clock::wall_clock;
+use crate::engine::network::Process;
+use crate::faults::rot::DiskDamage;
 use crate::observer::{EventKind, StepInput};
+use crate::operator::quorum_loss::VOTERS_AFTER_RECOVERY;
 use crate::plan::Sabotage;
 use crate::property::{Breach, ensure};
-use crate::quorum_loss::VOTERS_AFTER_RECOVERY;
 use crate::report::Situation;
-use crate::rot::DiskDamage;
 use crate::workload::Workload;
 use crate::world::{SimEvent, ToNode, World};
 use driftless_node::codec::frame::HelloRefusal;

@@ -1,6 +1,6 @@
 //! The trace of a simulation: a hash that is equal for equal runs, and the lines for a reader.
 
-use crate::clock::WorldTime;
+use crate::engine::clock::WorldTime;
 use crate::random::Digest;
 use crate::world::Narrator;
 use std::fmt::Write as _;

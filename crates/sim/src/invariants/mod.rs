@@ -5,12 +5,15 @@
 //! implementation adds. Each check covers only what the step may have changed, so that
 //! simulations of a hundred thousand steps stay fast.
 
-use crate::expected_log::ExpectedLog;
-use crate::memberships::Memberships;
+pub(crate) mod expected_log;
+pub(crate) mod memberships;
+
+use crate::faults::witnesses::LostMember;
+use crate::invariants::expected_log::ExpectedLog;
+use crate::invariants::memberships::Memberships;
 use crate::plan::zone;
 use crate::property::{Breach, Check, Property, ensure};
 use crate::random::{Digest, hash_bytes};
-use crate::witnesses::LostMember;
 use driftless_node::codec::{Entry, EntryKind};
 use driftless_node::log::Record;
 use driftless_node::raft::{Index, LogTerms, Membership, NodeId, Position, Raft, Role, Term};

@@ -1,12 +1,16 @@
 //! The operator: requests membership changes and leadership transfers from any member at any
 //! time, and replaces lost disks.
 
-use crate::address_changes::AddressChange;
-use crate::clock::WorldTime;
-use crate::fault::{RequestedChange, Target};
-use crate::lost_disks::tolerates_loss;
-use crate::member::SimMember;
-use crate::network::{PeerAddress, Process};
+pub(crate) mod address_changes;
+pub(crate) mod joining;
+pub(crate) mod quorum_loss;
+
+use crate::cluster::member::SimMember;
+use crate::engine::clock::WorldTime;
+use crate::engine::network::{PeerAddress, Process};
+use crate::faults::lost_disks::tolerates_loss;
+use crate::operator::address_changes::AddressChange;
+use crate::plan::fault::{RequestedChange, Target};
 use crate::property::{Breach, Property, ensure};
 use crate::random::Random;
 use crate::report::Situation;

@@ -3,7 +3,7 @@
 //! frame of an old connection may therefore arrive after a newer connection is up, but never on the
 //! newer one.
 
-use crate::clock::WorldTime;
+use crate::engine::clock::WorldTime;
 use crate::random::Random;
 use bytes::Bytes;
 use driftless_node::LinkId;

@@ -4,10 +4,13 @@
 //! The faults are a list, so that a failing run can be reduced by leaving some of them out
 //! while everything else stays the same.
 
-use crate::distance::Distance;
-pub use crate::fault::{Fault, PlannedFault, RequestedChange, Sabotage, Target};
+pub(crate) mod distance;
+pub(crate) mod fault;
+
 #[doc(hidden)]
 pub use crate::former_names::{Planned, Who, Wish};
+use crate::plan::distance::Distance;
+pub use crate::plan::fault::{Fault, PlannedFault, RequestedChange, Sabotage, Target};
 use crate::property::Property;
 use crate::random::Random;
 use driftless_node::raft::{NodeId, Zone};

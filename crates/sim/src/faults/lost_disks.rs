@@ -1,12 +1,12 @@
 //! Disks that are lost or restored from an old copy, and how their members rejoin.
 
-use crate::disk::SimDisk;
-use crate::member::{DiskCopy, Lost, SimMember};
+use crate::cluster::disk::SimDisk;
+use crate::cluster::member::{DiskCopy, Lost, SimMember};
+use crate::faults::rot::DiskDamage;
 use crate::observer::EventKind;
 use crate::operator::ChangeReason;
 use crate::plan::Sabotage;
 use crate::report::Situation;
-use crate::rot::DiskDamage;
 use crate::workload::Workload;
 use crate::world::{FaultEnd, Phase, SimEvent, World};
 use driftless_node::StartMode;
@@ -120,7 +120,8 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
     pub(crate) fn lose_disk(&mut self, id: NodeId, is_replacement: bool) {
         let member = &self.members[&id];
         let start_mode = member.start_mode;
-        let knows = |peer: &crate::member::SimMember<M>| member.known_by.contains_key(&peer.id);
+        let knows =
+            |peer: &crate::cluster::member::SimMember<M>| member.known_by.contains_key(&peer.id);
         let mut others = self.members.values().filter(|peer| peer.id != id && !peer.is_removed);
         if !self.may_lose_disk(id) || !is_replacement && !others.all(knows) {
             self.log(|| {

@@ -1,9 +1,15 @@
 //! Simulated clients. Each sends one request at a time, to any member, and records the
 //! request, the answer and their times.
 
-use crate::clock::WorldTime;
+pub(crate) mod application;
+pub(crate) mod emitted;
+pub(crate) mod leader_requests;
+pub(crate) mod ports;
+pub(crate) mod remote_clients;
+
+use crate::engine::clock::WorldTime;
+use crate::engine::network::Process;
 use crate::history::OperationId;
-use crate::network::Process;
 use crate::observer::Observation;
 use crate::plan::Plan;
 use crate::plan::Sabotage;

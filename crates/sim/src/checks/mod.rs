@@ -1,0 +1,3 @@
+//! The checks that end a run.
+
+pub(crate) mod final_checks;
