@@ -1,240 +1,15 @@
 //! Checks the dependencies between the packages.
 //!
-//! The table below lists the allowed ones. The graph in ARCHITECTURE.md shows those that the
-//! manifests contain. Dev-dependencies follow the same rule: a test that needs a package of a
-//! higher layer belongs to that layer.
+//! `imports/packages.rs` lists the allowed ones, and the tables in ARCHITECTURE.md are generated
+//! from that list. Dev-dependencies follow the same rule: a test that needs a package of a higher
+//! layer belongs to that layer.
+
+mod packages;
 
 use crate::workspace::{Package, Workspace, replace_between};
 use crate::{Failure, Findings};
+use packages::{HARNESS, PRODUCTS};
 use std::fmt::Write as _;
-
-/// A package, and the packages that it may import.
-struct PackageRule {
-    name: &'static str,
-    folder: &'static str,
-    what: &'static str,
-    imports: &'static [&'static str],
-}
-
-/// The packages of this workspace, and what each may import. Items that an import re-exports may be
-/// used through it.
-const PACKAGES: &[PackageRule] = &[
-    PackageRule {
-        name: "driftless-raft",
-        folder: "crates/raft",
-        what: "the algorithm: no clock, no randomness, no I/O, no payloads",
-        imports: &[],
-    },
-    PackageRule {
-        name: "driftless-checker",
-        folder: "crates/checker",
-        what: "the model checker: a search of all states of the algorithm",
-        imports: &["driftless-raft"],
-    },
-    PackageRule {
-        name: "driftless-play",
-        folder: "crates/play",
-        what: "the engine of the lesson \"Watch Raft decide\": runs of the algorithm, step by step",
-        imports: &["driftless-raft", "driftless-checker"],
-    },
-    PackageRule {
-        name: "driftless-codec",
-        folder: "crates/codec",
-        what: "peer frames and log records as bytes",
-        imports: &["driftless-raft"],
-    },
-    PackageRule {
-        name: "driftless-machine",
-        folder: "crates/machine",
-        what: "the `StateMachine` trait: what users implement",
-        imports: &[],
-    },
-    PackageRule {
-        name: "driftless-typed",
-        folder: "crates/typed",
-        what: "a serde struct as a state machine: timers, snapshots, its client and port; no I/O",
-        imports: &["driftless-machine", "driftless-node"],
-    },
-    PackageRule {
-        name: "driftless-log",
-        folder: "crates/log",
-        what: "the durable log: many groups, one sync for all",
-        imports: &["driftless-raft", "driftless-codec"],
-    },
-    PackageRule {
-        name: "driftless-node",
-        folder: "crates/node",
-        what: "the deterministic host of a member; never waits",
-        imports: &["driftless-raft", "driftless-codec", "driftless-log", "driftless-machine"],
-    },
-    PackageRule {
-        name: "driftless-url",
-        folder: "crates/url",
-        what: "the parser of addresses and URLs",
-        imports: &[],
-    },
-    PackageRule {
-        name: "driftless-tls",
-        folder: "crates/tls",
-        what: "certificates, and connections with TLS",
-        imports: &[],
-    },
-    PackageRule {
-        name: "driftless",
-        folder: "crates/driftless",
-        what: "what an application embeds: threads, sockets, disk, clock",
-        imports: &["driftless-node", "driftless-typed", "driftless-tls", "driftless-url"],
-    },
-    PackageRule {
-        name: "driftless-sim",
-        folder: "crates/sim",
-        what: "the simulated world for the same node",
-        imports: &["driftless-node", "driftless-typed"],
-    },
-    PackageRule {
-        name: "driftless-kv",
-        folder: "crates/kv",
-        what: "the multi-version key-value state machine",
-        imports: &["driftless-machine"],
-    },
-    PackageRule {
-        name: "driftless-http2",
-        folder: "crates/http2",
-        what: "HTTP/2 and gRPC framing: no I/O, no runtime, nothing of etcd",
-        imports: &[],
-    },
-    PackageRule {
-        name: "driftless-diagnosis",
-        folder: "crates/diagnosis",
-        what: "the facts that members report, and the verdict that follows: no I/O, no clock",
-        imports: &[],
-    },
-    PackageRule {
-        name: "driftless-takeover",
-        folder: "crates/takeover",
-        what: "the protocol of the migration from etcd and of the rollback, and its search: no I/O, no clock",
-        imports: &[],
-    },
-    PackageRule {
-        name: "driftless-etcd-files",
-        folder: "crates/etcd-files",
-        what: "reads and writes etcd's databases, snapshots and write-ahead logs: nothing of Driftless",
-        imports: &[],
-    },
-    PackageRule {
-        name: "driftless-member",
-        folder: "crates/member",
-        what: "what a server starts from: data directory, value file, initial cluster",
-        imports: &[
-            "driftless",
-            "driftless-kv",
-            "driftless-node",
-            "driftless-takeover",
-            "driftless-url",
-        ],
-    },
-    PackageRule {
-        name: "driftless-api",
-        folder: "crates/api",
-        what: "etcd's messages, client stubs and the table of calls, generated from one schema",
-        imports: &["driftless-kv"],
-    },
-    PackageRule {
-        name: "driftless-client",
-        folder: "crates/client",
-        what: "a client: connections, failover, retries, the watch without gaps, leases",
-        imports: &["driftless-api", "driftless-tls", "driftless-url"],
-    },
-    PackageRule {
-        name: "driftless-backup",
-        folder: "crates/backup",
-        what: "backup and migration: etcd's snapshots, restore, import, continuous backup, `follow`",
-        imports: &[
-            "driftless",
-            "driftless-api",
-            "driftless-client",
-            "driftless-etcd-files",
-            "driftless-kv",
-            "driftless-member",
-            "driftless-takeover",
-        ],
-    },
-    PackageRule {
-        name: "driftless-server",
-        folder: "crates/server",
-        what: "the etcd v3 API over `kv` on `driftless`",
-        imports: &[
-            "driftless-diagnosis",
-            "driftless-backup",
-            "driftless",
-            "driftless-api",
-            "driftless-kv",
-            "driftless-etcd-files",
-            "driftless-http2",
-            "driftless-member",
-            "driftless-takeover",
-            "driftless-tls",
-        ],
-    },
-    PackageRule {
-        name: "driftless-workload",
-        folder: "crates/workload",
-        what: "kv's workload for the simulator, and the recording of a run for `play`",
-        imports: &["driftless-kv", "driftless-play", "driftless-sim"],
-    },
-    PackageRule {
-        name: "driftless-torture",
-        folder: "crates/torture",
-        what: "members as child processes, and `torture`: real faults under load",
-        imports: &["driftless-api", "driftless-client", "driftless-member", "driftless-sim"],
-    },
-    PackageRule {
-        name: "driftless-bench",
-        folder: "crates/bench",
-        what: "the load of `driftless bench`",
-        imports: &["driftless-api", "driftless-client", "driftless-http2", "driftless-server"],
-    },
-    PackageRule {
-        name: "driftless-cli",
-        folder: "crates/cli",
-        what: "the `driftless` binary: arguments and output",
-        imports: &[
-            "driftless-diagnosis",
-            "driftless-api",
-            "driftless-backup",
-            "driftless-client",
-            "driftless-member",
-            "driftless-torture",
-            "driftless-bench",
-            "driftless-server",
-            "driftless-sim",
-            "driftless-kv",
-            "driftless-play",
-            "driftless-workload",
-        ],
-    },
-    PackageRule {
-        name: HARNESS,
-        folder: "crates/harness",
-        what: "members as child processes, for the tests of all packages; not published",
-        imports: &[],
-    },
-    PackageRule {
-        name: "workspace-hack",
-        folder: "crates/workspace-hack",
-        what: "no code: lets `cargo run` and `cargo test` share one build; not published",
-        imports: &["driftless-tls"],
-    },
-    PackageRule {
-        name: "xtask",
-        folder: "xtask",
-        what: "the development commands of this workspace",
-        imports: &[HARNESS],
-    },
-];
-
-/// The tests of every package may import this one.
-const HARNESS: &str = "driftless-harness";
 
 /// What an example may import: the packages for users, to run a state machine and to test it.
 const EXAMPLE_IMPORTS: &[&str] = &["driftless", "driftless-sim"];
@@ -259,16 +34,18 @@ const DETERMINISTIC: &[&str] = &[
 /// The `clippy.toml` of these packages. Each has a copy.
 const DETERMINISTIC_CLIPPY: &str = "xtask/deterministic.clippy.toml";
 
+const LIST: &str = "xtask/src/imports/packages.rs";
+
 const DOCUMENT: &str = "ARCHITECTURE.md";
 
 /// Runs all checks of this command.
 pub(crate) fn check(workspace: &Workspace) -> Result<Findings, Failure> {
-    let (packages, mut findings) = rules(workspace)?;
+    let mut findings = rules(workspace)?;
     let document = workspace.read(DOCUMENT)?;
-    match replace_between(&document, "imports", &render(&packages)) {
+    match replace_between(&document, "imports", &render()) {
         Some(updated) if updated == document => {}
         Some(_) => findings.push(format!(
-            "{DOCUMENT}: the graph of imports does not match the manifests: \
+            "{DOCUMENT}: the tables of packages do not match {LIST}: \
              run `cargo xtask imports --write`"
         )),
         None => findings.push(format!("{DOCUMENT}: has no `<!-- begin:imports -->` section")),
@@ -276,17 +53,17 @@ pub(crate) fn check(workspace: &Workspace) -> Result<Findings, Failure> {
     Ok(findings)
 }
 
-/// Updates the graph, and runs the other checks.
+/// Updates the tables, and runs the other checks.
 pub(crate) fn write(workspace: &Workspace) -> Result<Findings, Failure> {
-    let (packages, findings) = rules(workspace)?;
+    let findings = rules(workspace)?;
     let document = workspace.read(DOCUMENT)?;
-    let updated = replace_between(&document, "imports", &render(&packages))
+    let updated = replace_between(&document, "imports", &render())
         .ok_or_else(|| format!("{DOCUMENT} has no `<!-- begin:imports -->` section"))?;
     workspace.write(DOCUMENT, &updated)?;
     Ok(findings)
 }
 
-fn rules(workspace: &Workspace) -> Result<(Vec<Package>, Findings), Failure> {
+fn rules(workspace: &Workspace) -> Result<Findings, Failure> {
     let packages = workspace.packages()?;
     let mut findings = check_imports(&packages);
     findings.extend(check_lints(&packages));
@@ -298,7 +75,7 @@ fn rules(workspace: &Workspace) -> Result<(Vec<Package>, Findings), Failure> {
             findings.push(format!("{path}: must be a copy of {DETERMINISTIC_CLIPPY}"));
         }
     }
-    Ok((packages, findings))
+    Ok(findings)
 }
 
 /// A dependency as a manifest declares it.
@@ -337,7 +114,8 @@ fn check_imports(packages: &[Package]) -> Findings {
     let mut findings = Findings::new();
     for package in packages {
         let manifest = format!("{}/Cargo.toml", package.folder);
-        let allowed = match PACKAGES.iter().find(|rule| rule.name == package.name) {
+        let mut rules = PRODUCTS.iter().flat_map(|product| product.packages);
+        let allowed = match rules.find(|rule| rule.name == package.name) {
             Some(rule) if rule.folder != package.folder => {
                 findings.push(format!("{manifest}: {} belongs in {}", package.name, rule.folder));
                 continue;
@@ -346,7 +124,7 @@ fn check_imports(packages: &[Package]) -> Findings {
             None if package.folder.starts_with("examples/") => EXAMPLE_IMPORTS,
             None => {
                 findings.push(format!(
-                    "{manifest}: {} is not in the list of packages: add it to xtask/src/imports.rs \
+                    "{manifest}: {} is not in the list of packages: add it to {LIST} \
                      (and explain it in docs/contributors/adr/)",
                     package.name
                 ));
@@ -404,32 +182,20 @@ fn check_raft(packages: &[Package], lib: &str) -> Findings {
     findings
 }
 
-/// The graph and the table in ARCHITECTURE.md.
-fn render(packages: &[Package]) -> String {
-    let short = |name: &str| name.strip_prefix("driftless-").unwrap_or(name).to_owned();
-    let mut graph = String::from("```mermaid\ngraph TD\n");
-    let mut table = String::from("\n| package | what it is | may import |\n|---|---|---|\n");
-    for rule in PACKAGES.iter().filter(|rule| rule.name != "xtask").rev() {
-        let package = packages.iter().find(|package| package.name == rule.name);
-        let imports = package.map(Package::imports).unwrap_or_default();
-        for other in PACKAGES {
-            let normal = |it: &&Import| it.name == other.name && it.table == "dependencies";
-            if imports.iter().any(|it| normal(&it)) {
-                let _ = writeln!(graph, "    {} --> {}", short(rule.name), short(other.name));
-            }
+/// The tables in ARCHITECTURE.md, one for each product.
+fn render() -> String {
+    let short = |name: &'static str| name.strip_prefix("driftless-").unwrap_or(name);
+    let mut tables = String::new();
+    for product in PRODUCTS {
+        let _ = writeln!(tables, "\n| {} | what it is | may import |", product.title);
+        tables.push_str("|---|---|---|\n");
+        for rule in product.packages {
+            let imports: Vec<&str> = rule.imports.iter().copied().map(short).collect();
+            let (name, imports) = (short(rule.name), list(&imports));
+            let _ = writeln!(tables, "| [`{name}`]({}) | {} | {imports} |", rule.folder, rule.what);
         }
-        let names: Vec<String> = rule.imports.iter().map(|name| short(name)).collect();
-        let names = if names.is_empty() { "nothing".to_owned() } else { names.join(", ") };
-        let _ = writeln!(
-            table,
-            "| [`{}`]({}) | {} | {names} |",
-            short(rule.name),
-            rule.folder,
-            rule.what
-        );
     }
-    graph.push_str("```\n");
-    graph + &table
+    tables + "\n"
 }
 
 fn list(names: &[&str]) -> String {
@@ -485,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn allowed_imports_are_in_the_graph() {
+    fn an_allowed_import_is_accepted_and_is_in_the_table_of_its_product() {
         let packages = [
             package("driftless-raft", "crates/raft", ""),
             package(
@@ -495,8 +261,10 @@ mod tests {
             ),
         ];
         assert_eq!(check_imports(&packages), Vec::<String>::new());
-        assert!(render(&packages).contains("    codec --> raft\n"));
-        assert!(!render(&packages).contains("kv --> machine"));
+        let tables = render();
+        let library = tables.split("\n\n").find(|it| it.starts_with("| The library |")).unwrap();
+        let codec = library.lines().find(|row| row.contains("(crates/codec)")).unwrap();
+        assert!(codec.ends_with("| raft |"), "{codec}");
     }
 
     #[test]
