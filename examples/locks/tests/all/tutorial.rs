@@ -1,4 +1,4 @@
-//! The code of the tutorial, which is `docs/library/guide.md`.
+//! The code of the tutorial, `docs/library/guide.md`, and of its reference, `docs/library/typed.md`.
 
 use driftless_harness::reserve_port;
 
@@ -210,7 +210,11 @@ mod upgraded {
 fn the_tutorial_shows_this_code() {
     let unindented = |text: &str| text.lines().map(str::trim).collect::<Vec<_>>().join("\n");
     let tested = unindented(include_str!("tutorial.rs"));
-    let blocks = include_str!("../../../../docs/library/guide.md").split("```rust\n").skip(1);
+    let pages = concat!(
+        include_str!("../../../../docs/library/guide.md"),
+        include_str!("../../../../docs/library/typed.md"),
+    );
+    let blocks = pages.split("```rust\n").skip(1);
     let blocks: Vec<&str> = blocks.map(|rest| rest.split("```").next().unwrap()).collect();
     assert!(blocks.len() > 5);
     for block in blocks {
