@@ -81,9 +81,7 @@ impl NewCluster {
     }
 
     /// Makes the members refuse those that were restored under another label.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with_label(self, label: &str) -> Self {
+    pub(crate) fn with_label(self, label: &str) -> Self {
         Self { salt: crc32c::crc32c(label.as_bytes()), ..self }
     }
 
@@ -152,8 +150,7 @@ impl Backup {
     }
 
     /// The bootstrap ID of the cluster that [`Backup::continue_cluster`] creates with this secret.
-    #[doc(hidden)]
-    pub fn successor_id(&self, secret: [u8; 32]) -> Result<u64, BackupError> {
+    pub(crate) fn successor_id(&self, secret: [u8; 32]) -> Result<u64, BackupError> {
         Ok(successor_id(&NewCluster::of_backup(self, None)?.membership(), crc32c::crc32c(&secret)))
     }
 

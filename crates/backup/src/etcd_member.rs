@@ -128,7 +128,7 @@ impl EtcdMember {
     }
 
     /// The log, as the protocol of the takeover needs it.
-    pub fn summary(&self) -> EtcdLog {
+    pub(crate) fn summary(&self) -> EtcdLog {
         let last = Position { term: self.last.0, index: self.last.1 };
         EtcdLog { term: self.log.hard_state.term, last, voters: self.voters.clone() }
     }

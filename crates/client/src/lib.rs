@@ -33,6 +33,8 @@ mod cluster;
 mod connector;
 mod endpoint;
 mod error;
+#[doc(hidden)]
+pub mod internal;
 mod lease;
 mod login;
 mod member_sessions;

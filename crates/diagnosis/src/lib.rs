@@ -13,14 +13,17 @@
 #![forbid(unsafe_code)]
 
 mod facts;
+#[doc(hidden)]
+pub mod internal;
 mod judge;
 mod migration;
 mod report;
 mod verdict;
 
+use internal::{MigrationCause, Program, Programs};
+
 pub use facts::*;
-pub use judge::{Refusal, duration, judge, judge_with, may_stop};
-pub use migration::*;
+pub use judge::{Refusal, duration, judge, may_stop};
 pub use report::*;
 pub use verdict::*;
 

@@ -45,7 +45,7 @@ impl StatusPage {
 }
 
 /// The kinds of problem of a migration. Such a problem has [`Cause::Unknown`](crate::Cause::Unknown), and
-/// its [name](crate::Problem::name) is that of its kind.
+/// its [name](crate::internal::problem_name) is that of its kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum MigrationCause {

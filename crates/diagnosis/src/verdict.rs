@@ -33,7 +33,7 @@ pub enum State {
 /// Something that is wrong.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub struct Problem {
-    /// Its kind. [`Problem::name`] also knows the kinds that were added after 0.1.3.
+    /// Its kind. For a kind that was added after 0.1.3, this is `Unknown`, and the anchor of the link names it.
     pub cause: Cause,
     /// The name of the member, or its ID if it has none. `None` if it concerns the whole cluster.
     pub member: Option<String>,
@@ -144,7 +144,7 @@ impl Problem {
     }
 
     /// The name of its kind in JSON and in metrics. [`Cause`] cannot grow, so the link names the later kinds.
-    pub fn name(&self) -> &str {
+    pub(crate) fn name(&self) -> &str {
         match (self.cause, self.link.split_once('#')) {
             (Cause::Unknown, Some((_, anchor))) => anchor,
             (cause, _) => cause.name(),

@@ -55,6 +55,8 @@ mod frame;
 pub mod grpc;
 #[doc(hidden)]
 pub mod hpack;
+#[doc(hidden)]
+pub mod internal;
 mod output;
 mod receive;
 mod request;

@@ -37,8 +37,7 @@ impl<F: RequestFields> Connection<F> {
     }
 
     /// Whether [`Self::respond`] would copy a message of this size to the output, and not keep it.
-    #[doc(hidden)]
-    pub fn responds_at_once(&self, key: StreamKey, bytes: usize) -> bool {
+    pub(crate) fn responds_at_once(&self, key: StreamKey, bytes: usize) -> bool {
         let window = self.streams.get(key).map_or(0, |stream| stream.send_window.available());
         let available = self.payload_max.min(self.send_window.available()).min(window);
         bytes <= available && self.queue.is_empty() && self.output.len() < OUTPUT_FULL
@@ -134,8 +133,7 @@ impl<F: RequestFields> Connection<F> {
 
     /// Returns each stream with pending data, their size, and at how many of these checks in a row the peer had
     /// accepted less than `progress_bytes` of them. Waiting for other streams that move is progress.
-    #[doc(hidden)]
-    pub fn check_unread(&mut self, progress_bytes: usize) -> Vec<(StreamKey, usize, u8)> {
+    pub(crate) fn check_unread(&mut self, progress_bytes: usize) -> Vec<(StreamKey, usize, u8)> {
         let is_moving = std::mem::take(&mut self.sent_bytes) >= progress_bytes;
         let mut unread = Vec::new();
         for (key, stream) in self.streams.iter_mut() {

@@ -37,8 +37,7 @@ impl WindowBudget {
     }
 
     /// Whether no request has a larger window now.
-    #[doc(hidden)]
-    pub fn is_unused(&self) -> bool {
+    pub(crate) fn is_unused(&self) -> bool {
         self.granted == 0
     }
 

@@ -1,5 +1,6 @@
-//! Functions for the server. They may change in any version.
+//! Items for our other crates. They may change in any version.
 
+use crate::lease::Lessor;
 use crate::{RangeRequest, RangeResponse, ReadError, Reader, TxnRequest, TxnResponse};
 
 /// Like [`Reader::range`], but calls `proceed` between the steps, without the lock. Returns `None` if
@@ -19,6 +20,11 @@ pub fn txn_while(
     proceed: &mut dyn FnMut() -> bool,
 ) -> Option<Result<TxnResponse, ReadError>> {
     reader.txn_while(txn, proceed)
+}
+
+/// See `Lessor::needs_barrier`.
+pub fn needs_barrier(lessor: &Lessor, number: u64) -> bool {
+    lessor.needs_barrier(number)
 }
 
 #[cfg(test)]

@@ -36,6 +36,8 @@ mod former_names;
 mod gateway;
 #[doc(hidden)]
 pub mod grpc;
+#[doc(hidden)]
+pub mod internal;
 mod logger;
 mod metrics;
 mod operator_hints;

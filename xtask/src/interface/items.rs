@@ -84,16 +84,14 @@ pub(super) fn compare(old: &Interface, new: &Interface, news: &str) -> Findings 
     let removed = old.keys().filter(|path| !new.contains_key(*path));
     let mut findings: Findings =
         removed.map(|path| format!("{path}: a released path must remain")).collect();
-    let quoted = news.split('`').skip(1).step_by(2);
-    let named: BTreeSet<_> =
-        quoted.flat_map(|code| code.split(|it: char| !it.is_alphanumeric() && it != '_')).collect();
     for (path, item) in new.iter().filter(|(path, _)| !old.contains_key(*path)) {
         let (parent, name) = path.rsplit_once("::").unwrap_or_default();
+        let mention = format!("{}::{name}`", parent.rsplit("::").next().unwrap_or_default());
         // The name of a new type or module stands for its content.
         let is_in_new_parent = new.contains_key(parent) && !old.contains_key(parent);
-        if !is_in_new_parent && !named.contains(name) {
+        if !is_in_new_parent && !news.contains(&mention) {
             findings.push(format!(
-                "{path}: name this new item in CHANGELOG.md, or move it into an `internal` module"
+                "{path}: write `{mention} in CHANGELOG.md, or move the item into an `internal` module"
             ));
         }
         if item.is_exhaustive {
@@ -176,11 +174,11 @@ mod tests {
         ]);
         assert_eq!(compare(&old, &old, ""), [""; 0]);
         assert_eq!(
-            compare(&old, &new, "Silent users get `a::Closed` and `Open`."),
+            compare(&old, &new, "Silent users get `a::Closed` and `a::Open`."),
             [
                 "a::Old: a released path must remain",
                 "a::Closed: a new type needs `#[non_exhaustive]` or a private field",
-                "a::Silent: name this new item in CHANGELOG.md, or move it into an `internal` module",
+                "a::Silent: write `a::Silent` in CHANGELOG.md, or move the item into an `internal` module",
             ]
         );
     }

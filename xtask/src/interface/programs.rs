@@ -74,9 +74,11 @@ fn adapt_manifest(path: &Path, release: &str, is_library: bool) -> Result<(), Fa
         let current = Table::from_iter([("workspace".to_owned(), true.into())]);
         table(&mut manifest, "dependencies")?.insert(name.clone(), current.into());
         table(&mut manifest, "dev-dependencies")?.remove(&name);
-    } else if path.with_file_name("src/lib.rs").exists() {
+    }
+    if !is_library && path.with_file_name("src/lib.rs").exists() {
         table(&mut manifest, "lib")?.insert("name".to_owned(), name.replace('-', "_").into());
-    } else if !manifest.contains_key("bin") {
+    }
+    if !is_library && !manifest.contains_key("bin") {
         let program: Table = format!("name = {name:?}\npath = \"src/main.rs\"").parse()?;
         manifest.insert("bin".to_owned(), vec![program].into());
     }

@@ -2,7 +2,7 @@
 
 use super::{HandBackError, translate_entries};
 use crate::EtcdMember;
-use driftless_etcd_files::wal::{HardState, writer};
+use driftless_etcd_files::wal::HardState;
 use driftless_member::data_dir::{EtcdDir, HandBack};
 use driftless_member::stopped::StoppedMember;
 use driftless_takeover::internal::Rollback;
@@ -41,7 +41,11 @@ pub(super) fn reopen(directory: &EtcdDir, change: &HandBack) -> Result<(), HandB
         if term > before.term || !entries.is_empty() {
             // A vote for itself keeps etcd from granting one in this term.
             let vote = if term > before.term { etcd.log.metadata.node_id } else { before.vote };
-            writer::append(&log, &entries, HardState { term, vote, ..before })?;
+            driftless_etcd_files::internal::append_to_log(
+                &log,
+                &entries,
+                HardState { term, vote, ..before },
+            )?;
         }
         node_last = files.node.map(|node| node.last);
     }

@@ -71,7 +71,7 @@ pub(super) fn run(RestoreArguments { source, options }: &RestoreArguments) -> Re
 pub(super) fn export(ExportArguments { source, file }: &ExportArguments) -> Result<(), Failure> {
     let (backup, moment) = source.find()?;
     let beside = std::path::absolute(file).context(file.display())?.with_file_name(".");
-    source.load(&backup, moment, 0, &beside)?.export(file)?;
+    driftless_backup::internal::export(&source.load(&backup, moment, 0, &beside)?, file)?;
     print(&format!("{} has {}\n", file.display(), describe(&moment)))
 }
 

@@ -237,7 +237,8 @@ impl RestoreOptions {
         // Before the backup is read, which may take long.
         let cluster = self.member.cluster(&self.name)?;
         if let Some(label) = &self.replace {
-            return self.replace(label, &cluster.with_label(label), &describe()?, load);
+            let cluster = driftless_backup::internal::with_label(cluster, label);
+            return self.replace(label, &cluster, &describe()?, load);
         }
         let refused = |error: LogDirError| Failure::new(error.to_string());
         self.wal_dir.as_deref().map_or(Ok(()), check_unused).map_err(refused)?;

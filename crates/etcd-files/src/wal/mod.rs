@@ -9,7 +9,7 @@
 //! content, and only a record that nothing follows can be an interrupted write.
 
 #[doc(hidden)]
-pub mod requests;
+pub(crate) mod requests;
 #[cfg(test)]
 mod tests;
 #[doc(hidden)]

@@ -300,8 +300,7 @@ impl Lessor {
     /// Whether to propose a command of [`Self::poll`] only after a read barrier. A leader that has lost
     /// its majority does not know this at once, and what it appends meanwhile can be committed after the
     /// outage. Renewals are not delayed by this, nor are the later commands for leases that end together.
-    #[doc(hidden)]
-    pub fn needs_barrier(&self, number: u64) -> bool {
+    pub(crate) fn needs_barrier(&self, number: u64) -> bool {
         match self.in_flight.get(&number).map(|command| &command.content) {
             Some(Content::Checkpoint(records)) => records.iter().all(|(_, it)| it.is_some()),
             Some(Content::Expire(leases)) => {

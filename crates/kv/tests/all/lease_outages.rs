@@ -203,7 +203,7 @@ impl World {
                 lease.latest_ms = lease.latest_ms.max(self.served_ms + (ttl + 1) * 1_000);
             }
             while let Some(next) = self.poll() {
-                if !self.lessor.needs_barrier(next.number) {
+                if !driftless_kv::internal::needs_barrier(&self.lessor, next.number) {
                     self.commit(next.command);
                 }
             }

@@ -22,7 +22,7 @@ mod released;
 mod tls;
 mod unsupported;
 mod values;
-mod variables;
+pub(crate) mod variables;
 
 #[cfg(test)]
 mod tests;
@@ -42,4 +42,4 @@ pub use released::{Invocation, ServeConfig};
 pub use tls::TlsConfig;
 pub(crate) use tls::{CLIENT_OPTIONS, PEER_OPTIONS, TlsOptionNames};
 #[doc(hidden)]
-pub use variables::{CLIENT_VARIABLES, variable_warnings};
+pub(crate) use variables::variable_warnings;

@@ -50,7 +50,7 @@ impl LongJson {
                 return;
             }
         }
-        std::future::pending().await
+        std::future::pending::<()>().await;
     }
 }
 

@@ -190,7 +190,7 @@ async fn check_paths(
 
 /// A view that knows etcd's log alone.
 fn view_with_history(config: &MemberConfig, directory: &EtcdDir, etcd: &EtcdMember) -> View {
-    let (log, stored) = (etcd.summary(), Promise::default());
+    let (log, stored) = (driftless_backup::internal::log_summary(etcd), Promise::default());
     let files = Files { log, is_fenced: false, stored, node: None, kept: Vec::new() };
     let mut view = first_view(directory, etcd, &files);
     view.extend_history(|history| history.add_entries(marks_of_log(config, directory).flatten()));

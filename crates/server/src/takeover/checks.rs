@@ -4,7 +4,7 @@ use crate::config::{ConfigError, MemberConfig};
 use crate::error::{OriginError, ServeError};
 use driftless::{OpenError, StartError};
 use driftless_backup::{BackupError, EtcdMember};
-use driftless_etcd_files::wal::requests::digests;
+use driftless_etcd_files::internal::digests;
 use driftless_member::data_dir::{EtcdDir, Room, check_unused};
 use driftless_takeover::internal::{Files, History, View};
 use std::io;

@@ -1,9 +1,8 @@
 //! The pages with which a member that waits answers probes and `driftless status`.
 
 use super::Takeover;
-use driftless_diagnosis::{
-    Contact, Facts, Program, Programs, StatusPage, StatusReport, judge_with,
-};
+use driftless_diagnosis::internal::{Program, Programs, StatusPage, judge_with};
+use driftless_diagnosis::{Contact, Facts, StatusReport};
 use driftless_etcd_files::schema::Member;
 use driftless_takeover::internal::Peer;
 

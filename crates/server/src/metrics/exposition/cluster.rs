@@ -1,6 +1,7 @@
 //! The verdict, and what `driftless status` shows of each member, as this member sees it.
 
 use crate::metrics::text::Text;
+use driftless_diagnosis::internal::problem_name;
 use driftless_diagnosis::{Member, State, StatusReport};
 use std::collections::BTreeSet;
 use std::fmt::Write;
@@ -21,7 +22,7 @@ pub(super) fn cluster(text: &mut Text, report: &StatusReport) {
     let name = "driftless_problem";
     text.head(name, "gauge", "1 for each problem of the verdict.");
     // Members may have the same name, but a series must be unique.
-    let problems = verdict.problems.iter().map(|it| (it.name(), it.member.as_deref()));
+    let problems = verdict.problems.iter().map(|it| (problem_name(it), it.member.as_deref()));
     for (cause, member) in problems.collect::<BTreeSet<_>>() {
         let member = label(member.unwrap_or_default());
         let _ = writeln!(text.0, "{name}{{cause=\"{cause}\",member=\"{member}\"}} 1");

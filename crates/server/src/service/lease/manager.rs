@@ -76,14 +76,15 @@ impl LeaseManager {
         self.began.elapsed().as_millis() as u64
     }
 
-    /// The next command with [`Lessor::needs_barrier`], and the time of the next poll.
+    /// The next command with whether it needs a read barrier, and the time of the next poll.
     fn poll(&self) -> (Option<(NumberedCommand, bool)>, Instant) {
         let mut active = self.active.lock();
         let now_ms = self.now_ms();
         let Some(active) = &mut *active else { return (None, Instant::now()) };
         active.follow_changes(now_ms);
         let command = active.lessor.poll(now_ms).map(|command| {
-            let needs_barrier = active.lessor.needs_barrier(command.number);
+            let needs_barrier =
+                driftless_kv::internal::needs_barrier(&active.lessor, command.number);
             (command, needs_barrier)
         });
         (command, self.began + Duration::from_millis(active.lessor.next_poll_ms()))

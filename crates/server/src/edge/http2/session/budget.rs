@@ -9,6 +9,7 @@ use crate::edge::work::{Answer, Work};
 use crate::service::Services;
 use crate::service::budget::{CHECK_INTERVAL, Charge, PROGRESS_BYTES, SMALL_BYTES, STALLED_CHECKS};
 use crate::status::Code;
+use driftless_http2::internal::check_unread;
 use driftless_http2::{ErrorCode, StreamKey};
 use std::pin::Pin;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -97,7 +98,8 @@ where
         if self.holdings.next_check.take_if(|timer| timer.poll().is_ready()).is_none() {
             return;
         }
-        let mut waiting = self.connection.check_unread(self.services.holder().read_bytes_min());
+        let mut waiting =
+            check_unread(&mut self.connection, self.services.holder().read_bytes_min());
         for key in 0..self.slots.len() {
             let is_incomplete = match &self.slots[key].state {
                 CallState::Receiving(_) => true,

@@ -13,6 +13,7 @@ use crate::status::{Code, Status};
 use bytes::Bytes;
 use driftless_http2::grpc::{Encoding, MessageFormat, UnaryBody};
 use driftless_http2::hpack::ResponseField;
+use driftless_http2::internal::{is_unused, responds_at_once};
 use driftless_http2::{HttpMethod, RequestHead, ResponseEnd, StreamKey};
 use std::task::{Context, Poll};
 use std::time::Duration;
@@ -131,7 +132,7 @@ where
 
     fn grant_windows(&mut self) {
         // While memory is short, each connection sends one large request at a time.
-        while (self.window_budget.is_unused() || !self.services.holder().is_exhausted())
+        while (is_unused(&self.window_budget) || !self.services.holder().is_exhausted())
             && let Some((key, bytes)) = self.window_budget.grant_next()
         {
             self.slots[key].granted = bytes;
@@ -204,7 +205,7 @@ where
                 self.release_window(key);
                 match answer {
                     Answer::Message(mut message) => {
-                        if !self.connection.responds_at_once(key, message.len()) {
+                        if !responds_at_once(&self.connection, key, message.len()) {
                             self.holdings.is_waiting = true;
                             if message.len() <= HELD_BYTES {
                                 message = self.services.holder().hold(message);

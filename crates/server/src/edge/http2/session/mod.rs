@@ -22,6 +22,7 @@ use crate::edge::limits::ConnectionLimits;
 use crate::edge::work::{Answer, Work};
 use crate::service::Services;
 use budget::Holdings;
+use driftless_http2::internal::allowing_cancellations;
 use driftless_http2::{Connection, ConnectionError, Event, Limits, WindowBudget, WokenCalls};
 use std::cell::Cell;
 use std::collections::VecDeque;
@@ -128,7 +129,7 @@ where
             io,
             services,
             answer,
-            connection: Connection::new(protocol_limits).allowing_cancellations(),
+            connection: allowing_cancellations(Connection::new(protocol_limits)),
             timeouts: Timeouts::new(&limits, &woken_calls),
             limits,
             slots: Vec::new(),

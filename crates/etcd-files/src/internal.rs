@@ -1,0 +1,12 @@
+//! Items for our other crates. They may change in any version.
+
+use crate::wal::{HardState, LogEntry};
+use std::io;
+use std::path::Path;
+
+pub use crate::wal::requests::digests;
+
+/// Appends entries and a state to the log in `directory`, durably. etcd must not run.
+pub fn append_to_log(directory: &Path, entries: &[LogEntry], state: HardState) -> io::Result<()> {
+    crate::wal::writer::append(directory, entries, state)
+}
