@@ -2,7 +2,9 @@
 //! replaced and removed, and a cluster is recovered from one survivor.
 
 use crate::common::cluster::Cluster;
-use crate::common::{DRIFTLESS, command, driftless, eventually, failed, once_healthy, succeeded};
+use crate::common::{
+    Client, DRIFTLESS, command, driftless, eventually, failed, once_healthy, succeeded,
+};
 use serde_json::Value;
 use std::path::Path;
 
@@ -413,7 +415,8 @@ fn an_added_member_has_its_name_before_it_starts() {
 /// The only voter leads while it still loads the snapshot that says why the learner was added.
 #[test]
 fn a_restart_of_the_leader_promotes_no_learner() {
-    let (mut cluster, options) = (Cluster::of(2), ["--snapshot-count=100"]);
+    let mut cluster = Cluster::of(5);
+    let options = ["--snapshot-count=100", "--max-learners=2", "--strict-reconfig-check=false"];
     cluster.start("n1", "new", &cluster.initial_cluster(1), &options);
     cluster.expect_ready("n1");
     cluster.changes(&["member", "add", "n2", "--learner", "--peer-urls", &cluster.peer_url("n2")]);
@@ -427,12 +430,34 @@ fn a_restart_of_the_leader_promotes_no_learner() {
         "--endpoints",
         &cluster.endpoint("n1"),
     ]);
-    for _ in 0..3 {
+    let [leader, learner] = ["n1", "n2"].map(|it| Client { endpoints: cluster.endpoint(it) });
+    for added in ["n3", "n4", "n5"] {
         cluster.kill("n1");
         cluster.restart("n1", &options);
         cluster.expect_ready("n1");
-        // A promotion would happen before the next check of the members, two seconds later.
-        std::thread::sleep(std::time::Duration::from_millis(2_500));
+        // A learner is promoted only when it has caught up in this term.
+        leader.exec(&["put", "next", added]);
+        eventually("the learner has caught up", || {
+            let value = learner.run(&["get", "next", "--serializable", "--value-only"]).stdout;
+            value.starts_with(added.as_bytes()).then_some(())
+        });
+        // The promotion of a later member shows that the leader has decided which learners to promote.
+        let url = cluster.peer_url(added);
+        leader.changes(&["member", "add", added, "--peer-urls", &url]);
+        let all = format!("{},{added}={url}", cluster.initial_cluster(2));
+        cluster.start(added, "existing", &all, &[]);
+        let kind = |name: &str| {
+            let listed = cluster.listed("n1");
+            let member = listed.as_array().unwrap().iter().find(|member| member["name"] == name);
+            member.map_or(Value::Null, |member| member["kind"].clone())
+        };
+        eventually("the added member votes", || (kind(added) == "voter").then_some(()));
+        assert_eq!(kind("n2"), "learner");
+        // n1 must be the only voter again.
+        eventually("the added member is removed", || {
+            leader.run(&["member", "remove", added]);
+            kind(added).is_null().then_some(())
+        });
+        cluster.kill(added);
     }
-    cluster.wait_for_kinds(&[("n1", "voter"), ("n2", "learner")]);
 }

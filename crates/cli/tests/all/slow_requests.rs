@@ -194,19 +194,31 @@ fn suspended_peers_are_replication_and_missing_ones_an_election() {
     assert!(!line.contains("status OK"), "{line}");
 }
 
+/// A busy machine may cause a real pause. But a real pause begins after the last request that the
+/// member has answered, whereas the time without followers begins at its start.
 #[test]
 fn the_time_without_followers_is_no_pause() {
-    // On a busy machine, a pause may be real. The bug would report one in every run.
-    eventually("a run reports no pause", || {
-        let (cluster, members) = start(1);
-        sleep(Duration::from_millis(700));
-        members[0].put(KEY, 0);
-        let read = || std::fs::read_to_string(&members[0].log).unwrap();
-        let known = read().len();
-        cluster.changes(&["member", "add", "n2", "--peer-urls", &cluster.peer_url("n2")]);
-        members[0].put(KEY, 0);
-        (!read()[known..].contains("did not run")).then_some(())
+    // The log rounds to a tenth of a second.
+    const ROUNDING: Duration = Duration::from_millis(50);
+    let (cluster, members) = start(1);
+    let member = &members[0];
+    eventually("the member has run without followers for three seconds", || {
+        let status = cluster.run(&["status", "--json"]).stdout;
+        let status: serde_json::Value = serde_json::from_slice(&status).ok()?;
+        (status["members"][0]["facts"]["uptime_s"].as_u64()? >= 3).then_some(())
     });
+    let read = || std::fs::read_to_string(&member.log).unwrap();
+    let began = Instant::now();
+    assert!(member.put(KEY, 0));
+    let known = read().len();
+    cluster.changes(&["member", "add", "n2", "--peer-urls", &cluster.peer_url("n2")]);
+    // A pause is logged before the member handles the next request.
+    assert!(member.put(KEY, 0));
+    let (log, elapsed) = (read(), began.elapsed());
+    for rest in log[known..].split("did not run for at least ").skip(1) {
+        let pause: jiff::SignedDuration = rest.split(',').next().unwrap().parse().unwrap();
+        assert!(pause.unsigned_abs() <= elapsed + ROUNDING, "only {elapsed:?} have passed:\n{log}");
+    }
 }
 
 /// Delays each sync of a member, until the returned process is dropped. `None` if `strace` cannot.

@@ -6,9 +6,10 @@ use crate::common::cluster::Cluster;
 use crate::common::{Client, DRIFTLESS, Process, eventually, failed, report_skipped, signal};
 use driftless_diagnosis::Cause::{Down, Hung, MixedVersions, Unstable};
 use rustix::process::Signal;
+use serde_json::Value;
 use std::path::Path;
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 #[test]
 #[ignore = "long: .ci/run runs it"]
@@ -101,13 +102,13 @@ fn hung(name: &str) {
     let pid = cluster.process(name).pid();
     signal(pid, Signal::STOP);
     cluster.expect(&Expected::degraded(Hung, name, 0));
-    // The delay is at most a second. The rest is for a busy machine.
-    eventually("the hung member hardly delays the status", || {
-        let begun = Instant::now();
-        client_of_all(&cluster).run(&["status"]);
-        println!("the status took {:.2?} while {name} hung", begun.elapsed());
-        (begun.elapsed() < Duration::from_secs(2)).then_some(())
-    });
+    // With this timeout, the command ends only if it gives up on the hung member by itself.
+    let mut status = client_of_all(&cluster).spawn(&["status", "--json", "--timeout=1h"]);
+    let report: Value = serde_json::from_str(&status.expect("\"verdict\"")).expect("JSON");
+    status.ended();
+    let members = report["members"].as_array().expect("a list");
+    let member = members.iter().find(|member| member["name"] == name).expect("the hung member");
+    assert!(member["silent"].is_string(), "{report}");
     signal(pid, Signal::CONT);
     cluster.expect(&Expected::healthy());
 }
