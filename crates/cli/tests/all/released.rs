@@ -23,6 +23,8 @@ const MEMBERS: [(&str, u16, u16); 4] =
 const LEARNER: &str = "d";
 /// From then on, no member can go back to the release.
 const AGREED: &str = "all members support version";
+/// The releases with the protocol version of this one. Their members have already agreed on it.
+const SAME_VERSION: [&str; 1] = ["fe0b28bd"];
 
 fn unpacked(release: &str) -> TempDir {
     let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../checks/released").join(release);
@@ -83,6 +85,7 @@ fn data_of_each_release_can_be_opened() {
     check_release("117c33d", &[]);
     check_release("b9ccd0d", &["--user", "root:root-password"]);
     check_release("c6999dd3", &["--user", "root:root-password"]);
+    check_release("fe0b28bd", &["--user", "root:root-password"]);
 }
 
 fn check_release(release: &str, user: &[&str]) {
@@ -134,7 +137,7 @@ fn check_release(release: &str, user: &[&str]) {
     let stored = all[0].json(&as_user(&["put", "after", "the upgrade"]));
     assert_eq!(stored["revision"].as_i64(), revision.map(|revision| revision + 1));
     for process in &mut running {
-        if !process.output.join("\n").contains(AGREED) {
+        if !SAME_VERSION.contains(&release) && !process.output.join("\n").contains(AGREED) {
             process.expect(AGREED);
         }
     }
@@ -152,6 +155,21 @@ fn check_release(release: &str, user: &[&str]) {
         assert!(!process.output.join("\n").contains("differ"), "{:?}", process.output);
     }
     assert_eq!(all[2].exec(&as_user(&["get", "after", "--value-only"])), "the upgrade\n");
+}
+
+/// The last moment of each backup has the keys that the clients have read, and the leases.
+#[test]
+fn the_backups_beside_the_data_of_releases_are_restored() {
+    for release in ["c6999dd3", "fe0b28bd"] {
+        let (home, mut cluster) = (unpacked(release), Cluster::of(1));
+        let (backup, directory) = (home.path().join("backup"), cluster.data_dir("n1"));
+        let [backup, directory] = [&backup, &directory].map(|it| it.to_str().expect("UTF-8"));
+        succeeded(&driftless(["backup", "verify", backup]));
+        succeeded(&driftless(["backup", "restore", backup, "--data-dir", directory]));
+        cluster.restart("n1", &[]);
+        assert_keys(&cluster.client(), &[], &recorded(home.path(), "latest.json"));
+        assert_eq!(cluster.json(&["lease", "list"])["leases"].as_array().map(Vec::len), Some(3));
+    }
 }
 
 #[test]

@@ -8,24 +8,33 @@ use serde_json::Value;
 use std::fs::{self, File};
 use tempfile::TempDir;
 
+/// The releases run one at a time, because their members have the same ports.
 #[test]
-fn the_directories_of_c6999dd3_can_be_opened() {
-    let released = Released::unpack("c6999dd3", 27511);
+fn the_directories_of_each_release_can_be_opened() {
+    let _held = hold_peer_ports(27511);
+    check_release("c6999dd3", ["INCR n", ":98251"], ["DECR n", ":98250"]);
+    check_release("fe0b28bd", ["RPUSH list e", ":4"], ["RPOP list", "$e"]);
+}
+
+/// `write` and `undo` are commands with their replies. `undo` restores the recorded state.
+fn check_release(release: &str, write: [&str; 2], undo: [&str; 2]) {
+    let released = Released::unpack(release, 27511);
     let (members, ports) = (released.start(), released.ports);
     for port in ports {
         assert_replies(port, &released.expected);
     }
     // The cluster continues from there, and a new write survives SIGKILL.
-    assert_eq!(ask(ports[0], "INCR n"), ":98251");
+    assert_eq!(ask(ports[0], write[0]), write[1]);
     drop(members);
     let _members = released.start();
-    assert_eq!(ask(ports[1], "DECR n"), ":98250");
+    assert_eq!(ask(ports[1], undo[0]), undo[1]);
     assert_replies(ports[2], &released.expected);
 }
 
 /// These scripts have failed at `LPUSH`, at `bit` and at both limits, and have stored how far they came.
 #[test]
 fn the_scripts_in_a_log_of_c6999dd3_are_replayed_as_they_ran() {
+    let _held = hold_peer_ports(27514);
     let released = Released::unpack("c6999dd3-scripts", 27514);
     let (members, [port, ..]) = (released.start(), released.ports);
     assert_replies(port, &released.expected);
@@ -40,13 +49,19 @@ fn the_scripts_in_a_log_of_c6999dd3_are_replayed_as_they_ran() {
     assert_eq!([client.ask("SELECT 1"), client.ask("LRANGE list 0 -1")], ["+OK", "*[$3]"]);
 }
 
+/// Waits for three ports, which another run of this test may have.
+fn hold_peer_ports(first: u16) -> Vec<socket2::Socket> {
+    eventually("the peer ports are free", || {
+        (first..first + 3).map(hold_port).collect::<Result<Vec<_>, _>>().ok()
+    })
+}
+
 struct Released {
     home: TempDir,
     expected: String,
     ports: [u16; 3],
     /// The logs contain these ports.
     peer_ports: [u16; 3],
-    _held: Vec<socket2::Socket>,
 }
 
 impl Released {
@@ -57,11 +72,7 @@ impl Released {
         tar::Archive::new(flate2::read::GzDecoder::new(archive)).unpack(&home).unwrap();
         let expected = fs::read_to_string(home.path().join("expected.txt")).unwrap();
         let peer_ports = [0, 1, 2].map(|it| first_peer_port + it);
-        // Another run of this test may have the ports.
-        let held = eventually("the peer ports are free", || {
-            peer_ports.into_iter().map(hold_port).collect::<Result<Vec<_>, _>>().ok()
-        });
-        Self { home, expected, ports: [(); 3].map(|()| reserve_port()), peer_ports, _held: held }
+        Self { home, expected, ports: [(); 3].map(|()| reserve_port()), peer_ports }
     }
 
     fn start(&self) -> [Process; 3] {

@@ -17,6 +17,7 @@ use tempfile::TempDir;
 
 type Member = Running<Typed<Jobs>>;
 
+const RELEASES: [&str; 2] = ["c6999dd3", "fe0b28bd"];
 /// The name of the cluster and its peer ports, which the logs contain.
 const CLUSTER: &str = "released-jobs";
 const PEER_PORTS: [u16; 3] = [29901, 29902, 29903];
@@ -42,24 +43,30 @@ struct Stage {
     requests: Vec<(RequestId, Reply)>,
 }
 
+/// The releases run one at a time, because their members have the same ports.
 #[tokio::test]
-async fn the_directories_of_c6999dd3_can_be_opened() {
-    let (home, expected) = unpacked("c6999dd3");
+async fn the_directories_of_each_release_can_be_opened() {
     // Another run of this test may have the ports.
     let hold = || PEER_PORTS.into_iter().map(hold_port).collect::<Result<Vec<_>, _>>().ok();
     let _held = eventually_async("the peer ports are free", async || hold()).await;
-    let start = |id| builder(home.path(), CLUSTER, PEER_PORTS, id).start().unwrap();
-    let counts = Counts { delayed: 2, ready: 65, claimed: 2, finished: 10, cancelled: 1 };
-    check(CLUSTER, start, expected.stopped, counts, expected.unused).await;
+    for release in RELEASES {
+        let (home, expected) = unpacked(release);
+        let start = |id| builder(home.path(), CLUSTER, PEER_PORTS, id).start().unwrap();
+        let counts = Counts { delayed: 2, ready: 65, claimed: 2, finished: 10, cancelled: 1 };
+        check(CLUSTER, start, expected.stopped, counts, expected.unused).await;
+    }
 }
 
 #[tokio::test]
-async fn a_cluster_starts_from_the_export_of_c6999dd3() {
-    let (home, expected) = unpacked("c6999dd3");
-    let (export, ports) = (home.path().join("export"), [(); 3].map(|()| reserve_port()));
-    let start = |id| builder(home.path(), "new", ports, id).start_from(&export).start().unwrap();
-    let counts = Counts { delayed: 1, ready: 49, claimed: 1, finished: 10, cancelled: 1 };
-    check("new", start, expected.exported, counts, expected.unused).await;
+async fn a_cluster_starts_from_the_export_of_each_release() {
+    for release in RELEASES {
+        let (home, expected) = unpacked(release);
+        let (export, ports) = (home.path().join("export"), [(); 3].map(|()| reserve_port()));
+        let start =
+            |id| builder(home.path(), "new", ports, id).start_from(&export).start().unwrap();
+        let counts = Counts { delayed: 1, ready: 49, claimed: 1, finished: 10, cancelled: 1 };
+        check("new", start, expected.exported, counts, expected.unused).await;
+    }
 }
 
 /// `counts` are those after the timers that are due soon.
