@@ -30,6 +30,7 @@ mod phases;
 mod procedures;
 mod quiescence;
 mod released;
+mod released_interface;
 mod replace_etcd;
 mod replacements;
 mod restarts;

@@ -10,6 +10,7 @@ mod local;
 mod long_batches;
 mod members;
 mod operating;
+mod released_interface;
 mod separate_bootstrap;
 mod settings;
 mod start;
