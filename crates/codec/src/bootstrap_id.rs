@@ -38,7 +38,7 @@ impl BootstrapId {
         self.0 as u32 != 0
     }
 
-    /// The same ID with its random half, unless it has one.
+    /// Returns the ID with `random` as its random half, unless the ID is complete already.
     #[must_use]
     pub fn completed(self, random: u64) -> Self {
         if self.is_complete() { self } else { Self(self.0 | u64::from((random as u32).max(1))) }

@@ -15,7 +15,7 @@ pub enum EntryKind {
     Noop = 0,
     /// A command for the state machine, in the envelope of the node.
     Command = 1,
-    /// Opens a session for the requests of a member, in place of its previous one.
+    /// Opens a session for the requests of a member, in place of its previous session.
     Session = 2,
     /// Changes the membership (see [`membership`](crate::membership)).
     Membership = 3,
@@ -25,8 +25,8 @@ pub enum EntryKind {
     Founders = 5,
     /// A placeholder in a witness's log for an entry with data.
     Placeholder = 6,
-    /// The versions that all members support from here on (see [`Versions`](crate::Versions)).
-    /// A member of the first release cannot store this entry or any later one.
+    /// The versions that all members support from here on (see [`Versions`](crate::Versions)). A
+    /// member of the first release cannot store this entry or any later entry.
     Versions = 7,
 }
 
@@ -74,7 +74,7 @@ impl EntryKind {
 pub struct Entry {
     /// Term and index.
     pub position: Position,
-    /// Its purpose.
+    /// The entry's purpose.
     pub kind: EntryKind,
     /// The payload.
     pub payload: Bytes,

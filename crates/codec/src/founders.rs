@@ -16,8 +16,8 @@ mod tests;
 pub struct Founders {
     /// The initial members.
     pub membership: Membership,
-    /// Their addresses, as the writer of the entry knew them when it started. Entries of kind
-    /// [`PeerAddress`](crate::EntryKind) take precedence.
+    /// The addresses of the initial members, as the writer of the entry knew them when it started.
+    /// Entries of kind [`PeerAddress`](crate::EntryKind) take precedence.
     pub contacts: Vec<PeerAddress>,
 }
 

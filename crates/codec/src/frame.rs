@@ -109,7 +109,7 @@ impl ForwardRefusal {
 pub enum PeerFrame {
     /// The first frame on every connection.
     Hello(Hello),
-    /// The reply to it.
+    /// The reply to a hello.
     HelloReply(HelloReply),
     /// A Raft message without entries.
     Raft(Message),
@@ -210,7 +210,7 @@ pub enum PeerFrame {
         /// The last index that is needed.
         last: Index,
     },
-    /// The reply to it.
+    /// The reply to `AskEntries`.
     GiveEntries {
         /// The requested entry.
         first: Position,

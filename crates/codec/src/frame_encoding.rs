@@ -27,8 +27,8 @@ pub(crate) const SHARE_FROM_BYTES: usize = 4 << 10;
 const BODY_BYTES: usize = 96;
 
 impl PeerFrame {
-    /// Encodes the frame as a list of buffers, to be written in order. Small payloads are
-    /// copied into one buffer, large ones are shared.
+    /// Encodes the frame as a list of buffers, to be written in order. Small payloads are copied
+    /// into one buffer, and large payloads are shared.
     pub fn encode(&self, group: GroupId) -> Vec<Bytes> {
         if let &Self::Append { term, prev_log, leader_commit, round, ref entries } = self {
             let head = AppendHead { term, prev_log, leader_commit, round };
@@ -169,7 +169,7 @@ impl PeerFrame {
         Self::decode_owned(frame.clone())
     }
 
-    /// The same for a frame that the caller does not keep. This saves sharing its buffer.
+    /// Decodes a frame that the caller does not keep. This saves sharing its buffer.
     pub fn decode_owned(frame: Bytes) -> Result<(GroupId, Self), FrameError> {
         let length = frame_len(&frame)?;
         if length != frame.len() || frame.len() < HEADER_BYTES {

@@ -51,15 +51,15 @@ impl BootHistory {
     }
 }
 
-/// Whether a data directory is the member's first one.
+/// Whether a data directory is the member's first directory.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum DiskOrigin {
-    /// It is the first, as far as it knows.
+    /// The directory is the first, as far as the member knows.
     #[default]
     First,
-    /// It replaces a lost one, and the cluster has not re-admitted the member yet.
+    /// The directory replaces a lost directory, and the cluster has not re-admitted the member yet.
     Replacement,
-    /// It replaces a lost one, and the cluster has re-admitted the member with it.
+    /// The directory replaces a lost directory, and the cluster has re-admitted the member with it.
     Readmitted {
         /// The member knows that the log is committed up to this entry, and that no other disk
         /// of it was re-admitted up to there.
@@ -142,12 +142,12 @@ pub struct HelloReply {
     pub cluster_id: u64,
     /// The replying member.
     pub node_id: NodeId,
-    /// Its data directory.
+    /// The sender's data directory.
     pub disk: DiskId,
     /// `None`: the hello was accepted.
     pub refusal: Option<HelloRefusal>,
-    /// The caller's version is older than the one that the cluster has agreed on. (This is not a
-    /// [`HelloRefusal`], because a member of the first release cannot decode an unknown one.)
+    /// The caller's version is older than the version that the cluster has agreed on. (This is not
+    /// a [`HelloRefusal`], because a member of the first release cannot decode an unknown refusal.)
     pub is_too_old: bool,
     /// The newest version that the replying member supports. It is in the frame's header.
     pub version: Version,

@@ -57,11 +57,11 @@ impl Salt {
 /// The place of a record in the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stamp {
-    /// The segment's ID. A recycled segment has a new one, so its old records are invalid.
+    /// The segment's ID. A recycled segment has a new ID, so its old records are invalid.
     pub segment: u64,
     /// Increases by one with each record, across segments.
     pub sequence: u64,
-    /// Every record up to this sequence was durable when this one was written.
+    /// Every record up to this sequence was durable when this record was written.
     pub synced_through: u64,
     /// The checksum of the previous record; 0 in the first record of a log.
     pub previous: u32,
@@ -217,22 +217,22 @@ fn put_tables(out: &mut Vec<u8>, state: &State<'_>) {
 pub enum HeadError {
     /// No record starts here, or it is from an earlier use of the segment.
     Absent,
-    /// It looks like a record of this segment, but is damaged.
+    /// The data looks like a record of this segment, but is damaged.
     Damaged(&'static str),
 }
 
 /// The verified head of a record.
 #[derive(Clone, Debug)]
 pub struct Head<'a> {
-    /// Its place in the log.
+    /// The record's place in the log.
     pub stamp: Stamp,
-    /// Its checksum, which is the `previous` of the next record.
+    /// The record's checksum, which is the `previous` of the next record.
     pub checksum: u32,
     /// Length of the part before the body.
     pub head_len: usize,
     /// Length of the body.
     pub body_len: usize,
-    /// Its content.
+    /// The record's content.
     pub content: HeadContent<'a>,
 }
 
@@ -271,7 +271,7 @@ pub struct StateHead<'a> {
 pub struct EntryHead {
     /// Term and index.
     pub position: Position,
-    /// Its purpose.
+    /// The entry's purpose.
     pub kind: EntryKind,
     /// The offset of its payload in the body.
     pub offset: usize,

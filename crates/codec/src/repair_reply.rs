@@ -14,7 +14,7 @@ const ENTRY_BYTES: usize = 16 + HEAD_BYTES;
 pub enum RepairReply {
     /// The entry, and some that follow it, in log order.
     Entries(Vec<Entry>),
-    /// Another entry is committed at this index, so the requested one is not needed.
+    /// Another entry is committed at this index, so the requested entry is not needed.
     Superseded,
     /// The entry is compacted, and a snapshot covers it.
     InSnapshot,

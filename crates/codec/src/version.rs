@@ -12,7 +12,7 @@ use std::fmt;
 mod tests;
 
 /// The version of the messages between members and of the replicated state. Two members use only
-/// messages that the older one supports. Behaviour that all members must share begins when the
+/// messages that the older member supports. Behaviour that all members must share begins when the
 /// cluster has agreed on its version.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Version(pub u16);
@@ -85,7 +85,7 @@ impl Versions {
         Ok(versions)
     }
 
-    /// Appends them to `out`.
+    /// Appends the versions to `out`.
     pub fn put(self, out: &mut BytesMut) {
         out.put_u16_le(self.protocol.0);
         out.put_u32_le(self.machine);

@@ -28,7 +28,7 @@ thread_local! {
     static HELPER: Cell<Option<mpsc::Sender<Work>>> = const { Cell::new(None) };
 }
 
-/// What the process does after a panic that was not caught.
+/// The reaction of the process to a panic that was not caught.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Afterwards {
     /// The work holds no lock, so its thread can stay blocked.

@@ -13,7 +13,7 @@ use std::path::PathBuf;
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum StartError {
-    /// The given members do not include this one.
+    /// The given members do not include this member.
     #[error("member {node_id} is not among the given members: add it with its own peer address")]
     NotAMember {
         /// The member.
@@ -119,7 +119,7 @@ fn listen_failure(port: &str, address: &str, error: &io::Error) -> String {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum NodeFailure {
-    /// It stopped by itself, because it could have broken a promise otherwise.
+    /// The node stopped by itself, because it could have broken a promise otherwise.
     #[error("{0}")]
     Stopped(StopReason),
     /// The node or the state machine panicked.

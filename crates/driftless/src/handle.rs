@@ -39,7 +39,7 @@ pub(crate) const TIMEOUT: Duration = Duration::from_secs(10);
 /// Longer timeouts mean "never", and could overflow an `Instant`.
 pub(crate) const TIMEOUT_MAX: Duration = Duration::from_secs(30 * 365 * 24 * 3600);
 
-/// A result, and when the node gave it, if it did.
+/// A result and its optional completion time.
 type Answered<T> = (Result<T, RequestError>, Option<std::time::Instant>);
 
 /// Shared by all handles of a node.
@@ -95,8 +95,8 @@ impl<M: StateMachine> Handle<M> {
         self.propose_via(command, deadline, None).await.0
     }
 
-    /// The same for a task on `runtime`, which serves many clients on another thread than the node.
-    /// The node wakes that runtime once for all answers of a turn, and not once for each.
+    /// Proposes a command from a task on `runtime`, which serves many clients outside the node's
+    /// thread. The node wakes that runtime once for all answers of a turn, and not once for each.
     #[doc(hidden)]
     pub async fn propose_via(
         &self,
@@ -122,7 +122,7 @@ impl<M: StateMachine> Handle<M> {
         self.read_barrier_via(deadline, None).await.0
     }
 
-    /// The same for a task on `runtime`. See [`propose_via`](Self::propose_via).
+    /// Waits for a read barrier from a task on `runtime`. See [`propose_via`](Self::propose_via).
     #[doc(hidden)]
     pub async fn read_barrier_via(
         &self,
@@ -138,7 +138,7 @@ impl<M: StateMachine> Handle<M> {
         (ready, at)
     }
 
-    /// What requests have waited for during the last seconds.
+    /// The steps that requests have waited for during the last seconds.
     #[doc(hidden)]
     pub fn wait_history(&self) -> WaitHistory {
         self.shared.views.waits.clone()
@@ -150,9 +150,9 @@ impl<M: StateMachine> Handle<M> {
         &self.shared.reader
     }
 
-    /// Wakes the node if one of its timers is due, and returns whether one is. A task on the node's
-    /// [own thread](crate::Builder::start_on_current) should then yield. Otherwise, a heartbeat waits
-    /// for all tasks that are ready.
+    /// Wakes the node if one of its timers is due, and returns whether it did. A task on the node's
+    /// [own thread](crate::Builder::start_on_current) should then yield. Otherwise, a heartbeat
+    /// waits for all tasks that are ready.
     #[doc(hidden)]
     pub fn wake_if_due(&self) -> bool {
         self.shared.inbox.wake_if_due(self.shared.clock.now())
@@ -193,7 +193,7 @@ impl<M: StateMachine> Handle<M> {
         self.shared.views.full_disks.borrow().clone()
     }
 
-    /// What the comparisons of the members' states have shown, and changes of it. See
+    /// The results of comparing the members' states, with a notification of each change. See
     /// [`StateMachine::state_to_compare`].
     pub fn watch_comparison(&self) -> watch::Receiver<Comparison> {
         self.shared.views.comparison.clone()
@@ -287,7 +287,7 @@ impl<M: StateMachine> Handle<M> {
     }
 
     /// Promotes these learners as soon as they have caught up. Must be called on the leader, and
-    /// again on the next one. The list replaces the previous one.
+    /// again on each new leader. The list replaces the previous list.
     pub async fn promote_when_ready(&self, learners: Vec<NodeId>) -> Result<(), RequestError> {
         let request = move |token| ClientRequest::PromoteWhenReady { token, learners };
         self.request(0, request).await.map(drop)
@@ -354,12 +354,12 @@ impl<M: StateMachine> Handle<M> {
     }
 
     /// Registers the handler for requests of all members to the leader
-    /// ([`ask_leader`](Self::ask_leader)), in place of the previous one. Register one on every
-    /// member, because each of them may lead.
+    /// ([`ask_leader`](Self::ask_leader)), in place of the previous handler. Register a handler on
+    /// every member, because each of them may lead.
     ///
     /// The handler runs as a task on the current runtime. Its reply is dropped if this node no
     /// longer leads, and the next leader gets the request. But a deposed leader does not know at
-    /// once that another one was elected. If that matters, wait for a
+    /// once that another leader was elected. If that matters, wait for a
     /// [`read_barrier`](Self::read_barrier) in the handler.
     ///
     /// Let the handler reply within a limited time. Requests in progress use memory, and the

@@ -25,10 +25,10 @@ use tokio::sync::oneshot;
 /// A cluster whose members run on one thread of this process, with logs and snapshots in
 /// memory and without sockets.
 ///
-/// The members run the same code as real ones, including elections, sessions, snapshots and
-/// encoded frames. Only threads, sockets and disks are missing. The data is lost when the
-/// process ends. A member that was stopped or [killed](Self::kill_member) keeps its data and can be
-/// started again. Links can be [cut](Self::cut) and healed.
+/// The members run the same code as real members, including elections, sessions, snapshots and
+/// encoded frames. Only threads, sockets and disks are missing. The data is lost when the process
+/// ends. A member that was stopped or [killed](Self::kill_member) keeps its data and can be started
+/// again. Links can be [cut](Self::cut) and healed.
 ///
 /// ```
 /// # use driftless::machine::{Batch, Durable, RestoreError, Snapshot, StateMachine};
@@ -123,7 +123,8 @@ impl<M: StateMachine> LocalCluster<M> {
         Self::start_with(members, Self::options, machine)
     }
 
-    /// The same with other options than [`LocalCluster::options`].
+    /// Starts a cluster like [`start`](Self::start), with `options` instead of
+    /// [`LocalCluster::options`].
     pub fn start_with(
         members: u64,
         options: impl Fn(NodeId) -> NodeOptions + Send + 'static,
@@ -143,8 +144,8 @@ impl<M: StateMachine> LocalCluster<M> {
         Self::on(handle, Some(ending), members, options, machine)
     }
 
-    /// The same on the current runtime, so that other tasks there can use the members without
-    /// switching threads.
+    /// Starts a cluster on the current runtime, so that other tasks there can use the members
+    /// without switching threads.
     ///
     /// # Panics
     /// Outside a tokio runtime with time enabled.
@@ -303,8 +304,8 @@ impl<M: StateMachine> LocalCluster<M> {
         handle.expect("a member that runs").clone()
     }
 
-    /// The leader that a majority of the voters follows and is not cut off from. Waits until there is
-    /// one, which may be forever if too few members run.
+    /// The leader that a majority of the voters follows and is not cut off from. Waits until there
+    /// is such a leader, which may be forever if too few members run.
     ///
     /// # Panics
     /// If no member runs.

@@ -74,7 +74,7 @@ pub struct Metrics {
     pub timer_delay_us: Histogram,
     /// How late this member began its heartbeats as the leader, in microseconds.
     pub heartbeat_delay_us: Histogram,
-    /// Those of these heartbeats that were at least 10 ms late.
+    /// The number of heartbeats that were at least 10 ms late.
     pub late_heartbeats: u64,
     /// Heartbeats that were late by more than their interval, counted for each follower.
     pub missed_heartbeats: u64,
@@ -98,7 +98,7 @@ pub struct PeerMetrics {
     pub failures: u64,
     /// Round-trip times of a small request, in microseconds.
     pub round_trip_us: Histogram,
-    /// When it was last heard from, and why it cannot be reached.
+    /// When the peer was last heard from, and why it cannot be reached.
     #[doc(hidden)]
     pub contact: PeerContact,
 }
@@ -106,8 +106,8 @@ pub struct PeerMetrics {
 /// A histogram with powers of two as bounds.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Histogram {
-    /// `buckets[i]` is the number of values `v` with `2^(i-1) < v <= 2^i`. The first one
-    /// includes zero, the last one all higher values.
+    /// `buckets[i]` is the number of values `v` with `2^(i-1) < v <= 2^i`. The first bucket
+    /// includes zero, and the last bucket includes all higher values.
     pub buckets: Vec<u64>,
     /// The sum of all values.
     pub sum: u64,
@@ -256,7 +256,7 @@ impl Counters {
         Arc::clone(&self.peers.lock().entry(peer).or_default().contact)
     }
 
-    /// The same for a caller, which need not be a member.
+    /// The contact with a peer that has connected to this member, if that peer is known.
     pub(crate) fn known_contact(&self, peer: NodeId) -> Option<Arc<ContactMeter>> {
         self.peers.lock().get(&peer).map(|counters| Arc::clone(&counters.contact))
     }

@@ -41,12 +41,13 @@ impl<M: StateMachine> Running<M> {
         self.node_id
     }
 
-    /// The address on which it listens for peers.
+    /// The address on which the member listens for peers.
     pub fn peer_address(&self) -> SocketAddr {
         self.peer_address
     }
 
-    /// The address on which it [listens for clients](crate::Builder::listen_for_clients), if it does.
+    /// The address on which the member [listens for clients](crate::Builder::listen_for_clients),
+    /// if it does.
     pub fn client_address(&self) -> Option<SocketAddr> {
         self.client_address
     }

@@ -13,13 +13,13 @@ pub struct Identity {
     pub cluster_id: u64,
     /// The member ID.
     pub node_id: NodeId,
-    /// A random number drawn when the directory was created. A member that lost its disk has a
-    /// new one, so its peers recognise and refuse it.
+    /// A random number drawn when the directory was created. A member that lost its disk has a new
+    /// number, so its peers recognise and refuse it.
     pub incarnation: u64,
-    /// The number of times that the directory was opened, including this one. A restored older copy
-    /// has a lower number than the peers have stored.
+    /// The number of times that the directory was opened, including this time. A restored older
+    /// copy has a lower number than the peers have stored.
     pub boots: u64,
-    /// Whether the directory replaces one that the member lost.
+    /// Whether the directory replaces a directory that the member lost.
     pub replacement: bool,
     /// The longest lease promise, in microseconds, that an earlier process of this member may
     /// have given. The next process keeps it, even if its own options differ.
@@ -31,7 +31,7 @@ pub struct Identity {
 }
 
 impl Identity {
-    /// The identity of a new directory that does not replace another one.
+    /// The identity of a new directory that does not replace another directory.
     pub fn new(cluster_id: u64, node_id: NodeId, incarnation: u64) -> Self {
         Self {
             cluster_id,
@@ -47,7 +47,7 @@ impl Identity {
 }
 
 /// The stored identity of a peer, to recognise another data directory or an older copy of the same
-/// one.
+/// directory.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct KnownPeer {
     /// The incarnation of its data directory.
@@ -58,7 +58,7 @@ pub struct KnownPeer {
     pub nonce: u64,
     /// The newest item of its [`BootHistory`].
     pub boot_digest: u64,
-    /// The state that it has acknowledged.
+    /// The state that the peer has acknowledged.
     pub acknowledged: AcknowledgedState,
 }
 
@@ -88,7 +88,7 @@ pub struct Record {
     /// This snapshot, whose file is already durable, replaces all entries up to its position.
     /// Later entries stay unless they are truncated.
     pub snapshot: Option<Box<SnapshotMeta>>,
-    /// New entries, contiguous with the existing ones.
+    /// New entries, contiguous with the existing entries.
     pub entries: Entries,
 }
 
@@ -113,7 +113,7 @@ pub struct Owner {
 /// The identity of a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SnapshotMeta {
-    /// The last entry that it covers.
+    /// The last entry that the snapshot covers.
     pub last: Position,
     /// The membership as of `last`.
     pub membership: Membership,

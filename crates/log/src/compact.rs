@@ -13,10 +13,10 @@ use driftless_raft::{GroupId, Index};
 use std::io;
 
 impl<D: Disk> Log<D> {
-    /// Compacts the log after `snapshot` has become durable. The snapshot becomes the base of
-    /// the group, if no record has made it so already. Entries up to `through` may be removed.
-    /// Later ones stay readable for followers that lag, even if the snapshot covers them. They
-    /// are removed by a later compaction, and are not part of [`Recovered::trail`].
+    /// Compacts the log after `snapshot` has become durable. The snapshot becomes the base of the
+    /// group, if no record has made it so already. Entries up to `through` may be removed. Later
+    /// entries stay readable for followers that lag, even if the snapshot covers them. They are
+    /// removed by a later compaction, and are not part of [`Recovered::trail`].
     ///
     /// Segments that no group needs any more are recycled. A group that never takes a snapshot
     /// keeps all segments since its first entry.

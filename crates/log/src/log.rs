@@ -251,7 +251,7 @@ impl<D: Disk> Log<D> {
     }
 
     fn put(&mut self, item: Item<'_>) -> io::Result<()> {
-        // The same condition as in `make_room`.
+        // This repeats the condition of `make_room`.
         let content = self.content(item);
         let bytes = encoded_len(&content) as u64;
         while {

@@ -36,7 +36,7 @@ pub(crate) struct KnownSnapshot(Mutex<Option<(GroupId, Position, u64)>>);
 struct DiskSpace {
     /// Bytes that new segments may take now.
     for_segments: u64,
-    /// The same, once the snapshots that are being replaced are removed.
+    /// Bytes that new segments may take once the snapshots that are being replaced are removed.
     for_segments_soon: u64,
     /// Whether there is space for the next snapshot, if it were written now.
     next_snapshot_fits: bool,

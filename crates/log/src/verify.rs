@@ -19,7 +19,7 @@ pub struct VerifyReport {
     pub segments: usize,
     /// Number of records in them.
     pub records: u64,
-    /// Number of entries in them, including truncated and compacted ones.
+    /// The number of entries in the records, including truncated and compacted entries.
     pub entries: u64,
     /// The end of the log.
     pub end: Option<LogEnd>,

@@ -35,10 +35,10 @@ pub struct Batch<'a> {
     pub through: AppliedPosition,
     /// The commands, oldest first.
     pub commands: &'a [Bytes],
-    /// Returns the host's state after this batch, given the replies to `commands`. (It
-    /// contains replies, so that a retried command gets the same one.) A state machine with a
-    /// disk must write it atomically with the batch. A state machine in memory does not call
-    /// this function, which then costs nothing.
+    /// Returns the host's state after this batch, given the replies to `commands`. (It contains
+    /// replies, so that a retried command gets the same reply.) A state machine with a disk must
+    /// write it atomically with the batch. A state machine in memory does not call this function,
+    /// which then costs nothing.
     pub sidecar: &'a dyn Fn(&[Bytes]) -> Bytes,
 }
 
@@ -229,8 +229,9 @@ pub trait StateMachine: Send + 'static {
         None
     }
 
-    /// A command that must precede all others, until some member's one was applied. The member proposes
-    /// it, and its own commands and reads wait until this returns `None`.
+    /// A command that must precede all others, until the initial command of some member was
+    /// applied. The member proposes it, and its own commands and reads wait until this returns
+    /// `None`.
     #[doc(hidden)]
     fn initial_command(&self) -> Option<Bytes> {
         None
@@ -266,8 +267,9 @@ pub trait StateMachine: Send + 'static {
     /// does.
     fn restore(&mut self, snapshot: &mut dyn std::io::Read) -> Result<(), RestoreError>;
 
-    /// The same for a state machine that keeps the file, to load a part of it later. Its snapshot
-    /// begins at the current position. The file occupies the disk until it is dropped.
+    /// Restores a snapshot like [`StateMachine::restore`], for a state machine that keeps the file
+    /// to load a part of it later. The snapshot begins at the current position. The file occupies
+    /// the disk until it is dropped.
     fn restore_file(&mut self, mut file: Box<dyn SnapshotFile>) -> Result<(), RestoreError> {
         self.restore(&mut file)
     }

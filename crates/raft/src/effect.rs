@@ -12,9 +12,9 @@ use alloc::vec::Vec;
 
 /// The effects of a step, in order.
 ///
-/// The host owns this buffer and can reuse it: steps append to it and do not allocate a new
-/// one. A host that can complete an effect at once may call the next step before it executes
-/// the remaining effects.
+/// The host owns this buffer and can reuse it: steps append to it and do not allocate a new buffer.
+/// A host that can complete an effect at once may call the next step before it executes the
+/// remaining effects.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Effects {
     /// In the order in which the host must execute them.
@@ -192,7 +192,7 @@ pub struct Persist {
     pub ticket: Ticket,
     /// Term, vote and commit index as of this record.
     pub hard_state: HardState,
-    /// Truncate the log from this entry on, before you append the new ones.
+    /// Truncate the log from this entry on, before you append the new entries.
     pub truncate_from: Option<Index>,
     /// The appended entries, which may be of several terms.
     pub runs: Runs,
@@ -234,7 +234,7 @@ pub enum Source {
 pub enum Role {
     /// Responds to leaders and candidates.
     Follower,
-    /// Asks the voters whether it could win an election (thesis §9.6).
+    /// The member asks the voters whether it could win an election (thesis §9.6).
     PreCandidate,
     /// Requests votes.
     Candidate,

@@ -36,8 +36,8 @@ pub enum Input {
         forced: bool,
     },
     /// As leader: promote these learners as soon as they have caught up, in addition to those of
-    /// [`Config::promotion`](crate::Config::promotion). The list replaces the previous one, and
-    /// is discarded when this leadership ends. Other members ignore it.
+    /// [`Config::promotion`](crate::Config::promotion). The list replaces the previous list, and is
+    /// discarded when this leadership ends. Other members ignore it.
     PromoteWhenReady {
         /// The learners.
         learners: Vec<NodeId>,

@@ -198,7 +198,7 @@ pub enum Note {
         /// The member that sends it.
         sender: NodeId,
     },
-    /// The member declined to send a snapshot on behalf of another one.
+    /// The member declined to send a snapshot on behalf of another member.
     DelegationDeclined {
         /// The member that asked for it.
         leader: NodeId,

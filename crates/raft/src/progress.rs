@@ -76,7 +76,7 @@ pub struct Window {
 /// The state of a snapshot transfer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Delivery {
-    /// The transfer begins when the follower answers a round after this one. So no snapshot is
+    /// The transfer begins when the follower answers a round after this round. So no snapshot is
     /// sent to a follower that is down, and a failed transfer is not retried immediately.
     AwaitAnswerAfter(Round),
     /// The `snapshot_sender` was asked to send the snapshot.
@@ -184,7 +184,7 @@ impl Progress {
         self.partial
     }
 
-    /// The member that sends the follower a snapshot, if one is being sent.
+    /// The member that sends the follower a snapshot, if a snapshot is being sent.
     pub fn snapshot_sender(&self) -> Option<NodeId> {
         self.snapshot_sender.filter(|_| matches!(self.flow, Flow::Snapshot(_)))
     }

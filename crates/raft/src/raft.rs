@@ -116,7 +116,7 @@ impl Raft {
                 leader.unreadable(to);
             }
 
-            // The same inputs in the other roles.
+            // The other roles refuse or ignore the inputs for leaders.
             (_, Input::Propose { .. }) => {
                 context.effect(Effect::Refuse { reason: Refusal::NotLeader { leader } });
             }

@@ -19,7 +19,7 @@ pub struct Restored {
     /// The log after its newest snapshot, with its memberships.
     #[doc(alias = "log_terms")]
     pub trail: LogTerms,
-    /// The incarnation of this disk, if it replaces one that this member lost. The member does
+    /// The incarnation of this disk, if it replaces a disk that this member lost. The member does
     /// not vote until a membership lists it with this incarnation.
     pub replacement: Option<u64>,
 }

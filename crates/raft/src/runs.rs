@@ -67,7 +67,7 @@ impl Runs {
     /// No entries.
     pub const NONE: Self = Self { few: Few::None };
 
-    /// Appends a range. Merges it with the last one if both have the same term.
+    /// Appends a range. Merges it with the last range if both have the same term.
     pub fn push(&mut self, run: TermRange) {
         match &mut self.few {
             Few::None => self.few = Few::One(run),

@@ -99,7 +99,7 @@ impl Raft {
         self.server.log_terms.membership()
     }
 
-    /// The target of the transfer of leadership, if one is in progress.
+    /// The target of the transfer of leadership, if a transfer is in progress.
     pub fn transferring_to(&self) -> Option<NodeId> {
         self.role.as_leader()?.transfer.as_ref().map(|transfer| transfer.to)
     }

@@ -47,7 +47,7 @@ word!(
 );
 word!(
     /// A failure domain, such as a building or a region, whose members could all be lost in one
-    /// disaster. The numbers have no meaning, except that equal ones are the same zone.
+    /// disaster. The numbers have no meaning, except that equal numbers are the same zone.
     Zone
 );
 word!(

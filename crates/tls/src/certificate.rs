@@ -6,7 +6,7 @@ use x509_parser::asn1_rs::Tag;
 use x509_parser::prelude::{GeneralName, X509Certificate, X509Version};
 use x509_parser::public_key::PublicKey;
 
-/// What a certificate is presented for.
+/// The purpose for which a certificate is presented.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Usage {
     Server,

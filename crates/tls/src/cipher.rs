@@ -6,7 +6,7 @@ use rustls::crypto::aws_lc_rs::{ALL_CIPHER_SUITES, default_provider};
 use rustls::version::{TLS12, TLS13};
 use std::sync::Arc;
 
-/// The enabled versions of the protocol. Older ones are insecure and not supported.
+/// The enabled versions of the protocol. Older versions are insecure and not supported.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Versions {
     /// TLS 1.2 and 1.3.
@@ -23,7 +23,7 @@ pub enum Versions {
 pub struct CipherSuite(rustls::CipherSuite);
 
 impl CipherSuite {
-    /// All supported ones.
+    /// All supported cipher suites.
     pub fn all() -> impl Iterator<Item = Self> {
         let suites = ALL_CIPHER_SUITES.iter().filter(|suite| suite.tls13().is_none());
         suites.map(|suite| Self(suite.suite()))

@@ -35,11 +35,11 @@ pub enum LoadError {
 pub enum FileRole {
     /// The certificate of this side.
     Certificate,
-    /// Its private key.
+    /// The private key of this side's certificate.
     Key,
     /// The certificate for opening connections.
     ClientCertificate,
-    /// Its private key.
+    /// The private key of the client certificate.
     ClientKey,
     /// The certificates of the trusted authorities.
     TrustedCa,
@@ -51,20 +51,20 @@ pub enum FileRole {
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum FileProblem {
-    /// It cannot be read.
+    /// The file cannot be read.
     Unreadable(io::Error),
-    /// Its PEM data is damaged.
+    /// The file's PEM data is damaged.
     Damaged,
-    /// It contains no certificate.
+    /// The file contains no certificate.
     NoCertificate,
-    /// A certificate cannot be parsed. The first one has the number 1.
+    /// A certificate cannot be parsed. The first certificate has the number 1.
     InvalidCertificate(usize),
     /// No longer reported: certificates of version 1 of X.509 are accepted.
     #[doc(hidden)]
     Version1,
     /// The certificate with this subject has an RSA key of fewer than 2048 bits.
     ShortKey(String),
-    /// It contains no private key.
+    /// The file contains no private key.
     NoKey,
     /// The private key is encrypted.
     EncryptedKey,
@@ -72,7 +72,7 @@ pub enum FileProblem {
     InvalidKey,
     /// The private key does not belong to the first certificate.
     KeyMismatch,
-    /// It contains no list of revoked certificates.
+    /// The file contains no list of revoked certificates.
     NoRevocations,
 }
 

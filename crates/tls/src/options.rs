@@ -40,7 +40,7 @@ pub struct TlsOptions {
     pub application_protocols: Vec<&'static str>,
 }
 
-/// The files of a certificate, followed by intermediate ones, and of its private key.
+/// The files of a certificate, followed by intermediate certificates, and of its private key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct IdentityFiles {
     /// The certificates.

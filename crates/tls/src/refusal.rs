@@ -39,7 +39,7 @@ pub(crate) enum Refusal {
     Path { issuer: Option<String>, flaw: Flaw },
 }
 
-/// What is wrong with a certificate at its place in a path.
+/// The defect of a certificate at its place in a path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Flaw {
     Expired,

@@ -30,8 +30,8 @@ impl Default for Turns {
 /// clients reconnect, a thousand tasks are ready at once. So a step needs a permit, and keeps it until
 /// all other ready tasks have run. A handshake that waits for data has no permit.
 ///
-/// Handshakes that have begun come before new ones. Otherwise, every client would wait until all others
-/// have begun, and with many thousands, all of them would time out.
+/// Handshakes that have begun come before new handshakes. Otherwise, every client would wait until
+/// all others have begun, and with many thousands, all of them would time out.
 pub async fn in_turns<T>(handshake: impl Future<Output = T>) -> T {
     let mut handshake = pin!(handshake);
     let woken = Arc::new(Woken::default());

@@ -33,8 +33,8 @@ pub fn admit<A: App>(command: &[u8], origin: Option<Origin>) -> Result<Admitted,
 }
 
 impl Admitted {
-    /// Its entry, if the members have agreed on the versions that know it. After an error, the caller
-    /// catches up with a read, and tries again for [`AGREEMENT_WAIT`].
+    /// The entry for the command, if the members have agreed on versions that know the command.
+    /// After an error, the caller catches up with a read, and tries again for [`AGREEMENT_WAIT`].
     pub fn entry(&self, agreed: Versions) -> Result<Bytes, CallError> {
         if self.needs.machine > agreed.machine {
             Err(CallError::NotAgreed { needed: self.needs.machine, agreed: agreed.machine })

@@ -1,4 +1,4 @@
-//! What an application implements, and what it may use in `apply`.
+//! The traits that an application implements, and the context of `apply`.
 
 use crate::agenda::{Agenda, TimerId};
 use crate::encoding::{encode_checked, encode_summarized};
@@ -61,9 +61,9 @@ pub trait Queries: App {
     fn query(&self, query: Self::Query) -> Self::Answer;
 }
 
-/// Events for which callers can wait, instead of polling. [`Context::emit`] sends one.
+/// Events for which callers can wait, instead of polling. [`Context::emit`] sends an event.
 pub trait Events: App {
-    /// What a subscriber gets. Use `()` if it only has to wake up.
+    /// The value that a subscriber receives. Use `()` if the subscriber only has to wake up.
     type Event: Serialize + DeserializeOwned;
 }
 

@@ -51,7 +51,8 @@ enum Place<A: App> {
     Here(Box<Twin<A>>),
     /// The reader of a frozen state has it.
     Away,
-    /// It has disagreed with the copy that serves, which is then encoded while commands wait.
+    /// The second copy has disagreed with the copy that serves, which is then encoded while
+    /// commands wait.
     Lost,
 }
 

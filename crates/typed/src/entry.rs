@@ -1,4 +1,4 @@
-//! What a typed state machine writes to the log, and what it replies (`docs/contributors/typed-format.md`).
+//! The log entries and the replies of a typed state machine (`docs/contributors/typed-format.md`).
 
 use crate::encoding::{decode_tolerantly, encode, encode_summarized};
 use crate::error::CallError;
@@ -14,7 +14,7 @@ const REQUEST: u8 = 1;
 const OPEN: u8 = 2;
 const ANNOUNCE: u8 = 3;
 
-/// What may follow the limits in an entry of kind `OPEN`. Members of protocol 3 ignore it.
+/// A flag that may follow the limits in an entry of kind `OPEN`. Members of protocol 3 ignore it.
 const MAKES_ROOM: u8 = 1;
 const INITIAL_STATE: u8 = 2;
 const PLAIN: u8 = 3;
@@ -34,14 +34,14 @@ impl Origin {
     /// The length of its encoding.
     pub const BYTES: usize = 24;
 
-    /// Appends it to `out`.
+    /// Appends the origin to `out`.
     pub fn put(self, out: &mut Vec<u8>) {
         for word in [self.session, self.sequence, self.done_below] {
             out.put_u64_le(word);
         }
     }
 
-    /// Takes it from the start of `bytes`.
+    /// Takes an origin from the start of `bytes`.
     pub fn take(bytes: &mut &[u8]) -> Option<Self> {
         let mut word = || bytes.try_get_u64_le().ok();
         Some(Self { session: word()?, sequence: word()?, done_below: word()? })
@@ -53,8 +53,8 @@ impl Origin {
 pub struct ClientAddress {
     /// The member.
     pub member: u64,
-    /// Its peer address. A cluster that began with the state of another one has other peer addresses,
-    /// and must not send clients to the old members.
+    /// The member's peer address. A cluster that began with the state of another cluster has other
+    /// peer addresses, and must not send clients to the old members.
     pub peer_address: String,
     /// The address for clients.
     pub address: String,
@@ -98,7 +98,7 @@ impl<'a> Entry<'a> {
     /// The most bytes that an entry adds to a command.
     pub const HEADER_BYTES_MAX: usize = 6 + Origin::BYTES;
 
-    /// Encodes it.
+    /// Encodes the entry.
     pub fn encode(&self) -> Bytes {
         let mut out = Vec::new();
         match self {
@@ -170,7 +170,7 @@ pub fn succeeded(value: &impl Serialize, buffer: &mut Vec<u8>) -> Result<Bytes, 
     fingerprinted(value, buffer).map(|(result, _)| result)
 }
 
-/// The same, with the fingerprint of the value.
+/// Encodes a result with a value, and returns the fingerprint of the value too.
 pub(crate) fn fingerprinted(
     value: &impl Serialize,
     buffer: &mut Vec<u8>,

@@ -89,7 +89,7 @@ pub fn command_error(error: RequestError) -> CallError {
     }
 }
 
-/// The same for a read, which has no effect.
+/// The error for a failed read, which has no effect.
 pub fn read_error(error: RequestError) -> CallError {
     match command_error(error) {
         CallError::Unavailable { why, .. } => unavailable(why, false),

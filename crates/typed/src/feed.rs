@@ -24,7 +24,7 @@ const EVENT_BYTES: usize = 256;
 pub struct Emitted {
     /// The number of the step.
     pub step: u64,
-    /// Its topic.
+    /// The event's topic.
     pub topic: Bytes,
     /// The encoded event and its fingerprint, or why it cannot be encoded.
     pub content: Result<(Bytes, u64), String>,
@@ -33,7 +33,7 @@ pub struct Emitted {
 /// The events of one topic, from the position of a cursor on.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Delivery {
-    /// The last step that it covers. The next delivery begins after it.
+    /// The last step that the delivery covers. The next delivery begins after that step.
     pub through: u64,
     /// The encoded events. `None`: some of them may be lost.
     pub events: Option<Vec<Bytes>>,
@@ -162,7 +162,7 @@ impl Cursor {
         if delivery.events == Some(Vec::new()) { Poll::Pending } else { Poll::Ready(delivery) }
     }
 
-    /// The same without waiting. It may have no events.
+    /// Returns the next delivery without waiting. The delivery may have no events.
     pub(crate) fn take(&mut self) -> Delivery {
         self.read(None)
     }

@@ -43,7 +43,7 @@ pub use error::CallError;
 pub use machine::{Reader, Typed};
 pub use remote::request_id::{InvalidRequestId, RequestId};
 
-/// What `driftless` and the simulator need besides. It may change in any version.
+/// The items that only `driftless` and the simulator need. They may change in any version.
 #[doc(hidden)]
 pub mod internal {
     pub use crate::admission::{AGREEMENT_WAIT, Admitted, admit};

@@ -52,7 +52,7 @@ impl<A: App> Typed<A> {
         }
     }
 
-    /// The same, which also answers the [`Queries`] of clients.
+    /// A machine in the initial state that also answers the [`Queries`] of clients.
     pub fn with_queries() -> Self
     where
         A: Queries,

@@ -41,13 +41,13 @@ pub(crate) struct Replica<A: App> {
 pub struct Step<'a, A> {
     /// The number of the call, which is the same on all members.
     pub number: u64,
-    /// The state after it.
+    /// The state after the call.
     pub app: &'a A,
     /// The request of a client that it belongs to.
     pub origin: Option<Origin>,
     /// The fingerprint of the reply.
     pub reply: u64,
-    /// The events that it has emitted.
+    /// The events that the call has emitted.
     pub events: &'a [Emitted],
     /// Fails unless the reply and the whole state are decoded as they were encoded.
     pub check_encodings: &'a dyn Fn() -> Result<(), String>,
@@ -55,7 +55,7 @@ pub struct Step<'a, A> {
 
 pub(crate) type Inspect<A> = dyn Fn(Step<'_, A>) -> Result<(), String> + Send;
 
-/// What a batch produces besides the new state.
+/// The output of a batch, besides the new state.
 pub(crate) struct Output<'a, A> {
     pub(crate) replies: Vec<Bytes>,
     /// A hash of the replies of the application, also of those to timers.

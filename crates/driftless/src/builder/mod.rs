@@ -75,11 +75,11 @@ pub(crate) enum Origin {
     Bootstrap,
     /// As a founder of a cluster with the state in this file.
     Export(PathBuf),
-    /// It waits until it is added to a running cluster.
+    /// The member waits until it is added to a running cluster.
     Join,
-    /// It adds itself to the cluster that has a member at this address.
+    /// The member adds itself to the cluster that has a member at this address.
     Through(String),
-    /// It has lost its disk, and waits until it is re-admitted.
+    /// The member has lost its disk, and waits until it is re-admitted.
     ReplaceDisk,
 }
 
@@ -164,8 +164,8 @@ impl<M: StateMachine> Builder<M> {
         self
     }
 
-    /// Listens for peers at this address (`host:port`, or several separated by commas) instead
-    /// of the member's own one.
+    /// Listens for peers at this address (`host:port`, or several separated by commas) instead of
+    /// the member's own address.
     #[must_use]
     pub fn listen(mut self, address: impl Into<String>) -> Self {
         self.listen = Some(address.into());
@@ -212,7 +212,8 @@ impl<M: StateMachine> Builder<M> {
 
     /// Sets the time between two comparisons of the members' states, five minutes by default: see
     /// [`StateMachine::state_to_compare`]. The time grows if comparisons would otherwise take more
-    /// than 0.5% of a core. With [`Duration::MAX`], the member asks for one only at its start.
+    /// than 0.5% of a core. With [`Duration::MAX`], the member asks for a comparison only at its
+    /// start.
     #[must_use]
     pub fn compare_every(mut self, interval: Duration) -> Self {
         self.compare_every = interval;
@@ -252,8 +253,8 @@ impl<M: StateMachine> Builder<M> {
 
     /// Encrypts connections between members. Changed certificates are loaded while the member runs.
     ///
-    /// An address with the scheme `https` is encrypted, and one with `http` is not. An address
-    /// without a scheme is encrypted if `tls` has a certificate.
+    /// An address with the scheme `https` is encrypted, and an address with `http` is not. An
+    /// address without a scheme is encrypted if `tls` has a certificate.
     #[cfg(feature = "tls")]
     #[must_use]
     pub fn tls(mut self, tls: driftless_tls::Tls) -> Self {

@@ -32,8 +32,8 @@ impl<M: StateMachine> Builder<M> {
         self
     }
 
-    /// Lets the leader stop its heartbeats after this time without a request, until the next one.
-    /// By default, it never does.
+    /// Lets the leader stop its heartbeats after this time without a request, until the next
+    /// request. By default, the leader always sends heartbeats.
     #[must_use]
     pub fn quiesce_after(mut self, idle: Duration) -> Self {
         self.options.raft.quiesce_after_us = Some(micros(idle));

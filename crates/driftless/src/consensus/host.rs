@@ -47,7 +47,7 @@ pub(crate) trait Host: Send + 'static {
     fn elections(&self) -> Vec<Election> {
         Vec::new()
     }
-    /// What requests wait for now.
+    /// The steps that requests currently wait for.
     fn waits(&self) -> Waits {
         Waits::default()
     }
@@ -57,7 +57,7 @@ pub(crate) trait Host: Send + 'static {
     }
     /// Whether new reads would only wait for the confirmation of earlier ones.
     fn is_confirming_reads(&self) -> bool;
-    /// What the comparisons of the members' states have shown.
+    /// The results of comparing the members' states.
     fn comparison(&self) -> Option<&Comparison> {
         None
     }

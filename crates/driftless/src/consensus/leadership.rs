@@ -1,4 +1,4 @@
-//! What a member publishes while it leads.
+//! The progress of the followers, which a member publishes while it leads.
 
 use driftless_node::raft::{Index, NodeId, Term};
 
@@ -6,9 +6,9 @@ use driftless_node::raft::{Index, NodeId, Term};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Follower {
-    /// Its ID.
+    /// The follower's ID.
     pub id: NodeId,
-    /// The last entry that it has stored durably. 0 until it has answered this leader.
+    /// The last entry that the follower has stored durably. 0 until it has answered this leader.
     pub match_index: Index,
     /// The number of entries in the leader's log after `match_index`.
     pub lag: u64,

@@ -1,4 +1,4 @@
-//! What requests have waited for during the last seconds, to explain slow ones.
+//! A history of the steps that requests have recently waited for, to explain slow requests.
 //!
 //! Nothing is recorded for a single request. After each turn, the consensus thread notes what requests
 //! wait for from then on. Only the caller of a slow request looks up its own period.
@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// A slot takes further turns for this long, which is the precision of the history.
+/// The duration of one slot, which is the precision of the history.
 const SLOT: Duration = Duration::from_millis(8);
 /// Enough for 16 seconds under load, which is longer than the usual timeout of a request.
 const SLOTS_MAX: usize = 2048;
@@ -29,7 +29,7 @@ pub struct WaitHistory(Arc<Mutex<History>>);
 struct History {
     /// Oldest first, without gaps.
     slots: VecDeque<Slot>,
-    /// What requests wait for since the end of the last slot.
+    /// The steps that requests have waited for since the end of the last slot.
     current: Waits,
 }
 
@@ -51,13 +51,13 @@ pub(crate) struct TurnTimes {
 }
 
 impl WaitHistory {
-    /// What writes have waited for in a period. The sum is less than the period if the history does
-    /// not reach back that far.
+    /// The time that writes have waited for each step in a period. The sum is less than the period
+    /// if the history does not reach back that far.
     pub fn of_writes(&self, from: Instant, until: Instant) -> WaitTimes {
         self.0.lock().during(from, until, false)
     }
 
-    /// The same for linearizable reads.
+    /// The time that linearizable reads have waited for each step in a period.
     pub fn of_reads(&self, from: Instant, until: Instant) -> WaitTimes {
         self.0.lock().during(from, until, true)
     }

@@ -15,9 +15,9 @@ use std::time::Instant;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct PeerContact {
-    /// When it last sent something, other than in a handshake.
+    /// When the peer last sent something, other than in a handshake.
     pub heard_at: Option<Instant>,
-    /// When it last answered a probe.
+    /// When the peer last answered a probe.
     pub probed_at: Option<Instant>,
     /// How the last link or attempt to connect ended.
     pub failure: Option<DialFailure>,
@@ -35,7 +35,7 @@ pub struct PeerContact {
 pub enum DialFailure {
     /// Nothing listens at its address.
     Refused,
-    /// Its machine accepts the connection, but its process does not answer or read.
+    /// The peer's machine accepts the connection, but its process does not answer or read.
     Silent,
     /// Anything else.
     Other,

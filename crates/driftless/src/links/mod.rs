@@ -131,9 +131,9 @@ struct Outbound {
 /// Why a link ended.
 #[derive(Clone, Debug)]
 enum LinkEnd {
-    /// The peer closed it.
+    /// The peer closed the link.
     ByPeer,
-    /// The node closed it.
+    /// The node closed the link.
     ByNode,
     /// The socket failed.
     Socket(io::ErrorKind),

@@ -31,8 +31,8 @@ impl Binder {
         Self { reuses_port, ..self }
     }
 
-    /// Listens on `host:port`. Returns no listeners if earlier ones of this binder already cover
-    /// the address.
+    /// Listens on `host:port`. Returns no listeners if earlier listeners of this binder already
+    /// cover the address.
     pub fn bind(&mut self, address: &str) -> io::Result<Vec<TcpListener>> {
         let mut addresses = socket_addresses(address)?;
         // IPv4 comes first, so that an error is returned if its port is in use: clients without
@@ -142,7 +142,7 @@ impl PeerListener {
         Self::bind_with(Binder::default(), addresses, security)
     }
 
-    /// The same with the options of `binder`.
+    /// Binds the peer port with the options of `binder`.
     pub(crate) fn bind_with(
         mut binder: Binder,
         addresses: &str,

@@ -60,7 +60,7 @@ pub async fn lookup(addresses: &[String], own: &str) -> Result<LookupResult, Loo
     ask(addresses, own, None).await
 }
 
-/// The same for a cluster whose peer ports are encrypted.
+/// Asks the members like [`lookup`], in a cluster whose peer ports are encrypted.
 #[cfg(feature = "tls")]
 pub async fn lookup_with_tls(
     addresses: &[String],

@@ -48,7 +48,7 @@ pub enum JoinError {
          disk, use `Builder::replace_lost_disk`"
     )]
     IdTaken(NodeId),
-    /// Another member has the peer address of the new one.
+    /// Another member has the peer address of the new member.
     #[error("member {0} has the same peer address: remove it first, or choose another address")]
     AddressTaken(NodeId),
     /// A witness would vote before it is known to be reachable.

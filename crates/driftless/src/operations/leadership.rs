@@ -1,4 +1,5 @@
-//! What only a leader has: followers, and the application's tasks for the time of its leadership.
+//! The operations of a leader: listing its followers, and running tasks of the application while it
+//! leads.
 
 use crate::consensus::leadership::Follower;
 use crate::handle::Handle;
@@ -22,7 +23,7 @@ impl<M: StateMachine> Handle<M> {
     }
 
     /// The last 16 changes of leader that this member has seen since its start, oldest first, and
-    /// when it learnt of each. [`watch_status`](Self::watch_status) notifies of new ones.
+    /// when it learnt of each. [`watch_status`](Self::watch_status) notifies of further changes.
     pub fn elections(&self) -> Vec<(SystemTime, Election)> {
         self.shared.views.elections.borrow().clone()
     }
@@ -31,8 +32,8 @@ impl<M: StateMachine> Handle<M> {
     /// leadership ends. `task` gets the term. It starts once this member has applied all commands
     /// of earlier leaders.
     ///
-    /// A deposed leader does not know at once that another one was elected, so two tasks can run
-    /// for about an election timeout. The one with the higher term is the newer one.
+    /// A deposed leader does not know at once that another leader was elected, so two tasks can run
+    /// for about an election timeout. The task with the higher term is newer.
     ///
     /// The returned task runs on the current runtime, until the node stops, `task` panics, or you
     /// abort it. Dropping the `JoinHandle` does not end it.

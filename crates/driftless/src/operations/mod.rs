@@ -1,5 +1,5 @@
-//! What an application needs in operation, mostly as methods of [`Handle`](crate::Handle).
-//! The manual describes them in `docs/library/operating.md`.
+//! The operations on a running cluster, most of which are methods of [`Handle`](crate::Handle). The
+//! manual describes them in `docs/library/operating.md`.
 
 pub(crate) mod join;
 mod leadership;

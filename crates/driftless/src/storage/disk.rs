@@ -101,7 +101,8 @@ impl RealDisk {
         Ok(disk)
     }
 
-    /// The folder with the segments of the directory `files`, if that is another one.
+    /// The folder with the segments of the directory `files`, if they are stored outside that
+    /// directory.
     #[doc(hidden)]
     pub fn log_folder(files: &Path) -> io::Result<Option<PathBuf>> {
         match fs::read(files.join(Self::LOG_FOLDER)) {
@@ -122,7 +123,8 @@ impl RealDisk {
         if disk.at(RESTORING).exists() { Err(OpenError::RestoreInterrupted) } else { Ok(disk) }
     }
 
-    /// The same for a restore. [`RealDisk::open`] fails until the file `RESTORING` is removed.
+    /// Opens the directory for a restore. [`RealDisk::open`] fails until the file `RESTORING` is
+    /// removed.
     pub(crate) fn open_to_restore(path: &Path) -> Result<Self, OpenError> {
         let disk = Self::lock(path)?;
         file_options().create(true).truncate(false).open(disk.at(RESTORING))?;

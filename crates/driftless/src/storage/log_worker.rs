@@ -6,7 +6,7 @@ use driftless_node::{LogDone, LogJob, MemoryLog};
 use parking_lot::Mutex;
 use std::sync::Arc;
 
-/// See the module documentation.
+/// The executor of a member's log jobs.
 pub(crate) enum LogWorker {
     /// The results arrive in the inbox.
     Thread(LogThread),

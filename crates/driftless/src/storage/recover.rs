@@ -31,11 +31,10 @@ pub enum RecoverError {
 /// is lost for good. The member must not be running. The change takes effect at its next
 /// start.
 ///
-/// This breaks Raft's guarantees: acknowledged entries that are missing in this log are lost,
-/// and entries in it that were never acknowledged become committed. So recover only *one*
-/// survivor: the one whose last entry has the highest term and, among these, the highest
-/// index. Never start the other members again. They are removed: add new ones with new IDs and
-/// empty directories.
+/// This breaks Raft's guarantees: acknowledged entries that are missing in this log are lost, and
+/// entries in it that were never acknowledged become committed. So recover only *one* survivor: the
+/// member whose last entry has the highest term and, among these, the highest index. Never start
+/// the other members again. They are removed: add new members with new IDs and empty directories.
 pub fn recover(directory: impl AsRef<Path>) -> Result<Recovered, RecoverError> {
     let directory = directory.as_ref();
     let opening = |error| RecoverError::Open { directory: directory.to_owned(), error };

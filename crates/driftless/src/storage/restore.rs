@@ -18,7 +18,7 @@ pub enum RestoreMemberError {
     /// The directory exists and is not empty.
     #[error("the data directory {} is not empty: choose another one", .0.display())]
     NotEmpty(PathBuf),
-    /// The members do not include this one.
+    /// The members do not include this member.
     #[error("member {0} is not among the given members")]
     NotAMember(NodeId),
     /// Creating the log failed.
@@ -43,8 +43,8 @@ pub enum RestoreMemberError {
 /// of `machine`. Call it for each member, with the same state and the same members with their peer
 /// addresses. Then start them with [`Builder`](crate::Builder) as members with data.
 ///
-/// `checksum` is a checksum of the state. Members that were restored with different ones refuse each
-/// other.
+/// `checksum` is a checksum of the state. Members that were restored with different checksums
+/// refuse each other.
 ///
 /// The directory must not exist, or be empty. No member starts in it before it is complete. If the
 /// call is interrupted, repeat it.
@@ -127,7 +127,8 @@ impl Restoring {
         self.complete_with(cluster, node_id, state, machine.snapshot().as_mut())
     }
 
-    /// The same with the node's part of the state, and the frozen part of the state machine.
+    /// Completes the restore with the node's part of the state and the frozen part of the state
+    /// machine.
     pub(crate) fn complete_with(
         &mut self,
         cluster: ClusterId,

@@ -18,9 +18,10 @@ use std::time::Duration;
 
 /// A client of the members that [listen for clients](crate::Builder::listen_for_clients).
 ///
-/// It learns the addresses of all members from the first one, and uses another member when that one
-/// fails. Its clones share one connection, on which any number of calls run at once and in any order.
-/// It works with any executor: the connections of all clients in a process have a thread of their own.
+/// The client learns the addresses of all members from the first member that answers, and fails
+/// over when its member fails. Its clones share one connection, on which any number of calls run at
+/// once and in any order. The client works with any executor: the connections of all clients in a
+/// process have a thread of their own.
 pub struct Client<A> {
     task: Arc<CallerTask>,
     timeout: Duration,
@@ -29,7 +30,7 @@ pub struct Client<A> {
 
 impl<A: App> Client<A> {
     /// Connects to the cluster with this name. `addresses` has the client address of a member, or
-    /// several separated by commas. Waits up to ten seconds for one of them.
+    /// several separated by commas. Waits up to ten seconds for a member to answer.
     pub async fn connect(
         cluster: impl Into<ClusterId>,
         addresses: impl AsRef<str>,
@@ -37,7 +38,8 @@ impl<A: App> Client<A> {
         Self::start(cluster.into(), addresses.as_ref(), None).await
     }
 
-    /// The same for encrypted ports. Without a certificate in `tls`, write the addresses with `https://`.
+    /// Connects like [`connect`](Self::connect), to encrypted ports. Without a certificate in
+    /// `tls`, write the addresses with `https://`.
     #[cfg(feature = "tls")]
     pub async fn connect_with_tls(
         cluster: impl Into<ClusterId>,
@@ -91,9 +93,9 @@ impl<A: App> Client<A> {
         reply_in(&self.task.fulfil(Wish::RequestId, self.timeout).await?)
     }
 
-    /// Applies `command`, unless the cluster has applied one with this ID. It then returns the reply to
-    /// that one. Any client may repeat the call, after any error. [`CallError::may_be_done`] knows nothing
-    /// of earlier calls with this ID.
+    /// Applies `command`, unless the cluster has applied a command with this ID. In that case, the
+    /// call returns the reply to the earlier command. Any client may repeat the call, after any
+    /// error. [`CallError::may_be_done`] knows nothing of earlier calls with this ID.
     ///
     /// An ID that is older than the [session timeout](crate::ClientPort::session_timeout) may fail with
     /// [`CallError::Expired`]. Its command is never applied a second time.

@@ -45,14 +45,15 @@ impl ClientPort {
         Self { session_timeout: timeout.max(Duration::from_secs(1)), ..self }
     }
 
-    /// Sets the most sessions in the cluster, 100,000 by default. A client has one for its calls, and one
-    /// for its request IDs. At the limit, a session of calls that is idle for two seconds makes room.
+    /// Sets the most sessions in the cluster, 100,000 by default. A client has a session for its
+    /// calls, and a second session for its request IDs. At the limit, a session of calls that is
+    /// idle for two seconds makes room.
     pub fn sessions_max(self, sessions_max: u64) -> Self {
         Self { sessions_max, ..self }
     }
 
-    /// Sets the most requests that wait at this member, 16,384 by default. A large one counts once for
-    /// every 4 KiB.
+    /// Sets the most requests that wait at this member, 16,384 by default. A large request counts
+    /// once for every 4 KiB.
     pub fn pending_max(self, pending_max: u32) -> Self {
         Self { pending_max: pending_max.max(1), ..self }
     }

@@ -44,7 +44,7 @@ pub(super) struct OpenPort {
     pub(super) command_bytes_max: usize,
 }
 
-/// What the tasks of one port share. They run on one thread.
+/// The state that the tasks of one port share. They run on one thread.
 pub(super) struct Service<A: App> {
     handle: Handle<Typed<A>>,
     options: ClientPort,

@@ -19,7 +19,7 @@ use std::time::Duration;
 /// Subscribe first, and then check the state or try a command. No later change is missed then.
 pub struct Subscription<A: Events>(Source<A>);
 
-/// What a [`Subscription`] reports.
+/// The next item of a [`Subscription`]: events, or a gap.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Notice<E> {
     /// The next events. There is at least one.
@@ -65,9 +65,10 @@ impl<A: Events> Subscription<A> {
     /// Waits for the next events, also through failovers and outages of any length. Dropping the future
     /// loses no event, so it can be used with a timeout or in `select!`.
     ///
-    /// Fails if the member of a [`Handle`] has stopped, or if a member refuses a client, for example because
-    /// the topic is larger than a command may be. It also fails if this program cannot decode an event. The
-    /// next call then continues after the events that arrived with that one.
+    /// Fails if the member of a [`Handle`] has stopped, or if a member refuses a client, for
+    /// example because the topic is larger than a command may be. The call also fails if this
+    /// program cannot decode an event. The next call then continues after the events that arrived
+    /// with that event.
     pub async fn next(&mut self) -> Result<Notice<A::Event>, CallError> {
         let delivery = match &mut self.0 {
             Source::Member(handle, cursor) => tokio::select! {

@@ -131,7 +131,7 @@ impl MemoryDisk {
         self.fail_syncs_after(0, count);
     }
 
-    /// The same after `before` more successful syncs.
+    /// Makes `count` syncs fail, after `before` more successful syncs.
     pub fn fail_syncs_after(&self, before: u64, count: u64) {
         let faults = &mut self.lock().faults;
         (faults.syncs_before_failures, faults.sync_failures) = (before, count);
@@ -172,8 +172,8 @@ impl MemoryDisk {
         true
     }
 
-    /// Makes the power fail after `operations` more calls. The next call fails, although a
-    /// write may be partly done, and so do all later ones until [`MemoryDisk::crash`].
+    /// Makes the power fail after `operations` more calls. The next call fails, although a write
+    /// may be partly done, and so do all later calls until [`MemoryDisk::crash`].
     pub fn power_cut_after(&self, operations: u64) {
         self.lock().faults.power_cut_after = Some(operations);
     }

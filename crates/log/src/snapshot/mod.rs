@@ -64,8 +64,8 @@ impl From<Damage> for SnapshotError {
 }
 
 impl<D: Disk + Clone> SnapshotStore<D> {
-    /// Opens the snapshots on `disk`. Incomplete ones are kept, so that they can be resumed,
-    /// unless the group has a complete one that is at least as new.
+    /// Opens the snapshots on `disk`. Incomplete snapshots are kept, so that they can be resumed,
+    /// unless the group has a complete snapshot that is at least as new.
     pub fn open(disk: D) -> io::Result<Self> {
         disk.sync_directory(DIRECTORY)?;
         let store = Self { disk };
@@ -139,8 +139,8 @@ impl<D: Disk + Clone> SnapshotStore<D> {
         Ok(positions)
     }
 
-    /// Removes the snapshots of `group` older than `keep`. To be called once a record that
-    /// names `keep` is durable, and when the older ones are no longer read.
+    /// Removes the snapshots of `group` older than `keep`. To be called once a record that names
+    /// `keep` is durable, and when the older snapshots are no longer read.
     pub fn remove_older(&self, group: GroupId, keep: Position) -> io::Result<()> {
         let mut removed = false;
         for file in self.files()? {

@@ -54,7 +54,8 @@ impl<F: DiskFile> SnapshotReader<F> {
         self.header.group
     }
 
-    /// The member that encoded it; see [`SnapshotStore::begin`](super::SnapshotStore::begin).
+    /// The member that encoded the snapshot; see
+    /// [`SnapshotStore::begin`](super::SnapshotStore::begin).
     pub fn maker(&self) -> u64 {
         self.header.maker
     }

@@ -10,7 +10,7 @@ use std::io;
 /// Sync after this many blocks (1 MiB). With a single sync at the end, the disk would get a
 /// gigabyte at once, and the log's next sync would wait behind it for half a second.
 const BLOCKS_PER_SYNC: u64 = (1 << 20) / BLOCK as u64;
-/// The same while no request waits for the log (32 MiB).
+/// The number of blocks between syncs while no request waits for the log (32 MiB).
 const BLOCKS_PER_RARE_SYNC: u64 = 32 * BLOCKS_PER_SYNC;
 
 /// A snapshot that is being written. If it is dropped before [`finish`](Self::finish), the

@@ -17,7 +17,7 @@ use driftless_raft::Position;
 enum OpenResult {
     /// The state before the step with this number.
     Intact(usize),
-    /// The same, but some payloads are reported as damaged.
+    /// The state before the step with this number, in which some payloads are reported as damaged.
     Reported(usize),
     Refused,
     /// A state that never existed.

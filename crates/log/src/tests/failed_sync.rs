@@ -87,8 +87,8 @@ fn data_in_the_page_cache_is_written_again() {
     assert!(reread > 0, "the page cache never had lost records");
 }
 
-/// The same if the call had continued in the next segment. (The records in the previous
-/// segment are durable, although no later record confirms it.)
+/// The data is also written again if the call had continued in the next segment. (The records in
+/// the previous segment are durable, although no later record confirms it.)
 #[test]
 fn data_in_the_page_cache_is_written_again_in_the_next_segment() {
     for seed in 0..40 {

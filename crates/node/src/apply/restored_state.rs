@@ -27,8 +27,8 @@ pub struct RestoredState {
 
 /// Returns the initial state of a cluster with these members and their addresses.
 ///
-/// `checksum` is a checksum of the state machine. Members with different ones belong to different
-/// bootstraps, and refuse each other. So they cannot start from different backups.
+/// `checksum` is a checksum of the state machine. Members with different checksums belong to
+/// different bootstraps, and refuse each other. So they cannot start from different backups.
 pub fn restored_state(
     group: GroupId,
     addresses: &BTreeMap<NodeId, String>,
@@ -44,8 +44,8 @@ pub fn restored_state(
     )
 }
 
-/// The same for a cluster that continues another one from its snapshot at `last`, in which `agreed`
-/// were the agreed versions.
+/// Returns the initial state of a cluster that continues another cluster from its snapshot at
+/// `last`, in which `agreed` were the agreed versions.
 ///
 /// Neither versions nor positions go back. The new snapshot is later than `last`, so a state machine
 /// that has stored `last` with the sidecar of the other cluster loads it again after a crash.
@@ -71,7 +71,7 @@ pub fn versions_in(sidecar: &Bytes) -> Option<Versions> {
     Some(sidecar::decode(sidecar).ok()??.1.agreed())
 }
 
-/// The same for a cluster whose members are not all voters with data.
+/// Returns the initial state of a cluster whose members are not all voters with data.
 #[doc(hidden)]
 pub fn restored_state_of(
     last: Position,

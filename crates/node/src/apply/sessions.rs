@@ -72,22 +72,22 @@ pub(crate) struct AdmittedCommand {
 /// Whether a command in the log must be applied.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Admission {
-    /// It is new, and must be applied.
+    /// The command is new, and must be applied.
     Fresh(AdmittedCommand),
-    /// It was applied or answered before, or is being applied.
+    /// The command was applied or answered before, or is being applied.
     Duplicate(AdmittedCommand),
-    /// Its session is not open, or no longer. It must not be applied.
+    /// The command's session is not open, or no longer. The command must not be applied.
     NoSession,
 }
 
 /// The outcome of a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum CommandOutcome {
-    /// It was not applied.
+    /// The command was not applied.
     NotApplied,
-    /// It was applied, with this reply.
+    /// The command was applied, with this reply.
     Reply(Bytes),
-    /// It was applied, but the reply is not stored.
+    /// The command was applied, but the reply is not stored.
     ReplyLost,
 }
 

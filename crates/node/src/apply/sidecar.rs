@@ -10,7 +10,7 @@ use driftless_codec::wire::{DecodeError, Reader};
 /// The format that members of the first release read. It is used until the cluster has agreed on a
 /// version.
 const FIRST: u8 = 2;
-/// The same format, with the agreed versions.
+/// The first format, extended by the agreed versions.
 const WITH_VERSIONS: u8 = 3;
 
 /// No batch may be in progress, unless the arguments describe the state after it.

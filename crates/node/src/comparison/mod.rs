@@ -28,7 +28,7 @@ const ASK_AGAIN_US: u64 = 30_000_000;
 /// A state that could not be set aside is written again after this time.
 const WRITE_AGAIN_US: u64 = 5_000_000;
 
-/// What the comparisons of the members' states have shown, as of the last applied entry.
+/// The results of comparing the members' states, as of the last applied entry.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Comparison {
@@ -76,7 +76,7 @@ enum ComparisonStage {
     /// The state differs, and must be written to a file: now, or at this time.
     MustSetAside(Option<Time>),
     SettingAside,
-    /// The member waits for the snapshot of another one.
+    /// The member waits for the snapshot of another member.
     Recovering,
 }
 

@@ -25,7 +25,7 @@ pub(crate) struct ChangeContext<'a> {
     pub(crate) peers: &'a Peers,
 }
 
-/// See the module documentation.
+/// The changes of members, leader and versions that are in progress.
 #[derive(Debug)]
 pub(crate) struct Changes {
     requests: Vec<ChangeRequest>,

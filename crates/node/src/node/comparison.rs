@@ -16,7 +16,7 @@ impl Node {
         self.comparer.set_interval(machine.state_to_compare().map(|_| interval_us));
     }
 
-    /// What the comparisons have shown.
+    /// The results of comparing the members' states.
     pub fn comparison(&self) -> &Comparison {
         self.comparer.verdict()
     }

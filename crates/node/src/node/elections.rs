@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 /// How many elections are kept.
 const RECENT_MAX: usize = 16;
 
-/// What this member knows about its leaders.
+/// This member's record of its leaders.
 #[derive(Debug, Default)]
 pub(super) struct Elections {
     /// Oldest first.
@@ -25,7 +25,7 @@ pub(super) struct Elections {
     pause: Option<(Time, u64)>,
 }
 
-/// What the notes of a step do not say about its input.
+/// The facts about the input of a step that its notes do not contain.
 #[derive(Clone, Copy)]
 pub(super) enum StepInput {
     Message { from: NodeId },
@@ -75,7 +75,7 @@ impl Node {
             self.elections.has_handed_over = false;
         }
         let Some((leader, term)) = current else { return };
-        // The same leader may have been found again, in the same term.
+        // The member may have found its previous leader again, in the same term.
         let reason = self.elections.reason.take();
         if matches!(step_input, StepInput::Message { from } if from == leader) || current != last {
             self.elections.heard_at = now;

@@ -1,4 +1,4 @@
-//! What a member does while disks are full. `storage/log_space.rs` explains the rules.
+//! The behaviour of a member while disks are full. `storage/log_space.rs` explains the rules.
 
 use crate::node::Node;
 use crate::port::{Action, Report};

@@ -59,7 +59,8 @@ pub fn apply_inline<M: StateMachine>(node: &Node, machine: &mut M, job: &ApplyJo
     Event::Applied { replies: machine.apply(&batch(job, &sidecar)) }
 }
 
-/// The same, unless the state machine declines the batch. See [`apply_detached`].
+/// Applies a batch like [`apply_inline`], unless the state machine declines the batch. See
+/// [`apply_detached`].
 pub fn try_apply_inline<M: StateMachine>(
     node: &Node,
     machine: &mut M,

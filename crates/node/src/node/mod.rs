@@ -374,12 +374,12 @@ impl Node {
         self.agreed_versions().protocol
     }
 
-    /// The same, with the version of the state machine.
+    /// The agreed versions of the protocol and of the state machine.
     pub fn agreed_versions(&self) -> Versions {
         self.applier.members().agreed()
     }
 
-    /// The agreed versions, and the newest ones that this member supports.
+    /// The agreed versions, and the newest versions that this member supports.
     pub fn version_status(&self) -> VersionStatus {
         VersionStatus {
             agreed: self.agreed_versions(),

@@ -3,7 +3,7 @@
 use driftless_raft::{Effects, Input, Note};
 use std::collections::VecDeque;
 
-/// See the module documentation.
+/// The queue of inputs for the next steps of the algorithm.
 #[derive(Debug)]
 pub(super) struct Steps {
     due: VecDeque<Input>,

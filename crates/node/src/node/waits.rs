@@ -1,4 +1,4 @@
-//! What the requests of this member's clients wait for.
+//! The steps that the requests of this member's clients wait for.
 //!
 //! Entries are applied in order, so every write waits for whatever delays the next entry to apply.
 
@@ -7,7 +7,7 @@ use crate::port::{Wait, Waits};
 use driftless_raft::Role;
 
 impl Node {
-    /// What a write and a linearizable read that are in progress wait for now.
+    /// The steps that a pending write and a pending linearizable read currently wait for.
     #[doc(hidden)]
     pub fn waits(&self) -> Waits {
         let next = self.applier.applied().index.next();

@@ -280,7 +280,7 @@ impl Peers {
         }
     }
 
-    /// The same for a frame that is already encoded.
+    /// Sends a frame that is already encoded, if there is a link to the peer.
     pub(crate) fn send_frame(&self, peer: NodeId, frame: Frame, actions: &mut Vec<Action>) {
         if let Some(&link) = self.outbound.get(&peer) {
             actions.push(Action::Write { link, frame });

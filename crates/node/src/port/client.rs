@@ -30,7 +30,7 @@ pub enum ClientRequest {
     },
     /// Change the members or their addresses. Any member accepts this request, and forwards it to
     /// the leader. It is done when this member has applied the change and has left a joint
-    /// membership, if one was necessary.
+    /// membership, if that was necessary.
     Change {
         /// Identifies the request in the answer.
         token: RequestToken,
@@ -59,7 +59,7 @@ pub enum ClientRequest {
         deadline: Time,
     },
     /// Promote these learners as soon as they have caught up. Only the leader accepts this request,
-    /// and answers it at once. The list replaces the previous one, and is discarded when this
+    /// and answers it at once. The list replaces the previous list, and is discarded when this
     /// leadership ends.
     PromoteWhenReady {
         /// Identifies the request in the answer.
@@ -146,7 +146,7 @@ pub enum RequestError {
     #[error("{0}")]
     Change(ChangeRefusal),
     /// A member with this ID was removed. IDs are never reused, because late messages of the
-    /// removed member could be taken for messages of the new one.
+    /// removed member could be taken for messages of the new member.
     #[error("member {0} was removed from the cluster: add it under a new name")]
     IdRemoved(NodeId),
     /// This member is a witness, which stores no data and accepts no commands. Use another

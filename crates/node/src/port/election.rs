@@ -8,7 +8,7 @@ use driftless_raft::{NodeId, Term};
 pub struct Election {
     /// The new term.
     pub term: Term,
-    /// Its leader.
+    /// The leader of that term.
     pub leader: NodeId,
     pub(crate) reason: ElectionReason,
 }

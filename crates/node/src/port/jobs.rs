@@ -51,7 +51,7 @@ pub enum LogJob {
     RememberPeer {
         /// The peer.
         peer: NodeId,
-        /// What is known of it.
+        /// The facts about the peer's data directory.
         known: KnownPeer,
     },
 }
@@ -87,7 +87,7 @@ pub enum LogDone {
     PeerRemembered {
         /// The peer.
         peer: NodeId,
-        /// What is stored durably now.
+        /// The facts that are now stored durably.
         known: KnownPeer,
     },
     /// The space for more records. Sent on request, and when it changes by itself.
@@ -101,7 +101,7 @@ pub enum LogDone {
 /// Why entries could not be read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ReadFailure {
-    /// They were compacted or truncated in the meantime.
+    /// The entries were compacted or truncated in the meantime.
     Gone,
     /// This entry is in the log, but its payload is damaged.
     Damaged(Position),
@@ -161,7 +161,7 @@ pub enum SnapshotJob {
         /// Whether it is the last chunk. If so, the file is made durable.
         done: bool,
     },
-    /// Remove the snapshots before this one. There is no answer.
+    /// Remove the snapshots before this snapshot. There is no answer.
     RemoveOlder {
         /// The snapshot that the log refers to.
         keep: Position,
@@ -218,6 +218,6 @@ pub struct SnapshotChunk {
     pub offset: u64,
     /// The content of the chunk.
     pub bytes: Bytes,
-    /// Whether it is the last chunk.
+    /// Whether this is the last chunk.
     pub done: bool,
 }

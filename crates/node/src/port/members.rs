@@ -36,21 +36,21 @@ impl From<Change> for MemberChange {
 /// The kind of a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum MemberKind {
-    /// It votes, stores all data and can lead.
+    /// A voter votes, stores all data and can lead.
     Voter,
-    /// It receives all data but does not vote.
+    /// A learner receives all data but does not vote.
     Learner,
-    /// It votes but stores no data.
+    /// A witness votes but stores no data.
     Witness,
 }
 
 /// A member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Member {
-    /// Its kind.
+    /// Whether the member is a voter, a learner or a witness.
     pub kind: MemberKind,
-    /// Its peer address according to the log. If the log has none, the address that this node was
-    /// started with, which other members may not know.
+    /// The member's peer address according to the log. If the log has none, the address that this
+    /// node was started with, which other members may not know.
     pub address: Option<String>,
 }
 

@@ -143,7 +143,7 @@ pub enum Action {
         /// To return with the reply.
         reply_to: ReplyTo,
     },
-    /// Keep a link to `peer` open at this address, which replaces the previous one. It may
+    /// Keep a link to `peer` open at this address, which replaces the previous address. It may
     /// consist of several addresses, separated by commas: use one that answers.
     Dial {
         /// The peer.
@@ -173,7 +173,7 @@ pub enum Action {
 pub struct NodeOptions {
     /// The settings of the Raft algorithm.
     pub raft: driftless_raft::Config,
-    /// The known addresses of the members, including this one. Addresses in the log take
+    /// The known addresses of the members, including this member. Addresses in the log take
     /// precedence.
     pub addresses: BTreeMap<NodeId, String>,
     /// Re-admit a member that returns with a new disk, without an operator's request: first as a
@@ -192,9 +192,9 @@ pub struct NodeOptions {
     /// between two batches, so choose a smaller size for a slow state machine.
     pub apply_bytes_max: u64,
     /// Take a snapshot after entries of this total size, in bytes, were applied since the last
-    /// one.
+    /// snapshot.
     pub snapshot_every_bytes: u64,
-    /// Take a snapshot after this number of entries was applied since the last one.
+    /// Take a snapshot after this number of entries was applied since the last snapshot.
     pub snapshot_every_entries: u64,
     /// The number of entries that stay in the log after a snapshot, for followers that are
     /// slightly behind. For followers that answer, up to ten times as many are kept, and at least

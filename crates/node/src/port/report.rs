@@ -1,4 +1,4 @@
-//! What a node reports to operators, and its status.
+//! A node's reports to operators, and its status.
 
 use super::LinkId;
 use driftless_codec::frame::{FrameError, HelloRefusal};
@@ -109,8 +109,8 @@ pub enum Report {
         /// The last entry that it covers.
         last: Position,
     },
-    /// A snapshot was loaded into the state machine: this member's own one at its start, or one
-    /// from a leader, which replaced the previous state.
+    /// A snapshot was loaded into the state machine: this member's own snapshot at its start, or a
+    /// snapshot from a leader, which replaced the previous state.
     SnapshotInstalled {
         /// The last entry that it covers.
         last: Position,
@@ -127,7 +127,7 @@ pub enum Report {
     },
     /// All damage on this disk is repaired.
     Mended,
-    /// The newest snapshot cannot be read. Another one will replace it.
+    /// The newest snapshot cannot be read. Another snapshot will replace it.
     SnapshotLost(String),
     /// A snapshot could not be saved or received. This is retried.
     SnapshotFailed(String),
@@ -157,7 +157,7 @@ pub enum Report {
         /// The cause.
         why: String,
     },
-    /// A majority of the members that this one knows belongs to one other cluster.
+    /// A majority of the members that this member knows belongs to one other cluster.
     MajorityInOtherCluster,
     /// The state of a member differs from that of the majority.
     StateDiffers {
@@ -190,11 +190,11 @@ pub enum Report {
 /// Why a received frame was refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FrameFault {
-    /// It cannot be decoded.
+    /// The frame cannot be decoded.
     Malformed(FrameError),
-    /// It is not allowed at this point of the connection.
+    /// The frame is not allowed at this point of the connection.
     OutOfTurn,
-    /// It is for a cluster that this node does not host.
+    /// The frame is for a cluster that this node does not host.
     WrongGroup(GroupId),
 }
 
@@ -406,7 +406,7 @@ fn list<'a>(
 pub struct Status {
     /// This member.
     pub node_id: NodeId,
-    /// Its role.
+    /// This member's role.
     pub role: Role,
     /// The current term.
     pub term: Term,

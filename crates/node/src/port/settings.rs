@@ -66,7 +66,7 @@ pub struct SettingError {
     pub setting: &'static str,
     /// The value of the setting; for a text, its length in bytes.
     pub value: u64,
-    /// What is wrong with the value, and which values work.
+    /// The reason why the value is refused, and the values that work.
     pub reason: &'static str,
 }
 

@@ -15,8 +15,8 @@ pub enum StopReason {
     /// An entry is damaged on this disk. After a restart, the member gets it from the other
     /// members.
     EntryDamaged(Position),
-    /// A peer knows this member with another data directory. That one was lost or replaced, so
-    /// this member does not remember its votes.
+    /// A peer knows this member with another data directory. That directory was lost or replaced,
+    /// so this member does not remember its votes.
     UnknownIncarnation {
         /// The peer.
         peer: NodeId,

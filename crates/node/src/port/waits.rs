@@ -1,4 +1,4 @@
-//! What requests wait for, to explain slow ones.
+//! The steps that requests wait for, to explain slow requests.
 
 /// The cause of a delay.
 #[doc(hidden)]
@@ -23,7 +23,7 @@ impl Wait {
         [Self::Queue, Self::Election, Self::Disk, Self::Replication, Self::Apply];
 }
 
-/// What each kind of request waits for.
+/// The step that each kind of request waits for.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Waits {

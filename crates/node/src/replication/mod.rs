@@ -10,7 +10,7 @@ use driftless_codec::frame::AppendHead;
 use driftless_raft::{GroupId, Index, NodeId, Term, Time};
 use std::collections::BTreeMap;
 
-/// The same entries are sent to the same follower again only after this time.
+/// The minimum time before a follower is sent the same entries again.
 const RESEND_AFTER_US: u64 = 20_000;
 
 /// The algorithm's permission to send entries. It is kept while the entries are read from disk.
@@ -22,7 +22,7 @@ pub(crate) struct Permission {
     pub(crate) witness: bool,
 }
 
-/// See the module documentation.
+/// The state of sending entries and commit notices to the followers.
 #[derive(Debug)]
 pub(crate) struct Replication {
     group: GroupId,

@@ -66,7 +66,8 @@ impl Forwarded {
         refusals(std::mem::take(&mut self.waiting), refusal)
     }
 
-    /// The same, except for the entries that are allowed.
+    /// Refuses the waiting entries that are not allowed. Returns the frames that inform the
+    /// followers.
     pub(crate) fn refuse_except(
         &mut self,
         refusal: ForwardRefusal,

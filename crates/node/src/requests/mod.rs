@@ -18,7 +18,7 @@ use driftless_raft::Time;
 /// The minimum time to wait for the confirmation of a read.
 const READ_RETRY_US_MIN: u64 = 500_000;
 
-/// See the module documentation.
+/// This member's pending requests.
 #[derive(Debug)]
 #[expect(clippy::struct_field_names, reason = "one kind of requests is named so")]
 pub(crate) struct Requests {

@@ -24,7 +24,8 @@ const LOW_SPACE_FACTOR: u64 = 16;
 /// `SMALL_STATE_BYTES`.
 const AMPLIFICATION_MAX: u64 = 2;
 const SMALL_STATE_BYTES: u64 = 16 << 20;
-/// What an entry counts besides its payload. It limits the entries that a restart applies.
+/// The bytes that an entry counts besides its payload. They limit the entries that a restart
+/// applies.
 const ENTRY_BYTES: u64 = 128;
 
 /// A request to send a snapshot.
@@ -157,7 +158,7 @@ impl Snapshots {
         self.doubt.as_ref()?.get()
     }
 
-    /// The same, but only once.
+    /// Returns the evidence that snapshots may be wrong, but only once.
     pub(crate) fn new_doubt(&mut self) -> Option<String> {
         let why = self.doubt().filter(|_| !self.is_doubt_reported)?.clone();
         self.is_doubt_reported = true;

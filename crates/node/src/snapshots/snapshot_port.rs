@@ -64,7 +64,7 @@ impl<D: Disk + Clone> SnapshotPort<D> {
         }
     }
 
-    /// The same for a member that has not started yet.
+    /// Saves a snapshot for a member that has not started yet.
     #[doc(hidden)]
     pub fn save_first(
         &self,
@@ -78,7 +78,7 @@ impl<D: Disk + Clone> SnapshotPort<D> {
         write_snapshot(writer, sidecar, frozen)
     }
 
-    /// Does a part of the work of `job`. Returns the result after the last one.
+    /// Does a part of the work of `job`. Returns the result after the last part.
     pub fn compare(&self, job: &mut ComparisonJob) -> Option<ComparisonDone> {
         job.advance(self.store.disk())
     }

@@ -31,7 +31,7 @@ pub(crate) struct Window {
 enum Read {
     None,
     Next,
-    /// The receiver has asked for another one meanwhile.
+    /// The receiver has asked for another chunk meanwhile.
     Outdated,
 }
 

@@ -48,7 +48,7 @@ pub(crate) struct LogRepair {
     requested_from: Option<NodeId>,
 }
 
-/// What a member requests from its peers.
+/// A member's request to its peers, to repair its log.
 pub(crate) enum RepairRequest {
     /// These entries, from all peers.
     Entries { first: Position, last: Index },

@@ -56,15 +56,16 @@ pub type FreesSpace = fn(&Bytes) -> bool;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct FullDisks {
-    /// The members whose disks are nearly full: this one, and those that reported it to this one.
-    /// The leader knows all of them. A follower knows only its own disk and the leader's report.
+    /// The members whose disks are nearly full: this member, and the members that have reported a
+    /// full disk to it. The leader knows all of them. A follower knows only its own disk and the
+    /// leader's report.
     pub members: BTreeSet<NodeId>,
     /// Whether this member refuses commands: the cluster accepts only commands that free space, or
     /// this member is behind because its disk is full.
     pub refuses_writes: bool,
 }
 
-/// See the module documentation.
+/// The accounting of disk space, which decides which entries may be handed to the log.
 #[derive(Debug, Default)]
 pub(crate) struct LogSpace {
     /// The last report of the log.

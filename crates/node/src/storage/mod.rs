@@ -30,7 +30,7 @@ pub(crate) enum ReadPurpose {
     Apply { first: Index },
 }
 
-/// See the module documentation.
+/// The node's view of its log.
 #[derive(Debug)]
 pub(crate) struct Storage {
     pub(crate) payloads: Payloads,

@@ -21,7 +21,7 @@ pub struct Payloads {
 impl Payloads {
     /// Creates a store for a cluster whose state machine has applied nothing yet. It keeps the
     /// entries that are not yet durable and applied. For followers, it also keeps as many older
-    /// ones as fit into `bytes_max`.
+    /// entries as fit into `bytes_max`.
     pub fn new(group: GroupId, bytes_max: usize) -> Self {
         Self { group, cache: EntryCache::new(bytes_max), offered: Entries::NONE }
     }

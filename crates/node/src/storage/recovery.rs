@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 pub struct Recovered {
     /// The survivor, which is now the only member.
     pub node_id: NodeId,
-    /// Its cluster.
+    /// The survivor's cluster.
     pub cluster_id: u64,
     /// The last entry of its log. Acknowledged entries after it, which only other members had
     /// stored, are lost.
@@ -50,7 +50,7 @@ pub enum NoSurvivor {
 /// result of the recovery. The record takes effect when it is durable at the end of the log.
 ///
 /// With this record, the member votes for itself in the next term, and changes the membership
-/// without a quorum. This breaks the guarantees of Raft. So recover only one survivor, the one
+/// without a quorum. This breaks the guarantees of Raft. So recover only one survivor, the member
 /// with the most up-to-date log, and never start the others again.
 pub fn recovery(identity: &Identity, found: &Found) -> Result<(Record, Recovered), NoSurvivor> {
     let me = identity.node_id;

@@ -47,8 +47,9 @@ impl Config {
         self.lease_drift_ppm.map_or(0, |_| self.election_timeout_us)
     }
 
-    /// The same time by this member's own clock, which may drift. The host must remember it for
-    /// the next start of this member ([`Raft::restore_lease_promise`]).
+    /// The time of [`promise_us`](Self::promise_us) by this member's own clock, which may drift.
+    /// The host must remember it for the next start of this member
+    /// ([`Raft::restore_lease_promise`]).
     ///
     /// [`Raft::restore_lease_promise`]: crate::Raft::restore_lease_promise
     pub fn prior_promise_us(&self) -> u64 {

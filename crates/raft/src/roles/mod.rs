@@ -249,8 +249,8 @@ impl Config {
         moment.now.after(self.abstention_us()).after(jitter).after(rank_delay)
     }
 
-    /// The same for a member whose leader is known to be gone. The time is long enough for one
-    /// of several members to be first, but short compared to the election timeout.
+    /// Draws the election deadline of a member whose leader is known to be gone. The time is long
+    /// enough for one of several members to be first, but short compared to the election timeout.
     fn draw_short_deadline(&self, moment: Moment) -> Time {
         let jitter = moment.random % (self.election_timeout_us / 20 + 1);
         let rank_delay =

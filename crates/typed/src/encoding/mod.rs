@@ -59,7 +59,7 @@ pub fn encode_checked<T: Serialize + DeserializeOwned>(
     encode_checked_within(value, out, STORED_LEVELS_MAX)
 }
 
-/// Appends a command or a query, unless it would be decoded as another one or not at all.
+/// Appends a command or a query, unless it would be decoded as another value or not at all.
 pub fn encode_request<T: Serialize + DeserializeOwned>(
     request: &T,
     out: &mut Vec<u8>,

@@ -19,14 +19,14 @@ const PAUSE_MIN_US: u64 = 2_000;
 /// The keys from here on belong to the requests that open sessions.
 const OPENING_KEYS: u64 = u64::MAX - 1;
 
-/// What a caller wants.
+/// A request of a caller.
 #[derive(Clone, Debug)]
 pub enum Wish {
     /// A connection to any member. The value is empty.
     Connection,
     /// The reply to an encoded command.
     Call(Bytes),
-    /// The same, unless the cluster has applied a command with this ID.
+    /// Apply a command, unless the cluster has applied a command with this ID.
     CallOnce(RequestId, Bytes),
     /// A new [`RequestId`].
     RequestId,
@@ -41,9 +41,9 @@ pub enum Wish {
 /// A call that has ended.
 #[derive(Debug)]
 pub struct Done {
-    /// The key with which it was submitted.
+    /// The key with which the request was submitted.
     pub key: u64,
-    /// Its encoded value, or its error.
+    /// The encoded value of the reply, or the error.
     pub result: Result<Bytes, CallError>,
     /// The origin with which its command was last sent.
     pub origin: Option<Origin>,
@@ -87,7 +87,7 @@ struct Call {
 enum SessionKind {
     /// The cluster deletes its replies once they have arrived.
     Calls,
-    /// Its replies stay.
+    /// The cluster keeps the replies of this session.
     Ids,
 }
 

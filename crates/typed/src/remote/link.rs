@@ -68,7 +68,7 @@ struct Attempt {
     wait_us: u64,
 }
 
-/// What has become of requests.
+/// The outcome of requests.
 pub(super) enum Outcome {
     /// The value or the error of one attempt.
     Attempt(u64, Result<Bytes, CallError>),

@@ -59,7 +59,7 @@ pub trait Host {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Ticket(usize);
 
-/// What a port accepts.
+/// The limits of a client port.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
     /// The ID of the cluster.
@@ -104,12 +104,12 @@ struct Connection {
 /// How far a connection is.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Stage {
-    /// It has sent no hello yet.
+    /// The client has sent no hello yet.
     #[default]
     Greeting,
-    /// It takes requests.
+    /// The connection accepts requests.
     Serving,
-    /// It is to be closed when its output is written.
+    /// The connection is to be closed when its output is written.
     Refused(CallError),
 }
 
@@ -121,7 +121,7 @@ struct Pending {
     next: Next,
 }
 
-/// What follows the member's answer.
+/// The step that follows the member's answer.
 enum Next {
     Reply,
     Query(Bytes),
@@ -364,7 +364,7 @@ impl Port {
         }
     }
 
-    /// What to request from the member, what follows, and how long that may take.
+    /// Returns the request to the member, the step that follows, and the time limit.
     fn plan(
         &self,
         body: &Bytes,

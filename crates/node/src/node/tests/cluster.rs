@@ -147,7 +147,7 @@ impl Cluster {
         self.settle();
     }
 
-    /// The same, without delivering any event.
+    /// Opens the missing links, without delivering any event.
     fn open_missing_links(&mut self) {
         let wants = |(id, member): (&u64, &TestMember)| {
             let node = member.node.as_ref().filter(|_| member.stopped.is_none());
@@ -172,7 +172,7 @@ impl Cluster {
         self.settle();
     }
 
-    /// The same, without delivering any event.
+    /// Kills a member, without delivering any event.
     pub(super) fn crash(&mut self, id: u64) {
         self.members.get_mut(&id).expect("a member").node = None;
         self.queue.retain(|(to, _)| *to != id);
@@ -399,7 +399,7 @@ impl Cluster {
     }
 }
 
-/// The same frame, as an older program sends it.
+/// Returns the frame as an older program sends it.
 fn with_older_version(frame: &Bytes) -> Bytes {
     let (group, mut frame) = PeerFrame::decode(frame).expect("a valid frame");
     match &mut frame {

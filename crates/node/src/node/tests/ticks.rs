@@ -8,7 +8,7 @@ use std::time::Duration;
 
 const SECOND: u64 = 1_000_000;
 
-/// What the state machines of the running members report.
+/// Sets the values that the state machines of the running members report.
 fn observe(cluster: &mut Cluster, since: u32, next_timer_us: Option<u64>) {
     for node in cluster.members.values_mut().filter_map(|member| member.node.as_mut()) {
         node.timekeeper.observe(Some(since), next_timer_us.map(Duration::from_micros));
