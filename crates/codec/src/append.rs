@@ -1,15 +1,14 @@
-//! The frame [`PeerFrame::Append`], which carries entries. Their terms and indexes are encoded
+//! The frame `PeerFrame::Append`, which carries entries. Their terms and indexes are encoded
 //! once for each run of entries with the same term. For each entry, only its kind and the length
 //! of its payload follow, and then all payloads.
 
 use crate::entry::{Entry, EntryKind};
-use crate::frame::PeerFrame;
-use crate::frame_encoding::{Parts, SHARE_FROM_BYTES};
+use crate::frame_parts::{Parts, SHARE_FROM_BYTES};
 use crate::wire::{DecodeError, Reader, put_position};
 use bytes::{BufMut, Bytes, BytesMut};
 use driftless_raft::{GroupId, Index, Position, Round, Runs, Term, TermRange};
 
-/// The kind of [`PeerFrame::Append`].
+/// The kind of `PeerFrame::Append`.
 pub(crate) const APPEND_KIND: u8 = 4;
 /// The part of the body before the runs, including the numbers of runs and entries.
 const APPEND_BYTES: usize = 48;
@@ -39,7 +38,8 @@ pub(crate) fn runs_of<'a>(prev_log: Position, entries: impl Iterator<Item = &'a 
     runs
 }
 
-/// The fields of [`PeerFrame::Append`], to encode it with entries that are stored elsewhere.
+/// The fields of [`PeerFrame::Append`](crate::PeerFrame::Append), to encode that frame with entries
+/// that are stored elsewhere.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AppendHead {
     /// The leader's term.
@@ -54,7 +54,7 @@ pub struct AppendHead {
 
 impl AppendHead {
     /// Encodes the frame with `entries`, which are contiguous from `prev_log.index + 1`, like
-    /// [`PeerFrame::encode`].
+    /// [`PeerFrame::encode`](crate::PeerFrame::encode).
     pub fn encode<'a>(
         &self,
         group: GroupId,
@@ -126,7 +126,7 @@ fn runs(reader: &mut Reader, prev_log: Position, term: Term) -> Result<Runs, Dec
     Ok(runs)
 }
 
-pub(crate) fn decode_append(reader: &mut Reader) -> Result<PeerFrame, DecodeError> {
+pub(crate) fn decode_append(reader: &mut Reader) -> Result<(AppendHead, Vec<Entry>), DecodeError> {
     let term = Term(reader.u64("the term")?);
     let prev_log = reader.position("the previous entry")?;
     if prev_log.index == Index(u64::MAX) {
@@ -160,7 +160,7 @@ pub(crate) fn decode_append(reader: &mut Reader) -> Result<PeerFrame, DecodeErro
             entries.push(entry);
         }
     }
-    Ok(PeerFrame::Append { term, prev_log, leader_commit, round, entries })
+    Ok((AppendHead { term, prev_log, leader_commit, round }, entries))
 }
 
 pub(crate) fn kind_of(byte: u8) -> Result<EntryKind, DecodeError> {

@@ -17,6 +17,7 @@ pub use crate::append::AppendHead;
 #[doc(hidden)]
 #[allow(deprecated)]
 pub use crate::former_names::{Given, Lives, Standing};
+pub use crate::frame_parts::{FRAME_BYTES_MAX, FRAME_VERSION, HEADER_BYTES};
 pub use crate::hello::{BootHistory, DiskId, DiskOrigin, Hello, HelloRefusal, HelloReply, Setup};
 pub use crate::leader_requests::{LeaderReply, LeaderRequestRefusal};
 pub use crate::repair_reply::RepairReply;
@@ -30,13 +31,6 @@ use driftless_raft::{
 };
 use std::collections::BTreeMap;
 
-/// The frame format of this program.
-pub const FRAME_VERSION: u8 = 1;
-/// Bytes before the body.
-pub const HEADER_BYTES: usize = 20;
-/// The longest frame that is accepted. Text such as `GET `, read as a length, is longer, so a
-/// client at the wrong port is recognised.
-pub const FRAME_BYTES_MAX: usize = 1 << 29;
 /// The longest frame that members of the first release accept. Longer frames are sent once the
 /// cluster has agreed on a newer version.
 pub const FIRST_FRAME_BYTES_MAX: usize = 16 << 20;

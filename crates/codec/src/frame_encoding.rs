@@ -4,25 +4,24 @@ use crate::append::{APPEND_KIND, HEAD_BYTES, decode_append, kind_of};
 use crate::change::{answer, changes, put_answer, put_changes};
 use crate::entry::EntryKind;
 use crate::frame::{
-    AppendHead, FRAME_BYTES_MAX, FRAME_VERSION, ForwardRefusal, FrameError, HEADER_BYTES, Hello,
-    HelloReply, PeerFrame, RepairReply, frame_len,
+    AppendHead, FRAME_VERSION, ForwardRefusal, FrameError, HEADER_BYTES, Hello, HelloReply,
+    PeerFrame, RepairReply, frame_len,
 };
-use crate::hello::{decode_lookup, decode_lookup_reply, encode_lookup, encode_lookup_reply};
+use crate::frame_parts::{Parts, SHARE_FROM_BYTES};
 use crate::leader_requests::{
     REPLY_HEAD_BYTES, REQUEST_HEAD_BYTES, decode_replies, decode_requests, encode_replies,
     encode_requests,
 };
+use crate::lookup::{decode_lookup, decode_lookup_reply, encode_lookup, encode_lookup_reply};
 use crate::message::{decode_message, encode_message};
 use crate::version::Version;
 use crate::wire::{DecodeError, Reader, put_membership, put_position};
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::{BufMut, Bytes};
 use driftless_raft::{GroupId, Index, NodeId, Term};
 
 /// A member of the first release that is too old for the cluster gets a reply in this format. It
 /// then reports that the frame has format 2, and to run matching versions.
 const REFUSED_FRAME_VERSION: u8 = 2;
-/// Payloads of at least this size are shared with the frame and not copied.
-pub(crate) const SHARE_FROM_BYTES: usize = 4 << 10;
 /// Capacity for the body of a usual frame.
 const BODY_BYTES: usize = 96;
 
@@ -199,7 +198,11 @@ impl PeerFrame {
             1 => Self::Hello(Hello { version: announced, ..Hello::decode(reader)? }),
             2 => Self::HelloReply(HelloReply { version: announced, ..HelloReply::decode(reader)? }),
             3 => Self::Raft(decode_message(reader)?),
-            APPEND_KIND => decode_append(reader)?,
+            APPEND_KIND => {
+                let (AppendHead { term, prev_log, leader_commit, round }, entries) =
+                    decode_append(reader)?;
+                Self::Append { term, prev_log, leader_commit, round, entries }
+            }
             5 => {
                 let count = reader.count(5, "the number of commands")?;
                 reader.own_rest();
@@ -258,8 +261,8 @@ impl PeerFrame {
                 term: Term(reader.u64("the term")?),
                 least: Index(reader.u64("the damaged entry")?),
             },
-            16 => decode_requests(reader)?,
-            17 => decode_replies(reader)?,
+            16 => Self::LeaderRequests { requests: decode_requests(reader)? },
+            17 => Self::LeaderReplies { replies: decode_replies(reader)? },
             other => {
                 return Err(DecodeError::Invalid { what: "the kind", value: u64::from(other) });
             }
@@ -274,75 +277,4 @@ fn copied<'a>(payloads: impl Iterator<Item = &'a Bytes>) -> usize {
 
 fn entry_kind(reader: &mut Reader) -> Result<EntryKind, DecodeError> {
     kind_of(reader.u8("an entry's kind")?)
-}
-
-/// A frame that is being encoded.
-pub(crate) struct Parts {
-    done: Vec<Bytes>,
-    pub(crate) open: BytesMut,
-    /// The sender's newest version, in frames that announce it.
-    announced: Version,
-    frame_version: u8,
-}
-
-impl Parts {
-    /// Reserves `body_bytes` for data that is not shared.
-    pub(crate) fn new(body_bytes: usize) -> Self {
-        let mut open = BytesMut::with_capacity(HEADER_BYTES + body_bytes);
-        open.put_bytes(0, HEADER_BYTES);
-        let (announced, frame_version) = (Version::FIRST, FRAME_VERSION);
-        Self { done: Vec::new(), open, announced, frame_version }
-    }
-
-    pub(crate) fn payload(&mut self, payload: &Bytes) {
-        if payload.len() < SHARE_FROM_BYTES {
-            self.open.put_slice(payload);
-        } else {
-            if !self.open.is_empty() {
-                self.done.push(self.open.split().freeze());
-            }
-            self.done.push(payload.clone());
-        }
-    }
-
-    pub(crate) fn finish(mut self, kind: u8, group: GroupId) -> Vec<Bytes> {
-        let (frame_version, announced) = (self.frame_version, self.announced);
-        if self.done.is_empty() {
-            let mut frame = self.open;
-            let length = frame.len();
-            write_header(&mut frame[..HEADER_BYTES], length, kind, frame_version, announced, group);
-            let checksum = crc32c::crc32c(&frame[8..]);
-            frame[4..8].copy_from_slice(&checksum.to_le_bytes());
-            return vec![frame.freeze()];
-        }
-        if !self.open.is_empty() {
-            self.done.push(self.open.freeze());
-        }
-        let length = self.done.iter().map(Bytes::len).sum();
-        // The first buffer contains the header and is not shared yet.
-        let mut head = BytesMut::from(&self.done[0][..]);
-        write_header(&mut head[..HEADER_BYTES], length, kind, frame_version, announced, group);
-        let checksum = self.done[1..]
-            .iter()
-            .fold(crc32c::crc32c(&head[8..]), |sum, part| crc32c::crc32c_append(sum, part));
-        head[4..8].copy_from_slice(&checksum.to_le_bytes());
-        self.done[0] = head.freeze();
-        self.done
-    }
-}
-
-fn write_header(
-    header: &mut [u8],
-    length: usize,
-    kind: u8,
-    frame_version: u8,
-    announced: Version,
-    group: GroupId,
-) {
-    assert!(length <= FRAME_BYTES_MAX, "a frame of {length} bytes: the caller must split it");
-    header[0..4].copy_from_slice(&(length as u32).to_le_bytes());
-    header[8] = frame_version;
-    header[9] = kind;
-    header[10..12].copy_from_slice(&announced.0.to_le_bytes());
-    header[12..20].copy_from_slice(&group.0.to_le_bytes());
 }

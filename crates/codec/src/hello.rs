@@ -1,14 +1,12 @@
 //! The handshake between two members, and the lookup of a caller that knows only an address.
 
-use crate::frame::PeerFrame;
 use crate::version::Version;
-use crate::wire::{DecodeError, Reader, put_bytes, put_membership, put_position};
+use crate::wire::{DecodeError, Reader, put_bytes, put_position};
 use bytes::{BufMut, BytesMut};
-use driftless_raft::{Index, Membership, NodeId, Position, Term, Zone};
-use std::collections::BTreeMap;
+use driftless_raft::{Index, NodeId, Position, Term, Zone};
 
 /// "DRFT" at the start of every hello, to recognise connections of other programs.
-const MAGIC: u32 = 0x5446_5244;
+pub(crate) const MAGIC: u32 = 0x5446_5244;
 
 /// Identifies a member's data directory and the current start of it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -237,49 +235,6 @@ impl HelloReply {
     }
 }
 
-pub(crate) fn encode_lookup(out: &mut BytesMut, address: &str) {
-    out.put_u32_le(MAGIC);
-    put_bytes(out, address.as_bytes());
-}
-
-pub(crate) fn decode_lookup(reader: &mut Reader) -> Result<PeerFrame, DecodeError> {
-    check_magic(reader)?;
-    Ok(PeerFrame::Lookup { address: reader.address("the caller's address")? })
-}
-
-pub(crate) fn encode_lookup_reply(
-    out: &mut BytesMut,
-    cluster_id: u64,
-    member: Option<NodeId>,
-    membership: &Membership,
-    addresses: &BTreeMap<NodeId, String>,
-) {
-    out.put_u32_le(MAGIC);
-    out.put_u64_le(cluster_id);
-    out.put_u8(u8::from(member.is_some()));
-    out.put_u64_le(member.unwrap_or_default().0);
-    put_membership(out, membership);
-    out.put_u32_le(addresses.len() as u32);
-    for (id, address) in addresses {
-        out.put_u64_le(id.0);
-        put_bytes(out, address.as_bytes());
-    }
-}
-
-pub(crate) fn decode_lookup_reply(reader: &mut Reader) -> Result<PeerFrame, DecodeError> {
-    check_magic(reader)?;
-    let cluster_id = reader.u64("the cluster")?;
-    let is_known = reader.bool("whether the caller is known")?;
-    let member = Some(NodeId(reader.u64("the member")?)).filter(|_| is_known);
-    let membership = reader.membership("the membership")?;
-    let mut addresses = BTreeMap::new();
-    for _ in 0..reader.count(12, "the number of addresses")? {
-        let id = NodeId(reader.u64("a member")?);
-        addresses.insert(id, reader.address("a member's address")?);
-    }
-    Ok(PeerFrame::LookupReply { cluster_id, member, membership, addresses })
-}
-
 fn put_disk(out: &mut BytesMut, disk: &DiskId) {
     out.put_u64_le(disk.incarnation);
     out.put_u64_le(disk.boots);
@@ -314,7 +269,7 @@ fn disk(reader: &mut Reader) -> Result<DiskId, DecodeError> {
     Ok(DiskId { incarnation, boots, nonce, boot_history, origin })
 }
 
-fn check_magic(reader: &mut Reader) -> Result<(), DecodeError> {
+pub(crate) fn check_magic(reader: &mut Reader) -> Result<(), DecodeError> {
     match reader.u32("the magic number")? {
         MAGIC => Ok(()),
         other => Err(DecodeError::Invalid { what: "the magic number", value: u64::from(other) }),

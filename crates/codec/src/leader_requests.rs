@@ -4,8 +4,7 @@
 //! chosen by the member that asks. Members support these frames since
 //! [`Version::LEADER_REQUESTS`](crate::Version::LEADER_REQUESTS).
 
-use crate::frame::PeerFrame;
-use crate::frame_encoding::Parts;
+use crate::frame_parts::Parts;
 use crate::wire::{DecodeError, Reader};
 use bytes::{BufMut, Bytes};
 
@@ -57,14 +56,14 @@ pub(crate) fn encode_requests(parts: &mut Parts, requests: &[(u64, Bytes)]) {
     }
 }
 
-pub(crate) fn decode_requests(reader: &mut Reader) -> Result<PeerFrame, DecodeError> {
+pub(crate) fn decode_requests(reader: &mut Reader) -> Result<Vec<(u64, Bytes)>, DecodeError> {
     let count = reader.count(REQUEST_HEAD_BYTES, "the number of requests")?;
     reader.own_rest();
     let mut requests = Vec::with_capacity(count);
     for _ in 0..count {
         requests.push((reader.u64("a request's number")?, reader.bytes("a request")?));
     }
-    Ok(PeerFrame::LeaderRequests { requests })
+    Ok(requests)
 }
 
 pub(crate) fn encode_replies(parts: &mut Parts, replies: &[(u64, LeaderReply)]) {
@@ -82,7 +81,7 @@ pub(crate) fn encode_replies(parts: &mut Parts, replies: &[(u64, LeaderReply)]) 
     }
 }
 
-pub(crate) fn decode_replies(reader: &mut Reader) -> Result<PeerFrame, DecodeError> {
+pub(crate) fn decode_replies(reader: &mut Reader) -> Result<Vec<(u64, LeaderReply)>, DecodeError> {
     let count = reader.count(REFUSAL_BYTES, "the number of replies")?;
     reader.own_rest();
     let mut replies = Vec::with_capacity(count);
@@ -98,5 +97,5 @@ pub(crate) fn decode_replies(reader: &mut Reader) -> Result<PeerFrame, DecodeErr
         };
         replies.push((number, reply));
     }
-    Ok(PeerFrame::LeaderReplies { replies })
+    Ok(replies)
 }

@@ -44,3 +44,15 @@ impl PeerAddress {
         Ok(Self { node_id, address: reader.address("its address")? })
     }
 }
+
+impl Reader {
+    /// An address: text of limited length.
+    pub fn address(&mut self, what: &'static str) -> Result<String, DecodeError> {
+        let bytes = self.bytes(what)?;
+        let invalid = DecodeError::Invalid { what, value: bytes.len() as u64 };
+        if bytes.len() > ADDRESS_BYTES_MAX {
+            return Err(invalid);
+        }
+        std::str::from_utf8(&bytes).map(str::to_owned).map_err(|_| invalid)
+    }
+}

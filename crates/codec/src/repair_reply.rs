@@ -2,7 +2,7 @@
 
 use crate::append::{HEAD_BYTES, kind_of};
 use crate::entry::Entry;
-use crate::frame_encoding::Parts;
+use crate::frame_parts::Parts;
 use crate::wire::{DecodeError, Reader, put_position};
 use bytes::BufMut;
 

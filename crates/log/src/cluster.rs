@@ -8,7 +8,6 @@
 use crate::api::KnownCluster;
 use crate::disk::Disk;
 use crate::error::{OpenError, is_full};
-use crate::log::Log;
 use crate::mirrored_file;
 use bytes::{BufMut, Bytes, BytesMut};
 use driftless_codec::record::{EntryHead, StateHead};
@@ -32,24 +31,21 @@ impl ClusterFile {
     pub(crate) fn of(known: KnownCluster) -> Self {
         Self { known, is_written: true }
     }
-}
 
-impl<D: Disk> Log<D> {
-    /// Replaces the information about the cluster. A full disk is not an error: the file is
-    /// optional, and is written as soon as there is space.
-    pub fn know_cluster(&mut self, cluster: KnownCluster) -> io::Result<()> {
-        self.cluster = ClusterFile { known: cluster, is_written: false };
-        self.write_cluster()
+    /// New content, which is not written yet.
+    pub(crate) fn unwritten(known: KnownCluster) -> Self {
+        Self { known, is_written: false }
     }
 
-    pub(crate) fn write_cluster(&mut self) -> io::Result<()> {
-        if self.cluster.is_written {
+    /// Writes the file, unless it is written already. A full disk is not an error.
+    pub(crate) fn write<D: Disk>(&mut self, disk: &D) -> io::Result<()> {
+        if self.is_written {
             return Ok(());
         }
-        match mirrored_file::replace(&self.disk, ADDRESSES, &encode(&self.cluster.known)) {
+        match mirrored_file::replace(disk, ADDRESSES, &encode(&self.known)) {
             Err(error) if is_full(&error) => Ok(()),
             written => {
-                self.cluster.is_written = written.is_ok();
+                self.is_written = written.is_ok();
                 written
             }
         }

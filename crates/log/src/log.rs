@@ -1,24 +1,25 @@
 //! The log writer: records of all groups form one chain over all segments, and all records of
 //! a call share one sync.
 
-use crate::api::{Identity, KnownPeer, Record, SnapshotMeta};
+use crate::api::{Identity, KnownCluster, KnownPeer, Record, SnapshotMeta};
 use crate::cluster::ClusterFile;
 use crate::disk::{Disk, DiskFile};
 use crate::error::{AppendError, is_full};
 use crate::group::{Group, Place, RecordContent};
+use crate::mirrored_file;
 use crate::mutation::{Mutation, on};
 use crate::options::{Options, PAGE, whole_pages};
-use crate::reached::Reached;
+use crate::reached::{REACHED, Reached};
 use crate::segment::{Filling, Segment};
-use crate::space::KnownSnapshot;
 use driftless_codec::record::{
     self, Content, MARK_BYTES, RECORD_BYTES_MAX, Salt, Stamp, State, encode, encoded_len,
 };
 use driftless_codec::{Entries, Entry};
-use driftless_raft::{GroupId, NodeId, TermRange};
+use driftless_raft::{GroupId, NodeId, Position, TermRange};
 use std::borrow::Borrow;
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
+use std::sync::Mutex;
 
 /// The durable log of a node. `docs/contributors/log-format.md` describes the files.
 pub struct Log<D: Disk> {
@@ -60,6 +61,11 @@ pub struct Log<D: Disk> {
     pub(crate) places: Vec<Place>,
 }
 
+/// The size of a group's newest snapshot, so that its file is opened only once. The mutex keeps
+/// [`Log`] `Sync`.
+#[derive(Debug, Default)]
+pub(crate) struct KnownSnapshot(pub(crate) Mutex<Option<(GroupId, Position, u64)>>);
+
 /// An item that [`Log::append_items`] writes.
 #[derive(Clone, Copy)]
 pub(crate) enum Item<'a> {
@@ -84,11 +90,39 @@ impl<D: Disk> Log<D> {
         self.fill_ahead()
     }
 
+    /// Replaces the information about the cluster. A full disk is not an error: the file is
+    /// optional, and is written as soon as there is space.
+    pub fn know_cluster(&mut self, cluster: KnownCluster) -> io::Result<()> {
+        self.cluster = ClusterFile::unwritten(cluster);
+        self.cluster.write(&self.disk)
+    }
+
+    /// Notes the end of the log if a new segment was begun since the last note.
+    pub(crate) fn note_segment(&mut self) {
+        if self.reached.is_none_or(|reached| reached.segment != self.active().id) {
+            self.note_end();
+        }
+    }
+
+    /// Records the end of the log. A failure is no error, because the file only helps to detect a
+    /// loss. The write is repeated with the next records.
+    pub(crate) fn note_end(&mut self) {
+        let end = Reached { segment: self.active().id, sequence: self.synced_through };
+        // An existing file is written in place, which works on a full disk.
+        let written = match self.reached {
+            Some(_) => mirrored_file::rewrite(&self.disk, REACHED, &end.encode()),
+            None => mirrored_file::replace(&self.disk, REACHED, &end.encode()),
+        };
+        if written.is_ok() {
+            self.reached = Some(end);
+        }
+    }
+
     /// To be called when no request is waiting. Records that all data is durable, so that
     /// damage to the last records is recognised and not mistaken for a torn tail. Does nothing
     /// if this is recorded already.
     pub fn idle(&mut self) -> Result<(), AppendError> {
-        self.write_cluster().map_err(AppendError::Io)?;
+        self.cluster.write(&self.disk).map_err(AppendError::Io)?;
         if self.sequence == self.marked_through && !self.mark_due {
             return Ok(());
         }

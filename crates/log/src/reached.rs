@@ -8,7 +8,6 @@
 use crate::cluster::is_absent;
 use crate::disk::Disk;
 use crate::error::{Damage, OpenError};
-use crate::log::Log;
 use crate::mirrored_file;
 use crate::segment::segment_name;
 
@@ -22,8 +21,8 @@ pub(crate) struct Reached {
 }
 
 impl Reached {
-    /// Refuses a log that ends with record `last`, before this one. `is_there` tells whether the
-    /// segment of this one exists.
+    /// Refuses a log that ends with record `last`, before this record. `is_there` tells whether
+    /// the segment of this record exists.
     pub(crate) fn check(self, last: u64, is_there: bool) -> Result<(), Damage> {
         if last >= self.sequence {
             return Ok(());
@@ -36,7 +35,7 @@ impl Reached {
         Err(Damage { file: segment_name(self.segment), offset: 0, what })
     }
 
-    fn encode(self) -> Vec<u8> {
+    pub(crate) fn encode(self) -> Vec<u8> {
         [self.segment, self.sequence].into_iter().flat_map(u64::to_le_bytes).collect()
     }
 }
@@ -51,27 +50,4 @@ pub(crate) fn read<D: Disk>(disk: &D) -> Result<Option<Reached>, OpenError> {
     let Ok(words) = <[u8; 16]>::try_from(content) else { return Ok(None) };
     let word = |at: usize| u64::from_le_bytes(words[at..at + 8].try_into().expect("eight bytes"));
     Ok(Some(Reached { segment: word(0), sequence: word(8) }))
-}
-
-impl<D: Disk> Log<D> {
-    /// Notes the end of the log if a new segment was begun since the last note.
-    pub(crate) fn note_segment(&mut self) {
-        if self.reached.is_none_or(|reached| reached.segment != self.active().id) {
-            self.note_end();
-        }
-    }
-
-    /// Records the end of the log. A failure is no error, because the file only helps to detect a
-    /// loss. The write is repeated with the next records.
-    pub(crate) fn note_end(&mut self) {
-        let end = Reached { segment: self.active().id, sequence: self.synced_through };
-        // An existing file is written in place, which works on a full disk.
-        let written = match self.reached {
-            Some(_) => mirrored_file::rewrite(&self.disk, REACHED, &end.encode()),
-            None => mirrored_file::replace(&self.disk, REACHED, &end.encode()),
-        };
-        if written.is_ok() {
-            self.reached = Some(end);
-        }
-    }
 }

@@ -17,7 +17,7 @@ use crate::snapshot::{DIRECTORY, FileName};
 use driftless_codec::record::RECORD_BYTES_MAX;
 use driftless_raft::{GroupId, Position};
 use std::io;
-use std::sync::{Mutex, PoisonError};
+use std::sync::PoisonError;
 
 /// If the disk has no space for this many more segments of the usual length, new segments are
 /// shorter: the active segment is never released, and must not fill the disk.
@@ -25,11 +25,6 @@ const SEGMENTS_AHEAD: u64 = 8;
 
 /// A snapshot is taken early if less than this many times `low_space_bytes` is left.
 const TIGHT: u64 = 4;
-
-/// The size of a group's newest snapshot, so that its file is opened only once. The mutex keeps
-/// [`Log`] `Sync`.
-#[derive(Debug, Default)]
-pub(crate) struct KnownSnapshot(Mutex<Option<(GroupId, Position, u64)>>);
 
 /// The free disk space from the point of view of the log.
 #[derive(Clone, Copy, Debug)]

@@ -46,12 +46,12 @@ pub(crate) struct Copies<A: App> {
     pub(crate) doubt: Arc<OnceLock<String>>,
 }
 
-/// Where the twin is.
+/// The location of the twin.
 enum Place<A: App> {
     Here(Box<Twin<A>>),
-    /// The reader of a frozen state has it.
+    /// The reader of a frozen state has the twin.
     Away,
-    /// The second copy has disagreed with the copy that serves, which is then encoded while
+    /// The twin has disagreed with the copy that serves, which is then encoded while
     /// commands wait.
     Lost,
 }

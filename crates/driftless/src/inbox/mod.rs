@@ -9,7 +9,7 @@ pub(crate) mod answers;
 
 use crate::consensus::snapshot_demands::SnapshotReply;
 use crate::inbox::answers::Client;
-use crate::storage::snapshot_thread::OpenReply;
+use crate::storage::export_file::OpenReply;
 use bytes::Bytes;
 use driftless_node::raft::Time;
 use driftless_node::{Answer, ClientRequest, Event, Frame, LinkId, RequestError, RequestToken};

@@ -1,14 +1,8 @@
 //! Measures the contact with each peer for operators: when it was last heard from, and why it cannot be
 //! reached. No decision depends on it.
 
-use super::Direction;
-use crate::metrics::Counters;
-use driftless_node::Event;
-use driftless_node::codec::PeerFrame;
-use driftless_node::raft::NodeId;
 use parking_lot::Mutex;
 use std::io;
-use std::sync::Arc;
 use std::time::Instant;
 
 /// The contact with a peer.
@@ -88,51 +82,15 @@ impl ContactMeter {
         self.0.lock().lost_at = Some(Instant::now());
     }
 
+    pub(super) fn heard(&self) {
+        self.0.lock().heard_at = Some(Instant::now());
+    }
+
     pub(crate) fn probed(&self) {
         self.0.lock().probed_at = Some(Instant::now());
     }
 
     pub(crate) fn read(&self) -> PeerContact {
         *self.0.lock()
-    }
-}
-
-/// Who sends on a link. Members send only on the links that they have opened.
-pub(super) enum Sender {
-    /// The first frame will say.
-    Unknown,
-    /// The caller, which this member may not dial yet.
-    Named(NodeId),
-    Peer(Arc<ContactMeter>),
-    Nobody,
-}
-
-impl Sender {
-    pub(super) fn of(direction: Direction<'_>) -> Self {
-        match direction {
-            Direction::Accepted(_) => Self::Unknown,
-            Direction::Dialled(_) => Self::Nobody,
-        }
-    }
-
-    /// Notes the arrival of frames, of which `first` is the first. The hello does not count, because the
-    /// node may refuse it.
-    pub(super) fn received(&mut self, first: &Event, counters: &Counters) {
-        match (&*self, first) {
-            (Self::Unknown, Event::Frame { frame, .. }) => {
-                *self = match PeerFrame::decode(frame) {
-                    Ok((_, PeerFrame::Hello(hello))) => Self::Named(hello.node_id),
-                    _ => Self::Nobody,
-                };
-                return;
-            }
-            (Self::Named(peer), _) => {
-                *self = counters.known_contact(*peer).map_or(Self::Named(*peer), Self::Peer);
-            }
-            _ => {}
-        }
-        if let Self::Peer(contact) = self {
-            contact.0.lock().heard_at = Some(Instant::now());
-        }
     }
 }

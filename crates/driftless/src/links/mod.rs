@@ -16,6 +16,7 @@ mod halves;
 mod http;
 mod local;
 mod probe;
+mod sender;
 
 pub(crate) use accept::accept;
 pub(crate) use dial::Dialler;
@@ -338,7 +339,7 @@ async fn run_link(
     let closing = Closing { context, link: link.clone() };
     context.inbox.push(Message::opened(link.clone(), event));
     let mut hello_received = false;
-    let sender = contact::Sender::of(direction);
+    let sender = sender::Sender::of(direction);
     let end = tokio::select! {
         biased;
         end = read_frames(context, first, &mut read, id, &mut hello_received, opened, sender) => end,
@@ -373,7 +374,7 @@ async fn read_frames(
     link: LinkId,
     hello_received: &mut bool,
     opened: Instant,
-    mut sender: contact::Sender,
+    mut sender: sender::Sender,
 ) -> LinkEnd {
     let mut decoder = FrameDecoder::default();
     decoder.free_space().extend_from_slice(first);

@@ -21,6 +21,7 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{self, BufReader, BufWriter, Read, Seek, SeekFrom, Write};
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::Path;
+use tokio::sync::oneshot;
 
 const MAGIC: &[u8; 16] = b"driftless export";
 const FORMAT: u32 = 1;
@@ -71,6 +72,9 @@ pub(crate) struct Export {
     pub(crate) agreed: Versions,
     pub(crate) state: Box<dyn Read + Send>,
 }
+
+/// Receives an open snapshot, which stays readable when a newer snapshot replaces it.
+pub(crate) type OpenReply = oneshot::Sender<io::Result<Export>>;
 
 /// Writes the file under another name, and renames it when it is durable. Returns its last entry.
 pub(crate) fn write(path: &Path, export: Export) -> io::Result<Position> {

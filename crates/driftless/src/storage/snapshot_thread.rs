@@ -7,7 +7,7 @@
 //! The digest for a comparison is computed in steps between the other jobs.
 
 use crate::inbox::{Inbox, Message, PanicGuard};
-use crate::storage::export_file::Export;
+use crate::storage::export_file::OpenReply;
 use bytes::Bytes;
 use driftless_node::log::SnapshotMeta;
 use driftless_node::machine::Snapshot;
@@ -32,9 +32,6 @@ pub(crate) enum SnapshotWork<M> {
     /// Any other job.
     Files(SnapshotJob),
 }
-
-/// Gets an open snapshot. It stays readable when a newer one replaces it.
-pub(crate) type OpenReply = oneshot::Sender<io::Result<Export>>;
 
 /// The result of a job.
 pub(crate) struct SnapshotOutcome<M> {

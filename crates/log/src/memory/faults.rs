@@ -1,7 +1,6 @@
 //! The faults of the simulated disk, and how often each occurred.
 
 use super::MemoryDisk;
-use super::state::DiskState;
 use std::io;
 
 /// Counts of events on a disk.
@@ -88,19 +87,17 @@ impl Faults {
         self.power = Power::On;
         self.power_cut_after = None;
     }
-}
 
-impl DiskState {
     /// Counts a call. Fails it if the power is off or fails now.
-    pub(super) fn begin_operation(&mut self) -> io::Result<()> {
-        if self.faults.power == Power::JustCut {
-            self.faults.power = Power::Off;
+    pub(super) fn begin_operation(&mut self, counters: &mut Counters) -> io::Result<()> {
+        if self.power == Power::JustCut {
+            self.power = Power::Off;
         }
         self.check_power()?;
-        self.counters.operations += 1;
-        match &mut self.faults.power_cut_after {
+        counters.operations += 1;
+        match &mut self.power_cut_after {
             Some(0) => {
-                self.faults.power = Power::JustCut;
+                self.power = Power::JustCut;
                 self.check_power()
             }
             Some(left) => {
@@ -112,7 +109,7 @@ impl DiskState {
     }
 
     pub(super) fn check_power(&self) -> io::Result<()> {
-        if self.faults.power == Power::On {
+        if self.power == Power::On {
             Ok(())
         } else {
             Err(io::Error::other("the power is off (injected)"))
@@ -120,7 +117,7 @@ impl DiskState {
     }
 
     pub(super) fn power_just_cut(&self) -> bool {
-        self.faults.power == Power::JustCut
+        self.power == Power::JustCut
     }
 }
 
@@ -180,7 +177,7 @@ impl MemoryDisk {
 
     /// Whether the power is off.
     pub fn is_off(&self) -> bool {
-        self.lock().check_power().is_err()
+        self.lock().faults.check_power().is_err()
     }
 
     /// The events so far.

@@ -125,7 +125,7 @@ impl Disk for MemoryDisk {
 
     fn available(&self) -> io::Result<u64> {
         let state = self.lock();
-        state.check_power()?;
+        state.faults.check_power()?;
         Ok(state
             .faults
             .limit_bytes
@@ -155,7 +155,7 @@ impl DiskFile for MemoryFile {
         let mut state = self.lock()?;
         let cut = state.begin_operation();
         // If the power fails during a write, a part of it may be on the disk.
-        if cut.is_err() && !state.power_just_cut() {
+        if cut.is_err() && !state.faults.power_just_cut() {
             return cut;
         }
         let written = state.write(self.id, bytes, offset);

@@ -86,6 +86,11 @@ impl FileState {
 }
 
 impl DiskState {
+    /// Counts a call. Fails it if the power is off or fails now.
+    pub(super) fn begin_operation(&mut self) -> io::Result<()> {
+        self.faults.begin_operation(&mut self.counters)
+    }
+
     pub(super) fn file(&mut self, id: FileId) -> io::Result<&mut FileState> {
         self.files.get_mut(&id).ok_or_else(|| io::Error::other("the file is gone"))
     }

@@ -5,8 +5,8 @@ use crate::context::Context;
 use crate::effect::{Effect, Refusal, Source};
 use crate::note::Note;
 use crate::progress::{OUT_OF_SYNC, Progress};
-use crate::roles::read_index::ReadQueue;
-use crate::roles::{Followers, Quiescence, RoleState, Transfer};
+use crate::roles::read_queue::ReadQueue;
+use crate::roles::{Followers, RoleState};
 use crate::runs::TermRange;
 use crate::server_state::ServerState;
 use crate::types::{Index, NodeId, Position, Round, Time};
@@ -43,6 +43,41 @@ pub(crate) struct Leader {
     pub(crate) quiescence: Quiescence,
     /// The learners that the host wants to be promoted as soon as they have caught up.
     pub(crate) to_promote: Vec<NodeId>,
+}
+
+/// A transfer of leadership that is in progress (`transfer.rs`).
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct Transfer {
+    pub(crate) to: NodeId,
+    /// When to abort the transfer.
+    pub(crate) deadline: Time,
+    /// Whether the target was told to start an election since the last heartbeat.
+    pub(super) timeout_now_sent: bool,
+    /// Whether this member steps down even if the transfer fails.
+    pub(crate) steps_down: bool,
+}
+
+impl Transfer {
+    pub(super) fn new(to: NodeId, deadline: Time, steps_down: bool) -> Self {
+        Self { to, deadline, timeout_now_sent: false, steps_down }
+    }
+}
+
+/// Whether the cluster of a leader is idle (`quiesce.rs`).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct Quiescence {
+    /// The end of the log when the cluster was last active.
+    pub(super) last: Index,
+    /// When the cluster was last active.
+    pub(crate) since: Time,
+    /// Whether the cluster is quiesced.
+    pub(crate) is_quiesced: bool,
+}
+
+impl Quiescence {
+    pub(crate) fn new(now: Time) -> Self {
+        Self { last: Index(0), since: now, is_quiesced: false }
+    }
 }
 
 impl RoleState {

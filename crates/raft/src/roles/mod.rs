@@ -13,18 +13,18 @@ mod membership;
 mod pre_candidate;
 mod quiesce;
 mod read_index;
+mod read_queue;
 mod replicate;
 mod transfer;
 
 pub(crate) use candidate::Candidate;
 pub(crate) use follower::{Delegation, Follower, ForwardedRead};
 pub(crate) use followers::Followers;
-pub(crate) use leader::{Leader, StepDown};
+pub(crate) use leader::{Leader, Quiescence, StepDown, Transfer};
 pub(crate) use membership::refuse_change;
 pub(crate) use pre_candidate::PreCandidate;
-pub(crate) use quiesce::Quiescence;
 pub(crate) use replicate::AppendRejected;
-pub(crate) use transfer::{Transfer, refuse_transfer};
+pub(crate) use transfer::refuse_transfer;
 
 use crate::context::Context;
 use crate::effect::{Effect, Role, TransferOutcome};

@@ -14,26 +14,9 @@ use crate::context::Context;
 use crate::message::Message;
 use crate::note::Note;
 use crate::progress::Flow;
-use crate::roles::{Follower, Leader, RoleState};
+use crate::roles::{Follower, Leader, Quiescence, RoleState};
 use crate::server_state::ServerState;
-use crate::types::{Config, Index, Moment, NodeId, Time};
-
-/// Whether the cluster of a leader is idle.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct Quiescence {
-    /// The end of the log when the cluster was last active.
-    last: Index,
-    /// When the cluster was last active.
-    pub(crate) since: Time,
-    /// Whether the cluster is quiesced.
-    pub(crate) is_quiesced: bool,
-}
-
-impl Quiescence {
-    pub(crate) fn new(now: Time) -> Self {
-        Self { last: Index(0), since: now, is_quiesced: false }
-    }
-}
+use crate::types::{Config, Index, Moment, NodeId};
 
 impl Leader {
     /// Called when a heartbeat is due. Quiesces the cluster instead if there was no request for

@@ -11,7 +11,7 @@ use crate::effect::{Effect, TransferOutcome, TransferRefusal};
 use crate::message::Message;
 use crate::note::Note;
 use crate::progress::{Flow, Progress};
-use crate::roles::{Leader, RoleState, StepDown};
+use crate::roles::{Leader, RoleState, StepDown, Transfer};
 use crate::server_state::ServerState;
 use crate::types::{NodeId, Time};
 use core::cmp::Reverse;
@@ -20,24 +20,6 @@ use core::cmp::Reverse;
 /// because the leader accepts no commands until the follower has them. A shorter gap is normal
 /// just after an election, and closes within one or two messages.
 const GAP_ENTRIES_MAX: u64 = 1000;
-
-/// A transfer of leadership that is in progress.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct Transfer {
-    pub(crate) to: NodeId,
-    /// When to abort the transfer.
-    pub(crate) deadline: Time,
-    /// Whether the target was told to start an election since the last heartbeat.
-    timeout_now_sent: bool,
-    /// Whether this member steps down even if the transfer fails.
-    pub(crate) steps_down: bool,
-}
-
-impl Transfer {
-    fn new(to: NodeId, deadline: Time, steps_down: bool) -> Self {
-        Self { to, deadline, timeout_now_sent: false, steps_down }
-    }
-}
 
 impl Leader {
     /// Starts a transfer of leadership to `to`, which must succeed before `deadline`. The
