@@ -19,7 +19,7 @@ pub struct DiskId {
     pub nonce: u64,
     /// Digests of the last starts.
     pub boot_history: BootHistory,
-    /// Whether the directory replaces a lost one.
+    /// Whether the directory replaces a lost directory.
     pub origin: DiskOrigin,
 }
 
@@ -112,7 +112,7 @@ pub enum HelloRefusal {
     Incarnation = 4,
     /// The caller was removed from the cluster.
     Removed = 5,
-    /// The data directory is an older copy of the member's newest one.
+    /// The data directory is an older copy of the member's newest directory.
     OlderDisk = 6,
     /// Too many callers that are not members are connected already.
     Crowded = 7,

@@ -38,7 +38,7 @@ pub(crate) type Stored = (Identity, Recovered, BTreeMap<NodeId, KnownPeer>);
 pub(crate) struct Assembled<M: StateMachine> {
     /// Runs the member.
     pub(crate) consensus: Consensus<Node, M>,
-    /// Its interface for the application.
+    /// The node's interface for the application.
     pub(crate) handle: Handle<M>,
     /// Notifies the handles when the member has ended, and of the reason.
     pub(crate) ended: watch::Sender<Option<Result<(), NodeFailure>>>,

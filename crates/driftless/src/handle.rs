@@ -29,6 +29,48 @@ use tokio::time::Instant;
 /// Every data member accepts all requests. It forwards commands to the leader and retries
 /// after a change of leader, until the deadline. A command is applied at most once, even if it
 /// is retried. (Only a transfer of leadership must be requested at the leader.)
+///
+/// [`Running::handle`](crate::Running::handle) and
+/// [`LocalCluster::handle`](crate::LocalCluster::handle) return a handle.
+///
+/// | task | methods |
+/// |---|---|
+/// | use an [`App`](crate::App) | [`call`](Self::call), [`read`](Self::read), [`subscribe`](Self::subscribe) |
+/// | use a [`StateMachine`] | [`propose`](Self::propose), [`read_barrier`](Self::read_barrier), [`reader`](Self::reader) |
+/// | change the members | [`add_learner`](Self::add_learner), [`promote`](Self::promote), [`remove`](Self::remove), [`leave`](Self::leave), [`change_members`](Self::change_members) |
+/// | work with the leader | [`while_leading`](Self::while_leading), [`ask_leader`](Self::ask_leader), [`transfer_leadership`](Self::transfer_leadership) |
+/// | monitor the member | [`status`](Self::status), [`members`](Self::members), [`metrics`](Self::metrics), [`prometheus`](Self::prometheus) |
+/// | save the state | [`snapshot`](Self::snapshot), [`export`](Self::export) |
+/// | shut down | [`stop`](Self::stop), [`ended`](Self::ended) |
+///
+/// # Examples
+///
+/// A write at one member is visible to a read at any other member. `Counter` is the example of
+/// [`App`](crate::App).
+///
+/// ```
+/// # #[derive(Default, serde::Serialize, serde::Deserialize)]
+/// # struct Counter(u64);
+/// # impl driftless::App for Counter {
+/// #     type Command = u64;
+/// #     type Reply = u64;
+/// #     fn apply(&mut self, amount: u64, _: &mut driftless::Context<Self>) -> u64 {
+/// #         self.0 += amount;
+/// #         self.0
+/// #     }
+/// # }
+/// # #[tokio::main(flavor = "current_thread")]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// use driftless::{LocalCluster, NodeId, Typed};
+///
+/// let cluster = LocalCluster::start(3, |_| Typed::<Counter>::new())?;
+/// let (first, second) = (cluster.handle(NodeId(1)), cluster.handle(NodeId(2)));
+///
+/// assert_eq!(first.call(5).await?, 5);
+/// assert_eq!(second.read(|counter| counter.0).await?, 5);
+/// assert_eq!(second.status().node_id, NodeId(2));
+/// # Ok(()) }
+/// ```
 pub struct Handle<M: StateMachine> {
     pub(crate) shared: Arc<Shared<M::Reader>>,
     timeout: Duration,

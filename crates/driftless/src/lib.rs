@@ -1,8 +1,9 @@
-//! A struct and one function become a replicated, durable, linearizable service, with Raft.
+//! The library: a struct and one function become a replicated, durable, linearizable service, with
+//! Raft.
 //!
-//! The struct is the state. A cluster begins with its `Default`, and every member calls [`App::apply`]
-//! with the same commands in the same order.
-//! Encoding, snapshots, locking and retries are the library's business.
+//! The struct is the state. A cluster begins with its `Default`, and every member calls
+//! [`App::apply`] with the same commands in the same order. The library handles encoding,
+//! snapshots, locking and retries.
 //!
 //! ```
 //! use driftless::{App, Context, LocalCluster, Typed};
@@ -46,17 +47,31 @@
 //! }
 //! ```
 //!
-//! The tutorial, `docs/library/guide.md` in the repository, continues from here:
+//! **The tutorial**, `docs/library/guide.md` in the repository, builds this queue into a service of
+//! three processes. In this reference, begin with [`App`], [`Builder`] and [`Handle`]. Each of them
+//! has an example.
 //!
-//! | next | see |
-//! |---|---|
-//! | time, timers and random numbers | [`Context`] |
-//! | members with disks and sockets | [`Builder`], [`Handle`] |
-//! | clients in other processes | [`Builder::listen_for_clients`], [`Client`], [`Queries`] |
-//! | waiting for a job, a lock or a change | [`Events`], [`Subscription`] |
-//! | tests with crashes and power cuts | `driftless_sim::simulate` |
-//! | a rolling upgrade | [`App::VERSION`], [`App::since`] |
-//! | your own encoding or disk | [`StateMachine`](machine::StateMachine) |
+//! # Items by task
+//!
+//! | task | begin with | related items |
+//! |---|---|---|
+//! | Define a service | [`App`], [`Typed`] | [`Reader`], [`Bytes`] |
+//! | Use time, timers and random numbers | [`Context`] | [`TimerId`] |
+//! | Start a member | [`Builder`], [`Running`] | [`NodeId`], [`ClusterId`], [`NodeOptions`], [`LogOptions`], [`StartError`], [`NodeFailure`] |
+//! | Write and read in a member's process | [`Handle::call`], [`Handle::read`] | [`CallError`] |
+//! | Write and read from another process | [`Client`], [`Queries`] | [`ClientPort`], [`RequestId`] |
+//! | Wait for a job, a lock or a change | [`Events`], [`Subscription`] | [`Notice`] |
+//! | Test a service | [`LocalCluster`] | `driftless_sim::simulate` adds crashes, partitions and bad disks |
+//! | Add and remove members | [`Builder::join_through`], [`Handle::leave`] | [`Members`], [`MemberChange`], [`JoinError`], [`lookup`] |
+//! | Run work on the leader | [`Handle::while_leading`], [`Handle::ask_leader`] | [`RequestHandler`], [`Follower`] |
+//! | Monitor a member | [`Handle::status`], [`Handle::metrics`] | [`Status`], [`Metrics`], [`Report`], [`Election`], [`FullDisks`], [`Comparison`] |
+//! | Back up and restore | [`Handle::export`], [`Builder::start_from`] | [`recover`], [`restore_member`], [`SnapshotError`] |
+//! | Upgrade one member at a time | [`App::VERSION`], [`App::since`] | [`Versions`], [`VersionStatus`] |
+//! | Use your own encoding or disk | [`StateMachine`](machine::StateMachine), [`Handle::propose`] | [`Applied`], [`RequestError`] |
+//! | Use only the algorithm | the crate `driftless_raft`, which is `raft` here | [`Position`], [`Role`] |
+//!
+//! `docs/library/operating.md` describes how to operate a cluster, and `docs/library/bytes.md` how
+//! to write a `StateMachine`.
 //!
 //! # Threads
 //!
@@ -64,8 +79,6 @@
 //! the links), a thread for the log and a thread for snapshot files. Each of them takes everything
 //! that is waiting as one batch. So a slow disk or network causes larger batches, and no message
 //! waits for a batch to fill.
-//!
-//! [`LocalCluster`] is a cluster in memory, within one process, for your tests.
 //!
 //! # Encryption
 //!
@@ -167,4 +180,19 @@ mod manual {
     struct Bytes;
     #[doc = include_str!("../../../docs/library/operating.md")]
     struct Operating;
+}
+
+/// Runs the examples of re-exported types, whose own crates cannot start a cluster.
+#[cfg(doctest)]
+mod examples {
+    #[doc = include_str!("../../typed/src/examples/app.md")]
+    struct App;
+    #[doc = include_str!("../../typed/src/examples/context.md")]
+    struct Context;
+    #[doc = include_str!("../../typed/src/examples/typed.md")]
+    struct Typed;
+    #[doc = include_str!("../../typed/src/examples/queries.md")]
+    struct Queries;
+    #[doc = include_str!("../../machine/src/examples/state_machine.md")]
+    struct StateMachine;
 }

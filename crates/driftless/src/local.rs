@@ -30,45 +30,36 @@ use tokio::sync::oneshot;
 /// ends. A member that was stopped or [killed](Self::kill_member) keeps its data and can be started
 /// again. Links can be [cut](Self::cut) and healed.
 ///
+/// # Examples
+///
+/// The cluster survives the crash of its leader, and the old leader catches up after its restart.
+/// `Counter` is the example of [`App`](crate::App).
+///
 /// ```
-/// # use driftless::machine::{Batch, Durable, RestoreError, Snapshot, StateMachine};
-/// # use std::io::{Cursor, Read};
-/// # #[derive(Default)]
+/// # #[derive(Default, serde::Serialize, serde::Deserialize)]
 /// # struct Counter(u64);
-/// # impl StateMachine for Counter {
-/// #     type Reader = ();
-/// #     fn open(&mut self) -> Durable { Durable::default() }
-/// #     fn apply(&mut self, batch: &Batch<'_>) -> Vec<driftless::Bytes> {
-/// #         let mut next = || { self.0 += 1; self.0.to_string().into() };
-/// #         batch.commands.iter().map(|_| next()).collect()
-/// #     }
-/// #     fn reader(&self) {}
-/// #     fn snapshot(&mut self) -> Box<dyn Snapshot> {
-/// #         Box::new(Cursor::new(self.0.to_le_bytes().to_vec()))
-/// #     }
-/// #     fn restore(&mut self, snapshot: &mut dyn Read) -> Result<(), RestoreError> {
-/// #         let mut bytes = [0; 8];
-/// #         snapshot.read_exact(&mut bytes)?;
-/// #         self.0 = u64::from_le_bytes(bytes);
-/// #         Ok(())
+/// # impl driftless::App for Counter {
+/// #     type Command = u64;
+/// #     type Reply = u64;
+/// #     fn apply(&mut self, amount: u64, _: &mut driftless::Context<Self>) -> u64 {
+/// #         self.0 += amount;
+/// #         self.0
 /// #     }
 /// # }
 /// # #[tokio::main(flavor = "current_thread")]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-/// use driftless::{LocalCluster, NodeId};
-/// use std::time::Duration;
+/// use driftless::{LocalCluster, Typed};
 ///
-/// let mut cluster = LocalCluster::start(3, |_| Counter::default())?;
-/// let deadline = tokio::time::Instant::now() + Duration::from_secs(20);
+/// let mut cluster = LocalCluster::start(3, |_| Typed::<Counter>::new())?;
 /// let leader = cluster.leader().await;
-/// assert_eq!(leader.propose("up".into(), deadline).await?.reply, "1");
+/// assert_eq!(leader.call(1).await?, 1);
 ///
-/// // The others continue without it, and it catches up after its restart.
 /// let id = leader.status().node_id;
-/// cluster.stop_member(id).await;
-/// let other = cluster.leader().await;
-/// assert_eq!(other.propose("up".into(), deadline).await?.reply, "2");
-/// cluster.start_member(id, Counter::default())?;
+/// cluster.kill_member(id).await;
+/// assert_eq!(cluster.leader().await.call(1).await?, 2);
+///
+/// cluster.start_member(id, Typed::new())?;
+/// assert_eq!(cluster.handle(id).read(|counter| counter.0).await?, 2);
 /// # Ok(()) }
 /// ```
 pub struct LocalCluster<M: StateMachine> {
@@ -103,7 +94,7 @@ impl<M: StateMachine> LocalMember<M> {
         }
     }
 
-    /// Its handle, if it runs.
+    /// The member's handle, if the member runs.
     fn running(&self) -> Option<&Handle<M>> {
         // The consensus thread has the other end of the channel.
         self.handle.as_ref().filter(|handle| handle.watch_status().has_changed().is_ok())

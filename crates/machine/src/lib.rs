@@ -122,6 +122,9 @@ impl Snapshot for std::io::Cursor<Vec<u8>> {
 ///
 /// Only the commands may influence it. Do not use clocks, random numbers or iteration in hash
 /// order.
+///
+// The example needs a cluster, so `driftless` runs it.
+#[cfg_attr(not(doctest), doc = include_str!("examples/state_machine.md"))]
 pub trait StateMachine: Send + 'static {
     /// Reads the state from any thread while commands are applied.
     type Reader: Clone + Send + Sync + 'static;

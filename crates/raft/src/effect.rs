@@ -41,6 +41,23 @@ impl Effects {
 }
 
 /// An action that the host must execute.
+///
+/// # Examples
+///
+/// A member answers a proposal with an effect. This follower knows no leader, and refuses.
+///
+/// ```
+/// use driftless_raft::*;
+///
+/// let moment = Moment { now: Time(0), random: 0 };
+/// let restored = Restored::of(Membership::of([1, 2, 3].map(NodeId)));
+/// let mut member = Raft::new(Config::new(NodeId(1)), restored, moment)?;
+///
+/// let mut effects = Effects::new();
+/// member.step(moment, Input::Propose { count: 1 }, &mut effects);
+/// assert_eq!(effects.list, [Effect::Refuse { reason: Refusal::NotLeader { leader: None } }]);
+/// # Ok::<(), RestartError>(())
+/// ```
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Effect {
     /// Make this record durable, in the order of the tickets, then report `Persisted`. The

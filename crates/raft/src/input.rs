@@ -7,6 +7,23 @@ use crate::types::{Index, NodeId, Position, ReadId, Term, Ticket, Time, Zone};
 use alloc::vec::Vec;
 
 /// An event that the host reports to a member. The host reports them one by one.
+///
+/// # Examples
+///
+/// The passing of time is an input too. A follower that hears from no leader begins a pre-vote.
+///
+/// ```
+/// use driftless_raft::*;
+///
+/// let moment = Moment { now: Time(0), random: 0 };
+/// let restored = Restored::of(Membership::of([1, 2, 3].map(NodeId)));
+/// let mut member = Raft::new(Config::new(NodeId(1)), restored, moment)?;
+///
+/// let now = member.deadline().expect("a follower has an election timeout");
+/// member.step(Moment { now, random: 0 }, Input::Wake, &mut Effects::new());
+/// assert_eq!(member.role(), Role::PreCandidate);
+/// # Ok::<(), RestartError>(())
+/// ```
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Input {
     /// [`Raft::deadline`](crate::Raft::deadline) has passed. Early or unnecessary calls are

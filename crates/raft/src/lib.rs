@@ -1,10 +1,63 @@
-//! The Raft algorithm, without I/O.
+//! The algorithm: Raft as a state machine without I/O.
 //!
 //! The algorithm is one state machine, [`Raft`], with one entry point: [`Raft::step`] takes an
 //! [`Input`] at a [`Moment`] and produces [`Effect`]s. It has no clock, no randomness of its own
 //! and no I/O. It never sees a payload either: the safety of Raft depends only on the (term,
 //! index) pairs in the logs. So the algorithm works on a [`LogTerms`] of these pairs, and the
 //! host moves the payloads.
+//!
+//! The *host* is the program around the algorithm, which owns the disk, the network and the clock.
+//! To replicate an application, use the crate `driftless`, which is a complete host. Its tutorial
+//! is `docs/library/guide.md` in the repository. To learn Raft, read `docs/learners/raft.md`.
+//!
+//! # Example: an election
+//!
+//! ```
+//! use driftless_raft::*;
+//!
+//! let membership = Membership::of([1, 2, 3].map(NodeId));
+//! let config = Config { pre_vote: false, ..Config::new(NodeId(1)) };
+//! let now = Moment { now: Time(0), random: 0 };
+//! let mut member = Raft::new(config, Restored::of(membership), now)?;
+//!
+//! // Start an election, as after an election timeout. The candidate first writes its new term
+//! // and its vote for itself.
+//! let mut effects = Effects::new();
+//! member.step(now, Input::Campaign, &mut effects);
+//! let Some(Effect::Persist(claim)) =
+//!     effects.list.iter().find(|effect| matches!(effect, Effect::Persist(_)))
+//! else {
+//!     panic!("a candidate writes its term and vote");
+//! };
+//! assert_eq!(claim.hard_state.voted_for, Some(NodeId(1)));
+//! assert!(!effects.list.iter().any(|effect| matches!(effect, Effect::Send { .. })));
+//!
+//! // Once the record is durable, the candidate requests votes. One more vote is a majority.
+//! let ticket = claim.ticket;
+//! let mut effects = Effects::new();
+//! member.step(now, Input::Persisted { ticket }, &mut effects);
+//! let asked = effects.list.iter().filter(|effect| matches!(effect, Effect::Send { .. }));
+//! assert_eq!(asked.count(), 2);
+//! let message = Message::VoteReply { term: Term(1), vote_granted: true };
+//! member.step(now, Input::Receive { from: NodeId(2), message }, &mut Effects::new());
+//! assert_eq!(member.role(), Role::Leader);
+//! # Ok::<(), RestartError>(())
+//! ```
+//!
+//! # Items by task
+//!
+//! | task | begin with | related items |
+//! |---|---|---|
+//! | Start or restart a member | [`Raft::new`], [`Config`] | [`Restored`], [`RestartError`], [`NodeId`] |
+//! | Drive a member | [`Raft::step`], [`Input`], [`Effect`] | [`Effects`], [`Moment`], [`Time`], [`Raft::deadline`] |
+//! | Store the log | [`Persist`], [`Input::Persisted`] | [`HardState`], [`LogTerms`], [`Runs`], [`Source`], [`Ticket`] |
+//! | Exchange messages | [`Message`], [`Effect::Send`] | [`Effect::SendEntries`], [`Input::Receive`], [`Round`] |
+//! | Replicate commands | [`Input::Propose`], [`Effect::Apply`] | [`Position`], [`Term`], [`Index`], [`Refusal`] |
+//! | Serve linearizable reads | [`Input::Read`], [`Effect::ReadReady`] | [`ReadId`], [`ReadRefusal`] |
+//! | Change the members | [`Membership`], [`Change`] | [`ChangeRefusal`], [`Promotion`], [`NodeSet`], [`Zone`] |
+//! | Transfer leadership | [`Input::TransferLeadership`] | [`TransferOutcome`], [`TransferRefusal`] |
+//! | Compact the log and send snapshots | [`Input::Compacted`], [`Effect::SendSnapshot`] | [`Effect::Restore`], [`SnapshotOutcome`] |
+//! | Observe a member | [`Raft::role`], [`Raft::followers`] | [`Role`], [`Progress`], [`Note`] |
 //!
 //! # A tour with the paper
 //!
@@ -59,40 +112,6 @@
 //! can reach within bounds, and finds every rule that is broken on purpose
 //! (`docs/contributors/verification.md`, `docs/contributors/faults.md`). It accesses private state
 //! through `model_checking.rs`, which exists only with the feature `model-checking`.
-//!
-//! # Example: an election
-//!
-//! ```
-//! use driftless_raft::*;
-//!
-//! let membership = Membership::of([1, 2, 3].map(NodeId));
-//! let config = Config { pre_vote: false, ..Config::new(NodeId(1)) };
-//! let now = Moment { now: Time(0), random: 0 };
-//! let mut member = Raft::new(config, Restored::of(membership), now)?;
-//!
-//! // Start an election, as after an election timeout. The candidate first writes its new term
-//! // and its vote for itself.
-//! let mut effects = Effects::new();
-//! member.step(now, Input::Campaign, &mut effects);
-//! let Some(Effect::Persist(claim)) =
-//!     effects.list.iter().find(|effect| matches!(effect, Effect::Persist(_)))
-//! else {
-//!     panic!("a candidate writes its term and vote");
-//! };
-//! assert_eq!(claim.hard_state.voted_for, Some(NodeId(1)));
-//! assert!(!effects.list.iter().any(|effect| matches!(effect, Effect::Send { .. })));
-//!
-//! // Once the record is durable, it requests votes. One more vote is a majority.
-//! let ticket = claim.ticket;
-//! let mut effects = Effects::new();
-//! member.step(now, Input::Persisted { ticket }, &mut effects);
-//! let asked = effects.list.iter().filter(|effect| matches!(effect, Effect::Send { .. }));
-//! assert_eq!(asked.count(), 2);
-//! let message = Message::VoteReply { term: Term(1), vote_granted: true };
-//! member.step(now, Input::Receive { from: NodeId(2), message }, &mut Effects::new());
-//! assert_eq!(member.role(), Role::Leader);
-//! # Ok::<(), RestartError>(())
-//! ```
 #![cfg_attr(not(test), no_std)]
 #![forbid(unsafe_code)]
 

@@ -172,7 +172,7 @@ impl LogTerms {
         *self = Self::new(base, membership);
     }
 
-    /// The current membership: the newest one in the log, committed or not (thesis §4.1).
+    /// The current membership: the newest membership in the log, committed or not (thesis §4.1).
     pub fn membership(&self) -> &Membership {
         self.memberships.last().map_or(&self.base_membership, |entry| &entry.membership)
     }

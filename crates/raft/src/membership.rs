@@ -12,6 +12,21 @@ mod tests;
 /// The members of a cluster, and the role of each.
 ///
 /// All code that needs a quorum calls this type. No other code counts majorities.
+///
+/// # Examples
+///
+/// A quorum is a majority of the voters. A joint membership needs a majority of each set.
+///
+/// ```
+/// use driftless_raft::{Membership, NodeId};
+///
+/// let old = Membership::of([1, 2, 3].map(NodeId));
+/// assert!(old.is_quorum(|id| [1, 2].contains(&id.0)));
+///
+/// let joint = Membership { outgoing: old.voters, ..Membership::of([3, 4, 5].map(NodeId)) };
+/// assert!(!joint.is_quorum(|id| [1, 2].contains(&id.0)));
+/// assert!(joint.is_quorum(|id| [2, 3, 4].contains(&id.0)));
+/// ```
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Membership {
     /// The members whose votes and copies count. In a joint membership, C_new.

@@ -17,6 +17,44 @@ use crate::types::{Moment, NodeId, Term};
 /// with [`Input::Wake`] when [`deadline`](Self::deadline) has passed. Members are
 /// deterministic: equal members with equal inputs remain equal. They can be cloned, hashed and
 /// compared.
+///
+/// # Examples
+///
+/// The smallest host: a cluster of one member, whose disk completes each write at once.
+///
+/// ```
+/// use driftless_raft::*;
+///
+/// /// Runs a step and the steps that follow from it. Returns the last index to apply.
+/// fn drive(member: &mut Raft, moment: Moment, input: Input) -> Option<Index> {
+///     let (mut inputs, mut to_apply) = (std::collections::VecDeque::from([input]), None);
+///     while let Some(input) = inputs.pop_front() {
+///         let mut effects = Effects::new();
+///         member.step(moment, input, &mut effects);
+///         for effect in effects.list {
+///             match effect {
+///                 Effect::Persist(Persist { ticket, .. }) => {
+///                     // A real host writes and syncs the record first.
+///                     inputs.push_back(Input::Persisted { ticket });
+///                 }
+///                 Effect::Apply { through } => to_apply = Some(through),
+///                 _ => {}
+///             }
+///         }
+///     }
+///     to_apply
+/// }
+///
+/// let moment = Moment { now: Time(0), random: 0 };
+/// let restored = Restored::of(Membership::of([NodeId(1)]));
+/// let mut member = Raft::new(Config::new(NodeId(1)), restored, moment)?;
+///
+/// // The only voter elects itself at once. It commits a no-op entry, and then two commands.
+/// assert_eq!(drive(&mut member, moment, Input::Wake), Some(Index(1)));
+/// assert_eq!(member.role(), Role::Leader);
+/// assert_eq!(drive(&mut member, moment, Input::Propose { count: 2 }), Some(Index(3)));
+/// # Ok::<(), RestartError>(())
+/// ```
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Raft {
     pub(crate) server: ServerState,

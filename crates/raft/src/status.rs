@@ -94,7 +94,7 @@ impl Raft {
         &self.server.log_terms
     }
 
-    /// The current membership: the newest one in the log, committed or not.
+    /// The current membership: the newest membership in the log, committed or not.
     pub fn membership(&self) -> &Membership {
         self.server.log_terms.membership()
     }

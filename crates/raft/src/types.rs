@@ -111,6 +111,16 @@ impl Time {
 ///
 /// The term comes first, so the derived order *is* the paper's "at least as up-to-date"
 /// (§5.4.1): the later term wins, then the longer log.
+///
+/// # Examples
+///
+/// ```
+/// use driftless_raft::Position;
+///
+/// // A short log that ends in term 3 is more up-to-date than a long log that ends in term 2.
+/// assert!(Position::new(3, 5) > Position::new(2, 9));
+/// assert!(Position::new(3, 6) > Position::new(3, 5));
+/// ```
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Position {
     /// The term of the leader that created the entry.
@@ -158,6 +168,25 @@ pub struct HardState {
 }
 
 /// The configuration of a member, which is set once at its start.
+///
+/// # Examples
+///
+/// Begin with the defaults of [`Config::new`]. [`Raft::new`](crate::Raft::new) checks the timing.
+///
+/// ```
+/// use driftless_raft::*;
+///
+/// let start = |config| {
+///     let restored = Restored::of(Membership::of([1, 2, 3].map(NodeId)));
+///     Raft::new(config, restored, Moment { now: Time(0), random: 0 })
+/// };
+/// let config = Config { election_timeout_us: 2_000_000, ..Config::new(NodeId(1)) };
+/// assert!(start(config.clone()).is_ok());
+///
+/// // Heartbeats must be more frequent than elections.
+/// let config = Config { heartbeat_interval_us: 2_000_000, ..config };
+/// assert!(matches!(start(config), Err(RestartError::Timing { .. })));
+/// ```
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Config {
     /// The ID of this member.

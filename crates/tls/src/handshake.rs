@@ -12,7 +12,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 impl Tls {
-    /// Accepts the connection of a client. `address` is its address, if it has one.
+    /// Accepts the connection of a client. `address` is the client's address, if it has any.
     ///
     /// There is no time limit. A server with many clients passes this to [`in_turns`](crate::in_turns).
     pub async fn accept<S: AsyncRead + AsyncWrite + Unpin>(
@@ -34,7 +34,7 @@ impl Tls {
     }
 
     /// Opens a connection to the server at `authority`: `host:port`, or the path of a Unix socket.
-    /// Its certificate must be valid for the host, or for the name of the file.
+    /// The server's certificate must be valid for the host, or for the name of the file.
     ///
     /// There is no time limit.
     pub async fn connect<S: AsyncRead + AsyncWrite + Unpin>(

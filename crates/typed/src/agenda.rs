@@ -10,7 +10,7 @@ use std::time::Duration;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct TimerId(u64, u64);
 
-/// The time, and the commands that wait for a later one.
+/// The time, and the commands that wait for a later time.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Agenda<C> {
     elapsed_us: u64,

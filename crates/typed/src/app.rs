@@ -14,6 +14,9 @@ use std::time::Duration;
 /// Only the command, the state and the [`Context`] may influence `apply`. Do not use the system's
 /// clock, other random numbers, or the order of a `HashMap`. `apply` runs more than once for a command
 /// on each member, so it must have no effects outside of the state.
+///
+// The example needs a cluster, so `driftless` runs it.
+#[cfg_attr(not(doctest), doc = include_str!("examples/app.md"))]
 pub trait App: Default + Serialize + DeserializeOwned + Send + Sync + 'static {
     /// A change of the state.
     type Command: Serialize + DeserializeOwned + Send + Sync + 'static;
@@ -51,6 +54,9 @@ pub trait App: Default + Serialize + DeserializeOwned + Send + Sync + 'static {
 
 /// Reads for clients in other processes. They get no entry in the log. A member answers them if its
 /// state machine was created [`with_queries`](crate::Typed::with_queries).
+///
+// The example needs a cluster, so `driftless` runs it.
+#[cfg_attr(not(doctest), doc = include_str!("examples/queries.md"))]
 pub trait Queries: App {
     /// A question about the state.
     type Query: Serialize + DeserializeOwned;
@@ -62,12 +68,17 @@ pub trait Queries: App {
 }
 
 /// Events for which callers can wait, instead of polling. [`Context::emit`] sends an event.
+///
+/// `driftless::Subscription` has an example.
 pub trait Events: App {
     /// The value that a subscriber receives. Use `()` if the subscriber only has to wake up.
     type Event: Serialize + DeserializeOwned;
 }
 
 /// Time, timers, random numbers and events for [`App::apply`]. They are the same on every member.
+///
+// The example needs a cluster, so `driftless` runs it.
+#[cfg_attr(not(doctest), doc = include_str!("examples/context.md"))]
 pub struct Context<'a, A: App> {
     pub(crate) agenda: &'a mut Agenda<A::Command>,
     pub(crate) version: u32,

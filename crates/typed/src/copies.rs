@@ -1,9 +1,9 @@
 //! The copies of the state, which give snapshots without a pause (ADR 10).
 //!
-//! One copy serves, and its *twin* applies each batch after it. Neither is decoded, except when the member
-//! loads a snapshot. To freeze the state, the two change places, and the one that has answered is encoded.
-//! A *check copy* is what a restart would produce: it is decoded from the last snapshot, and accompanies
-//! the twin. If any of them disagree, snapshots are in doubt.
+//! One copy serves, and its *twin* applies each batch after it. Neither is decoded, except when the
+//! member loads a snapshot. To freeze the state, the two change places, and the copy that has
+//! answered is encoded. A *check copy* is what a restart would produce: it is decoded from the last
+//! snapshot, and accompanies the twin. If any of them disagree, snapshots are in doubt.
 
 use crate::app::App;
 use crate::feed::Feed;

@@ -15,7 +15,7 @@ pub enum CallError {
     /// The request is larger than the member accepts.
     #[error("the request has {bytes} bytes, but the limit is {bytes_max}")]
     TooLarge {
-        /// Its size.
+        /// The size of the request.
         bytes: u64,
         /// The largest accepted size.
         bytes_max: u64,

@@ -18,6 +18,13 @@ use std::time::Duration;
 type AnswerQuery<A> = fn(&Reader<A>, &[u8]) -> Result<Bytes, CallError>;
 
 /// The [`StateMachine`] for an [`App`].
+///
+/// The machine encodes commands and replies, runs the timers, and takes the snapshots. Pass a new
+/// value to each member that you start. Use [`with_queries`](Self::with_queries) if clients in
+/// other processes read the state.
+///
+// The example needs a cluster, so `driftless` runs it.
+#[cfg_attr(not(doctest), doc = include_str!("examples/typed.md"))]
 pub struct Typed<A: App> {
     reader: Reader<A>,
     /// The entry with this program's `Default`, until the cluster has its initial state.
@@ -36,7 +43,7 @@ pub struct Reader<A: App> {
 }
 
 impl<A: App> Typed<A> {
-    /// A machine in the initial state. A member restores the current one from its disk.
+    /// A machine in the initial state. A member restores the current state from its disk.
     pub fn new() -> Self {
         let (replica, mut state) = (Replica::<A>::default(), Vec::new());
         // A state that cannot be stored is reported with each attempt at a snapshot.

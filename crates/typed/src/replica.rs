@@ -193,7 +193,7 @@ impl<A: App> Replica<A> {
         Ok(result)
     }
 
-    /// Adopts the initial state of the cluster, unless it has one.
+    /// Adopts the initial state of the cluster, unless the replica has begun already.
     fn begin(&mut self, writer: u32, state: &[u8]) -> Result<(), String> {
         if !std::mem::replace(&mut self.has_begun, true) {
             let app = decode::<A, A>("initial state", state, writer, writer == A::VERSION)?;

@@ -29,19 +29,46 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime;
 
-/// The configuration of a member, for starting it.
+/// Configures and starts a member that has a data directory and a port for its peers.
 ///
-/// ```no_run
-/// # use driftless::machine::StateMachine;
-/// # fn start(machine: impl StateMachine) -> Result<(), driftless::StartError> {
-/// use driftless::{Builder, NodeId};
+/// Give every member the same cluster name and the same [`members`](Self::members), and its own ID
+/// and directory. [`start`](Self::start) returns the [`Running`] member. For tests without disks
+/// and sockets, use [`LocalCluster`](crate::LocalCluster).
 ///
-/// let running = Builder::new(NodeId(1), "my-cluster", "./data-1", machine)
-///     .member(NodeId(1), "10.0.0.1:7000")
-///     .member(NodeId(2), "10.0.0.2:7000")
-///     .member(NodeId(3), "10.0.0.3:7000")
-///     .start()?;
-/// let handle = running.handle();
+/// # Examples
+///
+/// A cluster of one member keeps its state across a restart. A cluster of three lists three peer
+/// addresses with fixed ports. `Counter` is the example of [`App`](crate::App).
+///
+/// ```
+/// # #[derive(Default, serde::Serialize, serde::Deserialize)]
+/// # struct Counter(u64);
+/// # impl driftless::App for Counter {
+/// #     type Command = u64;
+/// #     type Reply = u64;
+/// #     fn apply(&mut self, amount: u64, _: &mut driftless::Context<Self>) -> u64 {
+/// #         self.0 += amount;
+/// #         self.0
+/// #     }
+/// # }
+/// # #[tokio::main(flavor = "current_thread")]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// use driftless::{Builder, NodeId, Typed};
+///
+/// let directory = tempfile::tempdir()?;
+/// let start = || {
+///     Builder::new(NodeId(1), "counter", directory.path(), Typed::<Counter>::new())
+///         .members(["127.0.0.1:0"])
+///         .start()
+/// };
+///
+/// let member = start()?;
+/// member.handle().call(5).await?;
+/// member.stop().await;
+///
+/// let member = start()?;
+/// assert_eq!(member.handle().read(|counter| counter.0).await?, 5);
+/// member.stop().await;
 /// # Ok(()) }
 /// ```
 pub struct Builder<M> {

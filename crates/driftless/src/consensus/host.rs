@@ -20,7 +20,7 @@ pub(crate) trait Host: Send + 'static {
     fn flush(&mut self, moment: Moment, actions: &mut Vec<Action>);
     /// When to send [`Event::Wake`].
     fn deadline(&self) -> Option<Time>;
-    /// Its status.
+    /// The node's status.
     fn status(&self) -> Status;
     /// The members, as of the last applied entry.
     fn members(&self) -> Members;
@@ -55,7 +55,7 @@ pub(crate) trait Host: Send + 'static {
     fn demand_snapshot(&mut self, _: &mut Vec<Action>) -> Index {
         Index(0)
     }
-    /// Whether new reads would only wait for the confirmation of earlier ones.
+    /// Whether new reads would only wait for the confirmation of earlier reads.
     fn is_confirming_reads(&self) -> bool;
     /// The results of comparing the members' states.
     fn comparison(&self) -> Option<&Comparison> {

@@ -90,7 +90,7 @@ pub(crate) fn log_pause(late: Duration, id: impl FnOnce() -> NodeId) {
     }
 }
 
-/// Logs and counts a change of role, term or leader. `election` is the one that caused it.
+/// Logs and counts a change of role, term or leader. `election` is the election that caused it.
 pub(crate) fn log_leadership(
     before: &Status,
     now: &Status,

@@ -232,7 +232,8 @@ impl Inbox {
         self.state.lock().defers_reads = defers_reads;
     }
 
-    /// Ready if there are messages that cannot wait. Otherwise, `context` is woken by the next one.
+    /// Ready if there are messages that cannot wait. Otherwise, `context` is woken by the next
+    /// message.
     pub(crate) fn poll_waiting(&self, context: &mut Context<'_>) -> Poll<()> {
         let mut state = self.state.lock();
         if self.needs_turn(&state) {

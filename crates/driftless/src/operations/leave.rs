@@ -44,8 +44,8 @@ impl<M: StateMachine> Handle<M> {
         }
     }
 
-    /// As leader: transfers leadership to the voter that lags least, or else to another one. If none
-    /// takes over, the removal still works, because a removed leader steps down.
+    /// As leader: transfers leadership to the voter that lags least, or else to another voter. If
+    /// none takes over, the removal still works, because a removed leader steps down.
     async fn hand_over(&self, deadline: Instant) {
         let members = self.members().members;
         let is_voter = |id| members.get(&id).is_some_and(|it| it.kind == MemberKind::Voter);

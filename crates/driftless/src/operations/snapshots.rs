@@ -35,8 +35,8 @@ pub enum SnapshotError {
 }
 
 impl<M: StateMachine> Handle<M> {
-    /// Takes a snapshot of all entries that this member has applied, unless it has one. Returns its
-    /// last entry once it is durable. Commands are applied meanwhile.
+    /// Takes a snapshot of all entries that this member has applied, unless such a snapshot exists.
+    /// Returns its last entry once it is durable. Commands are applied meanwhile.
     ///
     /// The [timeout](Self::with_timeout) does not limit the time for writing. Dropping the future
     /// does not cancel the snapshot.

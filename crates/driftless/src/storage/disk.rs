@@ -16,7 +16,7 @@ mod tests;
 pub(crate) const LOCK: &str = "lock";
 /// Exists until a restore is complete.
 pub(crate) const RESTORING: &str = "restoring";
-/// Written by the log. A copy of a directory may lack the lock file, but has this one.
+/// Written by the log. A copy of a directory may lack the lock file, but has this file.
 const IDENTITY: &str = "identity";
 pub(crate) const SNAPSHOTS: &str = "snapshots";
 /// Other users must not read the data.

@@ -45,7 +45,7 @@ pub(crate) struct SnapshotOutcome<M> {
 pub(crate) trait SnapshotFiles<M>: Send + 'static {
     /// Executes one job.
     fn run(&mut self, work: SnapshotWork<M>) -> SnapshotOutcome<M>;
-    /// Does a part of a job for a comparison. Returns the result after the last one.
+    /// Does a part of a job for a comparison. Returns the result after the last part.
     fn compare(&mut self, job: &mut ComparisonJob) -> Option<ComparisonDone>;
 }
 

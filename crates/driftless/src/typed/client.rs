@@ -22,6 +22,51 @@ use std::time::Duration;
 /// over when its member fails. Its clones share one connection, on which any number of calls run at
 /// once and in any order. The client works with any executor: the connections of all clients in a
 /// process have a thread of their own.
+///
+/// # Examples
+///
+/// A member and its client, which usually runs in another process. `Counter` is the example of
+/// [`App`], with a [query](Queries) for its value.
+///
+/// ```
+/// # #[derive(Default, serde::Serialize, serde::Deserialize)]
+/// # struct Counter(u64);
+/// # impl driftless::App for Counter {
+/// #     type Command = u64;
+/// #     type Reply = u64;
+/// #     fn apply(&mut self, amount: u64, _: &mut driftless::Context<Self>) -> u64 {
+/// #         self.0 += amount;
+/// #         self.0
+/// #     }
+/// # }
+/// # impl driftless::Queries for Counter {
+/// #     type Query = ();
+/// #     type Answer = u64;
+/// #     fn query(&self, (): ()) -> u64 { self.0 }
+/// # }
+/// # #[tokio::main(flavor = "current_thread")]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// use driftless::{Builder, Client, NodeId, Typed};
+///
+/// let directory = tempfile::tempdir()?;
+/// let machine = Typed::<Counter>::with_queries();
+/// let member = Builder::new(NodeId(1), "counter", directory.path(), machine)
+///     .members(["127.0.0.1:0"])
+///     .listen_for_clients("127.0.0.1:0")
+///     .start()?;
+/// let address = member.client_address().expect("the member listens for clients");
+///
+/// let client = Client::<Counter>::connect("counter", address.to_string()).await?;
+/// assert_eq!(client.call(5).await?, 5);
+///
+/// // A command with an ID is applied once, even if the application repeats the call.
+/// let id = client.request_id().await?;
+/// assert_eq!(client.call_once(id, 2).await?, 7);
+/// assert_eq!(client.call_once(id, 2).await?, 7);
+/// assert_eq!(client.query(()).await?, 7);
+/// member.stop().await;
+/// # Ok(()) }
+/// ```
 pub struct Client<A> {
     task: Arc<CallerTask>,
     timeout: Duration,

@@ -17,6 +17,41 @@ use std::time::Duration;
 /// [`Client::subscribe`](crate::Client::subscribe) return it.
 ///
 /// Subscribe first, and then check the state or try a command. No later change is missed then.
+///
+/// # Examples
+///
+/// A subscriber waits for the changes of a counter, without polling.
+///
+/// ```
+/// use driftless::{App, Context, Events, LocalCluster, Notice, Typed};
+/// use serde::{Deserialize, Serialize};
+///
+/// #[derive(Default, Serialize, Deserialize)]
+/// struct Counter(u64);
+///
+/// impl App for Counter {
+///     type Command = u64;
+///     type Reply = ();
+///
+///     fn apply(&mut self, amount: u64, context: &mut Context<Self>) {
+///         self.0 += amount;
+///         context.emit("total", &self.0);
+///     }
+/// }
+///
+/// impl Events for Counter {
+///     type Event = u64;
+/// }
+///
+/// # #[tokio::main(flavor = "current_thread")]
+/// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
+/// let cluster = LocalCluster::start(3, |_| Typed::<Counter>::new())?;
+/// let counter = cluster.leader().await;
+/// let mut totals = counter.subscribe("total").await?;
+/// counter.call(5).await?;
+/// assert_eq!(totals.next().await?, Notice::Events(vec![5]));
+/// # Ok(()) }
+/// ```
 pub struct Subscription<A: Events>(Source<A>);
 
 /// The next item of a [`Subscription`]: events, or a gap.
@@ -44,8 +79,8 @@ struct Remote {
 type Waiting = Pin<Box<dyn Future<Output = Result<Bytes, CallError>> + Send + Sync>>;
 
 impl<A: Events> Handle<Typed<A>> {
-    /// Subscribes to the events that [`Context::emit`](crate::Context::emit) sends to `topic` from now on.
-    /// They arrive when this member applies them, and so not while it is cut off.
+    /// Subscribes to the events that [`Context::emit`](crate::Context::emit) sends to `topic` from
+    /// now on. The events arrive when this member applies them, and so not while it is cut off.
     pub async fn subscribe(&self, topic: impl AsRef<[u8]>) -> Result<Subscription<A>, CallError> {
         self.read_barrier(self.deadline()).await.map_err(read_error)?;
         Ok(Subscription(Source::Member(self.clone(), self.reader().cursor(topic.as_ref(), None))))

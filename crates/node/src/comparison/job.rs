@@ -50,7 +50,7 @@ impl ComparisonJob {
         Self { at, frozen, hasher: None, piece: Vec::new() }
     }
 
-    /// Does a part of the work. Returns the result after the last one.
+    /// Does a part of the work. Returns the result after the last part.
     pub(crate) fn advance(&mut self, disk: &impl Disk) -> Option<ComparisonDone> {
         let result = if self.hasher.is_some() {
             JobResult::Digest(self.hash_piece().transpose()?.map_err(|error| error.to_string()))

@@ -106,7 +106,7 @@ impl ChangeRequest {
         self.sent.is_some_and(|sent| sent.request == request)
     }
 
-    /// Whether later changes must wait for this one. They do not if an earlier request may have
+    /// Whether later changes must wait for this change. They do not if an earlier request may have
     /// been accepted without this member's knowledge. In that case, the leader may refuse the
     /// change for now or may have made it already, and only the deadline is certain to end the
     /// wait.

@@ -40,7 +40,7 @@ pub(crate) struct Changes {
 
 impl Changes {
     /// The numbers of requests start at `first_request`, so that a reply to an earlier process is
-    /// not mistaken for a reply to this one.
+    /// not mistaken for a reply to this process.
     pub(crate) fn new(first_request: u64, committed_at_start: Index) -> Self {
         Self {
             requests: Vec::new(),

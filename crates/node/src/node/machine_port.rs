@@ -1,4 +1,4 @@
-//! Passes batches to the state machine, on the node's own thread or on another one.
+//! Passes batches to the state machine, on the node's own thread or on another thread.
 
 use crate::apply::PendingSidecar;
 use crate::node::Node;

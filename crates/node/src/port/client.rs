@@ -115,7 +115,7 @@ pub enum RequestError {
     /// The command is larger than this cluster accepts. Nothing was done.
     #[error("the command has {bytes} bytes, the limit is {bytes_max}")]
     TooLarge {
-        /// Its size in bytes.
+        /// The command's size in bytes.
         bytes: usize,
         /// The largest accepted size.
         bytes_max: usize,
@@ -189,7 +189,7 @@ pub enum RequestError {
          until it has recovered"
     )]
     Corrupt,
-    /// The state machine is a typed one, which takes no bytes. Nothing was done.
+    /// The state machine is typed, and takes no bytes. Nothing was done.
     #[error("a typed state machine takes no bytes: use `call` instead of `propose`")]
     NotTyped,
 }

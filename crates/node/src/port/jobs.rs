@@ -141,7 +141,7 @@ pub enum SnapshotJob {
     ReadChunk {
         /// The receiver.
         to: NodeId,
-        /// The snapshot. If it no longer exists, the newest one is read from its start.
+        /// The snapshot. If it no longer exists, the newest snapshot is read from its start.
         snapshot: Position,
         /// The offset of the chunk.
         offset: u64,

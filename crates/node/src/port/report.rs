@@ -136,7 +136,7 @@ pub enum Report {
     LogKept(String),
     /// The initial state is larger than a command may be, so it is not in the log.
     InitialStateNotLogged {
-        /// Its size.
+        /// The size of the initial state.
         bytes: usize,
         /// The size of the largest command.
         bytes_max: usize,
@@ -161,14 +161,14 @@ pub enum Report {
     MajorityInOtherCluster,
     /// The state of a member differs from that of the majority.
     StateDiffers {
-        /// The member, which may be this one.
+        /// The member, which may be the reporting member.
         member: NodeId,
         /// The entry at which the states were compared.
         at: Index,
     },
     /// A member whose state differed has the state of the majority again.
     StateAgrees {
-        /// The member, which may be this one.
+        /// The member, which may be the reporting member.
         member: NodeId,
     },
     /// The states of voters differ, and no majority of them agrees.
@@ -178,7 +178,8 @@ pub enum Report {
     },
     /// The state of this member, which differs, was written to a file.
     StateSetAside {
-        /// Its name in the directory of the log. It contains a snapshot of the state machine.
+        /// The file's name in the directory of the log. The file contains a snapshot of the state
+        /// machine.
         file: String,
     },
     /// That file could not be written. The state is not replaced before a retry succeeds.

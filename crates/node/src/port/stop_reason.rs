@@ -51,7 +51,8 @@ pub enum StopReason {
     },
     /// The state machine cannot continue with this program.
     MachineFailed {
-        /// The entry that it could not apply, or the last one in the snapshot that it could not load.
+        /// The entry that it could not apply, or the last entry in the snapshot that it could not
+        /// load.
         entry: Index,
         /// The cause and the remedy.
         why: String,

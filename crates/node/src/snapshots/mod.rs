@@ -389,7 +389,8 @@ impl Snapshots {
         }
     }
 
-    /// `from` has `received` bytes. Returns whether this transfer must give way to another one.
+    /// `from` has `received` bytes. Returns whether this transfer must give way to another
+    /// transfer.
     ///
     /// If two members send snapshots, each makes the receiver discard the chunks of the other. The
     /// transfer that the leader requested continues.

@@ -40,7 +40,7 @@ struct Sent {
     end: (Position, u64),
     bytes: u64,
     at: Time,
-    /// The chunks that were in flight then, including this one.
+    /// The chunks that were in flight then, including this chunk.
     in_flight: u64,
 }
 

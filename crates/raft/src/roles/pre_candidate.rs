@@ -16,7 +16,7 @@ pub(crate) struct PreCandidate {
     pub(crate) pre_votes: BTreeSet<NodeId>,
     /// When to retry.
     pub(crate) election_deadline: Time,
-    /// The number of failed attempts before this one.
+    /// The number of failed attempts before this attempt.
     pub(crate) tries: u8,
 }
 

@@ -118,7 +118,7 @@ impl Link {
         it.expiry().or((!it.attempts.is_empty()).then_some(it.probe_at))
     }
 
-    /// Probes a member, leaves a silent one, and dials the next one if requests wait.
+    /// Probes a member, leaves a silent member, and dials the next member if requests wait.
     pub(super) fn advance(&mut self, now: Time, is_needed: bool, outcomes: &mut Vec<Outcome>) {
         let is_due = self.deadline(false).is_some_and(|at| at <= now);
         if is_due && self.connection.as_ref().is_some_and(|it| it.expiry().is_none()) {

@@ -35,7 +35,7 @@ const EVENT_OUTPUT_BYTES: usize = 256 << 10;
 pub trait Host {
     /// The ID of the member, and that of its leader.
     fn ids(&self) -> (NodeId, Option<NodeId>);
-    /// The members, as far as this one has applied the log.
+    /// The members, as far as this member has applied the log.
     fn members(&self) -> Members;
     /// The versions that they have agreed on.
     fn agreed(&self) -> Versions;
