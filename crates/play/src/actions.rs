@@ -3,7 +3,7 @@
 
 use crate::client::Ask;
 use crate::event::{Loss, Refused, StepEvent};
-use crate::host::{Payload, Trigger};
+use crate::input::{Payload, Trigger};
 use crate::machine::Operation;
 use crate::mutations;
 use crate::run::{ActionKind, MembershipChange, RunTime};
@@ -13,7 +13,7 @@ use driftless_raft::{Change, Input, NodeId, Raft, Restored, Role};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
-/// What follows from an action, after its step is recorded.
+/// The consequence of an action, which follows after its step is recorded.
 enum Consequence {
     Input(NodeId, Input),
     Lose(Vec<u64>, Loss),
@@ -443,7 +443,7 @@ impl MembershipChange {
 }
 
 impl ActionKind {
-    /// The server that it concerns, if it is one.
+    /// The server that the action concerns, if it concerns a single server.
     fn server(&self) -> Option<u64> {
         match self {
             Self::Crash { server, .. }

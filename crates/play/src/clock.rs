@@ -5,8 +5,8 @@ use driftless_raft::Time;
 
 const MILLION: u64 = 1_000_000;
 
-/// What every clock shows at the beginning of a run: later than any timeout, so that times before the
-/// beginning are not negative.
+/// The time that every clock shows at the beginning of a run: later than any timeout, so that times
+/// before the beginning are not negative.
 const FIRST: Time = Time(1_000 * MILLION);
 
 /// A clock that advances by `rate_ppm` microseconds in a million.
@@ -23,7 +23,7 @@ impl Clock {
         Self { rate_ppm: to_ppm(speed), since: 0, shown: FIRST }
     }
 
-    /// What it shows.
+    /// The time that the clock shows at `now`.
     pub(crate) fn at(&self, now: RunTime) -> Time {
         self.shown.after(now.saturating_sub(self.since) * self.rate_ppm / MILLION)
     }

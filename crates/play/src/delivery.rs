@@ -2,7 +2,7 @@
 
 use crate::client::Ask;
 use crate::event::{Letter, Loss, StepEvent};
-use crate::host::{Payload, Trigger};
+use crate::input::{Payload, Trigger};
 use crate::machine::Command;
 use crate::network::{Body, End, Packet};
 use crate::random::{between, random};
@@ -76,7 +76,7 @@ impl World {
         }
     }
 
-    /// Delivers a message now. `cause` is the visitor's action, if there was one.
+    /// Delivers a message now. `cause` is the visitor's action, if any.
     pub(crate) fn deliver(&mut self, message: u64, cause: Option<usize>) {
         let Some(packet) = self.network.packets.get(&message).cloned() else { return };
         let (from, to) = (packet.from, packet.to);
@@ -127,7 +127,7 @@ impl World {
         self.observe_message(message);
     }
 
-    /// Whether both servers accept messages of the other one. Servers refuse a member that lost its
+    /// Whether both servers accept each other's messages. Servers refuse a member that lost its
     /// disk, until the membership names the new disk.
     fn accepts_disks(&self, from: End, to: NodeId) -> bool {
         let Some(from) = from else { return true };

@@ -193,7 +193,7 @@ mod tests {
                 assert!(breaks_rules || !is_wrong, "seed {seed}: {}", step.event);
             }
             assert!(steps.is_sorted_by_key(|step| step.at), "seed {seed}");
-            // Changes after the last step belong to the next one.
+            // Changes after the last step belong to the next step.
             merge(&mut restored, world.recorder.pending());
             assert_eq!(&restored, world.recorder.seen(&[]), "seed {seed}");
         }

@@ -1,4 +1,4 @@
-//! What can happen in a step: as JSON for the page, and as text for a terminal.
+//! The events of a step: as JSON for the page, and as text for a terminal.
 
 use crate::decision::Decision;
 use crate::network::{Body, End, Packet};
@@ -92,7 +92,7 @@ pub(crate) enum Loss {
     UnknownDisk,
 }
 
-/// A safety property of Figure 3, or one that a client relies on.
+/// A safety property of Figure 3, or a property that a client relies on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Property {
     ElectionSafety,

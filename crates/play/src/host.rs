@@ -2,7 +2,8 @@
 
 use crate::decision::{Before, Decision, explain};
 use crate::event::{Loss, StepEvent};
-use crate::machine::{Command, Machine};
+use crate::input::{Payload, Trigger};
+use crate::machine::Machine;
 use crate::network::{Body, Snapshot};
 use crate::random::random;
 use crate::recorder::see_decision;
@@ -15,32 +16,6 @@ use driftless_raft::{
 };
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
-
-/// What an input contains that the algorithm does not see.
-#[derive(Default)]
-pub(crate) struct Payload {
-    /// The commands of the entries that arrived.
-    pub(crate) commands: BTreeMap<Position, Command>,
-    /// The client's request, and its command.
-    pub(crate) proposal: Option<(u64, Command)>,
-    /// The snapshot that arrived.
-    pub(crate) snapshot: Option<Rc<Snapshot>>,
-}
-
-/// Why an input happens: the step to record for it, and the step that caused it.
-#[derive(Default)]
-pub(crate) struct Trigger {
-    pub(crate) event: Option<StepEvent>,
-    pub(crate) rule: Option<&'static str>,
-    pub(crate) cause: Option<usize>,
-}
-
-impl Trigger {
-    /// An input that follows from a step, and has none of its own.
-    pub(crate) fn of(cause: usize) -> Self {
-        Self { cause: Some(cause), ..Self::default() }
-    }
-}
 
 impl World {
     /// Starts the process of a server from its disk.
@@ -129,7 +104,7 @@ impl World {
         self.record(Some(id), StepEvent::Stopped { reason }, None, cause);
     }
 
-    /// Records the step of an input, and one for each decision. The state of the server changes with
+    /// Records the step of an input, and a step for each decision. The state of the server changes with
     /// the last of them. Returns its number.
     fn record_decisions(
         &mut self,

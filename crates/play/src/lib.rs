@@ -16,8 +16,8 @@
 //!
 //! `world.rs` has the cluster and the queue of events. `host.rs` passes inputs to the algorithm, records
 //! its decisions and carries out its effects. `delivery.rs` moves messages, `client.rs` is the client,
-//! and `actions.rs` does what the visitor wants. `recorder.rs` records the steps. `safety.rs` checks the
-//! safety properties. `explore.rs` lets the model checker find a run that violates one.
+//! and `actions.rs` does what the visitor wants. `recorder.rs` records the steps. `safety/` checks the
+//! safety properties. `explore.rs` lets the model checker find a run that violates a property.
 //! `recording.rs` records the end of a run of another simulator in the same form, so that the lesson
 //! can show it.
 
@@ -31,6 +31,7 @@ mod event;
 mod explore;
 mod guard;
 mod host;
+mod input;
 mod machine;
 mod mutations;
 mod network;

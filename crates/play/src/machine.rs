@@ -13,7 +13,7 @@ pub(crate) struct Command {
     pub(crate) operation: Operation,
 }
 
-/// What a command does.
+/// The effect of a command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Operation {
     Write { key: String, value: String },

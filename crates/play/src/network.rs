@@ -9,7 +9,7 @@ use std::rc::Rc;
 /// A server; `None` is the client.
 pub(crate) type End = Option<NodeId>;
 
-/// What a message says.
+/// The content of a message.
 #[derive(Clone, Debug)]
 pub(crate) enum Body {
     /// Between two servers. The host adds the commands of the entries, or the data of the snapshot.

@@ -37,7 +37,7 @@ pub(crate) struct Recorder {
     pub(crate) steps: Vec<Step>,
     pub(crate) start: Value,
     state: Value,
-    /// What has changed since the last step.
+    /// The changes since the last step.
     pending: Value,
     /// The number of values that were compared or recorded. Time and memory grow with it.
     pub(crate) work: usize,
@@ -52,7 +52,7 @@ impl Default for Recorder {
 }
 
 impl Recorder {
-    /// The recorded state is the one before the first step.
+    /// The recorded state is the state before the first step.
     pub(crate) fn begin(&mut self) {
         self.start = self.state.clone();
         self.pending = json!({});
@@ -73,7 +73,7 @@ impl Recorder {
         compose(&mut self.pending, nested);
     }
 
-    /// The same for an object. Its field `kept` is recorded on its own, because it is large.
+    /// Records the changes of an object. Its field `kept` is recorded on its own, because it is large.
     pub(crate) fn see_except(&mut self, kept: &str, path: &[&str], now: Value) {
         let mut held = &mut self.state;
         for key in path {
@@ -95,7 +95,7 @@ impl Recorder {
         path.iter().fold(&self.state, |value, key| &value[*key])
     }
 
-    /// Adds a step, which contains all changes since the last one. Returns its number.
+    /// Adds a step, which contains all changes since the last step. Returns its number.
     pub(crate) fn record(
         &mut self,
         at: RunTime,
@@ -157,7 +157,7 @@ pub(crate) fn see_decision(recorder: &mut Recorder, id: NodeId, decision: &Decis
     }
 }
 
-/// The number of values in this one. Long texts count for more.
+/// The number of values in this JSON value. Long texts count for more.
 fn size(value: &Value) -> usize {
     match value {
         Value::Array(values) => 1 + values.iter().map(size).sum::<usize>(),

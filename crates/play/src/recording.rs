@@ -24,7 +24,7 @@ const LOG_ENTRIES: u64 = 40;
 pub struct Recording {
     recorder: Recorder,
     steps_max: usize,
-    /// The number of steps before the ones that are kept.
+    /// The number of steps before the steps that are kept.
     forgotten: usize,
     /// When the last of those happened, and the last step of all.
     from: RunTime,
@@ -60,7 +60,7 @@ pub struct Write {
     pub number: u64,
     /// Term and vote after it.
     pub hard_state: HardState,
-    /// The entries from this one on are deleted first.
+    /// The entries from this index on are deleted first.
     pub truncate_from: Option<Index>,
     /// The first and the last new entry.
     pub entries: Option<(Index, Index)>,
@@ -88,7 +88,7 @@ pub enum Letter {
     Text(String),
 }
 
-/// What is known of a server since its last step.
+/// The known state of a server since its last step.
 #[derive(Default)]
 struct Seen {
     before: Option<Before>,
@@ -456,7 +456,7 @@ impl Recording {
         }
     }
 
-    /// Compares the state of a server with the recorded one.
+    /// Compares the state of a server with the recorded state.
     fn see(&mut self, at: RunTime, id: NodeId, server: &ServerView<'_>, with_log: bool) {
         let key = id.0.to_string();
         let next = self.forgotten + self.recorder.steps.len();
@@ -489,7 +489,7 @@ impl Recording {
         self.recorder.see_except("log", &["servers", &key], state);
     }
 
-    /// Records the entries that changed. Only the last ones are kept.
+    /// Records the entries that changed. Only the last entries are kept.
     fn see_log(&mut self, id: NodeId, log: &LogTerms) {
         let Some(seen) = self.servers.get_mut(&id) else { return };
         if seen.log == *log {

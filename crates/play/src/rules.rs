@@ -1,4 +1,4 @@
-//! The rules of the paper and the thesis, and the line of code that carries out each one.
+//! The rules of the paper and the thesis, and the line of code that carries out each rule.
 
 mod generated;
 

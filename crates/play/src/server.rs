@@ -29,7 +29,7 @@ pub(crate) struct Server {
     pub(crate) log_seen: LogTerms,
 }
 
-/// What remains after a crash.
+/// The state of a server that survives a crash.
 pub(crate) struct Disk {
     pub(crate) restored: Restored,
     pub(crate) snapshot: Option<Rc<Snapshot>>,
@@ -39,7 +39,7 @@ pub(crate) struct Disk {
     pub(crate) lost: u64,
 }
 
-/// What is in memory.
+/// The state of a server in memory.
 pub(crate) struct Process {
     pub(crate) raft: Raft,
     pub(crate) machine: Machine,
@@ -120,7 +120,7 @@ impl Server {
         self.process.as_ref().is_some_and(|process| !process.is_suspended)
     }
 
-    /// The log in memory or, while it is down, the one on disk.
+    /// The log in memory or, while it is down, the log on disk.
     pub(crate) fn log(&self) -> &LogTerms {
         self.raft().map_or(&self.disk.restored.trail, Raft::log_terms)
     }

@@ -32,7 +32,7 @@ pub struct ProcessView<'a> {
     pub when: &'a dyn Fn(Time) -> Option<u64>,
 }
 
-/// What a restart would find, and the writes on their way.
+/// The state that a restart would find on a disk, and the pending writes.
 #[derive(Clone, Copy)]
 pub struct DiskView<'a> {
     /// Term and vote.
@@ -43,12 +43,12 @@ pub struct DiskView<'a> {
     pub writes: usize,
     /// Writes take this many times as long.
     pub factor: f64,
-    /// Whether the disk replaces a lost one, and the server is not readmitted yet.
+    /// Whether the disk replaces a lost disk, and the server is not readmitted yet.
     pub is_replaced: bool,
 }
 
 impl<'a> ServerView<'a> {
-    /// The log in memory or, while the server is down, the one on disk.
+    /// The log in memory or, while the server is down, the log on disk.
     pub(crate) fn log(&self) -> &'a LogTerms {
         self.process.map_or(self.disk.log, |process| process.raft.log_terms())
     }

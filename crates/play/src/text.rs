@@ -13,7 +13,7 @@ use std::fmt::Write as _;
 /// The steps of a run as text.
 #[derive(Clone, Debug)]
 pub struct Narration {
-    /// A line for each step, then one for each server at the end.
+    /// A line for each step, then a line for each server at the end.
     pub lines: Vec<String>,
     /// Whether all safety properties hold.
     pub is_safe: bool,

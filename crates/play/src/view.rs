@@ -115,7 +115,7 @@ fn body(body: &Body) -> Value {
     }
 }
 
-/// What the client learns.
+/// The result that the client receives.
 pub(crate) fn result(value: Option<&str>) -> Value {
     object([("value", json!(value))])
 }

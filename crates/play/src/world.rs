@@ -4,7 +4,7 @@ use crate::client::Client;
 use crate::clock::Clock;
 use crate::event::{Breach, StepEvent};
 use crate::guard::{Guard, Stop};
-use crate::host::{Payload, Trigger};
+use crate::input::{Payload, Trigger};
 use crate::machine::{Command, Operation};
 use crate::network::Network;
 use crate::recorder::Recorder;
@@ -192,8 +192,8 @@ impl World {
         }
     }
 
-    /// Compares the state of a server with the recorded one. A log entry that is being written appears
-    /// only with its write.
+    /// Compares the state of a server with the recorded state. A log entry that is being written
+    /// appears only with its write.
     pub(crate) fn observe(&mut self, id: NodeId, with_log: bool) {
         let now = self.now;
         let Some(server) = self.servers.get_mut(&id) else { return };
@@ -217,7 +217,7 @@ impl World {
         }
     }
 
-    /// Compares the links that are cut with the recorded ones.
+    /// Compares the links that are cut with the recorded links.
     pub(crate) fn observe_links(&mut self) {
         let name = |(from, to): &(NodeId, NodeId)| (format!("{}>{}", from.0, to.0), json!(true));
         let cut = self.network.cut.iter().map(name).collect();

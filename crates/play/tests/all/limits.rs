@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 /// An answer that a page can read in a second or two.
 const BYTES_MAX: usize = 256 << 20;
 
-/// The error for this run, if there is one.
+/// The error for this run, if any.
 fn error(run: &Value) -> Option<String> {
     let text = call("evaluate", &run.to_string(), &[]);
     assert!(text.len() < BYTES_MAX, "{} MB", text.len() >> 20);
