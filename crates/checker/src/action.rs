@@ -33,7 +33,7 @@ pub enum Action {
     Sync(usize),
     /// A member crashes after this number of its writes in flight are durable, and restarts.
     Crash(usize, usize),
-    /// A member loses its disk and restarts with an empty one.
+    /// A member loses its disk and restarts with an empty disk.
     LoseDisk(usize),
     /// Time passes: one of the clock steps in [`Rules`](crate::Rules).
     AdvanceClocks(usize),
@@ -68,7 +68,7 @@ impl Action {
         }
     }
 
-    /// The member that the action concerns, if there is only one.
+    /// The member that the action concerns, if it concerns a single member.
     pub fn member(self) -> Option<usize> {
         match self {
             Self::Campaign(id)

@@ -1,13 +1,13 @@
 //! The search for wide bounds. It uses the members, steps and invariants of the plain search. But
 //! it stores a state as an array of numbers, and of two comparable states, it expands only the
-//! greater one.
+//! greater state.
 //!
 //! **Greater.** Of two states with the same members and the same history, one is greater if it has
 //! every message of the other, and if every action may occur at least as often. Messages may be
 //! lost and actions need not occur, so every run that is possible from the lesser state is also
-//! possible from the greater one. No action requires that a message is missing or that a bound is
+//! possible from the greater state. No action requires that a message is missing or that a bound is
 //! used up, and no invariant depends on either. So a violation that follows from the lesser state
-//! also follows from the greater one. A state is *maximal* if the search knows no greater one.
+//! also follows from the greater state. A state is *maximal* if the search knows no greater state.
 //!
 //! Every distinct member, message, history and set of messages has a number. The step of a
 //! member is computed once, by the code of the plain search, and looked up afterwards.
@@ -279,7 +279,7 @@ impl<'a> DeepSearch<'a> {
         !self.replaces_disks || self.start.rules.accepts_link(envelope, member)
     }
 
-    /// Takes one step, and stores the next state if no greater one is known.
+    /// Takes one step, and stores the next state if no greater state is known.
     fn take(
         &mut self,
         state: &PackedState,

@@ -160,7 +160,7 @@ impl Rules {
     }
 
     /// The ticket of a member's newest write, if [`Mutation::CompletesOutOfOrder`] reports it
-    /// as durable before the older ones.
+    /// as durable before the older writes.
     pub(crate) fn completed_early(&self, member: &HostedMember) -> Option<Ticket> {
         let HostedMember { raft, writes, .. } = member;
         let is_early = self.mutation == Some(Mutation::CompletesOutOfOrder)

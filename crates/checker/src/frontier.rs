@@ -74,7 +74,7 @@ impl Frontier {
         self.states += 1;
     }
 
-    /// The state that is stored at `at`, with its number, and the position of the next one. `like`
+    /// The state that is stored at `at`, with its number, and the position of the next state. `like`
     /// provides the fields that are equal in all states.
     pub(crate) fn unpack(&self, at: usize, like: &State) -> Option<(u32, State, usize)> {
         let (head, rest) = self.words.get(at..)?.split_at_checked(4)?;

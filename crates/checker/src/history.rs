@@ -54,7 +54,7 @@ impl History {
         self.promised.remove(&id);
     }
 
-    /// The ID of the next read. With [`Mutation::ReusesReadId`], the ID of an earlier one.
+    /// The ID of the next read. With [`Mutation::ReusesReadId`], the ID of an earlier read.
     pub(crate) fn next_read(&self, mutation: Option<Mutation>) -> ReadId {
         let is_reused = mutation == Some(Mutation::ReusesReadId);
         ReadId(if is_reused { 1 } else { self.reads_asked + 1 })
@@ -236,7 +236,7 @@ pub(crate) struct Promise {
 }
 
 impl Promise {
-    /// The promise that `id` makes by sending `message`, if it makes one.
+    /// The promise that `id` makes by sending `message`, if any.
     pub(crate) fn of(id: NodeId, to: NodeId, message: &Message) -> Option<Self> {
         let (term, vote) = match *message {
             Message::RequestVote { term, .. } => (term, Some(id)),

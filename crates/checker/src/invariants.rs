@@ -59,7 +59,7 @@ pub(crate) fn check_commit<'a>(
 }
 
 /// No quorum lacks a committed entry. (This does not mean that a quorum stores it: if the
-/// membership under which it was committed is truncated, only half of the previous one may store
+/// membership under which it was committed is truncated, only half of the previous membership may store
 /// it.)
 fn committed(members: &[&HostedMember], history: &History) -> Check {
     for &(position, _) in &history.committed {

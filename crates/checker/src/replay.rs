@@ -258,7 +258,7 @@ impl Parser<'_> {
         messages.position(|envelope| sent(&envelope.value) == text).ok_or_else(|| self.impossible())
     }
 
-    /// The same state without one link, or with all links.
+    /// A copy of the state without one link, or with all links.
     fn without_link(&self, cut: Option<(usize, usize)>) -> State {
         let size = self.state.members.len();
         let every = (0..size).flat_map(|one| (one + 1..size).map(move |other| (one, other)));

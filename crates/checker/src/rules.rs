@@ -8,14 +8,14 @@ use crate::violation::{Check, Invariant};
 use driftless_raft::{Change, Config, Moment, Raft, Restored, Time};
 
 /// The clocks in one step of real time: by how much each member's clock advances, and which
-/// member was suspended meanwhile, if one was.
+/// member was suspended meanwhile, if any.
 pub type ClockStep = (Vec<u64>, Option<usize>);
 
 /// The parameters of a search. By default, all optional features are off.
 #[derive(Clone, Debug, Default)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a setting of its own, on or off")]
 pub struct Rules {
-    /// The rule of the algorithm that is broken on purpose, if one is.
+    /// The rule of the algorithm that is broken on purpose, if any.
     pub mutation: Option<Mutation>,
     /// The invariants that are checked; all, if this is empty. With a subset, a search finds a
     /// later consequence of a mutation: see [`Invariant::DATA_LOSS`]. Panics are always reported.
@@ -51,7 +51,7 @@ pub struct Rules {
     /// Whether a member may apply entries later than the algorithm permits it to.
     pub late_applies: bool,
     /// Whether to check the entries that witnesses store. Only for clusters with at most two data
-    /// members: in larger ones, an entry that only one of them stores may be truncated later.
+    /// members: in larger clusters, an entry that only one of them stores may be truncated later.
     pub witness_in_sync: bool,
 }
 

@@ -1,4 +1,4 @@
-//! The initial states of searches. For each mutation, there is one in which a search finds it
+//! The initial states of searches. For each mutation, there is a state in which a search finds it
 //! within a second.
 
 pub(crate) mod lost_disks;

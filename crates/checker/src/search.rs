@@ -1,7 +1,7 @@
 //! A breadth-first search. It visits every state that can be reached from an initial state. The run
-//! to the first violation that it finds is a shortest one. Visited states are stored as 64-bit
-//! fingerprints. If two states have the same one, the search misses a state. Among three million
-//! states, the probability of this is below one in a million.
+//! to the first violation that it finds is a shortest run. Visited states are stored as 64-bit
+//! fingerprints. If two states have the same fingerprint, the search misses a state. Among three
+//! million states, the probability of this is below one in a million.
 
 use crate::action::Action;
 use crate::coverage::Coverage;
@@ -22,7 +22,7 @@ pub struct SearchReport {
     /// How many of them are maximal (see [`search_deep`](crate::search_deep)); 0 in a plain
     /// search.
     pub maximal: usize,
-    /// The maximum number of actions between the initial state and another one.
+    /// The maximum number of actions between the initial state and another state.
     pub depth: usize,
     /// The maximum number of states at one depth.
     pub widest: usize,

@@ -58,7 +58,7 @@ impl State {
         Self::with_leader_by(voters, others, bounds, rules, Self::settled)
     }
 
-    /// The same cluster, in which all voters voted for S1. So its followers are equal, and a
+    /// A cluster that S1 leads with the votes of all voters. So its followers are equal, and a
     /// search can treat them as interchangeable.
     pub fn with_leader_by_all(voters: usize, others: usize, bounds: Bounds, rules: Rules) -> Self {
         Self::with_leader_by(voters, others, bounds, rules, |state| {
@@ -92,7 +92,7 @@ impl State {
         state.with_rules(Rules { keeps_delivered, ..rules }).with_mutation(mutation)
     }
 
-    /// The same state, but from here on, the algorithm has this mutation, or none.
+    /// Sets the mutation that the algorithm has from this state on. `None` removes it.
     #[must_use]
     pub fn with_mutation(mut self, mutation: Option<Mutation>) -> Self {
         let rules = Rules { mutation, ..(*self.rules).clone() };
@@ -103,7 +103,7 @@ impl State {
         self.with_rules(rules)
     }
 
-    /// The same state under other rules.
+    /// Replaces the rules of this state.
     #[must_use]
     pub fn with_rules(mut self, rules: Rules) -> Self {
         if self.rules.links != rules.links {
@@ -120,7 +120,7 @@ impl State {
         &self.rules
     }
 
-    /// The same state with other bounds.
+    /// Replaces the bounds of this state.
     #[must_use]
     pub fn with_bounds(mut self, bounds: Bounds) -> Self {
         self.budget = bounds;
@@ -144,7 +144,7 @@ impl State {
         after.with_setup(setup)
     }
 
-    /// The same state after all messages in flight are lost.
+    /// Drops all messages in flight.
     #[must_use]
     pub fn without_messages(mut self) -> Self {
         let lost: Vec<String> = self
@@ -155,7 +155,7 @@ impl State {
         self.with_setup(lost)
     }
 
-    /// The same state, in which a message that was delivered before is in flight again.
+    /// Puts a message that was delivered before in flight again.
     pub(crate) fn with_message(mut self, envelope: Shared<Envelope>) -> Self {
         let setup = format!("again {}", story::sent(&envelope.value));
         self.network.push(envelope);

@@ -14,13 +14,13 @@ pub const REJECTED: &str = "an append is rejected";
 pub const TRUNCATED: &str = "a truncation becomes durable";
 /// A member crashes while a write is in flight.
 pub const WRITE_LOST: &str = "a crash loses a write";
-/// An old leader still leads when the next one is elected.
+/// An old leader still leads when the next leader is elected.
 pub const TWO_LEADERS: &str = "two leaders, of two terms";
 /// A second leader is elected.
 pub const SECOND_TERM: &str = "two terms had a leader";
 /// A membership change is committed.
 pub const CHANGED: &str = "a membership change is committed";
-/// A joint membership and the one after it are committed.
+/// A joint membership and its successor are committed.
 pub const JOINT_LEFT: &str = "a joint membership is left";
 /// A leader that was removed from the membership still leads.
 pub const LEADER_REMOVED: &str = "a leader is not a voter";

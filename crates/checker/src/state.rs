@@ -1,7 +1,7 @@
 //! A state of a cluster: its members with their disks, the messages in flight, and the remaining
 //! bounds. `transition.rs` computes the states that follow from it.
 //!
-//! - Messages arrive in any order. A lost message is one that never arrives, so no action
+//! - Messages arrive in any order. A lost message never arrives, so no action
 //!   represents a loss.
 //! - A write is durable after `Action::Sync`. A crash completes any number of the writes in
 //!   flight, and the member restarts from its disk at once.
@@ -23,7 +23,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::rc::Rc;
 use std::sync::Arc;
 
-/// A state of a cluster. A search begins with one: see [`State::new`], [`State::with_leader`]
+/// A state of a cluster. For the initial state of a search, see [`State::new`], [`State::with_leader`]
 /// and [`Mutation::scene`](crate::Mutation::scene).
 #[derive(Clone, Debug)]
 pub struct State {
@@ -39,7 +39,7 @@ pub struct State {
     pub(crate) setup: Rc<Vec<String>>,
 }
 
-/// The incarnation of the disk that replaces a lost one.
+/// The incarnation of the disk that replaces a lost disk.
 pub const NEW_DISK: u64 = 7;
 
 impl State {

@@ -19,7 +19,7 @@ impl Counterexample {
         self.text(|_| Vec::new())
     }
 
-    /// The same story with the steps of the members below each action, and with the rule of the
+    /// The story with the steps of the members below each action, and with the rule of the
     /// paper for each decision.
     pub fn narration(&self) -> String {
         self.text(Step::narration)
@@ -57,7 +57,7 @@ impl Step {
 }
 
 impl State {
-    /// Adds a line to the narration, if there is one.
+    /// Adds a line to the narration, if it is recorded.
     pub(crate) fn narrate(&self, line: impl FnOnce() -> String) {
         if let Some(narration) = &mut self.cache.borrow_mut().narration {
             narration.push(line());

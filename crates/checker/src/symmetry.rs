@@ -1,5 +1,5 @@
 //! Symmetry reduction: members that are equal at the start are interchangeable. Of states that
-//! differ only in the names of such members, a search visits one.
+//! differ only in the names of such members, a search visits a single state.
 //!
 //! A renaming is a permutation of the members that changes neither the first state nor the rules.
 //! Each part of a state (a member with its disk, a message, the history) has a fingerprint under
@@ -30,7 +30,7 @@ impl Symmetry {
         let mut symmetry =
             Self { renamings: all, known: ByFingerprint::default(), text: String::new() };
         let under = symmetry.each(start);
-        // For a read, a leader asks one of several equal followers: the one with the lowest ID.
+        // For a read, a leader asks one of several equal followers: the follower with the lowest ID.
         let has_reads = start.budget.reads > 0;
         let fits = |(renaming, fingerprint): &(Vec<usize>, u64)| {
             let is_identity = *renaming == identity;
@@ -49,7 +49,7 @@ impl Symmetry {
         self.renamings.len()
     }
 
-    /// The renamings. The first one is the identity.
+    /// The renamings. The first renaming is the identity.
     pub(crate) fn renamings(&self) -> &[Vec<usize>] {
         &self.renamings
     }

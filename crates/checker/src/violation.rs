@@ -22,7 +22,7 @@ pub enum Invariant {
     AcknowledgedIsDurable,
     /// A vote, a new term or an acknowledgement is durable when it is sent.
     PromiseIsDurable,
-    /// A member does not return to a term before one in which it made a promise.
+    /// A member does not return to a term that is lower than a term in which it made a promise.
     PromiseSurvivesCrash,
     /// A member votes for one candidate in a term.
     OneVotePerTerm,

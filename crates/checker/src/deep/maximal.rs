@@ -3,7 +3,7 @@
 use std::mem;
 
 /// The messages and the remaining bounds of a state. They decide which of several states with the
-/// same members and history is the greater one.
+/// same members and history is greater.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Extent {
     /// The messages in flight.
@@ -27,7 +27,7 @@ impl Extent {
         self.rest & ((1 << (u32::BITS - KINDS)) - 1)
     }
 
-    /// Whether `other` may have all messages of this one. The kinds alone rule out most cases.
+    /// Whether `other` may have all messages of this state. The kinds alone rule out most cases.
     pub(crate) fn may_be_within(self, other: Self) -> bool {
         let kinds = |extent: Self| extent.rest >> (u32::BITS - KINDS);
         kinds(self) & !kinds(other) == 0
@@ -64,7 +64,7 @@ impl Default for MaximalStates {
 }
 
 impl MaximalStates {
-    /// Adds a state unless a greater one is known. It may replace a lesser one.
+    /// Adds a state unless a greater state is known. It may replace a lesser state.
     pub(crate) fn add(
         &mut self,
         fingerprint: u64,

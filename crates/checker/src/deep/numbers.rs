@@ -19,7 +19,7 @@ impl<T> Default for Interned<T> {
 }
 
 impl<T: Clone + Debug + Hash> Interned<T> {
-    /// The number of a part, and whether it is a new one.
+    /// The number of a part, and whether the part is new.
     pub(crate) fn intern(
         &mut self,
         part: &Shared<T>,

@@ -149,7 +149,7 @@ impl DeepSearch<'_> {
         }
     }
 
-    /// The steps from the first state to the one with this number.
+    /// The steps from the first state to the state with this number.
     pub(super) fn steps_to(&self, mut number: u32) -> Vec<Step> {
         let mut taken = Vec::new();
         while number != 0 {

@@ -63,7 +63,7 @@ pub(super) fn step(
         Mutation::MedianUnsorted => {
             raft.step(moment, input.clone(), effects);
             let mut first = true;
-            // The leader comes first, then the followers by ID, so the second one is in the middle.
+            // The leader comes first, then the followers by ID, so the first follower is in the middle.
             commit_by(raft, |id, held| {
                 let middle = id != me && std::mem::take(&mut first);
                 middle.then_some(held)
@@ -202,7 +202,7 @@ fn without_term_start(
     true
 }
 
-/// Replaces the membership that is in effect, and returns the previous one.
+/// Replaces the membership that is in effect, and returns the previous membership.
 fn replace_in_force(raft: &mut Raft, membership: Membership) -> Membership {
     let log = raft.state_mut().log;
     let mut first = log.membership_at(log.base().index).clone();

@@ -1,4 +1,4 @@
-//! A member loses its disk and is re-admitted with a new one.
+//! A member loses its disk and is re-admitted with a new disk.
 
 use crate::bounds::Bounds;
 use crate::rules::Rules;

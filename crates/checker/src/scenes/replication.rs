@@ -27,13 +27,14 @@ pub(crate) fn figure_8(bounds: Bounds) -> State {
     of_three([(3, None, &one), (3, Some(3), &[]), (3, Some(3), &three)], bounds)
 }
 
-/// S1 led term 1 and wrote two entries that no other member has. S2 led term 2 and wrote one.
+/// S1 led term 1 and wrote two entries that no other member has. S2 led term 2 and wrote one entry.
 pub(crate) fn diverged_logs(bounds: Bounds) -> State {
     let (one, two) = ([TermRange::new(1, 1, 2)], [TermRange::new(2, 1, 1)]);
     of_three([(1, Some(1), &one), (2, Some(2), &two), (2, Some(2), &[])], bounds)
 }
 
-/// The same logs, and S2 leads term 3 with the vote of S3. S1 does not know of that term.
+/// The logs are those of [`diverged_logs`], and S2 leads term 3 with the vote of S3. S1 does not know of
+/// that term.
 pub(crate) fn leader_unknown(bounds: Bounds) -> State {
     let before = Bounds { term_max: 3, elections: 1, ..Bounds::NOTHING };
     let state = diverged_logs(before).with_rules(Rules { links: vec![(1, 2)], ..Rules::default() });

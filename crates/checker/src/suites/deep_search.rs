@@ -1,4 +1,4 @@
-//! Compares the deep search with the plain one: both reach the same members and histories, and
+//! Compares the deep search with the plain search: both reach the same members and histories, and
 //! their counterexamples have the same length.
 
 use super::lost_disks::small_with_redelivery;

@@ -16,7 +16,7 @@ pub(crate) fn holds(name: &str, state: &State, situations: &[&str]) {
     check(name, &search(state, Limits::states(STATES_MAX)), situations);
 }
 
-/// The same for wide bounds, in a deep search.
+/// Checks that a deep search within wide bounds finds no violation, and reaches the situations.
 pub(crate) fn holds_deep(name: &str, state: &State, situations: &[&str]) {
     println!("{name}: {}", state.bounds());
     let proceed = &progress();

@@ -29,7 +29,7 @@ fn a_transfer_while_followers_hear_the_leader() {
     holds("transfer", &state, &[COMMITTED, TRANSFERRED, TWO_LEADERS]);
 }
 
-/// The same with election ranks. S3 starts an election first, then S2 and S1, each a heartbeat
+/// A cluster with election ranks. S3 starts an election first, then S2 and S1, each a heartbeat
 /// later.
 fn ranked(bounds: Bounds) -> State {
     let clock_steps = [4, 1].map(|step| (vec![step; 3], None)).into();

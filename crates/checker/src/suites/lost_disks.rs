@@ -1,4 +1,4 @@
-//! Suite F: a member loses its disk, and is re-admitted with a new one.
+//! Suite F: a member loses its disk, and is re-admitted with a new disk.
 
 use super::expect::{Scene, holds, holds_deep};
 use crate::scenes::lost_disks::{readmission, replaceable};

@@ -1,4 +1,4 @@
-//! Suite B: membership changes, joint ones included; learners, witnesses, and leaders that are
+//! Suite B: membership changes, including joint memberships; learners, witnesses, and leaders that are
 //! removed.
 
 use super::expect::{Scene, holds, holds_deep};

@@ -1,6 +1,6 @@
 //! Suite E, liveness: partial partitions. A shape defines for each pair of members whether their
 //! messages arrive, with three members also for each direction. The tests use all shapes of
-//! networks of three and of five members. If a leader can be elected, there must be one after a
+//! networks of three and of five members. If a leader can be elected, there must be a leader after a
 //! limited time, and it must remain the leader, both in this shape and after all links are
 //! restored. Time is virtual, and a seed determines delays and timeouts.
 //!
@@ -179,7 +179,7 @@ impl Network {
     }
 }
 
-/// Why there is no stable leader. `None` if there is one.
+/// The reason why no leader is stable. `None` if a leader is stable.
 fn failure(
     shape: Shape,
     disks: &[Restored],

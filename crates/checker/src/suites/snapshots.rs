@@ -37,14 +37,14 @@ fn a_log_is_compacted_and_a_member_crashes() {
     holds("snapshot taken", &state, &[COMMITTED, COMPACTED, WRITE_LOST]);
 }
 
-/// S3 is a learner that needs a snapshot, and S2 can send one on the leader's behalf.
+/// S3 is a learner that needs a snapshot, and S2 can send it on the leader's behalf.
 fn delegated_to_learner(bounds: Bounds) -> State {
     let changes = vec![vec![Change::AddLearner(NodeId(3))]];
     let rules = Rules { changes, ..delegating() };
     both_compacted(State::with_leader(2, 1, BEFORE, rules)).with_bounds(bounds)
 }
 
-/// S3 is a voter that needs a snapshot, and S2 can send one on the leader's behalf.
+/// S3 is a voter that needs a snapshot, and S2 can send it on the leader's behalf.
 fn delegated_to_voter(bounds: Bounds) -> State {
     both_compacted(State::with_leader(3, 0, BEFORE, delegating())).with_bounds(bounds)
 }

@@ -43,7 +43,7 @@ pub(super) struct Leases {
     pub(super) events: Arc<LeaseEvents>,
 }
 
-/// What a client knows about its lease.
+/// A lease, as its client knows it.
 #[derive(Clone, Copy, Debug)]
 struct Held {
     /// It must not end before.

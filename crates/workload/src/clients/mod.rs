@@ -380,7 +380,7 @@ fn writes(input: &Access, answer: &Answer) -> bool {
 }
 
 /// A request that starts after an answer must see at least its revision, and a write must
-/// create a higher one. No two writes have the same revision.
+/// create a higher revision. No two writes have the same revision.
 fn check_revisions(history: &History<Access, Answer>) -> Result<(), String> {
     let mut moments = Vec::new();
     let mut written_by = BTreeMap::new();

@@ -53,7 +53,7 @@ fn spoil(store: &mut Store, number: u64) {
 fn a_fault_in_the_state_of_a_member_is_found_and_healed() {
     let mut events = ["is changed", "is kept in", "of the majority again", "no majority agrees"]
         .map(|words| (words, 0));
-    // In 1305, the old snapshot was removed before the log referred to the received one.
+    // In 1305, the old snapshot was removed before the log referred to the received snapshot.
     for seed in (0..40).chain([1305]) {
         let plan = Plan::draw(seed);
         let workload = KvWorkload::new(&plan);
