@@ -14,6 +14,18 @@ use std::sync::{Mutex, PoisonError};
 pub const WORLDS_TO_MEET_ALL: u64 = 1_000;
 
 /// A range of seeds to simulate.
+///
+/// Here, `Clients` is the [`Workload`] of `examples/registers.rs`.
+///
+/// ```
+/// # #[path = "../tests/all/support/mod.rs"] mod registers;
+/// # use registers::Clients;
+/// use driftless_sim::{Campaign, Situation};
+///
+/// let verdict = Campaign::new(0, 2).run(|_plan| Clients::default(), |_progress| {});
+/// assert!(verdict.is_good(), "{:#?}", verdict.failures);
+/// assert!(verdict.report.of(Situation::Election) >= 2);
+/// ```
 #[derive(Clone, Copy, Debug)]
 pub struct Campaign {
     /// The first seed.
@@ -79,7 +91,7 @@ impl Campaign {
         self.run_seeds(run, on_progress)
     }
 
-    /// The same with any simulation for each seed.
+    /// Calls `run` for each seed, in parallel, and sums the outcomes.
     pub(crate) fn run_seeds(
         &self,
         run: impl Fn(u64) -> Outcome + Sync,

@@ -1,9 +1,7 @@
 //! Names of the first release, for programs that still use them.
 
+use crate::plan::{Who, Wish};
 use crate::report::Situation;
-
-// Re-exports, because variants cannot be imported through a type alias.
-pub use crate::plan::fault::{PlannedFault as Planned, RequestedChange as Wish, Target as Who};
 
 /// Keeps the former names of variants without fields as constants.
 macro_rules! renamed_variants {

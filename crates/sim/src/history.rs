@@ -39,6 +39,22 @@ pub enum Outcome<O> {
 pub struct OperationId(usize);
 
 /// A record of client operations.
+///
+/// The history of any system can be checked. In this history, a read misses a completed write:
+///
+/// ```
+/// use driftless_sim::history::History;
+/// use driftless_sim::linearizable::{Verdict, check};
+/// use driftless_sim::register::{Access, Registers, Seen, Verb};
+///
+/// let mut history = History::new();
+/// let write = history.invoke(1, Access { key: "x", verb: Verb::Write(5) }, 10);
+/// history.respond(write, Seen::Written, 20);
+/// let read = history.invoke(2, Access { key: "x", verb: Verb::Read }, 30);
+/// history.respond(read, Seen::Value(0), 40);
+///
+/// assert!(matches!(check(&Registers::new(0), &history), Verdict::Violation(_)));
+/// ```
 #[derive(Clone, Debug)]
 pub struct History<I, O> {
     operations: Vec<Operation<I, O>>,

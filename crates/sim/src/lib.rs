@@ -1,51 +1,93 @@
-//! Deterministic simulation of Raft clusters, replayable from a seed. The unmodified node of
-//! the product runs under virtual time, with the real log code on disks in memory and real
-//! frames on simulated links. The simulator injects faults: power cuts between any two disk
-//! operations, process crashes, pauses, network partitions, broken connections, packet loss,
-//! clock jumps and drift, and disks that are slow, stalled, full, corrupted, wiped, restored from
-//! an old copy, fail to sync or lose a write. Meanwhile an operator changes the membership. The seed
-//! determines everything, so each failure can be replayed exactly. From
-//! [`Plan::FIRST_DISTANT_SEED`] on, the members are far apart.
+//! The simulator: runs Raft clusters in virtual time, with faults, and replays each run from its seed.
 //!
-//! After each step the simulator checks the invariants ([`Property`]). At the end it lifts all
-//! faults; then all members must be running and have the same state, their data directories
-//! must verify, and the history that the clients recorded must be [`linearizable`].
+//! The unmodified node runs with the real log code on disks in memory, and with real frames on
+//! simulated links. The seed determines everything, so each failure can be replayed exactly.
 //!
-//! # Testing your own state machine
+//! ```
+//! # #[path = "../tests/all/support/mod.rs"] mod registers;
+//! # use registers::Clients;
+//! use driftless_sim::{Plan, World};
 //!
-//! For a typed one, call [`simulate`]. Otherwise, implement [`Workload`] for the machine:
-//! the requests of the clients, how to read its
-//! replies, and the sequential [`Model`](linearizable::Model) that the history is checked
-//! against ([`register::Registers`] fits many machines). Then
-//!
-//! ```no_run
-//! # #[path = "../tests/all/support/mod.rs"] mod mine;
-//! # use mine::{Clients, Machine};
-//! use driftless_sim::{Campaign, Plan, World};
-//!
-//! // Two hundred simulations, on all cores.
-//! let verdict = Campaign::new(0, 200).run::<Machine, _>(|_plan| Clients::default(), |_| {});
-//! assert!(verdict.is_good(), "{:#?}", verdict.failures);
-//!
-//! // One of them, with a log of its events.
-//! let log = Box::new(|line: &str| println!("{line}"));
-//! World::new(Plan::draw(7), Clients::default()).narrated(log).run();
+//! // `Clients` is the workload of `examples/registers.rs`.
+//! let outcome = World::new(Plan::draw(7), Clients::default()).run();
+//! assert_eq!(outcome.failure, None);
+//! println!("{:#}", outcome.report);
 //! ```
 //!
-//! `examples/registers.rs` is a complete example in little more than a hundred lines.
+//! The simulator injects these faults, while an operator changes the membership:
 //!
-//! # Design
+//! - **Processes** crash, pause, and lose power between any two disk operations.
+//! - **Networks** are partitioned, break connections and lose packets. From
+//!   [`Plan::FIRST_DISTANT_SEED`] on, the members are far apart.
+//! - **Clocks** jump and drift.
+//! - **Disks** are slow, stalled, full, corrupted, wiped or restored from an old copy. They fail to
+//!   sync, or lose a write.
 //!
-//! A [`Plan`] contains everything that a seed determines in advance; its faults are a list that
-//! [`shrink`](shrink::shrink) can shorten. A [`World`] is one simulation: it takes the next event
-//! from a queue, passes it to its node, and executes the actions that the node returns. Disk work
-//! is executed at the end of its virtual time, so that a crash before then leaves it half done. A
-//! [`RunReport`] counts the situations that occurred; a [`Campaign`] of a thousand simulations fails
-//! if a required situation never occurred. [`Sabotage`](plan::Sabotage) adds mutations, to show
-//! that the checks detect them.
+//! After each step the simulator checks the invariants. At the end it lifts all faults. Then all
+//! members must be running and have the same state, their data directories must verify, and the
+//! history that the clients recorded must be linearizable. [`Property`] lists all checks.
+//!
+//! # Test a state machine
+//!
+//! - For a typed state machine, call [`simulate`]. It returns a [`SimulationError`] with the first
+//!   seed that fails.
+//! - For a state machine that works on bytes, implement [`Workload`]. It generates each [`Request`]
+//!   of the clients, and names the sequential [`Model`](linearizable::Model) that their history is
+//!   checked against. [`register::Registers`] is a model that fits many machines.
+//! - For background work beside the machine, implement [`Workload::run_application`]. It receives a
+//!   [`Host`], returns its requests as [`Ask`], and later gets an [`AskResult`] for each request.
+//!
+//! `examples/registers.rs` is a complete example.
+//!
+//! # Run simulations
+//!
+//! - A [`Plan`] contains the settings and the [faults](plan::Fault) of a seed. [`Distance`] and
+//!   [`PacketLoss`] describe a wide-area network.
+//! - A [`World`] runs a single plan, and returns an [`Outcome`].
+//! - A [`Campaign`] runs many seeds on all cores, and reports its [`Progress`].
+//!
+//! # Investigate a failure
+//!
+//! - A [`Failure`] names the violated [`Property`] and its time.
+//! - [`World::narrated`] passes on the event log, line by line.
+//! - [`shrink::shrink`] removes faults from a plan as long as the run still fails.
+//! - An [`Observer`] receives each step and each frame as an [`Observation`].
+//!
+//! # Check that a test can fail
+//!
+//! - A [`RunReport`] counts each [`Situation`] that occurred. A campaign of a thousand simulations
+//!   fails if a required situation never occurred.
+//! - [`Sabotage`](plan::Sabotage) breaks the simulated host on purpose, to show that the checks
+//!   detect it.
+//!
+//! # Check the history of another system
+//!
+//! Record the operations of its clients in a [`History`](history::History), and pass the history to
+//! [`linearizable::check`]. Neither needs a simulation.
+//!
+//! # Code map
+//!
+//! [`World`] takes the next event from the queue, and passes it to the part that handles it.
+//! `system.rs` delivers events to the nodes, and passes on their actions. Each folder uses only the
+//! folders below it in this table.
+//!
+//! | folder | content |
+//! |---|---|
+//! | `checks/` | The last phases of a run, and the checks of the final state. |
+//! | `faults/` | The injection of each fault, and its end. |
+//! | `operator/` | Membership changes, joins, new addresses, and the recovery from a lost quorum. |
+//! | `clients/` | All other requests, the checks of their answers, and the history. |
+//! | `cluster/` | The members with their processes, disks and links. |
+//! | `invariants/` | The checks after each step, and the global state that they need. |
+//! | `engine/` | Virtual time, the event queue, connections and the trace. |
+//! | `plan/` | The settings and faults that a seed determines in advance. |
+//!
+//! Disk work is executed at the end of its virtual time, so that a crash before then leaves it half
+//! done.
 
 #![forbid(unsafe_code)]
 
+mod application;
 pub mod campaign;
 mod checks;
 mod clients;
@@ -64,12 +106,13 @@ pub mod random;
 pub mod register;
 pub mod report;
 pub mod shrink;
+mod system;
 mod typed;
 pub mod workload;
 pub mod world;
 
+pub use application::{AskResult, Host};
 pub use campaign::{Campaign, Progress};
-pub use clients::application::{AskResult, Host};
 pub use driftless_node as node;
 pub use observer::{Observation, Observer};
 pub use plan::Plan;

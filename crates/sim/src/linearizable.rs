@@ -6,12 +6,12 @@
 //! those open operations that must precede it. Keys are checked separately, since
 //! linearizability is a local property. Four reductions keep histories with thousands of
 //! operations and hundreds of unknown outcomes fast; each drops only configurations that
-//! another one makes redundant:
+//! another configuration makes redundant:
 //!
 //! 1. equal configurations are kept once;
 //! 2. a read whose answer fits the current state takes effect immediately;
 //! 3. of two configurations that differ only in the operations of unknown outcome that they
-//!    have used, the one that used fewer is enough;
+//!    have used, the configuration that used fewer is enough;
 //! 4. equal operations of unknown outcome are used in the order of their invocation, and none
 //!    is used only to be overwritten before any operation observes it.
 
@@ -385,7 +385,7 @@ fn output<I, O>(operation: &Operation<I, O>) -> Option<&O> {
     }
 }
 
-/// Configurations without redundant ones.
+/// A set of configurations, none of which is redundant.
 struct Frontier<S> {
     kept: Vec<Option<Configuration<S>>>,
     /// Indexes into `kept`, by the hash of state and early operations.

@@ -1,21 +1,32 @@
 //! Observers: they receive everything that happens in a simulation, for example to record it. An
 //! observer cannot change the run, and a run without one does no work for it.
 
-use crate::cluster::member::SimMember;
 use crate::engine::clock::Clock;
-use crate::engine::network::{ConnectionId, End, Network, Process};
-use crate::plan::{Fault, Target};
 use crate::property::Failure;
-use crate::workload::Workload;
-use crate::world::{Phase, World};
 use bytes::Bytes;
 use driftless_node::log::Record;
-use driftless_node::machine::StateMachine;
 use driftless_node::raft::{HardState, LogTerms, NodeId, Note, Ticket, Time};
-use driftless_node::{Action, Event, LogDone, LogJob, Node};
-use std::collections::{BTreeMap, BTreeSet};
+use driftless_node::{Event, LogDone, Node};
 
 /// Receives what happens in a simulation, in order.
+///
+/// ```
+/// # #[path = "../tests/all/support/mod.rs"] mod registers;
+/// # use registers::Clients;
+/// use driftless_sim::{Observation, Observer, Plan, World};
+///
+/// struct FrameCounter(u64);
+///
+/// impl Observer for FrameCounter {
+///     fn observe(&mut self, _at_us: u64, what: Observation<'_>) {
+///         self.0 += u64::from(matches!(what, Observation::Frame { .. }));
+///     }
+/// }
+///
+/// let mut frames = FrameCounter(0);
+/// World::new(Plan::draw(7), Clients::default()).observed(&mut frames).run();
+/// assert!(frames.0 > 0);
+/// ```
 pub trait Observer {
     /// Something happened at `at_us`, in virtual microseconds since the start of the run.
     fn observe(&mut self, at_us: u64, what: Observation<'_>);
@@ -55,11 +66,11 @@ pub enum Observation<'a> {
     FrameLost(u64),
     /// From now on, these directions between members are cut, and no others.
     Cut(&'a [(NodeId, NodeId)]),
-    /// A fault, the end of one, or another event around the members.
+    /// A fault, the end of a fault, or another event around the members.
     Event {
         /// Its kind.
         kind: EventKind,
-        /// What happened, in English.
+        /// The event, in English.
         text: String,
     },
     /// A client sent a request.
@@ -144,7 +155,7 @@ pub struct MemberView<'a> {
     pub pending_records: usize,
     /// Factor by which its disk is slower than normal.
     pub disk_slowness: u64,
-    clock: Clock,
+    pub(crate) clock: Clock,
 }
 
 impl MemberView<'_> {
@@ -161,205 +172,5 @@ impl MemberView<'_> {
     /// Microseconds on the member's clock per million microseconds of the simulation.
     pub fn clock_rate_ppm(&self) -> u64 {
         self.clock.rate_ppm()
-    }
-}
-
-impl<M: StateMachine> SimMember<M> {
-    fn view(&self) -> MemberView<'_> {
-        let running = self.running.as_ref();
-        MemberView {
-            id: self.id,
-            node: running.map(|running| &running.node),
-            is_paused: running.is_some_and(|running| running.paused),
-            is_removed: self.is_removed,
-            has_lost_data: self.lost.is_some(),
-            hard_state: self.durable.hard_state(),
-            log: self.durable.log_terms(),
-            pending_records: self.durable.pending_count(),
-            disk_slowness: self.disk_slowness,
-            clock: self.clock,
-        }
-    }
-}
-
-/// An observer, and what it knows.
-pub(crate) struct Observing<'a> {
-    observer: &'a mut dyn Observer,
-    /// The frames that no node has processed: in flight, or waiting for a paused process.
-    frames: BTreeMap<u64, Option<Process>>,
-    /// The frame that a node is about to process.
-    arriving: Option<u64>,
-    members: BTreeMap<NodeId, HostState>,
-    cut: Vec<(NodeId, NodeId)>,
-}
-
-/// The part of a member's state that changes without its node.
-#[derive(Clone, Copy, PartialEq)]
-struct HostState {
-    process: Option<Process>,
-    is_paused: bool,
-    is_removed: bool,
-    has_lost_data: bool,
-    disk_slowness: u64,
-    clock: Clock,
-}
-
-impl<'a> Observing<'a> {
-    pub(crate) fn new(observer: &'a mut dyn Observer) -> Self {
-        Self {
-            observer,
-            frames: BTreeMap::new(),
-            arriving: None,
-            members: BTreeMap::new(),
-            cut: Vec::new(),
-        }
-    }
-
-    /// The frames that are neither in flight nor waiting for a running process any more.
-    fn take_lost_frames(
-        &mut self,
-        network: &Network,
-        is_running: impl Fn(Process) -> bool,
-    ) -> Vec<u64> {
-        let waiting = self.frames.values().flatten();
-        let is_complete = waiting.clone().all(|process| is_running(*process))
-            && network.in_flight().count() + waiting.count() == self.frames.len();
-        if is_complete {
-            return Vec::new();
-        }
-        let in_flight: BTreeSet<u64> = network.in_flight().collect();
-        let is_lost = |number: u64, waits_for: &Option<Process>| match waits_for {
-            Some(process) => !is_running(*process),
-            None => !in_flight.contains(&number),
-        };
-        let mut lost = Vec::new();
-        self.frames.retain(|number, waits_for| {
-            let is_kept = !is_lost(*number, waits_for);
-            lost.extend((!is_kept).then_some(*number));
-            is_kept
-        });
-        lost
-    }
-}
-
-impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
-    /// Reports something to the observer, if there is one.
-    pub(crate) fn observe(&mut self, what: Observation<'_>) {
-        if let Some(observing) = &mut self.observing {
-            observing.observer.observe(self.now, what);
-        }
-    }
-
-    /// Writes a line to the event log, and reports it to the observer, if there are any.
-    pub(crate) fn announce(&mut self, kind: EventKind, what: impl FnOnce() -> String) {
-        if self.observing.is_none() {
-            return self.log(what);
-        }
-        let text = what();
-        self.log(|| text.clone());
-        self.observe(Observation::Event { kind, text });
-    }
-
-    /// Reports a fault that begins, with the member that it affects.
-    pub(crate) fn observe_fault(&mut self, mut fault: Fault) {
-        if self.observing.is_none() {
-            return;
-        }
-        if let Some(target) = fault.target_mut() {
-            *target = Target::Member(self.resolve_target(*target).0);
-        }
-        self.observe(Observation::Event { kind: EventKind::Fault, text: fault.to_string() });
-    }
-
-    /// Reports a step of a node, before its actions are executed.
-    pub(crate) fn observe_step(&mut self, process: Process, input: StepInput, actions: &[Action]) {
-        let Some(observing) = &mut self.observing else { return };
-        let Some(member) = self.members.get_mut(&process.member) else { return };
-        let Some(running) = &mut member.running else { return };
-        let notes = running.node.take_notes();
-        let input = match input {
-            StepInput::Frame(_) => StepInput::Frame(observing.arriving.take()),
-            input => input,
-        };
-        let record = |action| match action {
-            &Action::Log(LogJob::Append { ticket, ref record }) => Some((ticket, record)),
-            _ => None,
-        };
-        let records = actions.iter().filter_map(record).collect();
-        let step = Observation::Step { member: member.view(), input, notes, records };
-        observing.observer.observe(self.now, step);
-    }
-
-    /// Reports a frame that was written to a connection.
-    pub(crate) fn observe_frame(
-        &mut self,
-        id: ConnectionId,
-        reader: End,
-        number: u64,
-        frame: &Bytes,
-    ) {
-        let Some(observing) = &mut self.observing else { return };
-        let Some(connection) = self.network.get(id) else { return };
-        let member = |end: End| connection.process[end as usize].member;
-        observing.frames.insert(number, None);
-        let sent = Observation::Frame {
-            number,
-            from: member(reader.other()),
-            to: member(reader),
-            frame,
-            arrives_at_us: connection.towards[reader as usize].last_due(),
-        };
-        observing.observer.observe(self.now, sent);
-    }
-
-    /// A frame is about to be processed.
-    pub(crate) fn observe_arrival(&mut self, number: Option<u64>) {
-        if let Some(observing) = &mut self.observing {
-            observing.arriving = number;
-            if let Some(number) = number {
-                observing.frames.remove(&number);
-            }
-        }
-    }
-
-    /// A frame arrived at a paused process.
-    pub(crate) fn observe_waiting_frame(&mut self, process: Process, number: Option<u64>) {
-        if let (Some(observing), Some(number)) = (&mut self.observing, number) {
-            observing.frames.insert(number, Some(process));
-        }
-    }
-
-    /// Reports what an event has changed outside of the nodes.
-    pub(crate) fn observe_changes(&mut self) {
-        // The final checks stop all members.
-        if self.phase == Phase::Ended {
-            return;
-        }
-        let Some(observing) = &mut self.observing else { return };
-        let (now, members) = (self.now, &self.members);
-        for member in members.values() {
-            let view = member.view();
-            let state = HostState {
-                process: member.process(),
-                is_paused: view.is_paused,
-                is_removed: view.is_removed,
-                has_lost_data: view.has_lost_data,
-                disk_slowness: view.disk_slowness,
-                clock: view.clock,
-            };
-            if observing.members.insert(member.id, state) != Some(state) {
-                observing.observer.observe(now, Observation::Member(view));
-            }
-        }
-        if !self.network.cut_directions().eq(observing.cut.iter().copied()) {
-            observing.cut = self.network.cut_directions().collect();
-            observing.observer.observe(now, Observation::Cut(&observing.cut));
-        }
-        let is_running = |process: Process| {
-            members.get(&process.member).and_then(SimMember::process) == Some(process)
-        };
-        for number in observing.take_lost_frames(&self.network, is_running) {
-            observing.observer.observe(now, Observation::FrameLost(number));
-        }
     }
 }

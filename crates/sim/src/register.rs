@@ -53,7 +53,7 @@ pub enum Seen<V> {
     Value(V),
     /// The value was written.
     Written,
-    /// Whether the value was equal to the expected one.
+    /// Whether the value was equal to the expected value.
     Compared(bool),
 }
 

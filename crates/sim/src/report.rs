@@ -1,9 +1,21 @@
 //! Counts the faults and situations that occurred in a run, so that no check passes only
 //! because the situation that it checks never occurred.
 
-use crate::operator::joining::JOINING_SITUATIONS;
-use crate::plan::distance::DISTANT_SITUATIONS;
 use std::fmt;
+
+const DISTANT_SITUATIONS: [&str; 4] = [
+    "a frame travelled between members that are 30 to 150 ms apart",
+    "a frame waited for a narrow link for longer than a heartbeat interval",
+    "fault: a packet was lost, and its stream stalled",
+    "... for longer than an election timeout",
+];
+
+pub(crate) const JOINING_SITUATIONS: [&str; 4] = [
+    "a new member that adds itself became a voter",
+    "... restarted before it was added",
+    "... restarted as a learner",
+    "... needed new addresses, because all members that it had found were gone",
+];
 
 macro_rules! situations {
     ($($(#[$doc:meta])* $name:ident: $text:literal, $need:ident;)*) => {

@@ -27,7 +27,7 @@ where
     shrink_within(plan, workload, u64::MAX)
 }
 
-/// The same, with at most about `worlds_max` simulations.
+/// Removes faults as [`shrink`] does, with at most about `worlds_max` simulations.
 pub fn shrink_within<M, W>(
     plan: &Plan,
     workload: impl Fn(&Plan) -> W,

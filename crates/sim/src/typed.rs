@@ -2,15 +2,15 @@
 //!
 //! They need no model and no search. Every member reports each call of `apply` with its number, and all
 //! of them must report the same. The checks of every simulation show the rest: all members apply the
-//! same commands in one order, each at most once, and no acknowledged one is lost. Commands come from the
-//! members' own processes, and from clients through their ports.
+//! same commands in one order, each at most once, and no acknowledged command is lost. Commands
+//! come from the members' own processes, and from clients through their ports.
 
 use crate::campaign::Campaign;
 use crate::clients::emitted::EventLog;
-use crate::clients::remote_clients::RemoteApp;
+use crate::clients::remote_app::RemoteApp;
 use crate::linearizable::Model;
+use crate::plan::Fault;
 use crate::plan::Plan;
-use crate::plan::fault::Fault;
 use crate::property::{Failure, Property};
 use crate::random::{Random, hash_bytes};
 use crate::workload::{Ask, Request, Workload};
@@ -36,6 +36,32 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 /// each member. A run also fails if `apply` panics or is not deterministic, or if a command, a reply,
 /// an event or a state would not be decoded as it was. Clients subscribe to the topics that `apply` uses,
 /// and must get each event or a gap. A seed always gives the same run.
+///
+/// ```
+/// # use driftless_typed::{App, Context};
+/// use serde::{Deserialize, Serialize};
+///
+/// #[derive(Default, Serialize, Deserialize)]
+/// struct Seats {
+///     sold: u64,
+/// }
+///
+/// impl App for Seats {
+///     type Command = u64;
+///     type Reply = bool;
+///
+///     fn apply(&mut self, wanted: u64, _: &mut Context<Self>) -> bool {
+///         let fits = self.sold + wanted <= 100;
+///         if fits {
+///             self.sold += wanted;
+///         }
+///         fits
+///     }
+/// }
+///
+/// driftless_sim::simulate(0..2, |random| random.between(1, 4), |seats: &Seats| seats.sold <= 100)?;
+/// # Ok::<(), driftless_sim::SimulationError>(())
+/// ```
 pub fn simulate<A: App>(
     seeds: Range<u64>,
     command: impl Fn(&mut Random) -> A::Command + Sync,
@@ -62,9 +88,9 @@ pub fn simulate<A: App>(
 #[error("seed {seed}: {failure}")]
 #[non_exhaustive]
 pub struct SimulationError {
-    /// Its seed.
+    /// The seed of the run.
     pub seed: u64,
-    /// What went wrong, and when.
+    /// The violated property, and the time of the violation.
     pub failure: Failure,
 }
 
@@ -101,7 +127,7 @@ struct Callers<'a, A: App> {
     sent: u64,
 }
 
-/// What the members have done, and what the clients were told.
+/// The steps that the members have applied, and the results that the clients have received.
 #[derive(Default)]
 struct Ledger {
     /// The fingerprints of the state and the reply after each call of `apply`.
@@ -262,7 +288,7 @@ impl<A: App> RemoteApp<Typed<A>> for Callers<'_, A> {
     }
 }
 
-/// A model in which no request affects another one.
+/// A model in which no request affects another request.
 struct Unrelated;
 
 impl Model for Unrelated {

@@ -1,7 +1,6 @@
 //! The part of a simulation that depends on the state machine: its clients.
 
-use crate::clients::application::Host;
-use crate::cluster::machine_work::frozen_bytes;
+use crate::application::Host;
 use crate::history::History;
 use crate::linearizable::Model;
 use crate::random::{Random, hash_bytes};
@@ -10,6 +9,63 @@ use driftless_node::machine::StateMachine;
 use driftless_node::raft::NodeId;
 
 /// Clients of a state machine, and the model against which their histories are checked.
+///
+/// Implement it to simulate a [`StateMachine`] that works on bytes. This workload writes and reads a
+/// single register. `Machine` is the state machine of `examples/registers.rs`, and `write_command`
+/// encodes a command for it.
+///
+/// ```
+/// # #[path = "../tests/all/support/mod.rs"] mod registers;
+/// # use registers::Machine;
+/// # fn write_command(value: u64) -> Bytes { [&[0; 10][..], &value.to_le_bytes()].concat().into() }
+/// use bytes::Bytes;
+/// use driftless_sim::node::raft::NodeId;
+/// use driftless_sim::random::Random;
+/// use driftless_sim::register::{Access, Registers, Seen, Verb};
+/// use driftless_sim::{Ask, Plan, Request, Workload, World};
+///
+/// type Input = Access<usize, u64>;
+/// const READ: Input = Access { key: 0, verb: Verb::Read };
+///
+/// struct Writers {
+///     last_value: u64,
+/// }
+///
+/// impl Workload<Machine> for Writers {
+///     type Model = Registers<usize, u64>;
+///
+///     fn model(&self) -> Self::Model {
+///         Registers::new(0)
+///     }
+///
+///     fn machine(&mut self, _member: NodeId) -> Machine {
+///         Machine::default()
+///     }
+///
+///     fn next(&mut self, random: &mut Random) -> Request<Input> {
+///         if random.chance(1, 2) {
+///             return Request { input: READ, ask: Ask::Read };
+///         }
+///         self.last_value += 1;
+///         let input = Access { key: 0, verb: Verb::Write(self.last_value) };
+///         Request { input, ask: Ask::Command(write_command(self.last_value)) }
+///     }
+///
+///     fn output(&mut self, _input: &Input, _reply: &Bytes) -> Result<Seen<u64>, String> {
+///         Ok(Seen::Written)
+///     }
+///
+///     fn read(&self, input: &Input, machine: &Machine) -> Seen<u64> {
+///         Seen::Value(machine.value(input.key))
+///     }
+///
+///     fn last_reads(&self) -> Vec<Input> {
+///         vec![READ]
+///     }
+/// }
+///
+/// assert_eq!(World::new(Plan::draw(7), Writers { last_value: 0 }).run().failure, None);
+/// ```
 pub trait Workload<M: StateMachine> {
     /// The sequential specification of the machine.
     type Model: Model;
@@ -17,7 +73,7 @@ pub trait Workload<M: StateMachine> {
     /// The model.
     fn model(&self) -> Self::Model;
 
-    /// A machine for `member`, whose process starts. A machine in memory is new each time; one
+    /// A machine for `member`, whose process starts. A machine in memory is new each time; a machine
     /// with a disk finds its data there.
     fn machine(&mut self, member: NodeId) -> M;
 
@@ -109,4 +165,17 @@ pub enum Ask {
     Command(Bytes),
     /// A linearizable read: [`Workload::read`] serves it when the node allows it.
     Read,
+}
+
+/// The machine's complete state, as its snapshot encodes it.
+pub(crate) fn frozen_bytes<M: StateMachine>(machine: &mut M) -> Vec<u8> {
+    let mut frozen = machine.snapshot();
+    let mut bytes = Vec::new();
+    loop {
+        let before = bytes.len();
+        frozen.read_chunk(64 << 10, &mut bytes).expect("a snapshot in memory");
+        if bytes.len() == before {
+            return bytes;
+        }
+    }
 }

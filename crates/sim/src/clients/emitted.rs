@@ -18,7 +18,7 @@ pub(crate) struct EventLog {
 }
 
 impl EventLog {
-    /// A member has applied a step. Returns whether the first one to apply it has emitted the same.
+    /// A member has applied a step. Returns whether the first member to apply it has emitted the same.
     pub(crate) fn record(&mut self, step: u64, events: &[Emitted]) -> Result<bool, String> {
         let mut summary = Summary::new();
         for Emitted { topic, content, .. } in events {

@@ -2,14 +2,14 @@
 //! [`Plan::asks_leader`](crate::Plan::asks_leader). The application on the leader returns each
 //! request as its reply.
 
+use crate::cluster::Cluster;
 use crate::cluster::member::SimMember;
 use crate::engine::clock::WorldTime;
+use crate::engine::event::{ClientEvent, Phase, SimEvent, ToNode};
 use crate::engine::network::Process;
 use crate::property::{Breach, ensure};
 use crate::random::Random;
 use crate::report::Situation;
-use crate::workload::Workload;
-use crate::world::{Phase, SimEvent, ToNode, World};
 use bytes::Bytes;
 use driftless_node::machine::StateMachine;
 use driftless_node::{Answer, ClientRequest, Event, ReplyTo, RequestToken};
@@ -19,7 +19,7 @@ use std::collections::BTreeMap;
 const REPLY_US_MAX: u64 = 20_000;
 
 /// The requests, until their clients would give up.
-pub(crate) struct LeaderRequests {
+pub(super) struct LeaderRequests {
     /// A separate sequence, so that it does not change the random numbers of clients and faults.
     random: Random,
     sent: BTreeMap<RequestToken, SentRequest>,
@@ -32,64 +32,60 @@ struct SentRequest {
 }
 
 impl LeaderRequests {
-    pub(crate) fn new(seed: u64) -> Self {
+    pub(super) fn new(seed: u64) -> Self {
         Self { random: Random::new(seed ^ 0x006c_6561_6465_7200), sent: BTreeMap::new() }
     }
 
-    pub(crate) fn contains(&self, token: RequestToken) -> bool {
+    pub(super) fn contains(&self, token: RequestToken) -> bool {
         self.sent.contains_key(&token)
     }
-}
 
-/// The content of a request.
-fn payload(token: RequestToken) -> Bytes {
-    Bytes::copy_from_slice(&token.0.to_le_bytes())
-}
-
-impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
     /// The application on a random member sends a request to the leader.
-    pub(crate) fn ask_leader(&mut self) {
-        if self.phase >= Phase::Converging {
+    pub(super) fn ask_leader(&mut self, cluster: &mut Cluster<'_, impl StateMachine>) {
+        if cluster.phase >= Phase::Converging {
             return;
         }
-        let random = &mut self.leader_requests.random;
-        let pause_us = random.between(1, 2 * self.plan.think_us_max);
-        let running: Vec<Process> = self.members.values().filter_map(SimMember::process).collect();
+        let random = &mut self.random;
+        let pause_us = random.between(1, 2 * cluster.plan.think_us_max);
+        let running: Vec<Process> =
+            cluster.members.values().filter_map(SimMember::process).collect();
         let receiver = random.pick(&running).copied();
-        self.after(pause_us, SimEvent::AskLeader);
+        cluster.after(pause_us, ClientEvent::AskLeader);
         let Some(receiver) = receiver else { return };
-        let token = self.clients.new_token();
-        let sent = SentRequest { receiver, sent_at: self.now, is_answered: false };
-        self.leader_requests.sent.insert(token, sent);
-        let clock = self.members[&receiver.member].clock;
-        let deadline = clock.at(self.now).after(self.plan.patience_us);
+        let token = cluster.new_token();
+        let sent = SentRequest { receiver, sent_at: cluster.now, is_answered: false };
+        self.sent.insert(token, sent);
+        let clock = cluster.members[&receiver.member].clock;
+        let deadline = clock.at(cluster.now).after(cluster.plan.patience_us);
         let request = ClientRequest::AskLeader { token, request: payload(token), deadline };
-        self.after(0, SimEvent::Node(receiver, ToNode::Event(Event::Client(request))));
+        cluster.after(0, SimEvent::Node(receiver, ToNode::Event(Event::Client(request))));
         // A paused member answers late.
-        let timeout_us = self.plan.patience_us * 3 + 1_000_000;
-        self.after(timeout_us, SimEvent::LeaderRequestTimeout(token));
+        let timeout_us = cluster.plan.patience_us * 3 + 1_000_000;
+        cluster.after(timeout_us, ClientEvent::LeaderRequestTimeout(token));
     }
 
     /// A node passes a request to its application.
-    pub(crate) fn reply_as_application(
+    pub(super) fn reply_as_application(
         &mut self,
+        cluster: &mut Cluster<'_, impl StateMachine>,
         process: Process,
         request: Bytes,
         reply_to: ReplyTo,
     ) {
-        let takes_us = self.leader_requests.random.below(REPLY_US_MAX);
+        let takes_us = self.random.below(REPLY_US_MAX);
         let reply = Event::LeaderReply { to: reply_to, reply: Ok(request) };
-        self.after(takes_us, SimEvent::Node(process, ToNode::Event(reply)));
+        cluster.after(takes_us, SimEvent::Node(process, ToNode::Event(reply)));
     }
 
     /// A node answers a request. Returns false if it is no request to the leader.
-    pub(crate) fn on_leader_answer(
+    pub(super) fn on_leader_answer(
         &mut self,
+        cluster: &mut Cluster<'_, impl StateMachine>,
         process: Process,
         token: RequestToken,
         answer: &Answer,
     ) -> Result<bool, Breach> {
-        let Some(sent) = self.leader_requests.sent.get_mut(&token) else { return Ok(false) };
+        let Some(sent) = self.sent.get_mut(&token) else { return Ok(false) };
         let is_first = !std::mem::replace(&mut sent.is_answered, true);
         let is_valid = match answer {
             Answer::Replied(reply) => *reply == payload(token),
@@ -103,15 +99,19 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
             process.member
         );
         if matches!(answer, Answer::Replied(_)) {
-            self.count(Situation::LeaderReplied);
+            cluster.count(Situation::LeaderReplied);
         }
         Ok(true)
     }
 
     /// The application would give up waiting.
-    pub(crate) fn on_leader_request_timeout(&mut self, token: RequestToken) -> Result<(), Breach> {
-        let Some(sent) = self.leader_requests.sent.remove(&token) else { return Ok(()) };
-        let responsive_since = self.responsive_since(sent.receiver);
+    pub(super) fn on_timeout(
+        &mut self,
+        cluster: &mut Cluster<'_, impl StateMachine>,
+        token: RequestToken,
+    ) -> Result<(), Breach> {
+        let Some(sent) = self.sent.remove(&token) else { return Ok(()) };
+        let responsive_since = cluster.responsive_since(sent.receiver);
         ensure!(
             sent.is_answered || responsive_since.is_none_or(|since| since > sent.sent_at),
             AnsweredOnce,
@@ -120,4 +120,9 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
         );
         Ok(())
     }
+}
+
+/// The content of a request.
+fn payload(token: RequestToken) -> Bytes {
+    Bytes::copy_from_slice(&token.0.to_le_bytes())
 }

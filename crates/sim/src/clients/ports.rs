@@ -3,26 +3,37 @@
 //! A connection carries bytes in order, in pieces of any size. While faults occur, it may break, or
 //! fall silent without either side being told.
 
-use crate::clients::remote_clients::{RemoteApp, RemoteEvent};
+use crate::clients::remote_app::RemoteApp;
+use crate::cluster::Cluster;
 use crate::engine::clock::WorldTime;
+use crate::engine::event::{Phase, Pipe, PortEvent, RemoteEvent, SimEvent, ToNode};
 use crate::engine::network::Process;
-use crate::workload::Workload;
-use crate::world::{Phase, SimEvent, ToNode, World};
+use crate::random::Random;
 use bytes::Bytes;
 use driftless_node::codec::Versions;
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::{NodeId, Time};
-use driftless_node::{Answer, ClientRequest, Event, Members, Node, RequestError, RequestToken};
+use driftless_node::{Answer, ClientRequest, Event, Members, Node, RequestToken};
 use driftless_typed::CallError;
-use driftless_typed::internal::{Admitted, ClientAddress, Cursor, Origin};
-use driftless_typed::internal::{Host, Port, Stage, TICK_INTERVAL, Ticket};
+use driftless_typed::internal::{
+    Admitted, ClientAddress, Cursor, Host, Limits, Origin, Port, Stage, TICK_INTERVAL, Ticket,
+};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::task::Wake;
 
+/// The ports of the running processes.
+pub(super) struct Ports<'a, M: StateMachine> {
+    pub(super) app: Box<dyn RemoteApp<M> + 'a>,
+    /// Decides about the connections and about the calls of the clients.
+    pub(super) random: Random,
+    limits: Limits,
+    open: BTreeMap<Process, SimPort>,
+}
+
 /// The port of one process.
-pub(crate) struct SimPort {
+struct SimPort {
     port: Port,
     /// The client of each connection of the port, with that client's number for it.
     connections: BTreeMap<u64, Pipe>,
@@ -38,26 +49,6 @@ impl Wake for HasEvents {
     fn wake(self: Arc<Self>) {
         self.0.store(true, Relaxed);
     }
-}
-
-/// One direction of a connection.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Pipe {
-    pub(crate) client: usize,
-    /// Identifies the connection among all.
-    pub(crate) number: u64,
-    /// When the last bytes arrive. `None`: none do any more.
-    pub(crate) busy_until: Option<WorldTime>,
-}
-
-/// An event for the port of a process.
-#[derive(Debug)]
-pub(crate) enum PortEvent {
-    Tick,
-    HasEvents,
-    /// Bytes of a client; none if it has closed the connection. The first ones open it.
-    Arrives(Pipe, Bytes),
-    Answered(Ticket, Result<Bytes, RequestError>),
 }
 
 struct SimHost<'a, M: StateMachine> {
@@ -111,50 +102,59 @@ impl<M: StateMachine> Host for SimHost<'_, M> {
     }
 }
 
-impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
+impl<'a, M: StateMachine> Ports<'a, M> {
+    pub(super) fn new(app: Box<dyn RemoteApp<M> + 'a>, random: Random, limits: Limits) -> Self {
+        Self { app, random, limits, open: BTreeMap::new() }
+    }
+}
+
+impl<M: StateMachine> Ports<'_, M> {
     /// Opens the port of a process that has started.
-    pub(crate) fn open_port(&mut self, process: Process) {
-        if let Some(remote) = &mut self.remote {
-            let (connections, tickets, has_events) = Default::default();
-            let port = Port::new(remote.limits, Arc::<HasEvents>::clone(&has_events).into());
-            remote.ports.insert(process, SimPort { port, connections, tickets, has_events });
-            self.after(0, SimEvent::Node(process, ToNode::Port(PortEvent::Tick)));
-        }
+    pub(super) fn open_port(&mut self, cluster: &mut Cluster<'_, M>, process: Process) {
+        let (connections, tickets, has_events) = Default::default();
+        let port = Port::new(self.limits, Arc::<HasEvents>::clone(&has_events).into());
+        self.open.insert(process, SimPort { port, connections, tickets, has_events });
+        cluster.after(0, SimEvent::Node(process, ToNode::Port(PortEvent::Tick)));
     }
 
     /// A process has ended. Its clients learn of it, unless its machine has lost power.
-    pub(crate) fn close_port(&mut self, process: Process) {
-        let Some(port) = self.remote.as_mut().and_then(|it| it.ports.remove(&process)) else {
+    pub(super) fn close_port(&mut self, cluster: &mut Cluster<'_, M>, process: Process) {
+        let Some(port) = self.open.remove(&process) else {
             return;
         };
         for mut pipe in port.connections.into_values() {
-            self.send_to_client(&mut pipe, Bytes::new());
+            self.send_to_client(cluster, &mut pipe, Bytes::new());
         }
     }
 
     /// The state machine of a process has changed, which may have woken its port.
-    pub(crate) fn wake_port(&mut self, process: Process) {
-        let port = self.remote.as_ref().and_then(|remote| remote.ports.get(&process));
+    pub(super) fn wake_port(&mut self, cluster: &mut Cluster<'_, M>, process: Process) {
+        let port = self.open.get(&process);
         if port.is_some_and(|port| port.has_events.0.swap(false, Relaxed)) {
-            self.after(1, SimEvent::Node(process, ToNode::Port(PortEvent::HasEvents)));
+            cluster.after(1, SimEvent::Node(process, ToNode::Port(PortEvent::HasEvents)));
         }
     }
 
-    pub(crate) fn on_port_event(&mut self, process: Process, event: PortEvent) {
+    pub(super) fn on_port_event(
+        &mut self,
+        cluster: &mut Cluster<'_, M>,
+        process: Process,
+        event: PortEvent,
+    ) {
         if matches!(event, PortEvent::Tick) {
             let tick = SimEvent::Node(process, ToNode::Port(PortEvent::Tick));
-            self.after(TICK_INTERVAL.as_micros() as u64, tick);
+            cluster.after(TICK_INTERVAL.as_micros() as u64, tick);
         }
-        let member = &self.members[&process.member];
-        let (now, running) = (member.clock.at(self.now), member.running.as_ref());
-        let (Some(remote), Some(running)) = (&mut self.remote, running) else { return };
-        let Some(mut sim) = remote.ports.remove(&process) else { return };
-        remote.app.observe_agreement(running.node.agreed_versions());
+        let member = &cluster.members[&process.member];
+        let (now, running) = (member.clock.at(cluster.now), member.running.as_ref());
+        let Some(running) = running else { return };
+        let Some(mut sim) = self.open.remove(&process) else { return };
+        self.app.observe_agreement(running.node.agreed_versions());
         let mut host = SimHost {
             id: process.member,
             node: &running.node,
             reader: running.machine.reader(),
-            app: &*remote.app,
+            app: &*self.app,
             requests: Vec::new(),
             woken: Vec::new(),
         };
@@ -189,56 +189,62 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
         let requests = host.requests;
         for (id, output) in outputs {
             let pipe = sim.connections.get_mut(&id).expect("only open connections have output");
-            self.send_to_client(pipe, output);
+            self.send_to_client(cluster, pipe, output);
         }
         for (ticket, entry, deadline) in requests {
-            let token = self.clients.new_token();
+            let token = cluster.new_token();
             sim.tickets.insert(token, ticket);
             if let Some(command) = &entry {
-                self.invariants.command_requested(command);
+                cluster.invariants.command_requested(command);
             }
             let request = entry.map_or(ClientRequest::Read { token, deadline }, |command| {
                 ClientRequest::Propose { token, command, deadline }
             });
-            self.after(1, SimEvent::Node(process, ToNode::Event(Event::Client(request))));
+            cluster.after(1, SimEvent::Node(process, ToNode::Event(Event::Client(request))));
         }
-        self.remote().ports.insert(process, sim);
+        self.open.insert(process, sim);
     }
 
     /// Whether a request belongs to a port.
-    pub(crate) fn is_of_port(&self, token: RequestToken) -> bool {
-        let mut ports = self.remote.iter().flat_map(|remote| remote.ports.values());
-        ports.any(|port| port.tickets.contains_key(&token))
+    pub(super) fn is_of_port(&self, token: RequestToken) -> bool {
+        self.open.values().any(|port| port.tickets.contains_key(&token))
     }
 
     /// Passes the answer of a node to its port, if the port has asked.
-    pub(crate) fn on_port_answer(
+    pub(super) fn on_port_answer(
         &mut self,
+        cluster: &mut Cluster<'_, M>,
         process: Process,
         token: RequestToken,
         answer: &Answer,
     ) -> bool {
-        let port = self.remote.as_mut().and_then(|remote| remote.ports.get_mut(&process));
+        let port = self.open.get_mut(&process);
         let Some(ticket) = port.and_then(|port| port.tickets.remove(&token)) else { return false };
         let answer = match answer {
             Answer::Applied { reply, .. } => Ok(reply.clone()),
             Answer::Refused(error) => Err(*error),
             _ => Ok(Bytes::new()),
         };
-        self.after(1, SimEvent::Node(process, ToNode::Port(PortEvent::Answered(ticket, answer))));
+        cluster
+            .after(1, SimEvent::Node(process, ToNode::Port(PortEvent::Answered(ticket, answer))));
         true
     }
 
-    fn send_to_client(&mut self, pipe: &mut Pipe, bytes: Bytes) {
-        for (at, piece) in self.carry(pipe, bytes) {
-            self.at(at, SimEvent::Remote(RemoteEvent::Arrives(*pipe, piece)));
+    fn send_to_client(&mut self, cluster: &mut Cluster<'_, M>, pipe: &mut Pipe, bytes: Bytes) {
+        for (at, piece) in self.carry(cluster, pipe, bytes) {
+            cluster.at(at, RemoteEvent::Arrives(*pipe, piece));
         }
     }
 
     /// The pieces in which bytes arrive, with their times. An empty one closes the connection.
-    pub(crate) fn carry(&mut self, pipe: &mut Pipe, mut bytes: Bytes) -> Vec<(WorldTime, Bytes)> {
-        let (now, has_faults) = (self.now, self.phase == Phase::Faults);
-        let random = &mut self.remote().random;
+    pub(super) fn carry(
+        &mut self,
+        cluster: &mut Cluster<'_, M>,
+        pipe: &mut Pipe,
+        mut bytes: Bytes,
+    ) -> Vec<(WorldTime, Bytes)> {
+        let (now, has_faults) = (cluster.now, cluster.phase == Phase::Faults);
+        let random = &mut self.random;
         let mut pieces = Vec::new();
         while let Some(busy_until) = pipe.busy_until {
             let delay_us = if has_faults && random.chance(1, 100) { 3_000_000 } else { 500 };

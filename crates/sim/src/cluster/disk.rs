@@ -7,7 +7,7 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// See the module documentation. Clones share the disk.
+/// A disk in memory. Clones share the disk.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SimDisk {
     pub(crate) memory: MemoryDisk,

@@ -1,13 +1,17 @@
 //! Connections between members: dialling, frames, breaks.
 
+use crate::cluster::Cluster;
 use crate::cluster::member::{DialTarget, SimMember};
+use crate::engine::clock::WorldTime;
+use crate::engine::event::{FaultEnd, LinkEvent, SimEvent, ToNode};
 use crate::engine::event_text::describe_message;
-use crate::engine::network::{Call, Connection, ConnectionId, End, Process, parse_addresses};
-use crate::plan::fault::Sabotage;
+use crate::engine::network::{
+    Call, Connection, ConnectionId, End, PeerAddress, Process, parse_addresses,
+};
+use crate::plan::Sabotage;
+use crate::plan::distance::{LATENCY_US_MIN, RETRANSMISSION_US};
 use crate::property::{Breach, ensure};
 use crate::report::Situation;
-use crate::workload::Workload;
-use crate::world::{SimEvent, ToNode, World};
 use bytes::{Bytes, BytesMut};
 use driftless_node::codec::PeerFrame;
 use driftless_node::codec::frame::{HEADER_BYTES, frame_len};
@@ -15,7 +19,7 @@ use driftless_node::machine::StateMachine;
 use driftless_node::raft::{Message, NodeId};
 use driftless_node::{Event, Frame, LinkId};
 
-impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
+impl<M: StateMachine> Cluster<'_, M> {
     /// The travel time of a frame between two members.
     fn travel_us(&mut self, [one, other]: [NodeId; 2]) -> u64 {
         let jitter_us = self.random.below(self.plan.latency_jitter_us + 1);
@@ -27,6 +31,37 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
     /// The travel time of a frame on a connection.
     fn travel_us_on(&mut self, id: ConnectionId) -> u64 {
         self.travel_us(self.network.get(id).map_or([NodeId(0); 2], Connection::members))
+    }
+
+    /// The time by which retransmissions delay a frame that is now written to `reader`.
+    fn stall_us(&mut self, id: ConnectionId, reader: End) -> u64 {
+        let Some(connection) = self.network.get(id) else { return 0 };
+        let [one, other] = connection.members();
+        let latency_us = self.distance.latency_us(&self.plan, one, other);
+        let leaves_at = connection.towards[reader as usize].free_at().max(self.now);
+        let (mut stall_us, mut timeout_us) = (0, 2 * latency_us + RETRANSMISSION_US);
+        while self.is_packet_lost(leaves_at + stall_us) {
+            stall_us += timeout_us;
+            timeout_us *= 2;
+        }
+        let situations = [
+            latency_us >= LATENCY_US_MIN,
+            leaves_at - self.now > self.plan.heartbeat_interval_us,
+            stall_us > 0,
+            stall_us > self.plan.election_timeout_us,
+        ];
+        for (count, occurs) in self.report.distant_counts.iter_mut().zip(situations) {
+            *count += u64::from(occurs);
+        }
+        stall_us
+    }
+
+    fn is_packet_lost(&mut self, at: WorldTime) -> bool {
+        let losses = self.distance.losses.iter().filter(|loss| {
+            loss.at_us <= self.now && at < (loss.at_us + loss.for_us).min(self.plan.active_us)
+        });
+        let percent = losses.map(|loss| loss.percent).max();
+        percent.is_some_and(|percent| self.random.chance(percent, 100))
     }
 
     /// A node requests a connection to `peer` at `address`.
@@ -64,6 +99,12 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
         })
     }
 
+    /// Whether a member is reachable at `address`.
+    fn is_reachable(&self, address: PeerAddress) -> bool {
+        let Some(member) = self.members.get(&address.member) else { return false };
+        member.address == address || member.next_address == Some(address)
+    }
+
     /// The process that accepts a call.
     fn accepting_process(&self, call: Call) -> Option<Process> {
         let from = call.from.member;
@@ -78,27 +119,28 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
         listeners.find_map(answers)
     }
 
-    pub(crate) fn dial_later(&mut self, call: Call) {
+    fn dial_later(&mut self, call: Call) {
         let is_eager = self.random.chance(1, 3);
         let delay_us = self.random.below(if is_eager { 1_000 } else { 100_000 });
-        self.after(delay_us, SimEvent::Dial(call));
+        self.after(delay_us, LinkEvent::Dial(call));
     }
 
     pub(crate) fn dial(&mut self, call: Call) {
         if self.is_wanted(call) {
             let travel_us = self.travel_us([call.from.member, call.peer]);
-            self.after(travel_us, SimEvent::CallArrives(call));
+            self.after(travel_us, LinkEvent::CallArrives(call));
         }
     }
 
-    /// The call arrives: a connection is made if both directions are open.
-    pub(crate) fn accept_call(&mut self, call: Call) -> Result<(), Breach> {
+    /// The call arrives: a connection is made if both directions are open. Returns the event for the
+    /// called process.
+    pub(crate) fn accept_call(&mut self, call: Call) -> Option<(Process, ToNode)> {
         if !self.is_wanted(call) {
-            return Ok(());
+            return None;
         }
         let Some(called) = self.accepting_process(call) else {
             self.dial_later(call);
-            return Ok(());
+            return None;
         };
         let from = call.from;
         let process = [from, called];
@@ -113,7 +155,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
         if let Some(connection) = self.network.get_mut(id) {
             connection.towards[0].not_before(self.now + back_us + 1);
         }
-        self.deliver(called, ToNode::Event(Event::Accepted { link: link[1] }))
+        Some((called, ToNode::Event(Event::Accepted { link: link[1] })))
     }
 
     fn new_link(&mut self, process: Process) -> LinkId {
@@ -205,42 +247,51 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
         let due = lane.next_due().or(lane.ends_at());
         if let Some(due) = due {
             lane.scheduled = true;
-            self.at(due.max(now), SimEvent::FramesArrive(id, reader));
+            self.at(due.max(now), LinkEvent::FramesArrive(id, reader));
         }
     }
 
-    pub(crate) fn deliver_frames(&mut self, id: ConnectionId, reader: End) -> Result<(), Breach> {
-        let Some(connection) = self.network.get_mut(id) else { return Ok(()) };
+    /// Frames to `reader` are due. Returns false if they wait in the sender's kernel, because the
+    /// direction is cut.
+    pub(crate) fn begin_arrival(&mut self, id: ConnectionId, reader: End) -> bool {
+        let Some(connection) = self.network.get_mut(id) else { return false };
         connection.towards[reader as usize].scheduled = false;
         let process = connection.process[reader as usize];
         let writer = connection.process[reader.other() as usize];
-        if self.network.is_cut(writer.member, process.member) {
-            // It waits in the sender's kernel until the direction works again.
-            return Ok(());
+        !self.network.is_cut(writer.member, process.member)
+    }
+
+    /// Takes the next frame that is due, with the process that receives it.
+    pub(crate) fn take_frame(
+        &mut self,
+        id: ConnectionId,
+        reader: End,
+    ) -> Option<(Process, ToNode)> {
+        let connection = self.network.get_mut(id).filter(|it| it.open[reader as usize])?;
+        let (process, link) =
+            (connection.process[reader as usize], connection.link[reader as usize]);
+        let (frame, number) = connection.towards[reader as usize].take(self.now)?;
+        if self.network.is_superseded(id, reader) {
+            self.count(Situation::LateFrame);
         }
-        loop {
-            let now = self.now;
-            let Some(connection) = self.network.get_mut(id) else { return Ok(()) };
-            if !connection.open[reader as usize] {
-                return Ok(());
-            }
-            let link = connection.link[reader as usize];
-            let lane = &mut connection.towards[reader as usize];
-            let Some((frame, number)) = lane.take(now) else { break };
-            if self.network.is_superseded(id, reader) {
-                self.count(Situation::LateFrame);
-            }
-            self.trace.digest.bytes(&frame);
-            self.deliver(process, ToNode::Frame { link, frame, number })?;
-        }
-        if let Some(connection) = self.network.get(id) {
-            let lane = &connection.towards[reader as usize];
-            if lane.next_due().is_none() && lane.ends_at().is_some_and(|at| at <= self.now) {
-                return self.link_ends(id, reader);
-            }
+        self.trace.digest.bytes(&frame);
+        Some((process, ToNode::Frame { link, frame, number }))
+    }
+
+    /// All due frames have arrived. Ends the stream if the sender has closed it, and returns the event for
+    /// the reader's process.
+    pub(crate) fn end_arrival(
+        &mut self,
+        id: ConnectionId,
+        reader: End,
+    ) -> Option<(Process, ToNode)> {
+        let connection = self.network.get(id).filter(|it| it.open[reader as usize])?;
+        let lane = &connection.towards[reader as usize];
+        if lane.next_due().is_none() && lane.ends_at().is_some_and(|at| at <= self.now) {
+            return self.link_ends(id, reader);
         }
         self.schedule_arrival(id, reader);
-        Ok(())
+        None
     }
 
     /// A node closes its end: frames that it wrote still arrive, then the stream ends.
@@ -251,14 +302,15 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
         let Some(end) = connection.end_of(process) else { return };
         connection.towards[end.other() as usize].end(at);
         self.schedule_arrival(id, end.other());
-        self.after(0, SimEvent::LinkEnds(id, end));
+        self.after(0, LinkEvent::LinkEnds(id, end));
     }
 
-    /// This end learns that its connection is closed, and dials again if it was the dialer.
-    pub(crate) fn link_ends(&mut self, id: ConnectionId, end: End) -> Result<(), Breach> {
-        let Some(connection) = self.network.get_mut(id) else { return Ok(()) };
+    /// This end learns that its connection is closed, and dials again if it was the dialer. Returns
+    /// the event for its process.
+    pub(crate) fn link_ends(&mut self, id: ConnectionId, end: End) -> Option<(Process, ToNode)> {
+        let connection = self.network.get_mut(id)?;
         if !std::mem::replace(&mut connection.open[end as usize], false) {
-            return Ok(());
+            return None;
         }
         let process = connection.process[end as usize];
         let call = connection.call;
@@ -270,16 +322,16 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
         self.network.forget_if_dead(id);
         if other_is_open {
             let travel_us = self.travel_us_on(id);
-            self.after(travel_us, SimEvent::LinkEnds(id, end.other()));
+            self.after(travel_us, LinkEvent::LinkEnds(id, end.other()));
         }
         if !self.is_running(process) {
-            return Ok(());
+            return None;
         }
         self.running(process).links.remove(&link);
         if end == End::Dialer && self.is_wanted(call) {
             self.dial_later(call);
         }
-        self.deliver(process, ToNode::Event(Event::Closed { link }))
+        Some((process, ToNode::Event(Event::Closed { link })))
     }
 
     /// Breaks a connection; each end learns of it at its own time.
@@ -303,7 +355,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
                 1 => self.random.below(50_000),
                 _ => self.random.below(1_500_000),
             };
-            self.after(notices_us, SimEvent::LinkEnds(id, end));
+            self.after(notices_us, LinkEvent::LinkEnds(id, end));
         }
     }
 
@@ -317,16 +369,28 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
     }
 
     /// Cuts directions. Connections that use them stall, and some break.
-    pub(crate) fn cut(&mut self, ways: &[(NodeId, NodeId)]) {
+    fn cut(&mut self, ways: &[(NodeId, NodeId)]) {
         for &(from, to) in ways {
             self.network.cut(from, to);
             for id in self.network.find(|connection| connection.is_between(from, to)) {
                 if self.plan.quiesce_after_us.is_some() || self.random.chance(1, 2) {
                     let gives_up_us = self.random.between(200_000, 3_000_000);
-                    self.after(gives_up_us, SimEvent::KeepAlive(id));
+                    self.after(gives_up_us, LinkEvent::KeepAlive(id));
                 }
             }
         }
+    }
+
+    /// Cuts all directions for which `cut` returns true, for a while. Returns whether there is such
+    /// a direction.
+    pub(crate) fn disconnect(&mut self, for_us: u64, cut: impl Fn(NodeId, NodeId) -> bool) -> bool {
+        let all = self.all_members();
+        let ways = all.iter().flat_map(|from| all.iter().map(move |to| (*from, *to)));
+        let ways: Vec<_> = ways.filter(|(from, to)| from != to && cut(*from, *to)).collect();
+        self.cut(&ways);
+        let any = !ways.is_empty();
+        self.after(for_us, FaultEnd::Reconnect(ways));
+        any
     }
 
     /// Restores directions: stalled frames continue.
@@ -352,7 +416,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
     }
 
     /// The process ended, and its connections with it.
-    pub(crate) fn close_links(&mut self, process: Process, silently: bool) {
+    pub(super) fn close_links(&mut self, process: Process, silently: bool) {
         for id in self.network.find(|connection| connection.end_of(process).is_some()) {
             let Some(connection) = self.network.get_mut(id) else { continue };
             let Some(end) = connection.end_of(process) else { continue };
@@ -367,7 +431,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
             } else {
                 self.travel_us(members)
             };
-            self.after(notices_us, SimEvent::LinkEnds(id, end.other()));
+            self.after(notices_us, LinkEvent::LinkEnds(id, end.other()));
         }
     }
 

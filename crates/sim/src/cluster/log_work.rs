@@ -1,32 +1,23 @@
 //! The log of a member: each batch takes virtual time and is executed at its end, so that a
 //! crash before then leaves it half done.
 
-use crate::cluster::member::{GROUP, Running, SimMember};
+use crate::cluster::member::SimMember;
+use crate::cluster::{Cluster, JobOutcome};
+use crate::engine::event::{SimEvent, ToNode};
 use crate::engine::network::Process;
-use crate::observer::EventKind;
 use crate::plan::Sabotage;
 use crate::property::{Breach, ensure};
 use crate::report::Situation;
-use crate::workload::Workload;
-use crate::world::{SimEvent, ToNode, World};
-use driftless_node::StartMode;
 use driftless_node::log::Room;
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::{Index, Membership, NodeId, Position, Raft, Ticket};
-use driftless_node::{Event, LogDone, LogJob, run_log_jobs};
+use driftless_node::{Event, LogDone, LogJob, StartMode};
 use std::collections::{BTreeMap, VecDeque};
 
 /// How often an idle log on a full disk checks for free space.
 const FREE_SPACE_CHECK_US: u64 = 200_000;
 
-impl<M: StateMachine> Running<M> {
-    /// Executes the batch. Jobs that must wait for disk space remain in it.
-    pub(crate) fn run_log_batch(&mut self, done: &mut Vec<LogDone>) {
-        run_log_jobs(&mut self.log, GROUP, &mut self.log_batch, done);
-    }
-}
-
-impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
+impl<M: StateMachine> Cluster<'_, M> {
     pub(crate) fn queue_log_job(&mut self, process: Process, job: LogJob) -> Result<(), Breach> {
         let id = process.member;
         let member = &self.members[&id];
@@ -87,7 +78,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
     }
 
     /// Postpones work if the disk of `process` is stalled.
-    pub(crate) fn is_postponed_by_disk(&mut self, process: Process, work: ToNode) -> bool {
+    pub(super) fn is_postponed_by_disk(&mut self, process: Process, work: ToNode) -> bool {
         let until = self.members[&process.member].disk_stalled_until;
         let waits = until > self.now;
         if waits {
@@ -105,13 +96,17 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
         }
     }
 
-    pub(crate) fn log_work(&mut self, process: Process) -> Result<(), Breach> {
+    /// Executes the batch. Returns its results, and whether jobs wait for disk space.
+    pub(crate) fn log_work(
+        &mut self,
+        process: Process,
+    ) -> Result<JobOutcome<(Vec<LogDone>, bool)>, Breach> {
         let id = process.member;
         if self.is_postponed_by_disk(process, ToNode::LogWork) {
-            return Ok(());
+            return Ok(JobOutcome::Nothing);
         }
         let member = self.members.get_mut(&id).expect("a member of this world");
-        let Some(running) = &mut member.running else { return Ok(()) };
+        let Some(running) = &mut member.running else { return Ok(JobOutcome::Nothing) };
         let is_append = |job: &&LogJob| matches!(job, LogJob::Append { .. });
         if running.log_batch.iter().filter(is_append).count() > 1 {
             self.report.count(Situation::GroupCommit);
@@ -135,8 +130,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
         });
         corrupt_completions(self.plan.sabotage, &ends, &running.log_queue, &mut done);
         if member.disk.memory.is_off() {
-            self.on_power_failure(id);
-            return Ok(());
+            return Ok(JobOutcome::PowerLost);
         }
         for what in &done {
             match what {
@@ -163,32 +157,38 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
             AppendsFit,
             "member {id} gave its log entries that do not fit on its full disk"
         );
-        // Jobs without disk space wait, ahead of later ones.
+        // Jobs without disk space wait, ahead of later jobs.
         let waits = !running.log_batch.is_empty();
         running.log_batch.append(&mut running.log_queue);
         running.log_queue = std::mem::take(&mut running.log_batch);
-        for what in done {
-            if let LogDone::PeerRemembered { peer, known } = what
-                && let Some(peer) = self.members.get_mut(&peer)
-            {
-                peer.known_by.insert(id, known);
-            }
-            if let LogDone::Room(room) = &what
-                && !room.low_space
-                && self.is_running(process)
-                && self.members[&id].disk_is_full
-                && self.running(process).node.status().low_space
-            {
-                self.count(Situation::SpaceFreed);
-            }
-            let is_reported = self.plan.sabotage == Some(Sabotage::AcknowledgeEarly)
-                && matches!(what, LogDone::Appended { .. });
-            if !is_reported && self.is_running(process) {
-                self.handle(process, Event::Log(what))?;
-            }
+        Ok(JobOutcome::Done((done, waits)))
+    }
+
+    /// Records a result of the log. Returns whether to pass it to the node.
+    pub(crate) fn record_log_result(&mut self, process: Process, what: &LogDone) -> bool {
+        let id = process.member;
+        if let LogDone::PeerRemembered { peer, known } = *what
+            && let Some(peer) = self.members.get_mut(&peer)
+        {
+            peer.known_by.insert(id, known);
         }
+        if let LogDone::Room(room) = what
+            && !room.low_space
+            && self.is_running(process)
+            && self.members[&id].disk_is_full
+            && self.running(process).node.status().low_space
+        {
+            self.count(Situation::SpaceFreed);
+        }
+        let is_reported = self.plan.sabotage == Some(Sabotage::AcknowledgeEarly)
+            && matches!(what, LogDone::Appended { .. });
+        !is_reported && self.is_running(process)
+    }
+
+    /// Schedules the work of the log after a batch. `waits`: jobs of the batch wait for disk space.
+    pub(crate) fn continue_log_work(&mut self, process: Process, waits: bool) {
         if !self.is_running(process) {
-            return Ok(());
+            return;
         }
         if waits {
             let running = self.running(process);
@@ -203,17 +203,16 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
         } else {
             self.schedule_log_work(process);
         }
-        Ok(())
     }
 
     /// The log is idle: it records what is durable and prepares a segment.
-    pub(crate) fn log_idle(&mut self, process: Process) -> Result<(), Breach> {
+    pub(crate) fn log_idle(&mut self, process: Process) -> JobOutcome<Event> {
         if self.is_postponed_by_disk(process, ToNode::LogIdle) {
-            return Ok(());
+            return JobOutcome::Nothing;
         }
         let running = self.running(process);
         if !running.log_batch.is_empty() || !running.log_queue.is_empty() {
-            return Ok(());
+            return JobOutcome::Nothing;
         }
         let failed = match running.log.idle().and_then(|()| running.log.prepare_spare()) {
             Ok(more) => {
@@ -227,32 +226,21 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
             Err(error) => Some(LogDone::Failed(error.to_string())),
         };
         if self.members[&process.member].disk.memory.is_off() {
-            self.on_power_failure(process.member);
-            return Ok(());
+            return JobOutcome::PowerLost;
         }
         if let Some(done) = failed {
-            return self.handle(process, Event::Log(done));
+            return JobOutcome::Done(Event::Log(done));
         }
         let running = self.running(process);
         let room = running.log.room();
         if room.low_space != running.node.status().low_space {
             self.after(FREE_SPACE_CHECK_US, SimEvent::Node(process, ToNode::LogIdle));
-            return self.handle(process, Event::Log(LogDone::Room(room)));
+            return JobOutcome::Done(Event::Log(LogDone::Room(room)));
         }
         if room.low_space {
             self.after(FREE_SPACE_CHECK_US, SimEvent::Node(process, ToNode::LogIdle));
         }
-        Ok(())
-    }
-
-    /// A disk lost power in the middle of its work.
-    pub(crate) fn on_power_failure(&mut self, id: NodeId) {
-        self.count(Situation::CrashInWrite);
-        let text = || format!("member {id} loses power in the middle of its disk's work");
-        self.announce(EventKind::Fault, text);
-        self.end_process(id, true);
-        let back_us = self.random.below(2_000_000);
-        self.schedule_start(id, back_us);
+        JobOutcome::Nothing
     }
 }
 

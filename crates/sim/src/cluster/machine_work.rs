@@ -1,56 +1,45 @@
 //! The state machine and the snapshots of a member.
 
-use crate::cluster::member::{Running, SnapshotWork};
+use crate::cluster::member::SnapshotWork;
+use crate::cluster::{Cluster, JobOutcome};
+use crate::engine::event::{SimEvent, ToNode};
 use crate::engine::network::Process;
 use crate::plan::Sabotage;
 use crate::property::{Breach, Property, ensure};
 use crate::random::hash_bytes;
 use crate::report::Situation;
-use crate::workload::Workload;
-use crate::world::{SimEvent, ToNode, World};
+use crate::workload::frozen_bytes;
 use bytes::Bytes;
 use driftless_node::machine::{Batch, StateMachine};
 use driftless_node::raft::Index;
 use driftless_node::{ApplyJob, Event, SnapshotDone, SnapshotJob, applied_position, apply_inline};
 
-impl<M: StateMachine> Running<M> {
-    /// Executes the next snapshot job and returns its result, if it has one.
-    pub(crate) fn run_snapshot_job(&mut self) -> Option<SnapshotDone> {
-        if !std::mem::take(&mut self.snapshot_busy) {
-            return None;
-        }
-        let job = match self.snapshot_queue.pop_front()? {
-            SnapshotWork::Save { meta, sidecar, maker, mut frozen } => {
-                return Some(self.snapshots.save(&meta, &sidecar, maker, frozen.as_mut()));
-            }
-            SnapshotWork::Other(job) => job,
-        };
-        match job {
-            SnapshotJob::Save { .. } => {
-                unreachable!("the state was frozen when the job was queued")
-            }
-            SnapshotJob::Load { meta } => Some(self.snapshots.load(&meta, &mut self.machine)),
-            SnapshotJob::ReadChunk { to, snapshot, offset, bytes_max } => {
-                Some(self.snapshots.read_chunk(to, snapshot, offset, bytes_max))
-            }
-            SnapshotJob::WriteChunk { meta, maker, offset, bytes, done } => {
-                Some(self.snapshots.write_chunk(meta, maker, offset, &bytes, done))
-            }
-            SnapshotJob::RemoveOlder { keep } => {
-                // Files that remain are removed with the next job.
-                let _ = self.snapshots.remove_older(keep);
-                None
-            }
-        }
+impl<M: StateMachine> Cluster<'_, M> {
+    pub(crate) fn queue_apply_job(
+        &mut self,
+        process: Process,
+        job: ApplyJob,
+    ) -> Result<(), Breach> {
+        let id = process.member;
+        let member = &self.members[&id];
+        let running = member.running.as_ref().expect("the process is running");
+        let (raft, durable) = (running.node.raft(), member.durable.log_terms());
+        let check = self.invariants.check_apply(id, raft, durable, job.through);
+        self.enforce(check, ())?;
+        let running = self.running(process);
+        assert!(running.apply.is_none(), "one apply is outstanding at most");
+        running.apply = Some(job);
+        let takes_us = self.random.below(200);
+        self.after(takes_us, SimEvent::Node(process, ToNode::Apply));
+        Ok(())
     }
-}
 
-impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
-    pub(crate) fn apply(&mut self, process: Process) -> Result<(), Breach> {
+    /// Applies the outstanding batch, and returns the event for the node.
+    pub(crate) fn apply(&mut self, process: Process) -> Result<Option<Event>, Breach> {
         let id = process.member;
         let sabotage = self.plan.sabotage.filter(|_| self.random.chance(1, 40));
         let running = self.running(process);
-        let Some(job) = running.apply.take() else { return Ok(()) };
+        let Some(job) = running.apply.take() else { return Ok(None) };
         let (applied, after) = (running.applied, running.applied_through);
         let event = match sabotage {
             Some(Sabotage::ApplyTwice) if !job.commands.is_empty() => {
@@ -79,18 +68,35 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
         if self.invariants.repeated_between(after, job.through.index) > 0 {
             self.count(Situation::DuplicateSuppressed);
         }
-        self.handle(process, event)
+        Ok(Some(event))
+    }
+
+    pub(crate) fn queue_snapshot_job(&mut self, process: Process, job: SnapshotJob) {
+        let job = self.corrupt_snapshot(process, job);
+        let running = self.running(process);
+        let work = match job {
+            SnapshotJob::Save { meta, sidecar, maker } => {
+                let frozen = running.machine.snapshot();
+                SnapshotWork::Save { meta, sidecar, maker, frozen }
+            }
+            job => {
+                running.comparing.take_if(|_| matches!(job, SnapshotJob::Load { .. }));
+                SnapshotWork::Other(job)
+            }
+        };
+        running.snapshot_queue.push_back(work);
+        self.schedule_snapshot_work(process);
     }
 
     /// Mutations of snapshots.
-    pub(crate) fn corrupt_snapshot(&mut self, process: Process, job: SnapshotJob) -> SnapshotJob {
+    fn corrupt_snapshot(&mut self, process: Process, job: SnapshotJob) -> SnapshotJob {
         let SnapshotJob::Save { mut meta, mut sidecar, maker } = job else { return job };
         match self.plan.sabotage {
             Some(Sabotage::SnapshotWithOldSidecar) => {
                 sidecar = self.snapshots.first_sidecar.get_or_insert(sidecar).clone();
             }
             Some(Sabotage::SnapshotWithoutMembership) => {
-                meta.membership.clone_from(&self.cluster.initial);
+                meta.membership.clone_from(&self.initial);
             }
             Some(Sabotage::PurgeEarly) => {
                 let done = SnapshotDone::Saved { result: Ok(meta.clone()) };
@@ -101,7 +107,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
         SnapshotJob::Save { meta, sidecar, maker }
     }
 
-    pub(crate) fn schedule_snapshot_work(&mut self, process: Process) {
+    fn schedule_snapshot_work(&mut self, process: Process) {
         let running = self.running(process);
         if !running.snapshot_busy && !running.snapshot_queue.is_empty() {
             running.snapshot_busy = true;
@@ -125,7 +131,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
             }
             Ok(None) => {
                 ensure!(
-                    self.cluster.witnesses.contains(&id),
+                    self.witnesses.contains(&id),
                     Starts,
                     "member {id} has no snapshot at {index}, and is not a witness"
                 );
@@ -142,9 +148,9 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
         Ok(())
     }
 
-    pub(crate) fn snapshot_work(&mut self, process: Process) -> Result<(), Breach> {
+    pub(crate) fn snapshot_work(&mut self, process: Process) -> Result<JobOutcome<Event>, Breach> {
         if self.is_postponed_by_disk(process, ToNode::SnapshotWork) {
-            return Ok(());
+            return Ok(JobOutcome::Nothing);
         }
         let id = process.member;
         let running = self.running(process);
@@ -154,8 +160,7 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
         };
         let done = running.run_snapshot_job();
         if self.members[&id].disk.memory.is_off() {
-            self.on_power_failure(id);
-            return Ok(());
+            return Ok(JobOutcome::PowerLost);
         }
         let is_damaged = self.members[&id].is_damaged();
         if let (Some(index), Some(SnapshotDone::Loaded { result })) = (loads, &done)
@@ -166,9 +171,9 @@ impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
         self.schedule_snapshot_work(process);
         let is_reported = self.plan.sabotage == Some(Sabotage::PurgeEarly);
         match done {
-            Some(SnapshotDone::Saved { .. }) if is_reported => Ok(()),
-            Some(done) => self.handle(process, Event::Snapshot(done)),
-            None => Ok(()),
+            Some(SnapshotDone::Saved { .. }) if is_reported => Ok(JobOutcome::Nothing),
+            Some(done) => Ok(JobOutcome::Done(Event::Snapshot(done))),
+            None => Ok(JobOutcome::Nothing),
         }
     }
 }
@@ -179,17 +184,4 @@ fn apply_first_command<M: StateMachine>(machine: &mut M, job: &ApplyJob) {
         commands: &job.commands[..1],
         sidecar: &|_| Bytes::new(),
     });
-}
-
-/// The machine's complete state, as its snapshot encodes it.
-pub(crate) fn frozen_bytes<M: StateMachine>(machine: &mut M) -> Vec<u8> {
-    let mut frozen = machine.snapshot();
-    let mut bytes = Vec::new();
-    loop {
-        let before = bytes.len();
-        frozen.read_chunk(64 << 10, &mut bytes).expect("a snapshot in memory");
-        if bytes.len() == before {
-            return bytes;
-        }
-    }
 }

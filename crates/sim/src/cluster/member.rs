@@ -1,38 +1,28 @@
 //! A member: its disk and clock, which survive its processes, and the current process, if one
 //! runs.
 
-use crate::clients::application::AskResult;
+use crate::application::AskResult;
 use crate::cluster::disk::SimDisk;
 use crate::engine::clock::{Clock, WorldTime};
-use crate::engine::event_text::describe_start;
+use crate::engine::event::ToNode;
 use crate::engine::network::{ConnectionId, PeerAddress, Process};
-use crate::faults::rot::DiskDamage;
 use crate::invariants::expected_log::ExpectedLog;
-use crate::observer::EventKind;
-use crate::operator::joining::Join;
-use crate::plan::{Plan, Sabotage, zone};
-use crate::property::{Breach, Property, ensure};
+use crate::plan::{Plan, Sabotage};
 use crate::random::Random;
-use crate::report::Situation;
-use crate::workload::Workload;
-use crate::world::{FaultEnd, SimEvent, ToNode, World};
 use bytes::Bytes;
-use driftless_node::StartMode;
 use driftless_node::log::{
-    Identity, KnownPeer, Log, OpenError, Opened, Options, Owner, SnapshotMeta, SnapshotStore,
+    Identity, KnownPeer, Log, OpenError, Opened, Options, Owner, SnapshotMeta,
 };
 use driftless_node::machine::{Snapshot, StateMachine};
-use driftless_node::raft::{
-    Config, GroupId, Index, LogTerms, Membership, Moment, NodeId, Promotion, Time,
-};
+use driftless_node::raft::{GroupId, Index, LogTerms, Membership, Moment, NodeId, Time};
 use driftless_node::{
-    ApplyJob, ComparisonJob, LinkId, LogJob, Node, NodeOptions, SnapshotJob, SnapshotPort,
-    StartError,
+    ApplyJob, ComparisonJob, LinkId, LogDone, LogJob, Node, SnapshotDone, SnapshotJob,
+    SnapshotPort, StartMode, run_log_jobs,
 };
 use std::collections::{BTreeMap, VecDeque};
-use std::io;
 
 pub(crate) const CLUSTER_ID: u64 = 0x0064_7269_6674;
+
 pub(crate) const GROUP: GroupId = GroupId(1);
 
 /// A simulated member.
@@ -55,6 +45,8 @@ pub(crate) struct SimMember<M: StateMachine> {
     pub(crate) wiped: Vec<(u64, LogTerms)>,
     /// Its peer address.
     pub(crate) address: PeerAddress,
+    /// Its announced address, at which it is reachable too.
+    pub(crate) next_address: Option<PeerAddress>,
     /// Peer addresses that it is given at each start.
     pub(crate) known_addresses: BTreeMap<NodeId, String>,
     /// How a process starts on an empty disk.
@@ -73,8 +65,27 @@ pub(crate) struct SimMember<M: StateMachine> {
     pub(crate) lost: Option<Lost>,
     /// It has stopped because it was removed from the cluster. It does not restart.
     pub(crate) is_removed: bool,
-    runs: u64,
+    pub(super) runs: u64,
     pub(crate) running: Option<Running<M>>,
+}
+
+/// The damage that a disk may have.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum DiskDamage {
+    /// None.
+    None,
+    /// The payloads of some entries are damaged; their terms and indexes are intact.
+    Entries,
+    /// Any data may be damaged. The member must report it correctly.
+    Disk,
+}
+
+/// A join that is not complete. It is lost with the member's disk.
+pub(crate) struct Join {
+    /// Whether the lookup has succeeded. Its result is in the member's `known_addresses`.
+    pub(crate) has_found_members: bool,
+    pub(crate) faults_left: u64,
+    pub(crate) random: Random,
 }
 
 /// A member that lost durable state.
@@ -173,6 +184,7 @@ impl<M: StateMachine> SimMember<M> {
             durable: ExpectedLog::default(),
             wiped: Vec::new(),
             address: PeerAddress { member: id, moves: 0 },
+            next_address: None,
             known_addresses: BTreeMap::new(),
             start_mode,
             join: None,
@@ -211,7 +223,7 @@ impl<M: StateMachine> SimMember<M> {
     }
 
     /// The peer addresses that it is given at its start, and its own.
-    fn start_addresses(&self) -> BTreeMap<NodeId, String> {
+    pub(super) fn start_addresses(&self) -> BTreeMap<NodeId, String> {
         let mut addresses = self.known_addresses.clone();
         addresses.insert(self.id, self.address.to_string());
         addresses
@@ -226,251 +238,43 @@ impl<M: StateMachine> SimMember<M> {
     }
 }
 
-/// Starting and ending processes.
-impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
-    pub(crate) fn is_running(&self, process: Process) -> bool {
-        self.members[&process.member].process() == Some(process)
-    }
-
-    /// The current process of a member that is known to run.
-    pub(crate) fn running(&mut self, process: Process) -> &mut Running<M> {
-        let member = self.members.get_mut(&process.member).expect("a member of this world");
-        member.running.as_mut().expect("the process is running")
-    }
-
-    /// Starts a process of `id` from its disk, unless one runs.
-    pub(crate) fn start(&mut self, id: NodeId) -> Result<(), Breach> {
-        let member = &self.members[&id];
-        if member.running.is_some() || member.is_removed || !self.look_up_members(id) {
-            return Ok(());
-        }
-        let member = self.members.get_mut(&id).expect("a member of this world");
-        member.runs += 1;
-        let process = Process { member: id, run: member.runs };
-        let failed_before = member.disk.memory.counters().failed_syncs;
-        let opened = open(member, &self.plan, &self.cluster.initial);
-        let opened = opened.and_then(|opened| {
-            let store = SnapshotStore::open(member.disk.clone()).map_err(OpenError::Io)?;
-            Ok((opened, store))
-        });
-        let (opened, store) = match opened {
-            Ok(opened) => opened,
-            Err(error) => {
-                let sync_failed = member.disk.memory.counters().failed_syncs > failed_before;
-                return self.on_start_failure(id, &error, sync_failed);
-            }
-        };
-        let Opened { mut log, identity, mut groups } = opened;
-        member.boots = identity.boots;
-        let mut options = options(id, &self.plan);
-        let differs = draw_different_leases(&mut options.raft, &mut member.random);
-        // The lease promise that it may give from now on is durable before it gives it.
-        let promise_us = options.raft.prior_promise_us().max(identity.lease_promise_us);
-        if let Err(error) = log.persist_lease_promise(promise_us) {
-            let sync_failed = member.disk.memory.counters().failed_syncs > failed_before;
-            return self.on_start_failure(id, &OpenError::Io(error), sync_failed);
-        }
-        let mut recovered = groups.pop().expect("every world has one group");
-        // A snapshot may cover the damaged entries by now.
-        if member.damage == DiskDamage::Entries && recovered.damaged.is_empty() {
-            member.damage = DiskDamage::None;
-        }
-        let lacks_last_write = member.durable.lacks_only_last_write(&recovered);
-        let check = member.durable.recover(id, &recovered);
-        if check.is_err() && member.is_damaged() && lacks_last_write {
-            self.replace_damaged_disk(id, "its disk lost a write that it had reported as done");
-            return Ok(());
-        }
-        let (survived, lost) = self.enforce(check, (0, 0))?;
-        let member = self.members.get_mut(&id).expect("a member of this world");
-        let mut machine = self.workload.machine(id);
-        let durable = machine.open();
-        let applied_through = Index(durable.position.index);
-        let applied = match applied_through {
-            Index(0) => 0,
-            through => self.invariants.check_restored(id, through)?,
-        };
-        match self.plan.sabotage {
-            Some(Sabotage::ForgetVote) => recovered.hard_state.voted_for = None,
-            Some(Sabotage::ForgetTerm) => {
-                recovered.hard_state.current_term = recovered.trail.last().term;
-                recovered.hard_state.voted_for = None;
-            }
-            Some(Sabotage::ForgetMembership) => {
-                let initial_membership = member.initial_membership(&self.cluster.initial);
-                recovered.trail = without_memberships(&recovered.trail, initial_membership);
-            }
-            _ => {}
-        }
-        let text = describe_start(id, &recovered);
-        let has_snapshot = recovered.snapshot.as_ref().is_some_and(|meta| meta.last.index.0 > 0);
-        let known = log.known_peers().clone();
-        let moment = member.moment(self.now);
-        // The data directory is sufficient, unless a peer's address changed and the cluster
-        // cannot report it.
-        let is_known = |id| identity.cluster.addresses.contains_key(&id);
-        let is_enough = process.run > 1
-            && member.join.is_none()
-            && self.operator.address_changes.is_empty()
-            && recovered.membership.contains(id)
-            && recovered.membership.iter().all(is_known);
-        if !is_enough {
-            options.addresses = member.start_addresses();
-        }
-        // Half of the witnesses learn from their peers that they are witnesses.
-        options.witness = self.cluster.witnesses.contains(&id) && id.0.is_multiple_of(2);
-        let is_damaged = member.is_damaged();
-        let node = match Node::new(options, identity, recovered, known, &durable, moment) {
-            Ok(mut node) => {
-                node.set_machine_version(machine.newest_version());
-                node.set_frees_space(M::frees_space);
-                node.observe_machine(&machine, &mut Vec::new());
-                ensure!(
-                    machine.failure().is_none(),
-                    Starts,
-                    "member {id}: {:?}",
-                    machine.failure()
-                );
-                if let Some(command) = machine.initial_command() {
-                    self.invariants.command_requested(&command);
-                }
-                if let Some(interval_us) = self.comparison_interval_us() {
-                    node.compare_states(&mut machine, interval_us);
-                }
-                if self.observing.is_some() {
-                    node.record_notes();
-                }
-                node
-            }
-            Err(error @ StartError::EntryDamaged(_)) if is_damaged => {
-                self.replace_damaged_disk(id, &error.to_string());
-                return Ok(());
-            }
-            Err(error) => {
-                return Err(Breach(Property::Starts, format!("member {id}: {error}")));
-            }
-        };
-        let member = self.members.get_mut(&id).expect("a member of this world");
-        self.invariants.process_started(id, node.raft());
-        member.running = Some(Running {
-            process,
-            node,
-            log,
-            machine,
-            snapshots: SnapshotPort::new(store, GROUP),
-            applied,
-            applied_through,
-            paused: false,
-            suspended: None,
-            responsive_since: self.now,
-            delayed: VecDeque::new(),
-            flush_scheduled: false,
-            wake_at: None,
-            log_queue: VecDeque::new(),
-            log_batch: VecDeque::new(),
-            apply: None,
-            snapshot_queue: VecDeque::new(),
-            snapshot_busy: false,
-            comparing: None,
-            links: BTreeMap::new(),
-            next_link: 0,
-            dials: BTreeMap::new(),
-            results: Vec::new(),
-        });
-        self.continue_join(process);
-        self.schedule_application(process);
-        self.open_port(process);
-        let is_restart = process.run > 1;
-        for (situation, times) in [
-            (Situation::Restart, usize::from(is_restart)),
-            (Situation::DifferentLeases, usize::from(differs)),
-            (Situation::SnapshotLoadedAtStart, usize::from(has_snapshot)),
-            (Situation::RecordSurvivedUnsynced, survived),
-            (Situation::RecordLost, lost),
-        ] {
-            for _ in 0..times {
-                self.count(situation);
-            }
-        }
-        self.announce(if is_restart { EventKind::Repair } else { EventKind::Phase }, || text);
-        self.deliver(process, ToNode::Flush)
-    }
-
-    /// A start may fail without power or disk space; any other error is a bug.
-    fn on_start_failure(
-        &mut self,
-        id: NodeId,
-        error: &OpenError,
-        sync_failed: bool,
-    ) -> Result<(), Breach> {
-        let member = self.members.get_mut(&id).expect("a member of this world");
-        let seed = member.random.draw();
-        let again_us = member.random.between(1_000, 500_000);
-        if member.disk.memory.is_off() {
-            member.disk.power_cut(seed);
-            self.count(Situation::CrashInWrite);
-            self.announce(EventKind::Fault, || format!("member {id} loses power while it starts"));
-        } else if sync_failed {
-            if member.random.chance(1, 2) {
-                member.disk.power_cut(seed);
-            }
-            self.count(Situation::StoppedByLog);
-            self.announce(EventKind::Fault, || format!("member {id} cannot start: a sync failed"));
-        } else if matches!(error, OpenError::Io(e) if e.kind() == io::ErrorKind::StorageFull) {
-            let text = || format!("member {id} cannot start: its disk is full");
-            self.announce(EventKind::Fault, text);
-        } else if member.is_damaged() && matches!(error, OpenError::Damaged(_)) {
-            self.replace_damaged_disk(id, &error.to_string());
-        } else {
-            return Err(Breach(Property::Starts, format!("member {id} cannot start: {error}")));
-        }
-        self.after(again_us, SimEvent::FaultEnd(FaultEnd::Start(id)));
-        Ok(())
-    }
-
-    /// Ends the process of `id` now.
-    pub(crate) fn end_process(&mut self, id: NodeId, loses_power: bool) {
-        let member = self.members.get_mut(&id).expect("a member of this world");
-        let Some(mut running) = member.running.take() else { return };
-        let disk = member.disk.clone();
-        // Disk operations in progress may or may not be complete.
-        if !disk.memory.is_off() && (loses_power || member.random.chance(1, 2)) {
-            if loses_power {
-                disk.memory.power_cut_after(member.random.below(10));
-            }
-            running.run_log_batch(&mut Vec::new());
-            running.run_snapshot_job();
-        }
-        let in_between = disk.is_between_write_and_sync();
-        let process = running.process;
-        self.workload.process_ends(id, loses_power);
-        drop(running);
-        if in_between {
-            self.count(Situation::CrashBetweenWriteAndSync);
-        }
-        if loses_power {
-            self.cut_power(id);
-        }
-        self.close_links(process, loses_power);
-        self.disconnect_clients(process);
-    }
-
-    fn cut_power(&mut self, id: NodeId) {
-        let member = self.members.get_mut(&id).expect("a member of this world");
-        let before = member.disk.memory.counters().power_cuts;
-        let seed = member.random.draw();
-        member.disk.power_cut(seed);
-        if member.disk.memory.counters().power_cuts > before {
-            self.count(Situation::TornWrite);
-        }
+impl<M: StateMachine> Running<M> {
+    /// Executes the batch. Jobs that must wait for disk space remain in it.
+    pub(crate) fn run_log_batch(&mut self, done: &mut Vec<LogDone>) {
+        run_log_jobs(&mut self.log, GROUP, &mut self.log_batch, done);
     }
 }
 
-/// The same positions without the memberships.
-fn without_memberships(log_terms: &LogTerms, initial_membership: Membership) -> LogTerms {
-    let mut without = LogTerms::new(log_terms.base(), initial_membership);
-    log_terms.runs().iter().for_each(|run| without.append(*run));
-    without
+impl<M: StateMachine> Running<M> {
+    /// Executes the next snapshot job and returns its result, if any.
+    pub(crate) fn run_snapshot_job(&mut self) -> Option<SnapshotDone> {
+        if !std::mem::take(&mut self.snapshot_busy) {
+            return None;
+        }
+        let job = match self.snapshot_queue.pop_front()? {
+            SnapshotWork::Save { meta, sidecar, maker, mut frozen } => {
+                return Some(self.snapshots.save(&meta, &sidecar, maker, frozen.as_mut()));
+            }
+            SnapshotWork::Other(job) => job,
+        };
+        match job {
+            SnapshotJob::Save { .. } => {
+                unreachable!("the state was frozen when the job was queued")
+            }
+            SnapshotJob::Load { meta } => Some(self.snapshots.load(&meta, &mut self.machine)),
+            SnapshotJob::ReadChunk { to, snapshot, offset, bytes_max } => {
+                Some(self.snapshots.read_chunk(to, snapshot, offset, bytes_max))
+            }
+            SnapshotJob::WriteChunk { meta, maker, offset, bytes, done } => {
+                Some(self.snapshots.write_chunk(meta, maker, offset, &bytes, done))
+            }
+            SnapshotJob::RemoveOlder { keep } => {
+                // Files that remain are removed with the next job.
+                let _ = self.snapshots.remove_older(keep);
+                None
+            }
+        }
+    }
 }
 
 pub(crate) fn open<M: StateMachine>(
@@ -498,52 +302,5 @@ pub(crate) fn open<M: StateMachine>(
             ..Identity::new(CLUSTER_ID, node_id, member.incarnation)
         };
         Log::create(disk, &identity, &[(GROUP, member.initial_membership(membership))], options)
-    }
-}
-
-/// The settings of a member may differ from those of its peers and change at a restart: a
-/// member may have no leases, or a longer election timeout. Returns whether this one differs.
-fn draw_different_leases(raft: &mut Config, random: &mut Random) -> bool {
-    if raft.lease_drift_ppm.is_none() || !random.chance(1, 5) {
-        return false;
-    }
-    if random.chance(1, 2) {
-        raft.lease_drift_ppm = None;
-    } else {
-        raft.election_timeout_us *= 2;
-    }
-    true
-}
-
-fn options(id: NodeId, plan: &Plan) -> NodeOptions {
-    NodeOptions {
-        raft: Config {
-            election_timeout_us: plan.election_timeout_us,
-            election_jitter_us: plan.election_timeout_us,
-            heartbeat_interval_us: plan.heartbeat_interval_us,
-            pre_vote: plan.pre_vote,
-            check_quorum: plan.check_quorum,
-            lease_drift_ppm: plan.lease_drift_ppm,
-            quiesce_after_us: plan.quiesce_after_us,
-            zone: zone(id, plan.zones),
-            commit_zones_min: if plan.zones == 1 || plan.sabotage == Some(Sabotage::OneZone) {
-                1
-            } else {
-                2
-            },
-            promotion: if plan.readmits { Promotion::Readmitted } else { Promotion::ByHand },
-            inflight_bytes_max: plan.inflight_bytes_max,
-            inflight_messages_max: plan.inflight_messages_max,
-            message_bytes_max: plan.message_bytes_max,
-            catch_up_entries_max: plan.retained_entries,
-            ..Config::new(id)
-        },
-        readmit_lost_disks: plan.readmits,
-        pending_bytes_max: plan.pending_bytes_max,
-        cache_bytes_max: plan.cache_bytes_max,
-        snapshot_every_entries: plan.snapshot_every_entries,
-        retained_entries: plan.retained_entries,
-        snapshot_chunk_bytes: plan.snapshot_chunk_bytes,
-        ..NodeOptions::new(id)
     }
 }

@@ -1,8 +1,262 @@
-//! The members, their disks and the links between them.
+//! The simulated cluster: its members, the network between them, and virtual time.
+//!
+//! The cluster calls neither clients nor faults. A method that produces an event for a node returns
+//! it, and the [`System`](crate::system::System) delivers it.
 
-pub(crate) mod disk;
-pub(crate) mod links;
-pub(crate) mod log_work;
-pub(crate) mod machine_work;
+mod comparison;
+mod disk;
+mod links;
+mod log_work;
+mod lost_disks;
+mod machine_work;
 pub(crate) mod member;
-pub(crate) mod process;
+mod observed;
+mod observing;
+mod process;
+mod start;
+pub(crate) mod step;
+
+use crate::cluster::member::{Running, SimMember};
+use crate::cluster::observed::Observing;
+use crate::engine::clock::WorldTime;
+use crate::engine::event::{FaultEnd, Phase, SimEvent};
+use crate::engine::network::{Network, PeerAddress, Process};
+use crate::engine::schedule::Schedule;
+use crate::engine::trace::Trace;
+use crate::invariants::InvariantChecker;
+use crate::observer::Observer;
+use crate::plan::distance::Distance;
+use crate::plan::{Plan, Target};
+use crate::property::Breach;
+use crate::random::Random;
+use crate::report::{RunReport, Situation};
+use bytes::Bytes;
+use driftless_node::machine::StateMachine;
+use driftless_node::raft::{Membership, NodeId, Role};
+use driftless_node::{RequestToken, StartMode};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The state that clients, operator, faults and checks act on.
+pub(crate) struct Cluster<'a, M: StateMachine> {
+    pub(crate) plan: Plan,
+    pub(crate) now: WorldTime,
+    pub(crate) phase: Phase,
+    pub(crate) random: Random,
+    pub(crate) members: BTreeMap<NodeId, SimMember<M>>,
+    /// The membership with which the cluster was bootstrapped.
+    pub(crate) initial: Membership,
+    /// The newest committed membership.
+    pub(crate) committed: Membership,
+    /// Members that store no payloads.
+    pub(crate) witnesses: BTreeSet<NodeId>,
+    pub(crate) network: Network,
+    pub(crate) distance: Distance,
+    pub(crate) invariants: InvariantChecker,
+    pub(crate) report: RunReport,
+    pub(crate) trace: Trace<'a>,
+    /// The time between two comparisons of the members' states, if they compare them.
+    pub(crate) comparison_interval_us: Option<u64>,
+    /// Whether a fault has changed the state of a member.
+    pub(crate) has_spoiled_state: bool,
+    snapshots: SnapshotRecords,
+    observing: Option<Observing<'a>>,
+    schedule: Schedule,
+    last_token: u64,
+}
+
+/// Information about snapshots for mutations and situations.
+#[derive(Default)]
+struct SnapshotRecords {
+    /// The first sidecar that was saved, for a mutation to save again.
+    first_sidecar: Option<Bytes>,
+    /// Members to which a follower failed to send a snapshot on behalf of the leader.
+    without_delegate: BTreeSet<NodeId>,
+}
+
+/// The outcome of a job that uses a member's disk.
+pub(crate) enum JobOutcome<T> {
+    /// The node has nothing to process.
+    Nothing,
+    /// The member lost power in the middle of the job.
+    PowerLost,
+    /// The job has a result for the node.
+    Done(T),
+}
+
+impl<'a, M: StateMachine> Cluster<'a, M> {
+    /// The initial members of `plan`, before their processes start.
+    pub(crate) fn new(plan: Plan, mut random: Random) -> Self {
+        let ids = (1..=plan.members).map(NodeId);
+        let initial = Membership::of(ids.clone());
+        let initial_member = |id| {
+            let mut member = SimMember::new(id, &plan, StartMode::Bootstrap, random.split());
+            let address = |member| (member, PeerAddress { member, moves: 0 }.to_string());
+            member.known_addresses = initial.iter().map(address).collect();
+            (id, member)
+        };
+        let members = ids.map(initial_member).collect();
+        Self {
+            now: 0,
+            phase: Phase::Faults,
+            random,
+            members,
+            committed: initial.clone(),
+            initial,
+            witnesses: BTreeSet::new(),
+            network: Network::new(),
+            distance: Distance::of(plan.seed),
+            invariants: InvariantChecker::new(plan.zones),
+            report: RunReport::of_one_world(),
+            trace: Trace::default(),
+            comparison_interval_us: None,
+            has_spoiled_state: false,
+            snapshots: SnapshotRecords::default(),
+            observing: None,
+            schedule: Schedule::default(),
+            last_token: 0,
+            plan,
+        }
+    }
+
+    pub(crate) fn set_observer(&mut self, observer: &'a mut dyn Observer) {
+        self.observing = Some(Observing::new(observer));
+    }
+}
+
+impl<M: StateMachine> Cluster<'_, M> {
+    /// Takes the earliest event, and advances the time to it.
+    pub(crate) fn next_event(&mut self) -> Option<SimEvent> {
+        let (at, what) = self.schedule.next()?;
+        assert!(at >= self.now, "time went back");
+        self.now = at;
+        self.report.events += 1;
+        self.trace.digest.word(at);
+        Some(what)
+    }
+
+    /// A token for a new request to a node.
+    pub(crate) fn new_token(&mut self) -> RequestToken {
+        self.last_token += 1;
+        RequestToken(self.last_token)
+    }
+
+    pub(crate) fn is_observed(&self) -> bool {
+        self.observing.is_some()
+    }
+
+    pub(crate) fn at(&mut self, at: WorldTime, what: impl Into<SimEvent>) {
+        self.schedule.add(at, what.into());
+    }
+
+    /// Schedules `what`, `delay_us` from now.
+    pub(crate) fn after(&mut self, delay_us: u64, what: impl Into<SimEvent>) {
+        self.at(self.now + delay_us, what);
+    }
+
+    pub(crate) fn schedule_start(&mut self, id: NodeId, in_us: u64) {
+        let in_us = if self.phase == Phase::Faults { in_us } else { in_us.min(100_000) };
+        self.after(in_us, FaultEnd::Start(id));
+    }
+
+    /// The result of a check, or `otherwise` if its property is not checked in this run.
+    pub(crate) fn enforce<T>(&self, check: Result<T, Breach>, otherwise: T) -> Result<T, Breach> {
+        match check {
+            Err(Breach(property, _)) if self.plan.unchecked.contains(&property) => Ok(otherwise),
+            check => check,
+        }
+    }
+
+    pub(crate) fn count(&mut self, situation: Situation) {
+        self.report.count(situation);
+    }
+
+    /// Writes a line to the event log, if the run is narrated.
+    pub(crate) fn log(&mut self, what: impl FnOnce() -> String) {
+        self.trace.log(self.now, what);
+    }
+
+    pub(crate) fn has_event_log(&self) -> bool {
+        self.trace.narrator.is_some()
+    }
+
+    pub(crate) fn member(&mut self, id: NodeId) -> &mut SimMember<M> {
+        self.members.get_mut(&id).expect("a member of this world")
+    }
+
+    /// The current process of a member that is known to run.
+    pub(crate) fn running(&mut self, process: Process) -> &mut Running<M> {
+        let member = self.members.get_mut(&process.member).expect("a member of this world");
+        member.running.as_mut().expect("the process is running")
+    }
+
+    pub(crate) fn is_running(&self, process: Process) -> bool {
+        self.members[&process.member].process() == Some(process)
+    }
+
+    /// The time since which the process has been running without a pause.
+    pub(crate) fn responsive_since(&self, process: Process) -> Option<WorldTime> {
+        let running = self.members[&process.member].running.as_ref()?;
+        (running.process == process && !running.paused).then_some(running.responsive_since)
+    }
+
+    pub(crate) fn all_members(&self) -> Vec<NodeId> {
+        self.members.keys().copied().collect()
+    }
+
+    /// All members that were not removed for good.
+    pub(crate) fn current_members(&self) -> impl Iterator<Item = NodeId> {
+        self.members.values().filter(|member| !member.is_removed).map(|member| member.id)
+    }
+
+    /// The members that still add themselves. A removed member has stopped.
+    pub(crate) fn joining_members(&self) -> impl Iterator<Item = NodeId> {
+        self.current_members().filter(|id| self.members[id].join.is_some())
+    }
+
+    /// A running member of the cluster that is not in `except`.
+    pub(crate) fn any_member(&self, pick: u64, except: &[NodeId]) -> Option<Process> {
+        let membership = self.newest_membership();
+        let running = self.members.values().filter(|member| {
+            !except.contains(&member.id) && !member.is_removed && membership.contains(member.id)
+        });
+        let running: Vec<Process> = running.filter_map(SimMember::process).collect();
+        Random::new(pick).pick(&running).copied()
+    }
+
+    /// The leader with the highest term.
+    pub(crate) fn leader(&self) -> Option<NodeId> {
+        let running = self.members.values().filter_map(|member| member.running.as_ref());
+        let leaders = running.filter(|running| running.node.raft().role() == Role::Leader);
+        leaders
+            .max_by_key(|running| running.node.raft().term())
+            .map(|running| running.process.member)
+    }
+
+    pub(crate) fn resolve_target(&self, target: Target) -> NodeId {
+        let (number, leads) = match target {
+            Target::Member(number) => (number, None),
+            Target::Leader(number) => (number, self.leader()),
+        };
+        // Members by number, unless members were added or removed.
+        let members: Vec<NodeId> = self.current_members().collect();
+        let at = number.saturating_sub(1) as usize % members.len().max(1);
+        leads.unwrap_or_else(|| members.get(at).copied().unwrap_or(NodeId(1)))
+    }
+
+    /// The membership of the leader with the highest term, or else of the most up-to-date
+    /// member.
+    pub(crate) fn newest_membership(&self) -> Membership {
+        let running = self.members.values().filter_map(|member| member.running.as_ref());
+        let rafts = running.map(|running| running.node.raft());
+        let newest = rafts.max_by_key(|raft| (raft.role() == Role::Leader, raft.term()));
+        let newest = newest.map(|raft| raft.membership().clone()).unwrap_or_default();
+        if newest.voters.is_empty() { self.initial.clone() } else { newest }
+    }
+
+    /// The current addresses of all members.
+    pub(crate) fn addresses(&self) -> BTreeMap<NodeId, String> {
+        let members = self.invariants.membership(&self.initial);
+        let address = |id| Some((id, self.members.get(&id)?.address.to_string()));
+        members.iter().filter_map(address).collect()
+    }
+}

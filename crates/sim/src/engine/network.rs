@@ -1,7 +1,7 @@
 //! Connections between members: streams that keep their order, stall while a direction is cut, and
 //! lose the frames in flight when they break. The two ends detect a break at different times. A
 //! frame of an old connection may therefore arrive after a newer connection is up, but never on the
-//! newer one.
+//! newer connection.
 
 use crate::engine::clock::WorldTime;
 use crate::random::Random;
@@ -22,7 +22,7 @@ pub(crate) struct Process {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct PeerAddress {
     pub(crate) member: NodeId,
-    /// Number of address changes before this one.
+    /// Number of address changes before this address.
     pub(crate) moves: u64,
 }
 
@@ -95,7 +95,7 @@ pub(crate) struct Lane {
     in_flight: VecDeque<InFlight>,
     /// When the last byte of all frames has left the sender's machine.
     sent_at: WorldTime,
-    /// No frame arrives before an earlier one.
+    /// No frame arrives before an earlier frame.
     latest: WorldTime,
     /// An arrival is scheduled.
     pub(crate) scheduled: bool,
@@ -334,7 +334,7 @@ impl Connection {
         true
     }
 
-    /// Breaks the connection. Some of the frames in flight may still arrive, and the last one
+    /// Breaks the connection. Some of the frames in flight may still arrive, and the last frame
     /// may arrive twice. Returns the number of lost and repeated frames.
     pub(crate) fn break_now(&mut self, now: WorldTime, random: &mut Random) -> (u64, u64) {
         self.broken = true;

@@ -1,11 +1,11 @@
 //! The scheduled events, in the order of their times.
 
 use crate::engine::clock::WorldTime;
-use crate::world::SimEvent;
+use crate::engine::event::SimEvent;
 use std::cmp::Ordering;
 use std::collections::BinaryHeap;
 
-/// See the module documentation.
+/// The queue of events.
 #[derive(Default)]
 pub(crate) struct Schedule {
     queue: BinaryHeap<Scheduled>,

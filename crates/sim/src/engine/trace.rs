@@ -2,10 +2,12 @@
 
 use crate::engine::clock::WorldTime;
 use crate::random::Digest;
-use crate::world::Narrator;
 use std::fmt::Write as _;
 
-/// See the module documentation.
+/// Receives the event log, line by line.
+pub type Narrator<'a> = Box<dyn FnMut(&str) + 'a>;
+
+/// The hash of all events so far, and the receiver of the event log.
 #[derive(Default)]
 pub(crate) struct Trace<'a> {
     pub(crate) digest: Digest,
@@ -13,7 +15,7 @@ pub(crate) struct Trace<'a> {
 }
 
 impl Trace<'_> {
-    /// Passes a line to the narrator, if there is one.
+    /// Passes a line to the narrator, if the run is narrated.
     pub(crate) fn log(&mut self, now: WorldTime, what: impl FnOnce() -> String) {
         if let Some(narrator) = &mut self.narrator {
             let mut line = format!("{:>12.6} s  ", now as f64 / 1e6);

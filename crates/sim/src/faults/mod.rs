@@ -1,355 +1,354 @@
-//! Executes faults and ends them.
+//! Injects the faults of a plan, and ends them.
 
-pub(crate) mod divergence;
-pub(crate) mod lost_disks;
-pub(crate) mod rot;
-pub(crate) mod witnesses;
+mod divergence;
+mod lost_disks;
+mod processes;
+mod rot;
+mod witnesses;
 
-use crate::cluster::member::Suspended;
+use crate::cluster::Cluster;
+use crate::cluster::member::{DiskDamage, Join};
+use crate::engine::event::{FaultEnd, FaultEvent, Phase, SimEvent};
 use crate::engine::network::Process;
-use crate::faults::rot::DiskDamage;
+use crate::faults::divergence::{Divergence, Spoil};
+use crate::faults::lost_disks::{lose_disk, may_lose_disk, restore_old_disk, schedule_old_disk};
+use crate::faults::processes::{clock_changed, crash, pause, set_clock_rate, suspend};
+use crate::faults::rot::{rot, rot_entries};
+use crate::faults::witnesses::SingleLoss;
 use crate::observer::EventKind;
-use crate::plan::{Fault, Sabotage, Target};
+use crate::plan::{Fault, Target};
 use crate::property::Breach;
 use crate::report::Situation;
+use crate::system::System;
 use crate::workload::Workload;
-use crate::world::{FaultEnd, Phase, SimEvent, ToNode, World};
 use driftless_node::machine::StateMachine;
-use driftless_node::raft::{NodeId, Role};
+use driftless_node::raft::NodeId;
 
-impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
-    /// Executes a planned fault.
-    pub(crate) fn inject(&mut self, fault: Fault) -> Result<(), Breach> {
-        if self.phase != Phase::Faults {
-            return Ok(());
-        }
-        self.log(|| format!("FAULT: {fault}"));
-        self.observe_fault(fault);
-        self.invariants.lost_member = None;
-        match fault {
-            Fault::Crash { target, for_us } => {
-                self.crash(self.resolve_target(target), false, for_us);
+/// The faults that have a state between their events.
+pub(crate) struct Faults<'a, M> {
+    divergence: Option<Divergence<'a, M>>,
+    single_loss: SingleLoss,
+}
+
+impl<'a, M: StateMachine> Faults<'a, M> {
+    pub(crate) fn new() -> Self {
+        Self { divergence: None, single_loss: SingleLoss::default() }
+    }
+
+    /// Lets the members compare their states, and changes the state of a member now and then.
+    pub(crate) fn add_divergence(&mut self, cluster: &mut Cluster<'_, M>, spoil: Spoil<'a, M>) {
+        self.divergence = Some(Divergence::new(cluster, spoil));
+    }
+
+    /// Records the progress that the cluster has made in the last event.
+    pub(crate) fn after_event(&mut self, cluster: &Cluster<'_, M>) {
+        self.single_loss.record_progress_after_loss(cluster);
+    }
+
+    pub(crate) fn on_event(
+        &mut self,
+        system: &mut System<'_, M, impl Workload<M>>,
+        event: FaultEvent,
+    ) -> Result<(), Breach> {
+        match event {
+            FaultEvent::Planned(number) => {
+                self.inject(system, system.cluster.plan.faults[number].fault)?;
             }
-            Fault::PowerCut { target, for_us } => {
-                self.crash(self.resolve_target(target), true, for_us);
-            }
-            Fault::PowerCutInWrite { target, operations, .. } => {
-                let id = self.resolve_target(target);
-                self.members[&id].disk.memory.power_cut_after(operations);
-            }
-            Fault::PowerCutOfAll { for_us } => {
-                self.count(Situation::PowerCutOfAll);
-                for id in self.all_members() {
-                    let spread_us = self.random.below(for_us / 2 + 1);
-                    self.crash(id, true, for_us / 2 + spread_us);
+            FaultEvent::DuringJoin(id) => self.inject_join_fault(system, id)?,
+            FaultEvent::End(end) => self.end_fault(system, end)?,
+            FaultEvent::EndFaults => end_all_faults(system)?,
+            FaultEvent::Diverge => {
+                if let Some(divergence) = &mut self.divergence {
+                    divergence.diverge(&mut system.cluster);
                 }
             }
-            Fault::Pause { target, for_us } => self.pause(self.resolve_target(target), for_us),
-            Fault::Suspend { target, for_us } => self.suspend(self.resolve_target(target), for_us),
+        }
+        Ok(())
+    }
+
+    /// Executes a planned fault.
+    fn inject(
+        &mut self,
+        system: &mut System<'_, M, impl Workload<M>>,
+        fault: Fault,
+    ) -> Result<(), Breach> {
+        let cluster = &mut system.cluster;
+        if cluster.phase != Phase::Faults {
+            return Ok(());
+        }
+        cluster.log(|| format!("FAULT: {fault}"));
+        cluster.observe_fault(fault);
+        self.single_loss = SingleLoss::default();
+        match fault {
+            Fault::Crash { target, for_us } => {
+                let id = cluster.resolve_target(target);
+                crash(system, id, false, for_us);
+            }
+            Fault::PowerCut { target, for_us } => {
+                let id = cluster.resolve_target(target);
+                crash(system, id, true, for_us);
+            }
+            Fault::PowerCutInWrite { target, operations, .. } => {
+                let id = cluster.resolve_target(target);
+                cluster.members[&id].disk.memory.power_cut_after(operations);
+            }
+            Fault::PowerCutOfAll { for_us } => {
+                cluster.count(Situation::PowerCutOfAll);
+                for id in cluster.all_members() {
+                    let spread_us = system.cluster.random.below(for_us / 2 + 1);
+                    crash(system, id, true, for_us / 2 + spread_us);
+                }
+            }
+            Fault::Pause { target, for_us } => {
+                let id = cluster.resolve_target(target);
+                pause(cluster, id, for_us);
+            }
+            Fault::Suspend { target, for_us } => {
+                let id = cluster.resolve_target(target);
+                suspend(cluster, id, for_us);
+            }
             Fault::BreakLinks { one, other } => {
                 let (one, other) = (NodeId(one), NodeId(other));
-                for id in self.network.find(|connection| connection.is_between(one, other)) {
-                    self.count(Situation::LinkBroken);
-                    self.break_link(id);
+                for id in cluster.network.find(|connection| connection.is_between(one, other)) {
+                    cluster.count(Situation::LinkBroken);
+                    cluster.break_link(id);
                 }
             }
             Fault::Isolate { target, for_us } => {
-                let id = self.resolve_target(target);
-                if self.leader() == Some(id) {
-                    self.count(Situation::LeaderIsolated);
+                let id = cluster.resolve_target(target);
+                if cluster.leader() == Some(id) {
+                    cluster.count(Situation::LeaderIsolated);
                 }
-                self.disconnect(for_us, |one, other| one == id || other == id);
+                cluster.disconnect(for_us, |one, other| one == id || other == id);
             }
             Fault::Partition { side, for_us } => {
                 let in_side = |id: NodeId| side >> (id.0 - 1) & 1 == 1;
-                let is_cut = self.disconnect(for_us, |one, other| in_side(one) != in_side(other));
+                let is_cut =
+                    cluster.disconnect(for_us, |one, other| in_side(one) != in_side(other));
                 if is_cut {
-                    self.count(Situation::Partition);
+                    cluster.count(Situation::Partition);
                 }
             }
             Fault::OneWay { from, to, for_us } => {
-                if self.disconnect(for_us, |one, other| (one.0, other.0) == (from, to)) {
-                    self.count(Situation::OneWayCut);
+                if cluster.disconnect(for_us, |one, other| (one.0, other.0) == (from, to)) {
+                    cluster.count(Situation::OneWayCut);
                 }
             }
             Fault::PairCut { one, other, for_us } => {
                 let pair = [one, other].map(NodeId);
-                if self.disconnect(for_us, |from, to| pair == [from, to] || pair == [to, from]) {
-                    self.count(Situation::PairCut);
+                if cluster.disconnect(for_us, |from, to| pair == [from, to] || pair == [to, from]) {
+                    cluster.count(Situation::PairCut);
                 }
             }
             Fault::SlowNetwork { factor, for_us } => {
-                self.count(Situation::SlowNetwork);
-                self.network.slowness = factor;
-                self.after(for_us, SimEvent::FaultEnd(FaultEnd::NetworkSpeed));
+                cluster.count(Situation::SlowNetwork);
+                cluster.network.slowness = factor;
+                cluster.after(for_us, FaultEnd::NetworkSpeed);
             }
-            Fault::Bandwidth { us_per_kib } => self.network.set_bandwidth(us_per_kib),
+            Fault::Bandwidth { us_per_kib } => cluster.network.set_bandwidth(us_per_kib),
             Fault::LoseOneBesideWitness { target, for_us } => {
-                return self.lose_member_of_witness_group(self.resolve_target(target), for_us);
+                let id = cluster.resolve_target(target);
+                return self.single_loss.begin(system, id, for_us);
             }
             Fault::ClockLeap { target, by_us } => {
-                self.count(Situation::ClockLeap);
-                let (id, now) = (self.resolve_target(target), self.now);
-                self.member(id).clock.leap(now, by_us);
-                self.clock_changed(id);
+                cluster.count(Situation::ClockLeap);
+                let (id, now) = (cluster.resolve_target(target), cluster.now);
+                cluster.member(id).clock.leap(now, by_us);
+                clock_changed(cluster, id);
             }
             Fault::ClockRate { target, rate_ppm } => {
-                self.count(Situation::ClockRate);
-                self.set_clock_rate(self.resolve_target(target), rate_ppm);
+                cluster.count(Situation::ClockRate);
+                let id = cluster.resolve_target(target);
+                set_clock_rate(cluster, id, rate_ppm);
             }
             Fault::StallDisk { target, for_us } => {
-                self.count(Situation::StalledDisk);
-                let (id, until) = (self.resolve_target(target), self.now + for_us);
-                let member = self.member(id);
+                cluster.count(Situation::StalledDisk);
+                let (id, until) = (cluster.resolve_target(target), cluster.now + for_us);
+                let member = cluster.member(id);
                 member.disk_stalled_until = member.disk_stalled_until.max(until);
             }
             Fault::SlowDisk { target, factor, for_us } => {
-                self.count(Situation::SlowDisk);
-                let id = self.resolve_target(target);
-                self.member(id).disk_slowness = factor;
-                self.after(for_us, SimEvent::FaultEnd(FaultEnd::DiskSpeed(id)));
+                cluster.count(Situation::SlowDisk);
+                let id = cluster.resolve_target(target);
+                cluster.member(id).disk_slowness = factor;
+                cluster.after(for_us, FaultEnd::DiskSpeed(id));
             }
             Fault::FullDisk { target, for_us, spare_bytes } => {
-                self.count(Situation::FullDisk);
-                self.fill_disk(self.resolve_target(target), for_us, spare_bytes);
+                cluster.count(Situation::FullDisk);
+                let id = cluster.resolve_target(target);
+                fill_disk(cluster, id, for_us, spare_bytes);
             }
             Fault::FullDiskOfAll { for_us, spare_bytes } => {
-                self.count(Situation::FullDiskOfAll);
-                for id in self.all_members() {
-                    self.fill_disk(id, for_us, spare_bytes);
+                cluster.count(Situation::FullDiskOfAll);
+                for id in cluster.all_members() {
+                    fill_disk(cluster, id, for_us, spare_bytes);
                 }
             }
             Fault::FailSync { target } => {
-                self.count(Situation::FailedSync);
-                self.members[&self.resolve_target(target)].disk.memory.fail_syncs(1);
+                cluster.count(Situation::FailedSync);
+                let id = cluster.resolve_target(target);
+                cluster.members[&id].disk.memory.fail_syncs(1);
             }
-            Fault::Rot { target, pick } => self.rot(self.resolve_target(target), pick),
-            Fault::RotEntries { pick } => self.rot_entries(pick),
+            Fault::Rot { target, pick } => {
+                let id = cluster.resolve_target(target);
+                rot(system, id, pick);
+            }
+            Fault::RotEntries { pick } => rot_entries(system, pick),
             Fault::LoseWrite { target } => {
-                let id = self.resolve_target(target);
-                if !self.may_lose_disk(id) {
-                    self.log(|| format!("member {id} is needed for a quorum"));
+                let id = cluster.resolve_target(target);
+                if !may_lose_disk(system, id) {
+                    system.cluster.log(|| format!("member {id} is needed for a quorum"));
                     return Ok(());
                 }
-                self.count(Situation::LostWrite);
-                let member = self.member(id);
+                system.cluster.count(Situation::LostWrite);
+                let member = system.cluster.member(id);
                 member.damage = DiskDamage::Disk;
                 member.disk.memory.lose_writes(1);
             }
             Fault::WipeDisk { target, is_replacement } => {
-                self.lose_disk(self.resolve_target(target), is_replacement);
+                let id = cluster.resolve_target(target);
+                lose_disk(system, id, is_replacement);
             }
-            Fault::OldDisk { target } => self.schedule_old_disk(self.resolve_target(target)),
+            Fault::OldDisk { target } => {
+                let id = cluster.resolve_target(target);
+                schedule_old_disk(system, id);
+            }
             Fault::Change { requested, pick, cut_us } => {
-                self.request_planned_change(requested, pick, cut_us);
+                system.operator.request_planned_change(
+                    cluster,
+                    &mut system.clients,
+                    requested,
+                    pick,
+                    cut_us,
+                );
             }
-            Fault::LoseQuorum { pick } => return self.lose_quorum(pick),
-            Fault::Transfer { pick, cut } => self.request_transfer(pick, cut),
+            Fault::LoseQuorum { pick } => {
+                return system.operator.lose_quorum(cluster, &mut system.clients, pick);
+            }
+            Fault::Transfer { pick, cut } => {
+                system.operator.request_transfer(cluster, pick, cut);
+            }
         }
         Ok(())
     }
 
-    fn fill_disk(&mut self, id: NodeId, for_us: u64, spare_bytes: u64) {
-        let member = self.member(id);
-        member.disk_is_full = true;
-        let disk = &member.disk.memory;
-        disk.limit_bytes(Some(disk.used_bytes() + spare_bytes));
-        self.after(for_us, SimEvent::FaultEnd(FaultEnd::DiskSpace(id)));
-    }
-
-    pub(crate) fn member(&mut self, id: NodeId) -> &mut crate::cluster::member::SimMember<M> {
-        self.members.get_mut(&id).expect("a member of this world")
-    }
-
-    pub(crate) fn all_members(&self) -> Vec<NodeId> {
-        self.members.keys().copied().collect()
-    }
-
-    /// All members that were not removed for good.
-    pub(crate) fn current_members(&self) -> impl Iterator<Item = NodeId> {
-        self.members.values().filter(|member| !member.is_removed).map(|member| member.id)
-    }
-
-    /// The leader with the highest term.
-    pub(crate) fn leader(&self) -> Option<NodeId> {
-        let running = self.members.values().filter_map(|member| member.running.as_ref());
-        let leaders = running.filter(|running| running.node.raft().role() == Role::Leader);
-        leaders
-            .max_by_key(|running| running.node.raft().term())
-            .map(|running| running.process.member)
-    }
-
-    pub(crate) fn resolve_target(&self, target: Target) -> NodeId {
-        let (number, leads) = match target {
-            Target::Member(number) => (number, None),
-            Target::Leader(number) => (number, self.leader()),
+    fn inject_join_fault(
+        &mut self,
+        system: &mut System<'_, M, impl Workload<M>>,
+        id: NodeId,
+    ) -> Result<(), Breach> {
+        let cluster = &mut system.cluster;
+        let Some(at) = cluster.current_members().position(|member| member == id) else {
+            return Ok(());
         };
-        // Members by number, unless members were added or removed.
-        let members: Vec<NodeId> = self.current_members().collect();
-        let at = number.saturating_sub(1) as usize % members.len().max(1);
-        leads.unwrap_or_else(|| members.get(at).copied().unwrap_or(NodeId(1)))
-    }
-
-    pub(crate) fn crash(&mut self, id: NodeId, loses_power: bool, for_us: u64) {
-        if self.members[&id].running.is_none() {
-            return;
-        }
-        self.count(if loses_power { Situation::PowerCut } else { Situation::Crash });
-        if let Some(process) = self.members[&id].process().filter(|_| loses_power) {
-            for _ in 0..self.network.lose_unsent(process, self.now) {
-                self.count(Situation::FrameLost);
-            }
-        }
-        self.end_process(id, loses_power);
-        if self.members.values().all(|member| member.running.is_none()) {
-            self.count(Situation::WholeClusterDown);
-        }
-        self.schedule_start(id, for_us);
-    }
-
-    pub(crate) fn schedule_start(&mut self, id: NodeId, in_us: u64) {
-        let in_us = if self.phase == Phase::Faults { in_us } else { in_us.min(100_000) };
-        self.after(in_us, SimEvent::FaultEnd(FaultEnd::Start(id)));
-    }
-
-    fn pause(&mut self, id: NodeId, for_us: u64) {
-        let Some(running) = &mut self.member(id).running else { return };
-        running.paused = true;
-        let process = running.process;
-        self.count(Situation::Pause);
-        if for_us > 5 * self.plan.election_timeout_us {
-            self.count(Situation::LongPause);
-        }
-        self.after(for_us, SimEvent::FaultEnd(FaultEnd::Resume(process)));
-    }
-
-    /// Suspends the machine of `id`: frames to it wait at their senders, and some senders
-    /// close the connection.
-    fn suspend(&mut self, id: NodeId, for_us: u64) {
-        let now = self.now;
-        let member = self.member(id);
-        let clock = member.clock.at(now);
-        let Some(running) = member.running.as_mut().filter(|running| !running.paused) else {
-            return;
+        let (target, leader) = (Target::Member(at as u64 + 1), Target::Leader(at as u64 + 1));
+        let (phase, for_us_max) = (cluster.phase, 4 * cluster.plan.election_timeout_us);
+        let join = cluster.member(id).join.as_mut().filter(|_| phase == Phase::Faults);
+        let Some(Join { random, .. }) = join else { return Ok(()) };
+        let for_us = random.between(1, for_us_max);
+        let fault = match random.below(6) {
+            0 => Fault::Crash { target, for_us },
+            1 => Fault::PowerCut { target, for_us },
+            2 => Fault::PowerCutInWrite { target, operations: random.below(12), for_us },
+            3 => Fault::Isolate { target, for_us },
+            4 => Fault::Isolate { target: leader, for_us },
+            _ => Fault::PowerCut { target: leader, for_us },
         };
-        running.paused = true;
-        let timer_us = running.wake_at.map(|at| at.saturating_sub(now));
-        running.suspended = Some(Suspended { clock, timer_us });
-        let (process, has_lease) = (running.process, running.node.raft().has_lease(clock));
-        self.count(Situation::Suspended);
-        if has_lease {
-            self.count(Situation::SuspendedWithLease);
-        }
-        self.disconnect(for_us, |one, other| one == id || other == id);
-        self.after(for_us, SimEvent::FaultEnd(FaultEnd::Resume(process)));
+        self.inject(system, fault)
     }
 
-    /// Resumes a suspended machine. Its timers continue with the time that was left.
-    pub(crate) fn resume_suspended(&mut self, process: Process, suspended: Suspended) {
-        let (now, id) = (self.now, process.member);
-        let Suspended { clock, timer_us } = suspended;
-        if self.plan.sabotage == Some(Sabotage::StopClocks) {
-            self.member(id).clock.resume_at(now, clock);
-        }
-        let running = self.running(process);
-        running.wake_at = timer_us.map(|ahead_us| now + ahead_us);
-        if let Some(at) = running.wake_at {
-            self.at(at, SimEvent::Node(process, ToNode::Wake));
-        }
-        let raft = self.members[&id].running.as_ref().expect("the process is running").node.raft();
-        if raft.role() == Role::Leader && self.invariants.had_leader_after(raft.term()) {
-            self.count(Situation::ResumedDeposed);
-        }
-    }
-
-    /// Cuts all directions for which `cut` returns true, for a while. Returns whether there is such
-    /// a direction.
-    pub(crate) fn disconnect(&mut self, for_us: u64, cut: impl Fn(NodeId, NodeId) -> bool) -> bool {
-        let all = self.all_members();
-        let ways = all.iter().flat_map(|from| all.iter().map(move |to| (*from, *to)));
-        let ways: Vec<_> = ways.filter(|(from, to)| from != to && cut(*from, *to)).collect();
-        self.cut(&ways);
-        let any = !ways.is_empty();
-        self.after(for_us, SimEvent::FaultEnd(FaultEnd::Reconnect(ways)));
-        any
-    }
-
-    fn set_clock_rate(&mut self, id: NodeId, rate_ppm: u64) {
-        let now = self.now;
-        self.member(id).clock.set_rate(now, rate_ppm);
-        self.clock_changed(id);
-    }
-
-    fn clock_changed(&mut self, id: NodeId) {
-        if let Some(process) = self.members[&id].process() {
-            self.reschedule_wake(process);
-        }
-    }
-
-    pub(crate) fn end_fault(&mut self, end: FaultEnd) -> Result<(), Breach> {
+    fn end_fault(
+        &mut self,
+        system: &mut System<'_, M, impl Workload<M>>,
+        end: FaultEnd,
+    ) -> Result<(), Breach> {
+        let cluster = &mut system.cluster;
         match end {
             FaultEnd::Start(id) => {
-                self.check_progress_after_loss(id)?;
-                return self.start(id);
+                self.single_loss.end(cluster, id)?;
+                return system.start(id);
             }
-            FaultEnd::Resume(process) => return self.resume(process),
-            FaultEnd::RestoreOldDisk(id) => self.restore_old_disk(id),
+            FaultEnd::Resume(process) => return system.resume(process),
+            FaultEnd::RestoreOldDisk(id) => restore_old_disk(system, id),
             // At the end of the faults these are lifted together.
-            _ if self.phase != Phase::Faults => {}
+            _ if cluster.phase != Phase::Faults => {}
             FaultEnd::Isolate(id, for_us) => {
-                self.disconnect(for_us, |one, other| one == id || other == id);
+                cluster.disconnect(for_us, |one, other| one == id || other == id);
             }
             FaultEnd::Reconnect(ways) => {
-                self.reconnect(&ways);
+                cluster.reconnect(&ways);
                 let ways: Vec<String> =
                     ways.iter().map(|(from, to)| format!("{from} → {to}")).collect();
                 let text = || format!("connected again: {}", ways.join(", "));
-                self.announce(EventKind::Repair, text);
+                cluster.announce(EventKind::Repair, text);
             }
-            FaultEnd::DiskSpeed(id) => self.member(id).disk_slowness = 1,
+            FaultEnd::DiskSpeed(id) => cluster.member(id).disk_slowness = 1,
             FaultEnd::DiskSpace(id) => {
-                let member = self.member(id);
+                let member = cluster.member(id);
                 member.disk_is_full = false;
                 member.disk.memory.limit_bytes(None);
                 let text = || format!("member {id} has free disk space again");
-                self.announce(EventKind::Repair, text);
+                cluster.announce(EventKind::Repair, text);
             }
-            FaultEnd::NetworkSpeed => self.network.slowness = 1,
+            FaultEnd::NetworkSpeed => cluster.network.slowness = 1,
         }
         Ok(())
     }
+}
 
-    /// Ends all faults: everything works again, and stopped members restart.
-    pub(crate) fn end_all_faults(&mut self) -> Result<(), Breach> {
-        self.announce(EventKind::Repair, || "all faults have ended".into());
-        self.phase = Phase::NoFaults;
-        self.network.slowness = 1;
-        self.reconnect_all();
-        for id in self.all_members() {
-            let member = self.member(id);
-            member.disk_slowness = 1;
-            member.disk_stalled_until = 0;
-            member.disk_is_full = false;
-            let disk = &member.disk.memory;
-            disk.limit_bytes(None);
-            disk.fail_syncs(0);
-            disk.lose_writes(0);
-            disk.power_cut_after(u64::MAX);
-            self.set_clock_rate(id, 1_000_000);
-            let paused: Option<Process> = self.members[&id].process();
-            if let Some(process) = paused {
-                self.resume(process)?;
-            }
-            if self.members[&id].is_damaged() {
-                // The operator replaces the disk, even if the member has not detected the
-                // damage.
-                self.end_process(id, false);
-                self.replace_disk(id);
-            }
-            let back_us = self.random.below(100_000);
-            self.schedule_start(id, back_us);
-        }
-        self.after(2_000_000, SimEvent::StopClients);
-        Ok(())
+/// Schedules the faults of the plan, and their end.
+pub(crate) fn schedule_plan(cluster: &mut Cluster<'_, impl StateMachine>) {
+    for (number, planned) in cluster.plan.faults.clone().into_iter().enumerate() {
+        cluster.after(planned.at_us, FaultEvent::Planned(number));
     }
+    cluster.after(cluster.plan.active_us, FaultEvent::EndFaults);
+}
+
+/// Ends all faults: everything works again, and stopped members restart.
+fn end_all_faults<M: StateMachine>(
+    system: &mut System<'_, M, impl Workload<M>>,
+) -> Result<(), Breach> {
+    system.cluster.announce(EventKind::Repair, || "all faults have ended".into());
+    system.cluster.phase = Phase::NoFaults;
+    system.cluster.network.slowness = 1;
+    system.cluster.reconnect_all();
+    for id in system.cluster.all_members() {
+        let member = system.cluster.member(id);
+        member.disk_slowness = 1;
+        member.disk_stalled_until = 0;
+        member.disk_is_full = false;
+        let disk = &member.disk.memory;
+        disk.limit_bytes(None);
+        disk.fail_syncs(0);
+        disk.lose_writes(0);
+        disk.power_cut_after(u64::MAX);
+        set_clock_rate(&mut system.cluster, id, 1_000_000);
+        let paused: Option<Process> = system.cluster.members[&id].process();
+        if let Some(process) = paused {
+            system.resume(process)?;
+        }
+        if system.cluster.members[&id].is_damaged() {
+            // The operator replaces the disk, even if the member has not detected the
+            // damage.
+            system.end_process(id, false);
+            system.cluster.replace_disk(system.clients.workload(), id);
+        }
+        let back_us = system.cluster.random.below(100_000);
+        system.cluster.schedule_start(id, back_us);
+    }
+    system.cluster.after(2_000_000, SimEvent::StopClients);
+    Ok(())
+}
+
+fn fill_disk(
+    cluster: &mut Cluster<'_, impl StateMachine>,
+    id: NodeId,
+    for_us: u64,
+    spare_bytes: u64,
+) {
+    let member = cluster.member(id);
+    member.disk_is_full = true;
+    let disk = &member.disk.memory;
+    disk.limit_bytes(Some(disk.used_bytes() + spare_bytes));
+    cluster.after(for_us, FaultEnd::DiskSpace(id));
 }

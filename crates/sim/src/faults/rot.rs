@@ -1,85 +1,87 @@
 //! Disks that return corrupted data.
 
-use crate::cluster::member::{GROUP, SimMember};
+use crate::cluster::member::{DiskDamage, GROUP, SimMember};
+use crate::engine::event::Phase;
+use crate::faults::lost_disks::{may_lose_disk, tolerates_one_loss};
+use crate::faults::processes::crash;
 use crate::random::Random;
 use crate::report::Situation;
+use crate::system::System;
 use crate::workload::Workload;
-use crate::world::{Phase, World};
 use driftless_node::codec::{Entry, EntryKind};
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::{Index, NodeId};
 
-/// The damage that a disk may have.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum DiskDamage {
-    /// None.
-    None,
-    /// The payloads of some entries are damaged; their terms and indexes are intact.
-    Entries,
-    /// Any data may be damaged. The member must report it correctly.
-    Disk,
+/// Corrupts a byte that is in use. Usually the member restarts soon and checks its disk.
+pub(super) fn rot<M: StateMachine>(
+    system: &mut System<'_, M, impl Workload<M>>,
+    id: NodeId,
+    pick: u64,
+) {
+    if !may_lose_disk(system, id) {
+        return system.cluster.log(|| format!("member {id} is needed for a quorum"));
+    }
+    let member = system.cluster.member(id);
+    let mut random = Random::new(pick);
+    let disk = member.disk.memory.clone();
+    let names = disk.names();
+    for _ in 0..100 {
+        let Some(name) = random.pick(&names) else { return };
+        let contents = disk.contents(name).unwrap_or_default();
+        let (offset, mask) = (random.below(contents.len() as u64), 1 << random.below(8));
+        if contents.get(offset as usize).is_none_or(|byte| *byte == 0) {
+            continue;
+        }
+        disk.flip_byte(name, offset, mask);
+        member.damage = DiskDamage::Disk;
+        system.cluster.count(Situation::Rot);
+        system.cluster.log(|| format!("byte {offset} of {name} of member {id} is corrupted"));
+        if random.chance(3, 4) {
+            crash(system, id, random.chance(1, 2), random.below(100_000));
+        }
+        return;
+    }
 }
 
-impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
-    /// Corrupts a byte that is in use. Usually the member restarts soon and checks its disk.
-    pub(crate) fn rot(&mut self, id: NodeId, pick: u64) {
-        if !self.may_lose_disk(id) {
-            return self.log(|| format!("member {id} is needed for a quorum"));
-        }
-        let member = self.member(id);
-        let mut random = Random::new(pick);
-        let disk = member.disk.memory.clone();
-        let names = disk.names();
-        for _ in 0..100 {
-            let Some(name) = random.pick(&names) else { return };
-            let contents = disk.contents(name).unwrap_or_default();
-            let (offset, mask) = (random.below(contents.len() as u64), 1 << random.below(8));
-            if contents.get(offset as usize).is_none_or(|byte| *byte == 0) {
-                continue;
+/// Corrupts some committed entries, each on one disk; all members restart.
+pub(super) fn rot_entries<M: StateMachine>(
+    system: &mut System<'_, M, impl Workload<M>>,
+    pick: u64,
+) {
+    if system.cluster.phase != Phase::Faults
+        || system.cluster.lost_disk_count() > 0
+        || !tolerates_one_loss(system)
+    {
+        return system
+            .cluster
+            .log(|| "no entry is corrupted: the cluster cannot tolerate it".into());
+    }
+    let mut random = Random::new(pick);
+    let has_data = |id: &NodeId| {
+        !system.cluster.witnesses.contains(id) && system.cluster.members[id].running.is_some()
+    };
+    let holders: Vec<NodeId> = system.cluster.all_members().into_iter().filter(has_data).collect();
+    let mut corrupted = 0;
+    for (turn, &id) in holders.iter().enumerate() {
+        for entry in system.cluster.members[&id].entries_in_turn(turn, holders.len()) {
+            let at = entry.position;
+            let holds = |other: &&NodeId| {
+                let log_terms = system.cluster.members[other].durable.log_terms();
+                **other != id && (log_terms.contains(at) || at.index <= log_terms.base().index)
+            };
+            if random.chance(1, 3) && holders.iter().any(|other| holds(&other)) {
+                system.cluster.member(id).rot_entry(&entry.payload, &mut random);
+                corrupted += 1;
             }
-            disk.flip_byte(name, offset, mask);
-            member.damage = DiskDamage::Disk;
-            self.count(Situation::Rot);
-            self.log(|| format!("byte {offset} of {name} of member {id} is corrupted"));
-            if random.chance(3, 4) {
-                self.crash(id, random.chance(1, 2), random.below(100_000));
-            }
-            return;
         }
     }
-
-    /// Corrupts some committed entries, each on one disk; all members restart.
-    pub(crate) fn rot_entries(&mut self, pick: u64) {
-        if self.phase != Phase::Faults || self.lost_disk_count() > 0 || !self.tolerates_one_loss() {
-            return self.log(|| "no entry is corrupted: the cluster cannot tolerate it".into());
-        }
-        let mut random = Random::new(pick);
-        let has_data = |id: &NodeId| {
-            !self.cluster.witnesses.contains(id) && self.members[id].running.is_some()
-        };
-        let holders: Vec<NodeId> = self.all_members().into_iter().filter(has_data).collect();
-        let mut corrupted = 0;
-        for (turn, &id) in holders.iter().enumerate() {
-            for entry in self.members[&id].entries_in_turn(turn, holders.len()) {
-                let at = entry.position;
-                let holds = |other: &&NodeId| {
-                    let log_terms = self.members[other].durable.log_terms();
-                    **other != id && (log_terms.contains(at) || at.index <= log_terms.base().index)
-                };
-                if random.chance(1, 3) && holders.iter().any(|other| holds(&other)) {
-                    self.member(id).rot_entry(&entry.payload, &mut random);
-                    corrupted += 1;
-                }
-            }
-        }
-        if corrupted == 0 {
-            return self.log(|| "no entry is corrupted: there is none yet".into());
-        }
-        self.count(Situation::RotEntries);
-        self.log(|| format!("{corrupted} entries are corrupted, each on one disk"));
-        for id in holders {
-            self.crash(id, random.chance(1, 2), random.below(100_000));
-        }
+    if corrupted == 0 {
+        return system.cluster.log(|| "no entry is corrupted: there is none yet".into());
+    }
+    system.cluster.count(Situation::RotEntries);
+    system.cluster.log(|| format!("{corrupted} entries are corrupted, each on one disk"));
+    for id in holders {
+        crash(system, id, random.chance(1, 2), random.below(100_000));
     }
 }
 

@@ -13,7 +13,7 @@ use std::collections::VecDeque;
 pub(crate) struct ExpectedLog {
     /// Acknowledged by the log: must survive anything but the loss of the disk.
     acknowledged: LogContent,
-    /// The same without the last write: the expected content if the disk lost that write.
+    /// The content without the last write: the expected content if the disk lost that write.
     without_last_write: LogContent,
     /// Requested and not acknowledged yet: a prefix of these may survive.
     pending: VecDeque<(Ticket, RecordEffect)>,
@@ -137,7 +137,7 @@ impl ExpectedLog {
         self.pending.push_back((ticket, change));
     }
 
-    /// The log acknowledges `ticket` and all earlier ones.
+    /// The log acknowledges `ticket` and all earlier tickets.
     pub(crate) fn acknowledge(&mut self, ticket: Ticket) {
         self.without_last_write = self.acknowledged.clone();
         while self.pending.front().is_some_and(|(first, _)| *first <= ticket) {

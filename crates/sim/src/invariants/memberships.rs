@@ -1,5 +1,5 @@
 //! The memberships in all logs: which of them are committed or may still become committed, and
-//! whether each member uses the correct one.
+//! whether each member uses the correct membership.
 
 use crate::property::{Check, ensure};
 use driftless_node::raft::{Index, LogTerms, Membership, NodeId, Position, Term};
@@ -27,7 +27,7 @@ impl Memberships {
                         entry.membership,
                         entry.index
                     );
-                    // Earlier ones were recorded together with this one.
+                    // Earlier memberships were recorded together with this membership.
                     return Ok(());
                 }
                 None => here.push((term, entry.membership.clone())),

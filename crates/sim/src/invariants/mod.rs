@@ -6,9 +6,8 @@
 //! simulations of a hundred thousand steps stay fast.
 
 pub(crate) mod expected_log;
-pub(crate) mod memberships;
+mod memberships;
 
-use crate::faults::witnesses::LostMember;
 use crate::invariants::expected_log::ExpectedLog;
 use crate::invariants::memberships::Memberships;
 use crate::plan::zone;
@@ -85,8 +84,6 @@ pub(crate) struct InvariantChecker {
     applied: Vec<u64>,
     /// Number of commands applied up to an index.
     applied_through: BTreeMap<Index, usize>,
-    /// The lost member without which the others must continue (`witnesses.rs`).
-    pub(crate) lost_member: Option<LostMember>,
     /// How often each command was requested, and (`executed`) applied.
     requested: BTreeMap<u64, u32>,
     executed: BTreeMap<u64, u32>,
@@ -151,7 +148,7 @@ impl InvariantChecker {
         [self.membership(initial)].into_iter().chain(uncommitted)
     }
 
-    /// The membership that was committed since the last call, if there was one.
+    /// The membership that was committed since the last call, if any.
     pub(crate) fn newly_committed(&mut self) -> Option<Membership> {
         let is_committed = |position: Position| self.is_committed(position);
         let (at, membership) = self.memberships.committed(self.commit_index(), is_committed)?;
@@ -426,7 +423,7 @@ impl InvariantChecker {
             let holds = |log_terms: &LogTerms| {
                 log_terms.base().index >= commit || log_terms.contains(position)
             };
-            // The current membership is the newest one in the log, committed or not. Entries
+            // The current membership is the newest membership in the log, committed or not. Entries
             // appended in this step are excluded: the commit may have come before them.
             let membership = log_terms.membership_at(last_before.max(log_terms.base().index));
             let now = raft.membership();
@@ -484,7 +481,7 @@ impl InvariantChecker {
         Ok(())
     }
 
-    /// Checks the commands that the machine of `member` applied after `count` earlier ones.
+    /// Checks the commands that the machine of `member` applied after `count` earlier commands.
     pub(crate) fn check_applied(
         &mut self,
         member: NodeId,

@@ -4,31 +4,16 @@
 //! arrives. The sender doubles its timeout after each attempt (RFC 6298), so a stall can outlast the
 //! loss by as long as the loss lasted. Congestion windows are not simulated.
 
-use crate::engine::clock::WorldTime;
-use crate::engine::network::{ConnectionId, End};
-use crate::plan::Plan;
-use crate::plan::fault::{Fault, PlannedFault};
+use crate::plan::{Fault, Plan, PlannedFault};
+use crate::plan::{MILLI, SECOND};
 use crate::random::Random;
-use crate::workload::Workload;
-use crate::world::World;
-use driftless_node::machine::StateMachine;
 use driftless_node::raft::NodeId;
 
-const MILLI: u64 = 1_000;
-const SECOND: u64 = 1_000_000;
-
-const LATENCY_US_MIN: u64 = 30 * MILLI;
+pub(crate) const LATENCY_US_MIN: u64 = 30 * MILLI;
 const LATENCY_US_MAX: u64 = 150 * MILLI;
 
 /// Linux retransmits a packet after a round trip and at least this time.
-const RETRANSMISSION_US: u64 = 200 * MILLI;
-
-pub(crate) const DISTANT_SITUATIONS: [&str; 4] = [
-    "a frame travelled between members that are 30 to 150 ms apart",
-    "a frame waited for a narrow link for longer than a heartbeat interval",
-    "fault: a packet was lost, and its stream stalled",
-    "... for longer than an election timeout",
-];
+pub(crate) const RETRANSMISSION_US: u64 = 200 * MILLI;
 
 /// The network of a simulation, beyond its [`Plan`].
 // Programs for the releases list all fields of a plan, and all variants of `Fault` and `Situation`.
@@ -53,11 +38,6 @@ pub struct PacketLoss {
 }
 
 impl Distance {
-    /// The distance of `seed`. There is none below [`Plan::FIRST_DISTANT_SEED`].
-    pub fn of(seed: u64) -> Self {
-        Plan::draw_with_distance(seed).1
-    }
-
     /// The shortest travel time of a frame between two members, in either direction.
     pub fn latency_us(&self, plan: &Plan, one: NodeId, other: NodeId) -> u64 {
         if self.latency_spread_us == 0 {
@@ -73,7 +53,7 @@ impl Plan {
     pub const FIRST_DISTANT_SEED: u64 = 1_000_000_000;
 
     /// Moves the members apart, and sets timeouts that fit the distance. Returns the spread of latencies.
-    pub(crate) fn draw_distance(&mut self, random: &mut Random) -> u64 {
+    pub(super) fn draw_distance(&mut self, random: &mut Random) -> u64 {
         let farthest_us = random.between(LATENCY_US_MIN + 10 * MILLI, LATENCY_US_MAX);
         self.latency_us = random.between(LATENCY_US_MIN, farthest_us - 10 * MILLI);
         self.election_timeout_us = random.between(5, 10) * 2 * farthest_us;
@@ -87,7 +67,7 @@ impl Plan {
     }
 
     /// Adds a bandwidth. Returns a little loss for the whole run, and bursts of heavy loss.
-    pub(crate) fn draw_link_faults(&mut self, random: &mut Random) -> Vec<PacketLoss> {
+    pub(super) fn draw_link_faults(&mut self, random: &mut Random) -> Vec<PacketLoss> {
         let us_per_kib = *random.pick(&[0, 1, 8, 30]).expect("not empty") * MILLI;
         self.faults.insert(0, PlannedFault { at_us: 0, fault: Fault::Bandwidth { us_per_kib } });
         let percent = *random.pick(&[0, 0, 1, 3]).expect("not empty");
@@ -101,38 +81,5 @@ impl Plan {
             losses.push(PacketLoss { at_us: random.below(self.active_us), for_us, percent });
         }
         losses
-    }
-}
-
-impl<M: StateMachine, W: Workload<M>> World<'_, M, W> {
-    /// The time by which retransmissions delay a frame that is now written to `reader`.
-    pub(crate) fn stall_us(&mut self, id: ConnectionId, reader: End) -> u64 {
-        let Some(connection) = self.network.get(id) else { return 0 };
-        let [one, other] = connection.members();
-        let latency_us = self.distance.latency_us(&self.plan, one, other);
-        let leaves_at = connection.towards[reader as usize].free_at().max(self.now);
-        let (mut stall_us, mut timeout_us) = (0, 2 * latency_us + RETRANSMISSION_US);
-        while self.is_packet_lost(leaves_at + stall_us) {
-            stall_us += timeout_us;
-            timeout_us *= 2;
-        }
-        let situations = [
-            latency_us >= LATENCY_US_MIN,
-            leaves_at - self.now > self.plan.heartbeat_interval_us,
-            stall_us > 0,
-            stall_us > self.plan.election_timeout_us,
-        ];
-        for (count, occurs) in self.report.distant_counts.iter_mut().zip(situations) {
-            *count += u64::from(occurs);
-        }
-        stall_us
-    }
-
-    fn is_packet_lost(&mut self, at: WorldTime) -> bool {
-        let losses = self.distance.losses.iter().filter(|loss| {
-            loss.at_us <= self.now && at < (loss.at_us + loss.for_us).min(self.plan.active_us)
-        });
-        let percent = losses.map(|loss| loss.percent).max();
-        percent.is_some_and(|percent| self.random.chance(percent, 100))
     }
 }

@@ -113,7 +113,7 @@ pub enum Fault {
         for_us: u64,
     },
     /// From now on the links have a limited bandwidth, so that large frames arrive later than
-    /// small ones.
+    /// small frames.
     Bandwidth {
         /// Microseconds per KiB; 0 for no limit.
         us_per_kib: u64,
@@ -196,12 +196,12 @@ pub enum Fault {
         /// The affected member.
         target: Target,
     },
-    /// A member loses its disk and restarts with an empty one.
+    /// A member loses its disk and restarts with an empty disk.
     WipeDisk {
         /// The affected member.
         target: Target,
         /// Whether it is started as a replacement at once. If not, its peers refuse it, and it
-        /// is then restarted as one.
+        /// is then restarted as a replacement.
         is_replacement: bool,
     },
     /// A member's disk is copied, the member restarts, and later the copy is restored: the
@@ -235,7 +235,7 @@ pub enum Fault {
 }
 
 impl Fault {
-    /// The target, if there is one.
+    /// The target, if the fault has a target.
     pub(crate) fn target_mut(&mut self) -> Option<&mut Target> {
         match self {
             Self::Crash { target, .. }
@@ -341,7 +341,7 @@ pub enum Sabotage {
     /// The completion of a write is assigned to a later write that ends at the same index or before
     /// (26).
     CompleteByIndex,
-    /// A write is reported as complete when the one before it completes (27).
+    /// A write is reported as complete when the previous write completes (27).
     CompleteAhead,
     /// Votes also reach a member that they are not addressed to (35).
     Misroute,

@@ -43,7 +43,7 @@ fn healthy(number: u64, members: u64) -> Plan {
     }
 }
 
-/// What happened until the end of the faults.
+/// The events of a run until the end of the faults.
 #[derive(Default)]
 struct Timeline {
     until_us: u64,

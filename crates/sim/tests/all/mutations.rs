@@ -262,7 +262,7 @@ fn mutations_are_visible_in_client_histories() {
     }
 }
 
-/// Each of these properties detects the mutation while all other global ones are disabled.
+/// Each of these properties detects the mutation while all other global properties are disabled.
 #[test]
 fn a_mutation_is_detected_by_several_properties() {
     for detecting in [

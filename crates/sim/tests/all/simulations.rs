@@ -58,7 +58,7 @@ fn applications_ask_the_leader() {
     assert!(report.of(Situation::LeaderReplied) >= 2_000, "{report}");
 }
 
-/// All disks are full while clients write, and one leader after another crashes: the next one
+/// All disks are full while clients write, and one leader after another crashes: the next leader
 /// is elected and serves reads, writes are refused, and where a snapshot fits, the log frees
 /// space by itself.
 #[test]

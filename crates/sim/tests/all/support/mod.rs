@@ -21,6 +21,11 @@ pub(crate) struct Machine {
 }
 
 impl Machine {
+    /// The value of a register.
+    pub(crate) fn value(&self, key: usize) -> u64 {
+        self.lock()[key]
+    }
+
     fn lock(&self) -> MutexGuard<'_, [u64; KEYS]> {
         self.values.lock().expect("no panic occurs while it is locked")
     }
@@ -152,7 +157,7 @@ impl Workload<Machine> for Clients {
     }
 
     fn read(&self, input: &Access<usize, u64>, reader: &Machine) -> Seen<u64> {
-        Seen::Value(reader.lock()[input.key])
+        Seen::Value(reader.value(input.key))
     }
 
     fn last_reads(&self) -> Vec<Access<usize, u64>> {

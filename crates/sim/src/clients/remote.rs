@@ -3,19 +3,17 @@
 //! They send bursts and single calls with all kinds of timeouts, repeat request IDs, subscribe to events,
 //! and are replaced by new clients. The application judges each result.
 
-use crate::clients::emitted::EventLog;
-use crate::clients::ports::{Pipe, PortEvent, SimPort};
+use crate::clients::ports::Ports;
+use crate::clients::remote_app::RemoteApp;
+use crate::cluster::Cluster;
+use crate::engine::event::{Phase, Pipe, PortEvent, RemoteEvent, SimEvent, ToNode};
 use crate::engine::network::Process;
 use crate::property::{Breach, Property, ensure};
 use crate::random::Random;
-use crate::workload::Workload;
-use crate::world::{Phase, SimEvent, ToNode, World};
 use bytes::Bytes;
-use driftless_node::codec::Versions;
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::{NodeId, Time};
-use driftless_typed::internal::{Admitted, ClientAddress, Origin, reply_in, unavailable};
-use driftless_typed::internal::{Caller, Cursor, Delivery, Done, Limits, Wish};
+use driftless_typed::internal::{Caller, Delivery, Done, Limits, Wish, reply_in, unavailable};
 use driftless_typed::{CallError, RequestId};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -31,28 +29,9 @@ const SUBSCRIPTIONS_MAX: usize = 3;
 /// How late an event may be after all faults. It is less than the time after which a port ends a waiter.
 const EVENT_LATE_US: u64 = 20_000_000;
 
-/// What the clients and the ports need of a typed state machine.
-pub(crate) trait RemoteApp<M: StateMachine> {
-    /// The next encoded command.
-    fn command(&self, random: &mut Random) -> Bytes;
-    fn admit(&self, command: &[u8], origin: Origin) -> Result<Admitted, CallError>;
-    fn announced(&self, reader: &M::Reader, member: NodeId) -> Option<ClientAddress>;
-    /// The result of every query: the number of commands and timers that the member has applied.
-    fn count_steps(&self, reader: &M::Reader) -> Result<Bytes, CallError>;
-    fn cursor(&self, reader: &M::Reader, topic: &[u8], after: Option<u64>) -> Cursor;
-    fn with_events(&self, read: &mut dyn FnMut(&EventLog));
-    /// A member has applied an agreement on these versions.
-    fn observe_agreement(&self, agreed: Versions);
-    /// Checks the result of a command. Returns the number of the step that has given its reply.
-    fn judge(&self, done: &Done) -> Result<Option<u64>, String>;
-}
-
 /// The clients, and the ports of the running processes.
-pub(crate) struct Remote<'a, M: StateMachine> {
-    pub(crate) app: Box<dyn RemoteApp<M> + 'a>,
-    pub(crate) random: Random,
-    pub(crate) limits: Limits,
-    pub(crate) ports: BTreeMap<Process, SimPort>,
+pub(super) struct RemoteClients<'a, M: StateMachine> {
+    pub(super) ports: Ports<'a, M>,
     clients: Vec<RemoteClient>,
     /// The IDs that any client may use.
     ids: Vec<RequestId>,
@@ -75,15 +54,6 @@ struct RemoteClient {
     waits: BTreeMap<u64, (Bytes, u64)>,
     /// After the last call: the first step whose events have not arrived, and since when.
     missing: Option<(u64, Time)>,
-}
-
-/// An event for a client.
-#[derive(Debug)]
-pub(crate) enum RemoteEvent {
-    Turn(usize),
-    Wake(usize),
-    /// Bytes of a member; none if it has closed the connection.
-    Arrives(Pipe, Bytes),
 }
 
 impl RemoteClient {
@@ -111,10 +81,10 @@ impl RemoteClient {
     }
 }
 
-impl<'a, M: StateMachine, W: Workload<M>> World<'a, M, W> {
-    /// Gives each member a port, and adds clients for them.
-    pub(crate) fn with_remote_clients(mut self, app: impl RemoteApp<M> + 'a) -> Self {
-        let mut random = Random::new(self.plan.seed ^ 0x7265_6d6f_7465);
+impl<'a, M: StateMachine> RemoteClients<'a, M> {
+    /// Creates the clients, and schedules their first calls.
+    pub(super) fn new(cluster: &mut Cluster<'_, M>, app: Box<dyn RemoteApp<M> + 'a>) -> Self {
+        let mut random = Random::new(cluster.plan.seed ^ 0x7265_6d6f_7465);
         let mut tight_or = |tight, usual| if random.chance(1, 4) { tight } else { usual };
         let limits = Limits {
             cluster: CLUSTER,
@@ -124,38 +94,36 @@ impl<'a, M: StateMachine, W: Workload<M>> World<'a, M, W> {
             pending_max: tight_or(2, 16_384) as u32,
             connections_max: 10_000,
         };
-        let clients = (0..CLIENTS).map(|_| RemoteClient::new(self.plan.members)).collect();
-        let (app, (ports, ids, acknowledged, connections)) = (Box::new(app), Default::default());
-        self.remote =
-            Some(Remote { app, random, limits, ports, clients, ids, acknowledged, connections });
-        (0..CLIENTS).for_each(|client| self.after(0, SimEvent::Remote(RemoteEvent::Turn(client))));
-        self
+        let clients = (0..CLIENTS).map(|_| RemoteClient::new(cluster.plan.members)).collect();
+        (0..CLIENTS).for_each(|client| cluster.after(0, RemoteEvent::Turn(client)));
+        let ports = Ports::new(app, random, limits);
+        Self { ports, clients, ids: Vec::new(), acknowledged: 0, connections: 0 }
     }
+}
 
-    pub(crate) fn remote(&mut self) -> &mut Remote<'a, M> {
-        self.remote.as_mut().expect("only typed simulations have these events")
-    }
-
+impl<M: StateMachine> RemoteClients<'_, M> {
     /// Whether each client has ended its last call, and has all events.
-    pub(crate) fn are_remote_clients_done(&self) -> bool {
-        self.remote.iter().all(|remote| {
-            remote.clients.iter().all(|it| it.is_done() && remote.first_missing(it).is_none())
-        })
+    pub(super) fn are_done(&self) -> bool {
+        self.clients.iter().all(|it| it.is_done() && self.first_missing(it).is_none())
     }
 
-    pub(crate) fn on_remote_event(&mut self, event: RemoteEvent) -> Result<(), Breach> {
-        let now = Time(self.now);
+    pub(super) fn on_remote_event(
+        &mut self,
+        cluster: &mut Cluster<'_, M>,
+        event: RemoteEvent,
+    ) -> Result<(), Breach> {
+        let now = Time(cluster.now);
         let index = match event {
             RemoteEvent::Turn(index) => {
-                self.begin_calls(index);
+                self.begin_calls(cluster, index);
                 index
             }
             RemoteEvent::Wake(index) => {
-                self.remote().clients[index].wake_at.take_if(|at| *at <= now);
+                self.clients[index].wake_at.take_if(|at| *at <= now);
                 index
             }
             RemoteEvent::Arrives(pipe, bytes) => {
-                let client = &mut self.remote().clients[pipe.client];
+                let client = &mut self.clients[pipe.client];
                 match client.connection {
                     Some((_, _, own)) if own.number != pipe.number => {}
                     Some(_) if bytes.is_empty() => {
@@ -167,35 +135,35 @@ impl<'a, M: StateMachine, W: Workload<M>> World<'a, M, W> {
                 pipe.client
             }
         };
-        for done in self.remote().clients[index].caller.advance(now) {
-            self.log(|| format!("remote client {index}: {done:?}"));
-            self.remote().check(now, index, &done)?;
+        for done in self.clients[index].caller.advance(now) {
+            cluster.log(|| format!("remote client {index}: {done:?}"));
+            self.check(now, index, &done)?;
         }
-        self.remote().check_wake_ups(now, index)?;
-        self.carry_output(index);
-        let client = &mut self.remote().clients[index];
+        self.check_wake_ups(now, index)?;
+        self.carry_output(cluster, index);
+        let client = &mut self.clients[index];
         if let Some(at) =
             client.caller.deadline().filter(|at| client.wake_at.is_none_or(|it| *at < it))
         {
             client.wake_at = Some(at);
-            self.at(at.0.max(self.now), SimEvent::Remote(RemoteEvent::Wake(index)));
+            cluster.at(at.0.max(cluster.now), RemoteEvent::Wake(index));
         }
         Ok(())
     }
 
-    fn begin_calls(&mut self, index: usize) {
-        let (now, is_last) = (Time(self.now), self.phase >= Phase::Converging);
-        let think_us = 2 * self.plan.active_us / TURNS;
-        let is_idle = self.remote().clients[index].calls.is_empty();
+    fn begin_calls(&mut self, cluster: &mut Cluster<'_, M>, index: usize) {
+        let (now, is_last) = (Time(cluster.now), cluster.phase >= Phase::Converging);
+        let think_us = 2 * cluster.plan.active_us / TURNS;
+        let is_idle = self.clients[index].calls.is_empty();
         // The members that the client knows may all have been replaced.
-        if is_idle && (is_last || self.remote().random.chance(1, 6)) {
-            self.hang_up(index);
-            let members = self.members.keys().last().map_or(0, |id| id.0);
-            let client = &mut self.remote().clients[index];
+        if is_idle && (is_last || self.ports.random.chance(1, 6)) {
+            self.hang_up(cluster, index);
+            let members = cluster.members.keys().last().map_or(0, |id| id.0);
+            let client = &mut self.clients[index];
             let old = std::mem::replace(client, RemoteClient::new(members));
             old.waits.into_values().for_each(|(topic, after)| client.wait(now, topic, after));
         }
-        let Remote { app, random, clients, ids, acknowledged, .. } = self.remote();
+        let Self { ports: Ports { app, random, .. }, clients, ids, acknowledged, .. } = self;
         let client = &mut clients[index];
         if is_last && is_idle {
             client.last_call = Some(client.submitted);
@@ -226,52 +194,52 @@ impl<'a, M: StateMachine, W: Workload<M>> World<'a, M, W> {
             client.submit(now, Wish::Position, TIMEOUTS_US[3], *acknowledged);
         }
         let think_us = random.below(think_us);
-        self.after(think_us, SimEvent::Remote(RemoteEvent::Turn(index)));
+        cluster.after(think_us, RemoteEvent::Turn(index));
     }
 
     /// Opens and closes connections as the caller wants, and sends its bytes.
-    fn carry_output(&mut self, index: usize) {
-        let client = &self.remote().clients[index];
+    fn carry_output(&mut self, cluster: &mut Cluster<'_, M>, index: usize) {
+        let client = &self.clients[index];
         let wanted =
             client.caller.connection().map(|(number, to)| (number, to.parse().map(NodeId)));
         if wanted.as_ref().map(|it| it.0) != client.connection.map(|it| it.0) {
-            self.hang_up(index);
+            self.hang_up(cluster, index);
             let Some((number, member)) = wanted else { return };
-            let process = member.ok().and_then(|id| self.members.get(&id)?.process());
-            let remote = self.remote();
-            remote.connections += 1;
-            let pipe = Pipe { client: index, number: remote.connections, busy_until: Some(0) };
-            remote.clients[index].connection = Some((number, process, pipe));
+            let process = member.ok().and_then(|id| cluster.members.get(&id)?.process());
+            self.connections += 1;
+            let pipe = Pipe { client: index, number: self.connections, busy_until: Some(0) };
+            self.clients[index].connection = Some((number, process, pipe));
             if process.is_none() {
-                self.after(300, SimEvent::Remote(RemoteEvent::Arrives(pipe, Bytes::new())));
+                cluster.after(300, RemoteEvent::Arrives(pipe, Bytes::new()));
             }
         }
-        let output = self.remote().clients[index].caller.take_output();
+        let output = self.clients[index].caller.take_output();
         if !output.is_empty() {
-            self.send_to_port(index, output.into());
+            self.send_to_port(cluster, index, output.into());
         }
     }
 
-    fn hang_up(&mut self, index: usize) {
-        self.send_to_port(index, Bytes::new());
-        self.remote().clients[index].connection = None;
+    fn hang_up(&mut self, cluster: &mut Cluster<'_, M>, index: usize) {
+        self.send_to_port(cluster, index, Bytes::new());
+        self.clients[index].connection = None;
     }
 
-    fn send_to_port(&mut self, index: usize, bytes: Bytes) {
-        if let Some((number, Some(process), mut pipe)) = self.remote().clients[index].connection {
-            for (at, piece) in self.carry(&mut pipe, bytes) {
-                self.at(at, SimEvent::Node(process, ToNode::Port(PortEvent::Arrives(pipe, piece))));
+    fn send_to_port(&mut self, cluster: &mut Cluster<'_, M>, index: usize, bytes: Bytes) {
+        if let Some((number, Some(process), mut pipe)) = self.clients[index].connection {
+            for (at, piece) in self.ports.carry(cluster, &mut pipe, bytes) {
+                cluster
+                    .at(at, SimEvent::Node(process, ToNode::Port(PortEvent::Arrives(pipe, piece))));
             }
-            self.remote().clients[index].connection = Some((number, Some(process), pipe));
+            self.clients[index].connection = Some((number, Some(process), pipe));
         }
     }
 }
 
-impl<M: StateMachine> Remote<'_, M> {
+impl<M: StateMachine> RemoteClients<'_, M> {
     /// The first step with an event that has not reached a subscription of a client.
     fn first_missing(&self, client: &RemoteClient) -> Option<u64> {
         let mut first = None;
-        self.app.with_events(&mut |events| {
+        self.ports.app.with_events(&mut |events| {
             let missing = |(topic, after): &(Bytes, u64)| events.after(topic, *after).next();
             first = client.waits.values().filter_map(missing).map(|(step, _)| step).min();
         });
@@ -298,7 +266,7 @@ impl<M: StateMachine> Remote<'_, M> {
         let delivery = || done.result.clone().and_then(|value| reply_in::<Delivery>(&value));
         if let Some((topic, after)) = client.waits.remove(&done.key) {
             let (delivery, mut is_right) = (delivery(), false);
-            self.app.with_events(&mut |events| {
+            self.ports.app.with_events(&mut |events| {
                 is_right = delivery.as_ref().is_ok_and(|it| events.is_right(&topic, after, it));
             });
             ensure!(
@@ -320,8 +288,11 @@ impl<M: StateMachine> Remote<'_, M> {
         );
         match (wish, &done.result) {
             (Wish::Call(_) | Wish::CallOnce(..), _) => {
-                let step =
-                    self.app.judge(done).map_err(|why| Breach(Property::Linearizable, why))?;
+                let step = self
+                    .ports
+                    .app
+                    .judge(done)
+                    .map_err(|why| Breach(Property::Linearizable, why))?;
                 self.acknowledged = self.acknowledged.max(step.unwrap_or(0));
             }
             (Wish::RequestId, Ok(value)) => self.ids.extend(reply_in::<RequestId>(value)),
@@ -332,7 +303,9 @@ impl<M: StateMachine> Remote<'_, M> {
                     ReadIsFresh,
                     "a subscription begins before step {acknowledged}, which was acknowledged before it"
                 );
-                self.app.with_events(&mut |it| topic = self.random.pick(&it.topics).cloned());
+                self.ports
+                    .app
+                    .with_events(&mut |it| topic = self.ports.random.pick(&it.topics).cloned());
                 client.wait(now, topic.unwrap_or_default(), after);
             }
             (Wish::Query(_), Ok(value)) => ensure!(

@@ -1,0 +1,119 @@
+//! Decides whether the cluster has recovered from all faults.
+
+use crate::checks::final_state::{has_majority, states};
+use crate::cluster::member::SimMember;
+use crate::system::System;
+use crate::workload::Workload;
+use driftless_node::machine::StateMachine;
+use driftless_node::raft::Role;
+use std::fmt::Write as _;
+
+/// Whether all members are running, agree on one leader, log and membership, have applied
+/// all entries and are idle. Members that add themselves must have become voters. Processes
+/// that are not members (removed, or never added) may be running, but must not lead.
+pub(super) fn has_converged<M: StateMachine>(system: &System<'_, M, impl Workload<M>>) -> bool {
+    let Some(leader) = system.cluster.leader() else { return false };
+    let Some(running) = &system.cluster.members[&leader].running else { return false };
+    let (membership, leader_status) = (running.node.raft().membership(), running.node.status());
+    let is_member = |member: &&SimMember<M>| membership.contains(member.id);
+    let leads = |member: &SimMember<M>| {
+        let running = member.running.as_ref();
+        running.is_some_and(|running| running.node.status().role == Role::Leader)
+    };
+    system.clients.are_done()
+        && system.operator.is_idle()
+        && system.cluster.joining_members().next().is_none()
+        && *membership == system.cluster.committed
+        && !membership.is_joint()
+        && system
+            .cluster
+            .members
+            .values()
+            .filter(|member| !is_member(member))
+            .all(|other| !leads(other))
+        && membership.iter().all(|id| system.cluster.members.contains_key(&id))
+        && system.cluster.members.values().filter(is_member).all(|member| {
+            let is_witness = membership.is_witness(member.id);
+            member.running.as_ref().is_some_and(|running| {
+                let status = running.node.status();
+                let leads = status.role == Role::Leader;
+                running.node.raft().membership() == membership
+                    && status.term == leader_status.term
+                    && status.leader == Some(leader)
+                    && (leads == (status.node_id == leader))
+                    && status.last == leader_status.last
+                    && status.commit_index == leader_status.last.index
+                    && (is_witness || status.applied_index == leader_status.last.index)
+                    && running.snapshot_queue.is_empty()
+                    && running.log_queue.is_empty()
+                    && running.log_batch.is_empty()
+            })
+        })
+}
+
+/// Whether the verdict of each member is true, and no member waits for its recovery.
+pub(super) fn has_settled_comparisons<M: StateMachine>(
+    system: &mut System<'_, M, impl Workload<M>>,
+) -> bool {
+    if system.cluster.comparison_interval_us.is_none() {
+        return true;
+    }
+    let states = states(system);
+    let has_majority = has_majority(&system.cluster, &states);
+    let is_equal = states.windows(2).all(|pair| pair[0].1 == pair[1].1);
+    states.iter().filter_map(|(id, _)| system.cluster.members[id].running.as_ref()).all(|running| {
+        let verdict = running.node.comparison();
+        if has_majority {
+            is_equal && verdict.differing.is_empty() && !verdict.is_undecided
+        } else {
+            verdict.is_undecided || !verdict.differing.is_empty()
+        }
+    })
+}
+
+/// The state of each member, for a failure report.
+pub(super) fn describe_members<M: StateMachine>(
+    system: &System<'_, M, impl Workload<M>>,
+) -> String {
+    let mut text = String::new();
+    for id in system.cluster.joining_members() {
+        write!(text, "member {id} has not completed its join; ")
+            .expect("a string accepts all text");
+    }
+    for (id, member) in &system.cluster.members {
+        let written = match &member.running {
+            None if member.is_removed => write!(text, "member {id} was removed for good; "),
+            Some(_) if !system.cluster.committed.contains(*id) => {
+                write!(text, "member {id} is not in the membership; ")
+            }
+            None => write!(text, "member {id} is down; "),
+            Some(running) => {
+                let status = running.node.status();
+                write!(
+                    text,
+                    "member {id} is {:?} in term {} (leader {:?}), log to {}, committed {}, \
+                     durable {}, applied {}{}; ",
+                    status.role,
+                    status.term,
+                    status.leader.map(|leader| leader.0),
+                    status.last,
+                    status.commit_index,
+                    status.durable_index,
+                    status.applied_index,
+                    if status.low_space { ", low on space" } else { "" },
+                )
+            }
+        };
+        written.expect("a string accepts all text");
+    }
+    write!(
+        text,
+        "{:?}; {} requests open, ",
+        system.cluster.committed,
+        system.clients.pending_count()
+    )
+    .expect("a string accepts all text");
+    write!(text, "membership changes {}", system.operator.describe_requests())
+        .expect("a string accepts all text");
+    text
+}

@@ -1,0 +1,112 @@
+//! The checks of the final state: equal machines, intact directories and a linearizable history.
+
+use crate::cluster::Cluster;
+use crate::cluster::member::DiskDamage;
+use crate::linearizable::{Verdict, check};
+use crate::property::{Breach, Property, ensure};
+use crate::system::System;
+use crate::workload::Workload;
+use driftless_node::log::{Log, verify};
+use driftless_node::machine::StateMachine;
+use driftless_node::raft::NodeId;
+
+/// Checks the final state of a run: equal machines, intact directories, linearizable
+/// histories.
+pub(crate) fn check_final_state<M: StateMachine>(
+    system: &mut System<'_, M, impl Workload<M>>,
+) -> Result<(), Breach> {
+    let same = same_state(system);
+    system.cluster.enforce(same, ())?;
+    for (id, member) in &mut system.cluster.members {
+        // End its process first: an operator verifies the directory of a stopped member.
+        member.running = None;
+        if member.disk.memory.is_off() {
+            // It lost power just as it was removed for good; restore the power to read its
+            // disk.
+            member.disk.power_cut(0);
+        }
+        // A member that was never added may have no log.
+        if !Log::exists(&member.disk).unwrap_or(true) {
+            continue;
+        }
+        // A removed member no longer repairs its log.
+        let is_left = member.is_removed && member.damage != DiskDamage::None;
+        let report = verify(&member.disk);
+        // Nor does a leader replace its damaged entries that were never committed.
+        let damaged = report.groups.iter().flat_map(|group| &group.damaged);
+        let superseded =
+            damaged.filter(|at| member.is_removed && !system.cluster.invariants.is_committed(**at));
+        ensure!(
+            member.is_damaged() || is_left || report.problems.len() == superseded.count(),
+            LogVerifies,
+            "the data directory of member {id}: {:?}",
+            report.problems
+        );
+    }
+    if let Err(why) = system.clients.examine_history() {
+        return Err(Breach(Property::Machine, why));
+    }
+    match check(&system.clients.workload().model(), system.clients.history()) {
+        Verdict::Linearizable => Ok(()),
+        Verdict::Violation(violation) => Err(Breach(Property::Linearizable, violation.to_string())),
+        Verdict::Undecided { key, configurations } => Err(Breach(
+            Property::Linearizable,
+            format!(
+                "the history of {key:?} has too many concurrent operations to be checked \
+                 ({configurations} configurations): let requests meet less often"
+            ),
+        )),
+    }
+}
+
+/// The digests of the running members that store data.
+pub(super) fn states<M: StateMachine>(
+    system: &mut System<'_, M, impl Workload<M>>,
+) -> Vec<(NodeId, u64)> {
+    let mut states = Vec::new();
+    for (id, member) in &mut system.cluster.members {
+        if !system.cluster.committed.contains(*id) || system.cluster.witnesses.contains(id) {
+            continue;
+        }
+        let Some(running) = &mut member.running else { continue };
+        states.push((*id, system.clients.workload().digest(&mut running.machine)));
+    }
+    states
+}
+
+fn same_state<M: StateMachine>(system: &mut System<'_, M, impl Workload<M>>) -> Result<(), Breach> {
+    let states = states(system);
+    for (id, _) in &states {
+        let running = system.cluster.members[id].running.as_ref().expect("the process is running");
+        if let Err(why) = system.clients.workload().examine(&running.machine.reader()) {
+            return Err(Breach(Property::Machine, format!("member {id}: {why}")));
+        }
+    }
+    check_states(&system.cluster, &states)?;
+    if let Some(&(_, state)) = states.first() {
+        system.cluster.trace.digest.word(state);
+        system.cluster.log(|| format!("all members end in state {state:016x}"));
+    }
+    Ok(())
+}
+
+/// Checks that the members end in the same state, if a majority agrees on a state.
+fn check_states(
+    cluster: &Cluster<'_, impl StateMachine>,
+    states: &[(NodeId, u64)],
+) -> Result<(), Breach> {
+    let is_equal = states.windows(2).all(|pair| pair[0].1 == pair[1].1);
+    if is_equal || cluster.comparison_interval_us.is_some() && !has_majority(cluster, states) {
+        return Ok(());
+    }
+    Err(Breach(Property::SameState, format!("members end in different states: {states:x?}")))
+}
+
+pub(super) fn has_majority(
+    cluster: &Cluster<'_, impl StateMachine>,
+    states: &[(NodeId, u64)],
+) -> bool {
+    let voters = || states.iter().filter(|(id, _)| cluster.committed.voters.contains(id));
+    let count = |state: u64| voters().filter(|(_, other)| *other == state).count();
+    voters().any(|(_, state)| 2 * count(*state) > voters().count())
+}

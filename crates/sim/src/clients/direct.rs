@@ -1,0 +1,416 @@
+//! Clients that call a node directly. Each client sends one request at a time, to any member, and records
+//! the request, the answer and their times.
+
+use crate::cluster::Cluster;
+use crate::engine::clock::WorldTime;
+use crate::engine::event::{ClientEvent, Phase, SimEvent, ToNode};
+use crate::engine::network::Process;
+use crate::history::{History, OperationId};
+use crate::linearizable::Model;
+use crate::observer::Observation;
+use crate::plan::{Plan, Sabotage};
+use crate::property::{Breach, ensure};
+use crate::random::Random;
+use crate::report::Situation;
+use crate::workload::{Ask, HistoryOf, Request, Workload};
+use driftless_node::machine::StateMachine;
+use driftless_node::raft::{Index, NodeId, Role};
+use driftless_node::{Answer, ClientRequest, Event, RequestError, RequestToken};
+use std::collections::BTreeMap;
+
+type ModelInput<M, W> = <<W as Workload<M>>::Model as Model>::Input;
+
+type ModelOutput<M, W> = <<W as Workload<M>>::Model as Model>::Output;
+
+/// A client.
+#[derive(Debug)]
+struct Client {
+    number: u64,
+    /// The member that receives its requests, unless that member is not running.
+    target: NodeId,
+    pending_request: Option<RequestToken>,
+}
+
+impl Client {
+    fn new(number: u64, members: u64) -> Self {
+        Self { number, target: NodeId(1 + number % members), pending_request: None }
+    }
+}
+
+/// A request without an answer yet.
+#[derive(Debug)]
+struct PendingRequest<I, O> {
+    /// The client; `None` for the final requests of a run.
+    client: Option<usize>,
+    operation: OperationId,
+    input: I,
+    is_read: bool,
+    receiver: Process,
+    sent_at: WorldTime,
+    /// The highest commit index of all members at the time of the request.
+    committed: Index,
+    /// The node's answer, on its way to the client.
+    answer: Option<ClientOutcome<O>>,
+}
+
+/// An answer, as the client receives it.
+#[derive(Debug)]
+enum ClientOutcome<O> {
+    Output(O),
+    Refused,
+    Unknown,
+}
+
+/// The clients, their requests, and the history that they record.
+pub(super) struct DirectClients<M: StateMachine, W: Workload<M>> {
+    all: Vec<Client>,
+    random: Random,
+    /// Requests without an answer.
+    pending: BTreeMap<RequestToken, Pending<M, W>>,
+    history: HistoryOf<M, W>,
+}
+
+type Pending<M, W> = PendingRequest<ModelInput<M, W>, ModelOutput<M, W>>;
+
+impl<M: StateMachine, W: Workload<M>> DirectClients<M, W> {
+    pub(super) fn new(plan: &Plan, random: Random) -> Self {
+        let all = (0..plan.clients).map(|number| Client::new(number, plan.members)).collect();
+        Self { all, random, pending: BTreeMap::new(), history: History::new() }
+    }
+
+    pub(super) fn pending_count(&self) -> usize {
+        self.pending.len()
+    }
+
+    pub(super) fn history(&self) -> &HistoryOf<M, W> {
+        &self.history
+    }
+
+    /// Schedules the first request of each client.
+    pub(super) fn schedule_first_requests(&mut self, cluster: &mut Cluster<'_, M>) {
+        for client in 0..self.all.len() {
+            let at = self.random.below(cluster.plan.election_timeout_us * 3);
+            cluster.after(at, ClientEvent::NextClientRequest(client));
+        }
+    }
+
+    pub(super) fn send_client_request(
+        &mut self,
+        cluster: &mut Cluster<'_, M>,
+        workload: &mut W,
+        number: usize,
+    ) {
+        if cluster.phase >= Phase::Converging || self.all[number].pending_request.is_some() {
+            return;
+        }
+        let random = self.random.chance(1, 5);
+        let member = if random { self.random_member(cluster) } else { self.all[number].target };
+        let answers = !cluster.witnesses.contains(&member);
+        let Some(receiver) = cluster.members[&member].process().filter(|_| answers) else {
+            // No process listens there: the next request goes to another member.
+            self.all[number].target = self.random_member(cluster);
+            self.schedule_client_request(cluster, number);
+            return;
+        };
+        let request = workload.next(&mut self.random);
+        let token = self.send_request(cluster, Some(number), receiver, request);
+        self.all[number].pending_request = Some(token);
+    }
+
+    /// A random member, for the next request of a client.
+    fn random_member(&mut self, cluster: &mut Cluster<'_, M>) -> NodeId {
+        let members: Vec<NodeId> = cluster.current_members().collect();
+        self.random.pick(&members).copied().unwrap_or(NodeId(1))
+    }
+
+    /// Sends a request to a member and records it in the history.
+    fn send_request(
+        &mut self,
+        cluster: &mut Cluster<'_, M>,
+        client: Option<usize>,
+        receiver: Process,
+        request: Request<ModelInput<M, W>>,
+    ) -> RequestToken {
+        let token = cluster.new_token();
+        let Request { input, ask } = request;
+        let number = client.map_or(1_000 + receiver.member.0, |client| self.all[client].number);
+        cluster.log(|| format!("client {number} sends to member {}: {input:?}", receiver.member));
+        if cluster.is_observed() {
+            let (token, client, member) = (token.0, number, receiver.member);
+            let text = format!("{input:?}");
+            cluster.observe(Observation::Request { token, client, member, text });
+        }
+        let operation = self.history.invoke(number, input.clone(), cluster.now * 1_000);
+        let member = cluster.members.get_mut(&receiver.member).expect("a member of this world");
+        let deadline = member.clock.at(cluster.now).after(cluster.plan.patience_us);
+        let is_read = matches!(ask, Ask::Read);
+        let request = match ask {
+            Ask::Command(command) => {
+                cluster.invariants.command_requested(&command);
+                ClientRequest::Propose { token, command, deadline }
+            }
+            Ask::Read => ClientRequest::Read { token, deadline },
+        };
+        let committed = cluster.invariants.commit_index();
+        let sent_at = cluster.now;
+        let answer = None;
+        let pending = PendingRequest {
+            client,
+            operation,
+            input,
+            is_read,
+            receiver,
+            sent_at,
+            committed,
+            answer,
+        };
+        self.pending.insert(token, pending);
+        let travel_us = self.random.between(20, 500);
+        let event = ToNode::Event(Event::Client(request));
+        cluster.after(travel_us, SimEvent::Node(receiver, event));
+        // A paused member answers late; the client gives up after this time.
+        let timeout_us = cluster.plan.patience_us * 3 + 1_000_000;
+        cluster.after(timeout_us, ClientEvent::ClientTimeout(token));
+        token
+    }
+
+    fn schedule_client_request(&mut self, cluster: &mut Cluster<'_, M>, number: usize) {
+        let think_us = self.random.below(cluster.plan.think_us_max + 1);
+        cluster.after(think_us, ClientEvent::NextClientRequest(number));
+    }
+
+    /// A request reaches its member. Returns whether to pass it to the node.
+    pub(super) fn on_request_arrival(
+        &mut self,
+        cluster: &mut Cluster<'_, M>,
+        workload: &mut W,
+        request: &ClientRequest,
+    ) -> Result<bool, Breach> {
+        let token = request.token();
+        let Some(pending) = self.pending.get(&token) else { return Ok(false) };
+        if cluster.plan.sabotage == Some(Sabotage::ReadWithoutBarrier) && pending.is_read {
+            self.on_answer(cluster, workload, pending.receiver, token, Answer::ReadReady)?;
+            return Ok(false);
+        }
+        if pending.is_read && cluster.plan.lease_drift_ppm.is_some() {
+            let member = &cluster.members[&pending.receiver.member];
+            let raft = member.running.as_ref().map(|running| running.node.raft());
+            let leads = raft.filter(|raft| raft.role() == Role::Leader);
+            let has_lease = leads.map(|raft| raft.has_lease(member.clock.at(cluster.now)));
+            match has_lease {
+                Some(true) => cluster.count(Situation::LeaseRead),
+                Some(false) => cluster.count(Situation::LeaseExpired),
+                None => {}
+            }
+        }
+        Ok(true)
+    }
+
+    /// A node answers a request.
+    pub(super) fn on_answer(
+        &mut self,
+        cluster: &mut Cluster<'_, M>,
+        workload: &mut W,
+        process: Process,
+        token: RequestToken,
+        answer: Answer,
+    ) -> Result<(), Breach> {
+        let member = &cluster.members[&process.member];
+        let running = member.running.as_ref().expect("the process is running");
+        let status = running.node.status();
+        let Some(pending) = self.pending.get(&token) else {
+            // Its client has given up waiting.
+            return Ok(());
+        };
+        ensure!(
+            pending.receiver == process && pending.answer.is_none(),
+            AnsweredOnce,
+            "member {} answers {token:?} once more: {answer:?}",
+            process.member
+        );
+        // A member that differs stays so if no majority agrees.
+        let is_corrupt = matches!(answer, Answer::Refused(RequestError::Corrupt));
+        let answer_text = match &answer {
+            Answer::Refused(error) => error.to_string(),
+            _ => String::new(),
+        };
+        let outcome = match answer {
+            Answer::Applied { position, reply } => {
+                let check = cluster.invariants.check_acknowledged(process.member, position);
+                cluster.enforce(check, ())?;
+                match workload.output(&pending.input, &reply) {
+                    Ok(output) => ClientOutcome::Output(output),
+                    Err(why) => {
+                        ensure!(false, Linearizable, "no reply to {:?}: {why}", pending.input);
+                        ClientOutcome::Unknown
+                    }
+                }
+            }
+            Answer::ReadReady => {
+                let fresh = check_read_freshness(process, status.applied_index, pending.committed);
+                if cluster.plan.sabotage != Some(Sabotage::ReadWithoutBarrier) {
+                    cluster.enforce(fresh, ())?;
+                }
+                ClientOutcome::Output(workload.read(&pending.input, &running.machine.reader()))
+            }
+            Answer::Changed | Answer::Transferred | Answer::Replied(_) => {
+                ensure!(false, AnsweredOnce, "{:?} has an answer of the wrong kind", pending.input);
+                ClientOutcome::Unknown
+            }
+            Answer::Refused(
+                RequestError::TimedOut
+                | RequestError::Stopped
+                | RequestError::ReplyLost
+                | RequestError::SessionLost,
+            ) => ClientOutcome::Unknown,
+            Answer::Refused(error) => {
+                match error {
+                    RequestError::DiskFull => cluster.report.count(Situation::RefusedDiskFull),
+                    RequestError::Busy => cluster.report.count(Situation::RefusedBusy),
+                    _ => {}
+                }
+                ClientOutcome::Refused
+            }
+        };
+        ensure!(
+            pending.client.is_some() || matches!(outcome, ClientOutcome::Output(_)) || is_corrupt,
+            Liveness,
+            "all faults are over and member {} does not execute {:?}: {answer_text}",
+            process.member,
+            pending.input
+        );
+        if matches!(outcome, ClientOutcome::Output(_)) && member.disk_is_full {
+            match pending.is_read {
+                true => cluster.report.count(Situation::ReadOnFullDisk),
+                false if status.low_space => cluster.report.count(Situation::FreedOnFullDisk),
+                false => {}
+            }
+        }
+        let leads = status.role == Role::Leader;
+        let situation = match (&outcome, pending.is_read) {
+            (ClientOutcome::Output(_), true) => Situation::ReadServed,
+            (ClientOutcome::Output(_), false) => Situation::Acknowledged,
+            (ClientOutcome::Refused, _) => Situation::RefusedCleanly,
+            (ClientOutcome::Unknown, _) => Situation::UnknownOutcome,
+        };
+        cluster.report.count(situation);
+        match situation {
+            Situation::ReadServed if !leads => cluster.report.count(Situation::FollowerRead),
+            Situation::Acknowledged if !leads => cluster.report.count(Situation::Forwarded),
+            _ => {}
+        }
+        if cluster.has_event_log() || cluster.is_observed() {
+            let number = pending.client.map_or(1_000 + process.member.0, |c| self.all[c].number);
+            let outcome = match &outcome {
+                ClientOutcome::Output(output) => format!("{output:?}"),
+                ClientOutcome::Refused => format!("refused, {answer_text}"),
+                ClientOutcome::Unknown => "outcome unknown".to_owned(),
+            };
+            let member = process.member;
+            cluster.log(|| format!("member {member} answers client {number}: {outcome}"));
+            cluster.observe(Observation::Answer { token: token.0, text: outcome });
+        }
+        self.pending.get_mut(&token).expect("it is pending").answer = Some(outcome);
+        let travel_us = self.random.between(20, 500);
+        cluster.after(travel_us, ClientEvent::AnswerArrives(token));
+        Ok(())
+    }
+
+    pub(super) fn on_answer_arrival(&mut self, cluster: &mut Cluster<'_, M>, token: RequestToken) {
+        let Some(PendingRequest { client, operation, answer: Some(outcome), .. }) =
+            self.pending.remove(&token)
+        else {
+            return;
+        };
+        match outcome {
+            ClientOutcome::Output(output) => {
+                self.history.respond(operation, output, cluster.now * 1_000);
+            }
+            ClientOutcome::Refused => self.history.refuse(operation),
+            ClientOutcome::Unknown => {}
+        }
+        self.continue_client(cluster, client);
+    }
+
+    pub(super) fn on_client_timeout(
+        &mut self,
+        cluster: &mut Cluster<'_, M>,
+        token: RequestToken,
+    ) -> Result<(), Breach> {
+        let Some(pending) = self.pending.remove(&token) else { return Ok(()) };
+        ensure!(
+            pending.client.is_some(),
+            Liveness,
+            "all faults are over and member {} does not answer {:?}",
+            pending.receiver.member,
+            pending.input
+        );
+        let responsive_since =
+            cluster.responsive_since(pending.receiver).filter(|_| pending.answer.is_none());
+        ensure!(
+            responsive_since.is_none_or(|since| since > pending.sent_at),
+            AnsweredOnce,
+            "member {} was never paused and did not answer {:?} by its deadline",
+            pending.receiver.member,
+            pending.input
+        );
+        cluster.count(Situation::UnknownOutcome);
+        if cluster.is_observed() {
+            cluster.observe(Observation::Answer { token: token.0, text: "no answer".to_owned() });
+        }
+        self.continue_client(cluster, pending.client);
+        Ok(())
+    }
+
+    fn continue_client(&mut self, cluster: &mut Cluster<'_, M>, client: Option<usize>) {
+        if let Some(number) = client {
+            self.all[number].pending_request = None;
+            self.schedule_client_request(cluster, number);
+        }
+    }
+
+    /// The process ended: its clients lose their connections.
+    pub(super) fn disconnect_clients(&mut self, cluster: &mut Cluster<'_, M>, process: Process) {
+        let lost: Vec<RequestToken> = self
+            .pending
+            .iter()
+            .filter(|(_, pending)| pending.receiver == process && pending.answer.is_none())
+            .map(|(token, _)| *token)
+            .collect();
+        for token in lost {
+            let notices_us = self.random.between(20, 2_000);
+            cluster.after(notices_us, ClientEvent::ClientTimeout(token));
+        }
+    }
+
+    /// Sends a member the final reads of the workload, and one more write.
+    pub(super) fn send_final_requests(
+        &mut self,
+        cluster: &mut Cluster<'_, M>,
+        workload: &mut W,
+        id: NodeId,
+    ) {
+        let Some(process) = cluster.members[&id].process() else { return };
+        for input in workload.last_reads() {
+            self.send_request(cluster, None, process, Request { input, ask: Ask::Read });
+        }
+        let write = (0..1_000).find_map(|_| {
+            let request = workload.next(&mut self.random);
+            matches!(request.ask, Ask::Command(_)).then_some(request)
+        });
+        if let Some(request) = write {
+            self.send_request(cluster, None, process, request);
+        }
+    }
+}
+
+/// A read must be served from a state that includes all that was committed when it was sent.
+fn check_read_freshness(process: Process, applied: Index, committed: Index) -> Result<(), Breach> {
+    ensure!(
+        applied >= committed,
+        ReadIsFresh,
+        "member {} serves a read at {applied}, but {committed} was committed before the request",
+        process.member
+    );
+    Ok(())
+}
