@@ -1,4 +1,4 @@
-//! Checks the dependencies between the packages.
+//! Checks the dependencies between the packages, and that each package names its product.
 //!
 //! `imports/packages.rs` lists the allowed ones, and the tables in ARCHITECTURE.md are generated
 //! from that list. Dev-dependencies follow the same rule: a test that needs a package of a higher
@@ -68,6 +68,7 @@ fn rules(workspace: &Workspace) -> Result<Findings, Failure> {
     let mut findings = check_imports(&packages);
     findings.extend(check_lints(&packages));
     findings.extend(check_raft(&packages, &workspace.read("crates/raft/src/lib.rs")?));
+    findings.extend(check_first_lines(|path| workspace.read(path).ok()));
     let wanted = workspace.read(DETERMINISTIC_CLIPPY)?;
     for folder in DETERMINISTIC {
         let path = format!("{folder}/clippy.toml");
@@ -162,6 +163,28 @@ fn check_lints(packages: &[Package]) -> Findings {
         .collect()
 }
 
+/// The documentation of each package begins with its product. `read` returns the text of a file.
+fn check_first_lines(read: impl Fn(&str) -> Option<String>) -> Findings {
+    let mut findings = Findings::new();
+    for product in PRODUCTS {
+        for (number, rule) in product.packages.iter().enumerate() {
+            let words = if number == 0 { product.title } else { product.part };
+            let wanted = format!("//! {words}: ");
+            let root = ["lib.rs", "main.rs"].into_iter().find_map(|file| {
+                let path = format!("{}/src/{file}", rule.folder);
+                read(&path).map(|text| (path, text))
+            });
+            match root {
+                Some((_, text)) if text.starts_with(&wanted) => {}
+                Some((path, _)) => findings
+                    .push(format!("{path}: must name its product, and begin with `{wanted}`")),
+                None => findings.push(format!("{}: has no src/lib.rs or src/main.rs", rule.folder)),
+            }
+        }
+    }
+    findings
+}
+
 /// The algorithm uses no dependencies, no `std` and no `unsafe`.
 fn check_raft(packages: &[Package], lib: &str) -> Findings {
     let mut findings = Findings::new();
@@ -204,7 +227,7 @@ fn list(names: &[&str]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::{check_imports, check_lints, check_raft, render};
+    use super::{check_first_lines, check_imports, check_lints, check_raft, render};
     use crate::workspace::Package;
 
     fn package(name: &str, folder: &str, rest: &str) -> Package {
@@ -283,6 +306,22 @@ mod tests {
         assert_eq!(check_raft(&valid, "#![cfg_attr(not(test), no_std)]\n").len(), 1);
         let invalid = [package("driftless-raft", "crates/raft", "[dependencies]\nbytes = \"1\"")];
         assert_eq!(check_raft(&invalid, lib).len(), 1);
+    }
+
+    #[test]
+    fn the_first_line_names_the_product_of_the_package() {
+        let is_accepted = |file: &str, text: &str| {
+            let findings = check_first_lines(|path| (path == file).then(|| text.to_owned()));
+            let folder = file.split("/src/").next().unwrap();
+            !findings.iter().any(|finding| finding.starts_with(folder))
+        };
+        assert!(is_accepted("crates/kv/src/lib.rs", "//! Part of the server: a store."));
+        assert!(!is_accepted("crates/kv/src/lib.rs", "//! Part of the library: a store."));
+        assert!(!is_accepted("crates/kv/src/lib.rs", "//! The server: a store."));
+        assert!(!is_accepted("crates/kv/src/lib.rs", "//! A store.\n//! Part of the server: it."));
+        assert!(!is_accepted("crates/kv/src/other.rs", "//! Part of the server: a store."));
+        assert!(is_accepted("crates/sim/src/lib.rs", "//! The simulator: a cluster."));
+        assert!(is_accepted("xtask/src/main.rs", "//! For development: commands."));
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Development commands of this workspace: `cargo xtask <command>`.
+//! For development: the commands of this workspace, `cargo xtask <command>`.
 //!
 //! CI runs the same commands. Each check reports the problems, where they are and how to fix them,
 //! and exits with a non-zero status.
@@ -44,7 +44,8 @@ Development commands of this workspace.
                                     that failed
   cargo xtask h2spec                runs the HTTP/2 conformance suite against a member; needs Go
   cargo xtask imports [--write]     checks the dependencies between the packages (the table in
-                                    xtask/src/imports/packages.rs); --write updates ARCHITECTURE.md
+                                    xtask/src/imports/packages.rs), and that each names its product;
+                                    --write updates ARCHITECTURE.md
   cargo xtask interface             compares the public items with those of the last release, and compiles
                                     the programs of all releases; needs cargo-semver-checks
   cargo xtask page --out DIR        writes the lesson of `driftless play` as static files, which can be

@@ -2,8 +2,10 @@
 
 /// A product and its packages, which have one table in ARCHITECTURE.md.
 pub(super) struct Product {
-    /// The heading of the table.
+    /// The heading of the table, and the first words of the main package's documentation.
     pub(super) title: &'static str,
+    /// The first words of the documentation of the other packages.
+    pub(super) part: &'static str,
     /// The main package comes first.
     pub(super) packages: &'static [PackageRule],
 }
@@ -19,11 +21,11 @@ pub(super) struct PackageRule {
 
 /// The products, and the packages for development.
 pub(super) const PRODUCTS: &[Product] = &[
-    Product { title: "The algorithm", packages: ALGORITHM },
-    Product { title: "The library", packages: LIBRARY },
-    Product { title: "The server", packages: SERVER },
-    Product { title: "The simulator", packages: SIMULATOR },
-    Product { title: "For development", packages: DEVELOPMENT },
+    Product { title: "The algorithm", part: "Part of the algorithm", packages: ALGORITHM },
+    Product { title: "The library", part: "Part of the library", packages: LIBRARY },
+    Product { title: "The server", part: "Part of the server", packages: SERVER },
+    Product { title: "The simulator", part: "Part of the simulator", packages: SIMULATOR },
+    Product { title: "For development", part: "For development", packages: DEVELOPMENT },
 ];
 
 /// The tests of every package may import this one.
