@@ -422,11 +422,16 @@ fn a_restart_of_the_leader_promotes_no_learner() {
     cluster.changes(&["member", "add", "n2", "--learner", "--peer-urls", &cluster.peer_url("n2")]);
     cluster.start("n2", "existing", &cluster.initial_cluster(2), &[]);
     cluster.expect_ready("n2");
+    // With a snapshot of 32 MiB, the election ends before the snapshot is loaded.
     cluster.exec(&[
         "bench",
         "put",
         "--seconds=2",
         "--keep-keys",
+        "--load",
+        "--keyspace=2000",
+        "--value-size=16384",
+        "--timeout=1m",
         "--endpoints",
         &cluster.endpoint("n1"),
     ]);
