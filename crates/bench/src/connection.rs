@@ -2,12 +2,11 @@
 //! reduce the measured throughput.
 
 use crate::BenchError;
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use driftless_api::client::Login;
+use driftless_client::internal::Wire;
 use driftless_client::{Connector, Endpoint, describe, root_cause};
-use driftless_http2::grpc::{Encoding, MessageBuffer, MessageFormat};
-use driftless_server::Wire;
-use driftless_server::grpc::encode;
+use driftless_http2::grpc::{Encoding, MessageBuffer, MessageFormat, PREFIX_BYTES, put_prefix};
 use h2::client::SendRequest;
 use h2::{RecvStream, SendStream};
 use http::uri::Scheme;
@@ -136,6 +135,15 @@ impl Responses {
         let trailers = self.body.trailers().await.map_err(broken)?;
         status(trailers.as_ref().unwrap_or(&self.headers)).map(|()| None)
     }
+}
+
+/// A message in its gRPC frame.
+fn encode(message: &impl Message) -> Bytes {
+    let length = message.encoded_len();
+    let mut frame = BytesMut::with_capacity(PREFIX_BYTES + length);
+    put_prefix(&mut frame, length);
+    message.encode(&mut frame).expect("the buffer grows as needed");
+    frame.freeze()
 }
 
 /// The token of the user, if there is one.

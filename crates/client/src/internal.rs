@@ -1,5 +1,7 @@
 //! Items for our other crates. They may change in any version.
 
+pub use crate::wire::Wire;
+
 use crate::{Connector, Endpoint};
 
 /// See `Connector::has_certificate_of`.

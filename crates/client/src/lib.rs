@@ -43,6 +43,7 @@ mod revisions;
 #[doc(hidden)]
 pub mod scrape;
 mod status;
+mod wire;
 
 pub use cluster::Cluster;
 pub use connector::Connector;

@@ -5,8 +5,7 @@
 pub use crate::backend::{Backend, LeaderRequestHandler};
 #[doc(hidden)]
 pub use crate::edge::{
-    ClientPort, ConnectionLimits, Encryption, HttpAccess, Listener, UnixSocket, Wire,
-    serve_connections,
+    ClientPort, ConnectionLimits, Encryption, HttpAccess, Listener, UnixSocket, serve_connections,
 };
 #[doc(hidden)]
 pub use crate::metrics::Metrics;
@@ -20,6 +19,8 @@ pub use crate::status::{Code, Status};
 pub use driftless::RealDisk;
 #[doc(hidden)]
 pub use driftless_api as pb;
+#[doc(hidden)]
+pub use driftless_client::internal::Wire;
 #[doc(hidden)]
 pub use driftless_etcd_files as etcd_files;
 #[doc(hidden)]

@@ -118,6 +118,7 @@ const SERVER: &[PackageRule] = &[
             "driftless-backup",
             "driftless",
             "driftless-api",
+            "driftless-client",
             "driftless-kv",
             "driftless-etcd-files",
             "driftless-http2",
@@ -198,7 +199,7 @@ const SERVER: &[PackageRule] = &[
         name: "driftless-bench",
         folder: "crates/bench",
         what: "the load generator of `driftless bench`",
-        imports: &["driftless-api", "driftless-client", "driftless-http2", "driftless-server"],
+        imports: &["driftless-api", "driftless-client", "driftless-http2"],
     },
     PackageRule {
         name: "driftless-torture",

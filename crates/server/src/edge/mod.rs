@@ -20,7 +20,6 @@ mod runtimes;
 mod socket;
 mod status_page;
 mod target;
-mod wire;
 mod work;
 
 pub use access::HttpAccess;
@@ -30,4 +29,3 @@ pub(crate) use listen::serve_connections_on;
 pub(crate) use runtimes::{FastPath, Runtimes};
 pub(crate) use socket::Socket;
 pub use socket::{ClientPort, Encryption, Listener, UnixSocket};
-pub use wire::Wire;
