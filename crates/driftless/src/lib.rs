@@ -105,6 +105,7 @@ mod inbox;
 mod links;
 mod local;
 mod metrics;
+mod metrics_text;
 mod net;
 mod operations;
 mod running;
@@ -167,6 +168,12 @@ pub use storage::restore::{RestoreMemberError, restore_member};
 pub use typed::client::Client;
 pub use typed::options::ClientPort;
 pub use typed::subscription::{Notice, Subscription};
+
+/// The items for the other packages of Driftless. They may change in any version.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::metrics_text::MetricsText;
+}
 
 /// The log target of changes of the leader.
 pub const LEADERSHIP_LOG_TARGET: &str = "driftless::leadership";

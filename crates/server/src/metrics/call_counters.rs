@@ -1,11 +1,10 @@
 //! The numbers, sizes and durations of calls. Each thread has its own counters, because a shared one
 //! would move between the caches of the cores with each call.
 
-use super::text::Text;
 use crate::grpc::{METHODS, Method};
 use crate::metrics::access_log::AccessSender;
 use crate::status::Code;
-use std::fmt::Write;
+use driftless::internal::MetricsText;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use thread_local::ThreadLocal;
 
@@ -112,7 +111,7 @@ impl CallCounters {
     }
 
     /// Adds the counters to the text of `/metrics`.
-    pub(super) fn write(&self, text: &mut Text, access_log: Option<&AccessSender>) {
+    pub(super) fn write(&self, text: &mut MetricsText, access_log: Option<&AccessSender>) {
         text.counter(
             "etcd_network_client_grpc_received_bytes_total",
             "Bytes received from clients.",
@@ -141,12 +140,7 @@ impl CallCounters {
         let name = "grpc_server_started_total";
         text.head(name, "counter", "Total number of RPCs started on the server.");
         for method in used() {
-            let _ = writeln!(
-                text.0,
-                "{name}{{{}}} {}",
-                labels(method),
-                self.sum_of(method, |it| &it.started)
-            );
+            text.sample(name, &labels(method), self.sum_of(method, |it| &it.started));
         }
         let name = "grpc_server_handled_total";
         text.head(name, "counter", "Total number of RPCs completed on the server.");
@@ -154,32 +148,20 @@ impl CallCounters {
             for code in Code::all() {
                 let count = self.sum_of(method, |it| &it.handled[code as usize]);
                 if count > 0 || code == Code::Ok {
-                    let labels = labels(method);
-                    let _ = writeln!(
-                        text.0,
-                        "{name}{{{labels},grpc_code=\"{}\"}} {count}",
-                        code.name()
-                    );
+                    let labels = format!("{},grpc_code=\"{}\"", labels(method), code.name());
+                    text.sample(name, &labels, count);
                 }
             }
         }
         let name = "grpc_server_handling_seconds";
         text.head(name, "histogram", "Response latency of RPCs on the server, in seconds.");
         for method in used() {
-            let labels = labels(method);
-            let mut below = 0;
-            for (bucket, bound) in LATENCY_BOUNDS_US.iter().enumerate() {
-                below += self.sum_of(method, |it| &it.latency[bucket]);
-                let bound = *bound as f64 / 1e6;
-                if !is_slow_by_design(method) {
-                    let _ = writeln!(text.0, "{name}_bucket{{{labels},le=\"{bound}\"}} {below}");
-                }
-            }
-            below += self.sum_of(method, |it| &it.latency[LATENCY_BOUNDS_US.len()]);
-            let _ = writeln!(text.0, "{name}_bucket{{{labels},le=\"+Inf\"}} {below}");
-            let sum = self.sum_of(method, |it| &it.latency_sum_us) as f64 / 1e6;
-            let _ = writeln!(text.0, "{name}_sum{{{labels}}} {sum}");
-            let _ = writeln!(text.0, "{name}_count{{{labels}}} {below}");
+            let counts: [u64; LATENCY_BOUNDS_US.len() + 1] =
+                std::array::from_fn(|bucket| self.sum_of(method, |it| &it.latency[bucket]));
+            let bounds = if is_slow_by_design(method) { &[] } else { &LATENCY_BOUNDS_US[..] };
+            let buckets = bounds.iter().copied().zip(counts);
+            let sum_us = self.sum_of(method, |it| &it.latency_sum_us);
+            text.buckets(name, &labels(method), buckets, counts.iter().sum(), sum_us);
         }
     }
 }

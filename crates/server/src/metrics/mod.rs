@@ -10,7 +10,6 @@ mod load;
 mod outcomes;
 mod phases;
 mod slow_requests;
-mod text;
 
 pub(crate) use access_log::AccessLog;
 pub(crate) use call_counters::CallTotals;

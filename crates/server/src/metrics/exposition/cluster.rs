@@ -1,18 +1,17 @@
 //! The verdict, and what `driftless status` shows of each member, as this member sees it.
 
-use crate::metrics::text::Text;
+use driftless::internal::MetricsText;
 use driftless_diagnosis::internal::problem_name;
 use driftless_diagnosis::{Member, State, StatusReport};
 use std::collections::BTreeSet;
-use std::fmt::Write;
 
-pub(super) fn cluster(text: &mut Text, report: &StatusReport) {
+pub(super) fn cluster(text: &mut MetricsText, report: &StatusReport) {
     let verdict = &report.verdict;
     let name = "driftless_verdict";
     text.head(name, "gauge", "1 for the state of the cluster.");
     for state in [State::Healthy, State::Degraded, State::Unavailable] {
         let is_state = u8::from(state == verdict.state);
-        let _ = writeln!(text.0, "{name}{{state=\"{}\"}} {is_state}", state.name());
+        text.sample(name, &format!("state=\"{}\"", state.name()), is_state);
     }
     text.gauge(
         "driftless_failures_survived",
@@ -25,14 +24,14 @@ pub(super) fn cluster(text: &mut Text, report: &StatusReport) {
     let problems = verdict.problems.iter().map(|it| (problem_name(it), it.member.as_deref()));
     for (cause, member) in problems.collect::<BTreeSet<_>>() {
         let member = label(member.unwrap_or_default());
-        let _ = writeln!(text.0, "{name}{{cause=\"{cause}\",member=\"{member}\"}} 1");
+        text.sample(name, &format!("cause=\"{cause}\",member=\"{member}\""), 1);
     }
     let mut by_member = |name, help, value: fn(&Member) -> Option<f64>| {
         text.head(name, "gauge", help);
         for member in &report.members {
             if let Some(value) = value(member) {
                 let labels = format!("member=\"{}\",id=\"{}\"", label(&member.name), member.id);
-                let _ = writeln!(text.0, "{name}{{{labels}}} {value}");
+                text.sample(name, &labels, value);
             }
         }
     };

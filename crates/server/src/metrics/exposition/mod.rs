@@ -9,8 +9,8 @@ mod process;
 mod store;
 
 use super::counters::Metrics;
-use super::text::Text;
 use crate::backend::Backend;
+use driftless::internal::MetricsText;
 
 /// What the services know about their member.
 pub(crate) struct MemberCondition {
@@ -53,7 +53,7 @@ pub(crate) fn render(
     report: &driftless_diagnosis::StatusReport,
     client_bytes: usize,
 ) -> String {
-    let mut text = Text(String::with_capacity(16 << 10));
+    let mut text = MetricsText::with_capacity(16 << 10);
     node::node(&mut text, backend, member);
     cluster::cluster(&mut text, report);
     // A witness has no store. Metrics of an empty one would be misleading.
@@ -67,5 +67,5 @@ pub(crate) fn render(
         client_bytes,
     );
     process::process(&mut text, metrics);
-    text.0
+    text.finish()
 }

@@ -2,13 +2,12 @@
 
 use super::{MemberCondition, OutOfSpace};
 use crate::backend::Backend;
-use crate::metrics::text::Text;
 use crate::version::{ETCD_CLUSTER_VERSION, ETCD_VERSION};
+use driftless::internal::MetricsText;
 use driftless::{NodeId, PeerMetrics};
 use std::collections::BTreeMap;
-use std::fmt::Write;
 
-pub(super) fn node(text: &mut Text, backend: &impl Backend, member: &MemberCondition) {
+pub(super) fn node(text: &mut MetricsText, backend: &impl Backend, member: &MemberCondition) {
     let status = backend.status();
     let node = backend.metrics();
     let leads = status.leader == Some(status.node_id);
@@ -49,30 +48,29 @@ pub(super) fn node(text: &mut Text, backend: &impl Backend, member: &MemberCondi
         "gauge",
         "1 for the etcd version that this server is compatible with.",
     );
-    let _ = writeln!(text.0, "etcd_server_version{{server_version=\"{ETCD_VERSION}\"}} 1");
+    text.sample("etcd_server_version", &format!("server_version=\"{ETCD_VERSION}\""), 1);
     text.head("etcd_cluster_version", "gauge", "1 for the etcd version of the cluster.");
-    let _ =
-        writeln!(text.0, "etcd_cluster_version{{cluster_version=\"{ETCD_CLUSTER_VERSION}\"}} 1");
+    text.sample("etcd_cluster_version", &format!("cluster_version=\"{ETCD_CLUSTER_VERSION}\""), 1);
     text.head("etcd_server_id", "gauge", "Server or member ID in hexadecimal format. 1 for this.");
     let id = member.member_id;
-    let _ = writeln!(text.0, "etcd_server_id{{server_id=\"{id:x}\"}} 1");
+    text.sample("etcd_server_id", &format!("server_id=\"{id:x}\""), 1);
 
-    text.seconds_by_powers(
+    text.histogram(
         "etcd_disk_wal_fsync_duration_seconds",
         "Time of each fsync of the log.",
         &node.fsync_us,
     );
-    text.seconds_by_powers(
+    text.histogram(
         "etcd_disk_backend_commit_duration_seconds",
         "Time to write and fsync a batch of entries.",
         &node.commit_us,
     );
-    text.seconds_by_powers(
+    text.histogram(
         "driftless_timer_delay_seconds",
         "Delay of consensus timers, such as heartbeats.",
         &node.timer_delay_us,
     );
-    text.seconds_by_powers(
+    text.histogram(
         "driftless_heartbeat_delay_seconds",
         "Delay of the heartbeats that this member sent as the leader.",
         &node.heartbeat_delay_us,
@@ -190,32 +188,33 @@ pub(super) fn node(text: &mut Text, backend: &impl Backend, member: &MemberCondi
 }
 
 /// etcd's metrics for each peer: failures and round-trip times.
-fn peers(text: &mut Text, peers: &BTreeMap<NodeId, PeerMetrics>) {
+fn peers(text: &mut MetricsText, peers: &BTreeMap<NodeId, PeerMetrics>) {
+    let label = |peer: &NodeId| format!("To=\"{:x}\"", peer.0);
     let name = "etcd_network_peer_sent_failures_total";
     text.head(name, "counter", "Failures to send to peers.");
     for (peer, metrics) in peers {
-        let _ = writeln!(text.0, "{name}{{To=\"{:x}\"}} {}", peer.0, metrics.failures);
+        text.sample(name, &label(peer), metrics.failures);
     }
-    text.seconds_by_peer(
-        "etcd_network_peer_round_trip_time_seconds",
-        "Round-Trip-Time histogram between peers",
-        peers.iter().map(|(peer, metrics)| (*peer, &metrics.round_trip_us)),
-    );
+    let name = "etcd_network_peer_round_trip_time_seconds";
+    text.head(name, "histogram", "Round-Trip-Time histogram between peers");
+    for (peer, metrics) in peers {
+        text.histogram_samples(name, &label(peer), &metrics.round_trip_us);
+    }
 }
 
 /// The members that are out of space, and why writes are refused.
-fn space(text: &mut Text, member: &MemberCondition) {
+fn space(text: &mut MetricsText, member: &MemberCondition) {
     let name = "etcd_debugging_server_alarms";
     text.head(name, "gauge", "Alarms for every member in cluster. 1 while the alarm is raised.");
     for (member_id, kind) in &member.alarms {
         let labels = format!("alarm_type=\"{kind}\",server_id=\"{member_id:x}\"");
-        let _ = writeln!(text.0, "{name}{{{labels}}} 1");
+        text.sample(name, &labels, 1);
     }
     let name = "driftless_writes_refused";
     text.head(name, "gauge", "1 if writes are refused because the quota or the disks are full.");
     let refusal = member.refuses_writes;
     for cause in [OutOfSpace::Quota, OutOfSpace::Disk] {
         let is_cause = u8::from(refusal == Some(cause));
-        let _ = writeln!(text.0, "{name}{{full=\"{}\"}} {is_cause}", cause.name());
+        text.sample(name, &format!("full=\"{}\"", cause.name()), is_cause);
     }
 }

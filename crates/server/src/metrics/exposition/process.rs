@@ -1,11 +1,11 @@
 //! Metrics of the process, from `/proc`.
 
 use crate::metrics::counters::Metrics;
-use crate::metrics::text::Text;
+use driftless::internal::MetricsText;
 use rustix::param::{clock_ticks_per_second, page_size};
 
 /// Adds the metrics of the process, if `/proc` exists.
-pub(crate) fn process(text: &mut Text, metrics: &Metrics) {
+pub(crate) fn process(text: &mut MetricsText, metrics: &Metrics) {
     text.gauge(
         "process_start_time_seconds",
         "Start time of the process, in seconds since 1970.",

@@ -1,11 +1,11 @@
 //! Metrics of the key-value store and of its watchers.
 
 use crate::metrics::counters::Metrics;
-use crate::metrics::text::Text;
+use driftless::internal::MetricsText;
 use driftless_kv::Reader;
 use std::sync::atomic::Ordering::Relaxed;
 
-pub(super) fn store(text: &mut Text, reader: &Reader, metrics: &Metrics, quota: i64) {
+pub(super) fn store(text: &mut MetricsText, reader: &Reader, metrics: &Metrics, quota: i64) {
     let size = reader.size();
     text.gauge(
         "etcd_mvcc_db_total_size_in_bytes",
@@ -84,7 +84,7 @@ pub(super) fn store(text: &mut Text, reader: &Reader, metrics: &Metrics, quota: 
     }
 }
 
-fn operations(text: &mut Text, reader: &Reader, metrics: &Metrics) {
+fn operations(text: &mut MetricsText, reader: &Reader, metrics: &Metrics) {
     let applied = reader.operations();
     text.counter(
         "etcd_mvcc_range_total",

@@ -1,0 +1,85 @@
+//! The writer of Prometheus' text format, version 0.0.4. The library and the server share it.
+
+use crate::metrics::Histogram;
+use std::fmt::{Display, Write};
+
+/// A page of metrics that is being written.
+///
+/// Labels are passed as they stand between the braces, such as `a="1",b="2"`. The caller escapes
+/// their values.
+#[derive(Debug, Default)]
+pub struct MetricsText(String);
+
+impl MetricsText {
+    /// An empty page with memory for `bytes`.
+    pub fn with_capacity(bytes: usize) -> Self {
+        Self(String::with_capacity(bytes))
+    }
+
+    /// Returns the text of the page.
+    pub fn finish(self) -> String {
+        self.0
+    }
+
+    /// Writes a gauge without labels.
+    pub fn gauge(&mut self, name: &str, help: &str, value: impl Display) {
+        self.head(name, "gauge", help);
+        self.sample(name, "", value);
+    }
+
+    /// Writes a counter without labels.
+    pub fn counter(&mut self, name: &str, help: &str, value: impl Display) {
+        self.head(name, "counter", help);
+        self.sample(name, "", value);
+    }
+
+    /// Writes a histogram without labels. Its microseconds are converted to seconds.
+    pub fn histogram(&mut self, name: &str, help: &str, histogram: &Histogram) {
+        self.head(name, "histogram", help);
+        self.histogram_samples(name, "", histogram);
+    }
+
+    /// Writes the help and the type of a metric. Its samples must follow.
+    pub fn head(&mut self, name: &str, kind: &str, help: &str) {
+        let _ = writeln!(self.0, "# HELP {name} {help}\n# TYPE {name} {kind}");
+    }
+
+    /// Writes one sample.
+    pub fn sample(&mut self, name: &str, labels: &str, value: impl Display) {
+        let _ = if labels.is_empty() {
+            writeln!(self.0, "{name} {value}")
+        } else {
+            writeln!(self.0, "{name}{{{labels}}} {value}")
+        };
+    }
+
+    /// Writes the samples of a histogram of microseconds with powers of two as bounds.
+    pub fn histogram_samples(&mut self, name: &str, labels: &str, histogram: &Histogram) {
+        // The last bucket has no upper bound. A default histogram has no buckets.
+        let bounded = histogram.buckets.split_last().map_or(&[][..], |(_, bounded)| bounded);
+        let buckets = bounded.iter().enumerate().map(|(power, count)| (1 << power, *count));
+        self.buckets(name, labels, buckets, histogram.count(), histogram.sum);
+    }
+
+    /// Writes the samples of a histogram in seconds. Each bucket is its upper bound in microseconds
+    /// and its own count, which is not cumulative. `count` includes the values above the last bound.
+    pub fn buckets(
+        &mut self,
+        name: &str,
+        labels: &str,
+        buckets: impl Iterator<Item = (u64, u64)>,
+        count: u64,
+        sum_us: u64,
+    ) {
+        let comma = if labels.is_empty() { "" } else { "," };
+        let mut below = 0;
+        for (bound_us, in_bucket) in buckets {
+            below += in_bucket;
+            let bound = bound_us as f64 / 1e6;
+            let _ = writeln!(self.0, "{name}_bucket{{{labels}{comma}le=\"{bound}\"}} {below}");
+        }
+        let _ = writeln!(self.0, "{name}_bucket{{{labels}{comma}le=\"+Inf\"}} {count}");
+        self.sample(&format!("{name}_sum"), labels, sum_us as f64 / 1e6);
+        self.sample(&format!("{name}_count"), labels, count);
+    }
+}
