@@ -1,5 +1,6 @@
 //! Items for our other crates. They may change in any version.
 
+pub use crate::http1::fetch_body;
 pub use crate::wire::Wire;
 
 use crate::{Connector, Endpoint};

@@ -33,6 +33,7 @@ mod cluster;
 mod connector;
 mod endpoint;
 mod error;
+mod http1;
 #[doc(hidden)]
 pub mod internal;
 mod lease;

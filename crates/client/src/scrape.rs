@@ -1,8 +1,12 @@
 //! Reads a member's `/metrics`.
 
 use crate::connector::dial;
+use crate::http1::fetch_body;
+use bytes::Bytes;
+use http::Request;
+use http::header::{CONNECTION, HOST};
 use std::time::Duration;
-use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::timeout;
 
 /// The text of `/metrics`.
@@ -25,16 +29,10 @@ pub async fn scrape(endpoint: &str, max_wait: Duration) -> Option<Metrics> {
 }
 
 /// The metrics of the member to which `stream` is connected.
-pub async fn fetch(
-    mut stream: impl AsyncRead + AsyncWrite + Unpin,
-    endpoint: &str,
-) -> Option<Metrics> {
-    let request = format!("GET /metrics HTTP/1.1\r\nHost: {endpoint}\r\nConnection: close\r\n\r\n");
-    stream.write_all(request.as_bytes()).await.ok()?;
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).await.ok()?;
-    let (head, body) = answer.split_once("\r\n\r\n")?;
-    head.starts_with("HTTP/1.1 200 ").then(|| Metrics(body.to_owned()))
+pub async fn fetch(stream: impl AsyncRead + AsyncWrite + Unpin, endpoint: &str) -> Option<Metrics> {
+    let request = Request::get("/metrics").header(HOST, endpoint).header(CONNECTION, "close");
+    let body = fetch_body(stream, request.body(Bytes::new()).ok()?, usize::MAX, |_| false).await?;
+    String::from_utf8(body).ok().map(Metrics)
 }
 
 #[cfg(test)]

@@ -8,10 +8,13 @@ use driftless_api as pb;
 use driftless_etcd_files::schema::Member;
 use driftless_kv::Store;
 use driftless_member::data_dir::Record;
+use http::header::{ALLOW, CONTENT_TYPE};
+use http::{Method, Request, Response, StatusCode};
+use hyper::body::Incoming;
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper_util::rt::TokioIo;
 use std::sync::{Arc, OnceLock};
-
-const TEXT: &str = "Content-Type: text/plain; charset=utf-8\r\n";
-const JSON: &str = "Content-Type: application/json\r\n";
 
 /// The parts of the pages that change.
 pub(super) struct Sources {
@@ -36,7 +39,7 @@ impl PeerPages {
 
     pub(super) fn serve_on(&self, builder: Builder<Store>) -> Builder<Store> {
         let pages = self.clone();
-        builder.answer_http(move |line| pages.clone().respond(line))
+        builder.answer_http(move |line| pages.clone().answer(line))
     }
 
     pub(super) fn set_sources(&self, sources: Sources) {
@@ -51,35 +54,49 @@ impl PeerPages {
         version.map_or_else(version_page, page)
     }
 
-    async fn respond(self, request_line: String) -> String {
-        let mut words = request_line.split([' ', '?']);
-        let (method, path) = (words.next().unwrap_or(""), words.next().unwrap_or(""));
-        let (status, headers, body) = match (method, path) {
-            ("GET", "/version") => ("200 OK", JSON.to_owned(), self.version_page()),
-            ("GET", ORIGIN_PATH) if self.record.cluster.is_some() => {
+    /// Returns the complete response to a request line. The node owns the connection and discards the
+    /// rest of the request, so `hyper` reads from and writes to memory.
+    async fn answer(self, request_line: String) -> String {
+        // The response has version 1.1 for every client.
+        let request = request_line.trim_end().replace(" HTTP/1.0", " HTTP/1.1") + "\r\n\r\n";
+        let mut response = Vec::new();
+        let connection = TokioIo::new(tokio::io::join(request.as_bytes(), &mut response));
+        // After an invalid request, the response is an error page.
+        let _ = http1::Builder::new()
+            .keep_alive(false)
+            .half_close(true)
+            .title_case_headers(true)
+            .auto_date_header(false)
+            .serve_connection(connection, service_fn(move |request| self.clone().respond(request)))
+            .await;
+        String::from_utf8_lossy(&response).into_owned()
+    }
+
+    async fn respond(self, request: Request<Incoming>) -> http::Result<Response<String>> {
+        let json = || Response::builder().header(CONTENT_TYPE, "application/json");
+        let text = |status: StatusCode| {
+            Response::builder().status(status).header(CONTENT_TYPE, "text/plain; charset=utf-8")
+        };
+        match (request.method(), request.uri().path()) {
+            (&Method::GET, "/version") => json().body(self.version_page()),
+            (&Method::GET, ORIGIN_PATH) if self.record.cluster.is_some() => {
                 let last_term = self.sources.get().map_or(0, |sources| (sources.last_term)());
                 let page = serde_json::to_string(&OriginPage { record: &self.record, last_term });
-                ("200 OK", JSON.to_owned(), page.expect("it has only text and numbers"))
+                json().body(page.expect("it has only text and numbers"))
             }
-            ("GET", "/members") => {
-                let headers = format!("{JSON}X-Etcd-Cluster-Id: {:x}\r\n", self.cluster_id);
+            (&Method::GET, "/members") => {
+                let cluster_id = format!("{:x}", self.cluster_id);
                 // The store may be locked, and this is the consensus thread.
                 match tokio::task::spawn_blocking(move || self.members_page()).await {
-                    Ok(Some(page)) => ("200 OK", headers, page),
-                    _ => ("503 Service Unavailable", TEXT.to_owned(), String::new()),
+                    Ok(Some(page)) => json().header("x-etcd-cluster-id", cluster_id).body(page),
+                    _ => text(StatusCode::SERVICE_UNAVAILABLE).body(String::new()),
                 }
             }
-            (_, "/version" | "/members") => {
-                let headers = format!("{TEXT}Allow: GET\r\n");
-                ("405 Method Not Allowed", headers, "Method Not Allowed\n".to_owned())
-            }
-            _ => ("404 Not Found", TEXT.to_owned(), "404 page not found\n".to_owned()),
-        };
-        let length = body.len();
-        let body = if method == "HEAD" { "" } else { &body };
-        format!(
-            "HTTP/1.1 {status}\r\n{headers}Content-Length: {length}\r\nConnection: close\r\n\r\n{body}"
-        )
+            (_, "/version" | "/members") => text(StatusCode::METHOD_NOT_ALLOWED)
+                .header(ALLOW, "GET")
+                .body("Method Not Allowed\n".to_owned()),
+            _ => text(StatusCode::NOT_FOUND).body("404 page not found\n".to_owned()),
+        }
     }
 
     fn members_page(&self) -> Option<String> {

@@ -8,10 +8,15 @@ use super::sockets::{Opened, connect, serve_connections, serve_page};
 use crate::config::Url;
 use crate::edge::ClientPort;
 use driftless::{LookupResult, MemberKind, Tls, lookup_with_tls};
+use driftless_client::internal::fetch_body;
 use driftless_etcd_files::schema::Member;
 use driftless_member::data_dir::Record;
 use driftless_member::handshake;
 use driftless_takeover::internal::{Offer, Report};
+use http::header::CONTENT_LENGTH;
+use http::request::Builder;
+use http::{Request, Version};
+use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use std::io;
 use std::time::Duration;
@@ -35,7 +40,7 @@ const ASK_INTERVAL: Duration = Duration::from_millis(500);
 /// The least time between two questions to one member.
 const ASK_PAUSE: Duration = Duration::from_millis(10);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
-const ANSWER_BYTES_MAX: u64 = 1 << 20;
+const ANSWER_BYTES_MAX: usize = 1 << 20;
 
 /// What a migrated member says about itself.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -88,10 +93,10 @@ pub(crate) enum Peer {
 /// Asks a member once, with a short timeout, because all members may be starting.
 pub(crate) async fn probe(peer_urls: &[String], tls: &Tls) -> Peer {
     let asked = at_any_url(peer_urls, PROBE_TIMEOUT, |url| async move {
-        if let Some(body) = request(url, tls, &format!("GET {PROBE_PATH}"), "").await? {
+        if let Some(body) = get(url, tls, PROBE_PATH).await? {
             return Ok(if body == WAITING { Peer::Waiting } else { Peer::Etcd });
         }
-        let members = request(url, tls, "GET /members", "").await?;
+        let members = get(url, tls, "/members").await?;
         let members = members.ok_or_else(|| io::Error::other("it refuses the request"))?;
         Ok(Peer::Running(serde_json::from_str(&members)?))
     });
@@ -107,7 +112,7 @@ pub(crate) async fn members_of_etcd(peer_urls: &[String], tls: &Tls) -> Vec<u64>
 /// The report of a member that waits, after a handshake with it. This tells that member nothing.
 pub(crate) async fn report_of(peer_urls: &[String], tls: &Tls) -> Result<PeerReport, String> {
     at_any_url(peer_urls, ANSWER_TIMEOUT, |url| async move {
-        let body = request(url, tls, &format!("GET {REPORT_PATH}"), "").await?;
+        let body = get(url, tls, REPORT_PATH).await?;
         let report: PeerReport = serde_json::from_str(&body.unwrap_or_default())?;
         shake_hands(url, tls, report.cluster_id, 0).await.map(|_| report)
     })
@@ -208,14 +213,14 @@ pub(super) async fn ask(
 }
 
 async fn ask_once(id: u64, url: &str, tls: &Tls, own: &PeerReport) -> io::Result<PeerEvent> {
-    if let Some(body) = request(url, tls, &format!("POST {PROBE_PATH}"), &encode(own)).await? {
+    if let Some(body) = request(url, tls, Request::post(PROBE_PATH), encode(own)).await? {
         return match serde_json::from_str::<Box<PeerReport>>(&body) {
             Ok(report) if (report.cluster_id, report.id) == (own.cluster_id, id) => {
                 Ok(PeerEvent::Report(report))
             }
             Ok(_) => Err(io::Error::other("another member answers there")),
             Err(_) => {
-                let members = request(url, tls, "GET /members", "").await?.unwrap_or_default();
+                let members = get(url, tls, "/members").await?.unwrap_or_default();
                 let members: Vec<Member> = serde_json::from_str(&members)?;
                 let member = members.into_iter().find(|member| member.id == id);
                 Ok(PeerEvent::Etcd(id, member.map(|member| member.client_urls).unwrap_or_default()))
@@ -253,7 +258,7 @@ async fn shake_hands(url: &str, tls: &Tls, cluster_id: u64, own: u64) -> io::Res
 
 /// The record of a running member, and the term of its last entry.
 async fn origin_page(url: &str, tls: &Tls) -> io::Result<Option<(Record, Option<u64>)>> {
-    let page = request(url, tls, &format!("GET {ORIGIN_PATH}"), "").await?.unwrap_or_default();
+    let page = get(url, tls, ORIGIN_PATH).await?.unwrap_or_default();
     let fields: serde_json::Value = serde_json::from_str(&page).unwrap_or_default();
     Ok(Record::parse(&page).map(|record| (record, fields["last_term"].as_u64())))
 }
@@ -285,26 +290,19 @@ async fn open(url: &str, tls: &Tls) -> io::Result<super::sockets::Connection> {
     })
 }
 
-/// The body of the response, if that is JSON with the status 200.
-async fn request(url: &str, tls: &Tls, target: &str, body: &str) -> io::Result<Option<String>> {
-    let mut connection = open(url, tls).await?;
-    // With this version, the response has no chunks.
-    let request = format!("{target} HTTP/1.0\r\nContent-Length: {}\r\n\r\n{body}", body.len());
-    connection.write_all(request.as_bytes()).await?;
-    connection.flush().await?;
-    let (mut connection, mut response) = (connection.take(ANSWER_BYTES_MAX), Vec::new());
+async fn get(url: &str, tls: &Tls, path: &str) -> io::Result<Option<String>> {
+    request(url, tls, Request::get(path), String::new()).await
+}
+
+/// The body of the response, if that is JSON with the status 200. Fails only without a connection.
+async fn request(url: &str, tls: &Tls, head: Builder, body: String) -> io::Result<Option<String>> {
+    // HTTP/1.0 needs no `Host`, which the URL of a Unix socket does not have.
+    let head = head.version(Version::HTTP_10).header(CONTENT_LENGTH, body.len());
+    let request = head.body(body.into()).map_err(io::Error::other)?;
     // etcd may keep the connection open.
-    while connection.read_buf(&mut response).await.is_ok_and(|read| read > 0) {
-        let text = String::from_utf8_lossy(&response);
-        let Some((head, body)) = text.split_once("\r\n\r\n") else { continue };
-        if head.split(' ').nth(1) != Some("200") {
-            break;
-        }
-        if serde_json::from_str::<serde::de::IgnoredAny>(body).is_ok() {
-            return Ok(Some(body.to_owned()));
-        }
-    }
-    Ok(None)
+    let is_json = |body: &[u8]| serde_json::from_slice::<IgnoredAny>(body).is_ok();
+    let body = fetch_body(open(url, tls).await?, request, ANSWER_BYTES_MAX, is_json).await;
+    Ok(body.filter(|body| is_json(body)).map(|body| String::from_utf8_lossy(&body).into_owned()))
 }
 
 fn encode(report: &PeerReport) -> String {
