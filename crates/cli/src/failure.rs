@@ -1,6 +1,6 @@
 //! Errors of commands, and their exit codes.
 
-use crate::output::{is_stderr_json, print_stderr};
+use crate::write_out::{is_stderr_json, print_stderr};
 use clap::error::ErrorKind;
 use driftless_api::escape::escape_within_lines;
 use driftless_backup::{BackupError, CopyError};

@@ -12,7 +12,9 @@ mod data;
 mod duration;
 mod etcd_tools;
 mod failure;
+mod flags;
 mod hand_back;
+mod hexadecimal;
 mod output;
 mod owner;
 mod play;
@@ -22,6 +24,7 @@ mod snapshot;
 mod torture;
 mod up;
 mod verify;
+mod write_out;
 
 use clap::{Parser, Subcommand};
 use failure::Failure;

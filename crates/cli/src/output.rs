@@ -1,43 +1,15 @@
 //! The output of commands: tables for people, JSON for programs.
 
 use crate::failure::{Failure, output_failed};
+use crate::write_out::{is_stderr_json, print_stderr};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use driftless_api::escape::{escape_controls, escape_within_lines};
 use serde::Serialize;
 use serde_json::{Value, json};
 use std::io::{self, Write as _};
-use std::sync::OnceLock;
 
 pub(crate) use driftless_api::escape::readable;
-
-/// The values of `--write-out`.
-#[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
-pub(crate) enum WriteOut {
-    /// For people; the default
-    Table,
-    /// Keys and values on lines of their own, as in etcdctl
-    Simple,
-    /// Like --json, and errors are JSON too
-    Json,
-}
-
-static WRITE_OUT: OnceLock<WriteOut> = OnceLock::new();
-
-/// Selects the format for the rest of this process.
-pub(crate) fn set_write_out(format: WriteOut) {
-    WRITE_OUT.get_or_init(|| format);
-}
-
-/// Whether keys and values are printed as in `etcdctl`.
-pub(crate) fn is_simple() -> bool {
-    WRITE_OUT.get() == Some(&WriteOut::Simple)
-}
-
-/// Whether errors and notices are JSON. With `--json` alone they are text, as in all releases.
-pub(crate) fn is_stderr_json() -> bool {
-    WRITE_OUT.get() == Some(&WriteOut::Json)
-}
 
 /// Writes a message to stderr, after which the command continues.
 pub(crate) fn notify(message: &str) {
@@ -51,11 +23,6 @@ pub(crate) fn print_notice(prefix: &str, message: &str) {
     } else {
         print_stderr(&format!("{prefix}{message}"));
     }
-}
-
-/// Writes a line to stderr. If that is closed, the line is lost.
-pub(crate) fn print_stderr(text: &str) {
-    let _ = io::stderr().write_all((escape_within_lines(text) + "\n").as_bytes());
 }
 
 /// Writes to stdout and flushes it, so that a pipe gets each line at once. Control characters other than

@@ -7,6 +7,7 @@ mod leases;
 
 pub use hash::StateHash;
 
+use crate::alarm::Alarm;
 use crate::apply::Reads;
 use crate::auth::Caller;
 use crate::command::{MemberAttributes, RangeRequest, TxnRequest};
@@ -326,6 +327,12 @@ impl Reader {
         let state = self.shared.state.read();
         let latest = state.index.latest_bytes + state.live_keys * HEAD_BYTES;
         state.versioned.arena.bytes().1.saturating_sub(latest) as u64
+    }
+
+    /// The alarms that clients have raised.
+    #[doc(hidden)]
+    pub fn alarms(&self) -> Vec<Alarm> {
+        self.shared().state.read().alarms.iter().copied().collect()
     }
 
     /// The events from `from_revision` on. Returns complete revisions in order: at least one

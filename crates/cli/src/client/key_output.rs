@@ -2,7 +2,8 @@
 
 use super::key_requests::{Del, Get};
 use crate::failure::Failure;
-use crate::output::{Table, insert_bytes, is_simple, print, print_bytes, readable};
+use crate::output::{Table, insert_bytes, print, print_bytes, readable};
+use crate::write_out::is_simple;
 use driftless_api as pb;
 use serde_json::{Map, Value, json};
 use std::io::IsTerminal as _;

@@ -1,8 +1,8 @@
 //! The input of `txn`, in the format of `etcdctl txn`.
 
 use super::key_requests::{Del, Get, Put};
-use crate::command_line::resolve_flags;
 use crate::failure::{Context as _, Failure, usage_error};
+use crate::flags::resolve_flags;
 use clap::{CommandFactory as _, Parser};
 use driftless_api as pb;
 use driftless_api::compare::TargetUnion;
@@ -29,7 +29,7 @@ pub(super) enum Operation {
 impl Transaction {
     /// Reads the three parts. Interactive input gets a heading for each, and ends with the third.
     pub(super) fn read(input: impl BufRead, is_interactive: bool) -> Result<Self, Failure> {
-        let prompt = if is_interactive { crate::output::print_stderr } else { |_: &str| {} };
+        let prompt = if is_interactive { crate::write_out::print_stderr } else { |_: &str| {} };
         let mut lines = (1..).zip(input.split(b'\n'));
         prompt("compares:");
         let conditions = read_part(&mut lines, parse_condition)?;

@@ -3,6 +3,7 @@
 
 use crate::data;
 use crate::failure::{Context as _, Failure};
+use crate::hexadecimal;
 use crate::output::{print, print_json};
 use crate::owner::KeepOwner;
 use clap::Args;
@@ -99,7 +100,7 @@ pub(crate) struct ImportArguments {
     name: Option<String>,
     /// The ID of the cluster in hexadecimal, for a snapshot file of a cluster whose members have
     /// changed since it was created
-    #[arg(long, value_name = "ID", value_parser = hexadecimal)]
+    #[arg(long, value_name = "ID", value_parser = hexadecimal::parse)]
     cluster_id: Option<u64>,
     /// The directory of etcd's write-ahead log, if it is not in the data directory
     #[arg(long, value_name = "DIR")]
@@ -127,10 +128,6 @@ struct MemberArguments {
     /// Print JSON
     #[arg(long)]
     json: bool,
-}
-
-pub(crate) fn hexadecimal(text: &str) -> Result<u64, String> {
-    u64::from_str_radix(text.trim_start_matches("0x"), 16).map_err(|error| error.to_string())
 }
 
 impl MemberArguments {

@@ -4,7 +4,7 @@ mod create;
 mod save;
 mod status;
 
-pub(crate) use create::{ImportArguments, RestoreOptions, hexadecimal, import};
+pub(crate) use create::{ImportArguments, RestoreOptions, import};
 
 use crate::failure::Failure;
 use clap::Subcommand;

@@ -1,5 +1,6 @@
 //! Executes commands. Each file adds the methods for one kind of command to the state.
 
+mod alarms;
 mod compact;
 mod leases;
 mod standby;

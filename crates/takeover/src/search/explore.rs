@@ -2,7 +2,8 @@
 
 use super::machine::Program;
 use super::operator::check_ways_out;
-use super::world::{Action, Violation, World};
+use super::violation::Violation;
+use super::world::{Action, World};
 use fastrand::Rng;
 use std::collections::{BTreeSet, VecDeque};
 use std::hash::{DefaultHasher, Hash, Hasher as _};

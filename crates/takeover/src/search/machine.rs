@@ -4,7 +4,7 @@
 //! `server/src/takeover` and `backup/src/hand_back`.
 
 use super::agreement_0_1_3 as released;
-use super::world::Violation;
+use super::violation::Violation;
 use crate::internal::{
     EtcdLog, Files, History, KeptLog, NodeLog, Peer, Position, Promise, Rollback, Successor, View,
 };

@@ -8,15 +8,17 @@ mod explore;
 mod machine;
 mod operator;
 mod release;
+mod violation;
 mod world;
 
 use crate::guard::{ALL, REMOVED};
 use explore::{Budget, Failure, Scope, shrink, visit_all, walk};
+use violation::Violation;
 use world::Action::{
     self, Advance, Ask, Elect, HandBackWithRelease, LoseDisk, Replicate, Restore, StartDriftless,
     StartEtcd, StartRelease, Write,
 };
-use world::{Violation, World};
+use world::World;
 
 /// The steps by which member 1 becomes the donor with the vote of member 0.
 const ELECTION: [Action; 12] = [

@@ -1,7 +1,8 @@
 //! The faults have stopped, and the operator runs the commands that the messages name.
 
 use super::machine::{Machine, Node, Program};
-use super::world::{Action, Violation, World};
+use super::violation::Violation;
+use super::world::{Action, World};
 use crate::internal::Remedy;
 
 /// The rounds in which all programs take their steps, and the remedies, before the operator gives up.

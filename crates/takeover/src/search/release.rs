@@ -2,7 +2,8 @@
 
 use super::agreement_0_1_3::{Origin, PeerProgram, Stage, Step, TakeoverState, View};
 use super::machine::{Disk, Node, Program, released_id};
-use super::world::{Violation, World};
+use super::violation::Violation;
+use super::world::World;
 use crate::internal::{History, Position, Successor};
 
 impl Disk {

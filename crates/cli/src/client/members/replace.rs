@@ -6,8 +6,8 @@
 use super::{AddArguments, add, all_json, display_name};
 use crate::client::inspect::{is_witness, member_json};
 use crate::failure::Failure;
+use crate::hexadecimal;
 use crate::output::{notify, print, print_json};
-use crate::snapshot::hexadecimal;
 use clap::Args;
 use driftless_api as pb;
 use driftless_api::client::{ClusterClient, MaintenanceClient};
@@ -32,7 +32,7 @@ Example:
   driftless member replace n2 --old-id 8e9e05c52164694d --peer-urls http://10.0.0.4:2380")]
 pub(crate) struct ReplaceArguments {
     /// The ID of the lost member, in hexadecimal
-    #[arg(long, value_name = "ID", value_parser = hexadecimal)]
+    #[arg(long, value_name = "ID", value_parser = hexadecimal::parse)]
     old_id: u64,
     #[command(flatten)]
     new: AddArguments,

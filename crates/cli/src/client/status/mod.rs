@@ -1,5 +1,6 @@
 //! `status`: the verdict, and the state of each member.
 
+mod answer;
 mod load;
 mod may_stop;
 mod programs;
@@ -10,6 +11,7 @@ use super::Connection;
 use super::inspect::member_json;
 use crate::failure::Failure;
 use crate::output::{join_lines, notify, print_json};
+use answer::{Answer, Reported};
 use clap::Args;
 use driftless_api as pb;
 use driftless_diagnosis::internal::judge_with;
@@ -17,7 +19,7 @@ use driftless_diagnosis::{Cause, Contact, Member, Problem, State, Verdict};
 use load::Load;
 use serde_json::{Value, json};
 use std::time::Duration;
-use survey::{Answer, Reported, Survey, survey};
+use survey::{Survey, survey};
 
 /// Say whether the cluster is healthy, what is wrong, and what to do
 #[derive(Args)]

@@ -1,6 +1,6 @@
 //! Finds out what each member runs, from its client port and from the reports of the others.
 
-use super::survey::{Answer, Reported};
+use super::answer::{Answer, Reported};
 use driftless_api as pb;
 use driftless_client::internal::has_certificate_of;
 use driftless_client::{Connector, Endpoint};

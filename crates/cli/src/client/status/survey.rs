@@ -3,6 +3,7 @@
 //! Each member is asked for its page `/status` first. That needs no login and no leader, so a member
 //! that does not answer it at once is in trouble.
 
+use super::answer::{Answer, Reported};
 use super::programs;
 use crate::client::Connection;
 use crate::client::inspect::{is_witness, member_list};
@@ -22,35 +23,6 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(750);
 
 const NO_ADDRESS: &str = "it has not published a client URL";
-
-/// What one member has answered.
-pub(super) struct Answer {
-    pub(super) member: pb::Member,
-    pub(super) endpoint: String,
-    /// Its state, or why it is unknown.
-    pub(super) status: Result<Reported, String>,
-    pub(super) load: pb::LoadResponse,
-    pub(super) contact: Contact,
-    pub(super) page: Option<StatusPage>,
-    /// The ID of the member of etcd that has answered, which may be another one.
-    pub(super) etcd_id: Option<u64>,
-}
-
-impl Answer {
-    pub(super) fn id(&self) -> String {
-        format!("{:x}", self.member.id)
-    }
-
-    fn report(&self) -> Option<&StatusReport> {
-        self.page.as_ref().map(|page| &page.report)
-    }
-}
-
-pub(super) enum Reported {
-    Status(Box<pb::StatusResponse>),
-    /// A witness, which has no address for clients. The text describes what is known.
-    Witness(&'static str),
-}
 
 /// How members are called.
 #[derive(Clone)]

@@ -1,7 +1,7 @@
 //! The text of `status`: the verdict first, and then the members.
 
+use super::answer::{Answer, Reported};
 use super::load::Load;
-use super::survey::{Answer, Reported};
 use super::{apart, role};
 use crate::failure::Failure;
 use crate::output::{Table, human_bytes, print, print_bytes};

@@ -1,6 +1,5 @@
 //! The calls of a connection.
 
-use super::session::Request;
 use crate::edge::body::BodyWriter;
 use crate::edge::calls::StreamCall;
 use crate::edge::gateway::Part;
@@ -36,6 +35,15 @@ pub(super) struct Slot<F> {
     pub(super) request: Request,
     pub(super) call_waker: Arc<CallWaker>,
     pub(super) waker: Waker,
+}
+
+/// The part of its request that a call holds in memory.
+#[derive(Default)]
+pub(super) struct Request {
+    pub(super) bytes: usize,
+    /// The bytes that have arrived since the last check.
+    pub(super) arrived: usize,
+    pub(super) stalled_checks: u8,
 }
 
 pub(super) enum CallState {

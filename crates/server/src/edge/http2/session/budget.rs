@@ -20,22 +20,13 @@ const REQUESTS_AT_CEILING_BYTES: usize = 4 << 20;
 
 #[derive(Default)]
 pub(super) struct Holdings {
-    /// The sum of [`Request::bytes`] of all slots.
+    /// The sum of the bytes of the requests in all slots.
     request_bytes: usize,
     /// Counts them in large steps, so that short calls do not touch the budget.
     requests: Option<Charge>,
     /// Whether a stream may wait for the client.
     pub(super) is_waiting: bool,
     next_check: Option<Wakeable<Pin<Box<Sleep>>>>,
-}
-
-/// What a call holds of its request.
-#[derive(Default)]
-pub(in crate::edge::http2) struct Request {
-    bytes: usize,
-    /// What has arrived since the last check.
-    arrived: usize,
-    stalled_checks: u8,
 }
 
 impl<B, Io, A, F> Session<B, Io, A, F>

@@ -12,7 +12,6 @@ mod plain;
 mod timeouts;
 mod waste;
 
-pub(super) use budget::Request;
 pub(super) use memory::Memory;
 
 use super::head::CallHead;

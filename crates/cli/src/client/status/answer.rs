@@ -1,0 +1,34 @@
+//! The answer of one member to `driftless status`.
+
+use driftless_api as pb;
+use driftless_diagnosis::internal::StatusPage;
+use driftless_diagnosis::{Contact, StatusReport};
+
+/// What one member has answered.
+pub(super) struct Answer {
+    pub(super) member: pb::Member,
+    pub(super) endpoint: String,
+    /// Its state, or why it is unknown.
+    pub(super) status: Result<Reported, String>,
+    pub(super) load: pb::LoadResponse,
+    pub(super) contact: Contact,
+    pub(super) page: Option<StatusPage>,
+    /// The ID of the member of etcd that has answered, which may be another one.
+    pub(super) etcd_id: Option<u64>,
+}
+
+impl Answer {
+    pub(super) fn id(&self) -> String {
+        format!("{:x}", self.member.id)
+    }
+
+    pub(super) fn report(&self) -> Option<&StatusReport> {
+        self.page.as_ref().map(|page| &page.report)
+    }
+}
+
+pub(super) enum Reported {
+    Status(Box<pb::StatusResponse>),
+    /// A witness, which has no address for clients. The text describes what is known.
+    Witness(&'static str),
+}
