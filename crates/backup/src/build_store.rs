@@ -46,7 +46,7 @@ impl Loader {
         Self::read(file, values_directory, i64::MAX)
     }
 
-    /// The same for a database without a checksum. Its history since the last compaction must be
+    /// Reads a database without a checksum. Its history since the last compaction must be
     /// complete, which reveals most damage except that of values.
     pub(crate) fn checked(
         file: &DatabaseFile,

@@ -61,7 +61,7 @@ impl NewCluster {
         Ok(Self { initial: cluster, kinds, salt: 0 })
     }
 
-    /// The same members, each of the kind that the member with its name has in the backup.
+    /// Gives each member the kind that the member with its name has in the backup.
     #[doc(hidden)]
     pub fn with_kinds_of(mut self, backup: &Backup) -> Result<Self, BackupError> {
         let kind = |old: &Member| Some((self.initial.member(&old.name)?.id, backup.kind_of(old)?));
@@ -73,7 +73,7 @@ impl NewCluster {
         Ok(self)
     }
 
-    /// The same members with another cluster ID.
+    /// Replaces the cluster ID.
     #[must_use]
     pub fn with_id(mut self, cluster_id: u64) -> Self {
         self.initial.id = cluster_id;
@@ -126,8 +126,8 @@ impl Backup {
         self.create_member_in(name, cluster, target).map(|(id, _)| id)
     }
 
-    /// The same in a directory that was reserved before the backup was read. Also returns the checksum
-    /// of the state, which all members need.
+    /// Creates a member's files in a directory that was reserved before the backup was read. Also
+    /// returns the checksum of the state, which all members need.
     #[doc(hidden)]
     pub fn create_member_in(
         mut self,

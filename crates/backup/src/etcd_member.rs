@@ -43,7 +43,7 @@ impl EtcdMember {
         Self::read(snap, log, false)
     }
 
-    /// The same while etcd may run. Its writes can then make any read fail.
+    /// Opens the files of an etcd that may be running. Its writes can then make any read fail.
     pub fn open_beside_etcd(snap: &Path, log: &Path) -> Result<Self, BackupError> {
         Self::read(snap, log, true)
     }

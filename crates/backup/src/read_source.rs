@@ -62,7 +62,7 @@ impl Backup {
         Self::of_snapshot_in(path, options, &temp_dir())
     }
 
-    /// The same, with the temporary file in `values_directory`.
+    /// Reads a snapshot file, with the temporary file in `values_directory`.
     #[doc(hidden)]
     pub fn of_snapshot_in(
         path: &Path,
@@ -116,7 +116,7 @@ impl Backup {
         Self::of_data_directory_in(directory, options, &temp_dir())
     }
 
-    /// The same, with the temporary file in `values_directory`.
+    /// Reads the data directory of a stopped etcd, with the temporary file in `values_directory`.
     #[doc(hidden)]
     pub fn of_data_directory_in(
         directory: &Path,

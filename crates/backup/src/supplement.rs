@@ -9,7 +9,7 @@ use driftless_kv::auth::TokenKey;
 use prost::Message;
 use std::collections::BTreeMap;
 
-/// What a snapshot contains besides the store.
+/// The content of a snapshot besides the store.
 pub struct ClusterData {
     /// The cluster ID.
     pub cluster_id: u64,

@@ -70,7 +70,7 @@ pub(crate) fn store_with_users(root_password: Option<&str>) -> Store {
     store
 }
 
-/// What etcd stores.
+/// The users and roles as etcd stores them.
 fn raw(store: &Store) -> RawAuth {
     auth::buckets(&store.reader().auth(), &[])
 }

@@ -20,13 +20,13 @@ use std::pin::Pin;
 use std::time::Duration;
 use tokio::runtime::Runtime;
 
-/// What a benchmark does.
+/// The load that a benchmark generates.
 pub struct Load {
     /// The connections are distributed over these members.
     pub endpoints: Vec<Endpoint>,
     /// Opens the connections.
     pub connector: Connector,
-    /// What each client sends.
+    /// The requests that each client sends.
     pub requests: Requests,
     /// The number of concurrent requests.
     pub clients: u32,

@@ -1,4 +1,4 @@
-//! What a benchmark has measured.
+//! The measurements of a benchmark.
 
 use crate::new_histogram;
 use crate::snapshots::DuringSnapshots;

@@ -22,8 +22,8 @@ pub(crate) enum Failure {
     Unreachable(String),
     /// The key or the lease does not exist.
     Absent(String),
-    /// A command that this one has run failed with this exit code, and has reported why. Or a signal
-    /// ended this one.
+    /// A child process failed with this exit code, and has reported why. Or a signal ended this
+    /// process.
     Command(u8),
     /// The reader of the output has closed it: `driftless get … | head -1`.
     OutputClosed,

@@ -37,7 +37,7 @@ pub(crate) struct HandBackArguments {
     quota_backend_bytes: Option<i64>,
 }
 
-/// Runs it.
+/// Converts the directory for etcd.
 pub(crate) fn run(arguments: &HandBackArguments) -> Result<(), Failure> {
     let shown = arguments.dir.display();
     let failed = |error| match error {

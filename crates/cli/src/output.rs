@@ -16,7 +16,7 @@ pub(crate) fn notify(message: &str) {
     print_notice("driftless: ", message);
 }
 
-/// The same with another beginning of the text.
+/// Writes a message to stderr, after `prefix` unless the format is JSON.
 pub(crate) fn print_notice(prefix: &str, message: &str) {
     if is_stderr_json() {
         print_stderr(&json!({ "notice": message }).to_string());
@@ -31,7 +31,7 @@ pub(crate) fn print(text: &str) -> Result<(), Failure> {
     try_print(text).map_err(|error| output_failed(&error))
 }
 
-/// The same, for the callbacks of other packages.
+/// Writes to stdout like [`print()`], but returns the I/O error, for the callbacks of other packages.
 pub(crate) fn try_print(text: &str) -> io::Result<()> {
     write_stdout(escape_within_lines(text).as_bytes())
 }

@@ -31,7 +31,7 @@ pub(crate) struct RecoverArguments {
     json: bool,
 }
 
-/// Runs it.
+/// Runs `driftless recover` on a data directory.
 pub(crate) fn run(arguments: &RecoverArguments) -> Result<(), Failure> {
     let shown = arguments.dir.display();
     let _owner = KeepOwner::of(&arguments.dir, None);

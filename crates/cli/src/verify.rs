@@ -25,7 +25,7 @@ pub(crate) struct VerifyArguments {
     dir: PathBuf,
 }
 
-/// Runs it.
+/// Verifies the Raft log in a data directory, and prints the report.
 pub(crate) fn run(command: &LogCommand) -> Result<(), Failure> {
     let LogCommand::Verify(VerifyArguments { dir }) = command;
     let report = verify_log(dir)?;

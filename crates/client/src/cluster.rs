@@ -60,7 +60,8 @@ impl Cluster {
         Self { endpoints, connector, timeout, needs_leader: Cell::new(false) }
     }
 
-    /// The same cluster with only one member: the one that the first connection to this endpoint reaches.
+    /// A client of only one member of this cluster: the member that the first connection to this
+    /// endpoint reaches.
     #[must_use]
     pub fn only(&self, endpoint: &Endpoint) -> Self {
         Self::new(vec![endpoint.clone()], self.connector.with_one_connection(), self.timeout)

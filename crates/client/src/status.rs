@@ -1,4 +1,4 @@
-//! What the status of a failed call says about the request and the member.
+//! The meaning of the status of a failed call for the request and the member.
 
 use driftless_api::error_texts;
 use driftless_api::escape::escape_controls;

@@ -1,4 +1,4 @@
-//! What a member measures about itself.
+//! The facts that a member measures about itself.
 //!
 //! Members of different versions exchange these types as JSON, so fields are only added, and each
 //! has a default. IDs are hexadecimal text, because JavaScript cannot hold 64 bits in a number.
@@ -67,7 +67,7 @@ pub struct Facts {
     pub cpu_cores: Option<f64>,
     /// The requests of its clients.
     pub requests: Requests,
-    /// What has been failing for its clients for several seconds.
+    /// The services that have been failing for its clients for several seconds.
     pub failing: Vec<Service>,
     /// Whether it accepts no more connections of clients.
     pub is_at_connection_limit: bool,

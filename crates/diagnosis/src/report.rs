@@ -11,7 +11,7 @@ pub struct StatusReport {
     pub observer: String,
     /// Its time, in milliseconds since 1970.
     pub now_ms: u64,
-    /// What is wrong.
+    /// The state of the cluster and its problems.
     pub verdict: Verdict,
     /// All members, ordered by name.
     pub members: Vec<Member>,

@@ -13,7 +13,7 @@ pub struct Verdict {
     pub survives: u32,
     /// The state as a sentence.
     pub summary: String,
-    /// What is wrong, the most serious first.
+    /// The problems, the most serious first.
     pub problems: Vec<Problem>,
 }
 
@@ -37,9 +37,9 @@ pub struct Problem {
     pub cause: Cause,
     /// The name of the member, or its ID if it has none. `None` if it concerns the whole cluster.
     pub member: Option<String>,
-    /// What is wrong, as a sentence.
+    /// The problem, as a sentence.
     pub text: String,
-    /// What to do, as a sentence.
+    /// The remedy, as a sentence.
     pub remedy: String,
     /// Its section of the manual, as a URL relative to the source code or to `/usr/share/doc/driftless`.
     pub link: String,

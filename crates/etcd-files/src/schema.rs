@@ -63,7 +63,7 @@ pub enum SchemaError {
     Invalid {
         /// Its bucket.
         bucket: &'static str,
-        /// What is invalid.
+        /// The item that is invalid.
         what: &'static str,
     },
 }

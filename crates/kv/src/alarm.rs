@@ -5,13 +5,13 @@ use crate::encoding::{DecodeError, Decoder, Encoder};
 /// An alarm. It concerns the whole cluster, whichever member it names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Alarm {
-    /// What it reports.
+    /// The condition that the alarm reports.
     pub kind: AlarmKind,
     /// Any number: clients also use 0.
     pub member: u64,
 }
 
-/// What an alarm reports.
+/// The condition that an alarm reports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum AlarmKind {
     /// Puts and new leases are refused.

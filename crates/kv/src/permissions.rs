@@ -1,4 +1,4 @@
-//! What a caller may do: the rules for all commands and reads.
+//! The permissions of a caller: the rules for all commands and reads.
 
 use crate::auth::{AuthError, AuthTable, Caller, KeyRights, User};
 use crate::command::{Command, DeleteRangeRequest, PutRequest, RequestOp, TxnRequest};
@@ -33,7 +33,7 @@ impl AuthTable {
     }
 }
 
-/// What a caller may do in one state of the store.
+/// The rights of a caller in one state of the store.
 pub(crate) struct Rights<'a> {
     /// `None`: everything.
     keys: Option<&'a KeyRights>,

@@ -72,7 +72,7 @@ impl<'a> RangeParts<'a> {
         self.next_part_unloaded().map(Unloaded::load)
     }
 
-    /// The same without waiting for evicted values.
+    /// Reads the next part like [`Self::next_part`], without waiting for evicted values.
     pub fn next_part_unloaded(&mut self) -> Result<Unloaded<RangePart>, ReadError> {
         let state = self.shared.state.read();
         // For each part, because the permission may end between them.

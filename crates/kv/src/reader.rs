@@ -250,7 +250,7 @@ impl Reader {
         }
     }
 
-    /// The same if it reads so little that it takes about a millisecond at most. `None` otherwise.
+    /// Runs a read-only transaction if it takes about a millisecond at most. `None` otherwise.
     pub fn txn_if_short(&self, txn: &TxnRequest) -> Option<Result<TxnResponse, ReadError>> {
         let state = self.shared.state.read();
         Budget::new(&state).txn(txn)?;
@@ -351,7 +351,7 @@ impl Reader {
         self.events_unloaded(from_revision, revisions_max, bytes_max).map(Unloaded::load)
     }
 
-    /// The same without waiting for evicted values.
+    /// Reads events like [`Self::events`], without waiting for evicted values.
     #[doc(hidden)]
     pub fn events_unloaded(
         &self,
@@ -366,7 +366,8 @@ impl Reader {
         watch::events(&state, from_revision, revisions_max, bytes_max).map(Unloaded::from)
     }
 
-    /// The same for the keys of one range. A call is short, so it may return no events although some follow.
+    /// Reads the events of one range of keys, without waiting for evicted values. A call is short, so
+    /// it may return no events although some follow.
     #[doc(hidden)]
     pub fn range_events_unloaded(
         &self,
@@ -390,7 +391,7 @@ impl Reader {
         self.prev_kvs_unloaded([event]).load().pop().flatten()
     }
 
-    /// The same for several events, without waiting for evicted values.
+    /// Reads [`Self::prev_kv`] for several events, without waiting for evicted values.
     #[doc(hidden)]
     pub fn prev_kvs_unloaded<'a>(
         &self,

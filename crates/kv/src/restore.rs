@@ -41,7 +41,7 @@ pub(crate) fn restore(
     loading?.finish()
 }
 
-/// The same, but most values of a large snapshot are [`deferred`].
+/// Reads a snapshot like [`restore`], but most values of a large snapshot are [`deferred`].
 pub(crate) fn restore_file(
     mut file: Box<dyn SnapshotFile>,
     segment_bytes: usize,

@@ -105,7 +105,7 @@ impl Shared {
         has_more
     }
 
-    /// What is being read. To be called under the write lock.
+    /// The versions that are being read. To be called under the write lock.
     fn pinned(&self) -> Pinned {
         let oldest_revision = self.pins.lock().keys().next().copied().unwrap_or(i64::MAX);
         let has_locations = self.location_pins.load(Ordering::Acquire) > 0;

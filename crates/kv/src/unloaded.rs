@@ -25,7 +25,7 @@ impl<T> Unloaded<T> {
         (self.build)(self.copier.take().collect())
     }
 
-    /// The same, if it does not have to wait.
+    /// Completes the result if that does not have to wait for the storage.
     pub fn load_if_cached(mut self) -> Result<T, Self> {
         if self.copier.load_if_cached() { Ok(self.load()) } else { Err(self) }
     }

@@ -29,6 +29,6 @@ pub trait StoredValues: Send + Sync {
     /// Reads a part of the bytes.
     fn read(&self, range: Range<usize>) -> Vec<u8>;
 
-    /// The same, if it does not have to wait for a disk.
+    /// Reads a part of the bytes if that does not have to wait for a disk.
     fn read_if_cached(&self, range: Range<usize>) -> Option<Vec<u8>>;
 }

@@ -71,7 +71,7 @@ impl Follower {
         self.read_unloaded(revisions_max, bytes_max).map(Unloaded::load)
     }
 
-    /// The same without waiting for evicted values.
+    /// Reads the next events like [`Self::read`], without waiting for evicted values.
     pub fn read_unloaded(
         &mut self,
         revisions_max: usize,

@@ -68,7 +68,7 @@ impl Url {
         self.host.strip_prefix(HTTPS).unwrap_or(&self.host)
     }
 
-    /// The same URL with another host name.
+    /// A copy of this URL with another host name.
     #[doc(hidden)]
     #[must_use]
     pub fn with_host_name(&self, name: &str) -> Self {

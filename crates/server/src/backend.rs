@@ -121,12 +121,12 @@ pub trait Backend: Clone + Send + Sync + 'static {
         FullDisks::default()
     }
 
-    /// What the comparisons of the members' stores have shown, and changes of it.
+    /// A receiver of the result of comparing the members' stores.
     fn watch_comparison(&self) -> watch::Receiver<Comparison> {
         watch::channel(Comparison::default()).1
     }
 
-    /// What requests have waited for during the last seconds.
+    /// The causes for which requests have waited during the last seconds.
     #[doc(hidden)]
     fn wait_history(&self) -> Option<driftless::WaitHistory> {
         None

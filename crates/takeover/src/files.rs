@@ -19,7 +19,7 @@ pub struct Position {
     pub index: u64,
 }
 
-/// What a member finds in its data directory while it still has etcd's files.
+/// The state of a member's data directory while it still has etcd's files.
 #[derive(Clone, Debug)]
 pub struct Files {
     /// The log of etcd.
@@ -45,7 +45,7 @@ pub struct EtcdLog {
     pub voters: Vec<Vec<u64>>,
 }
 
-/// What a fenced member has promised to the others, beyond the content of etcd's files.
+/// The promise of a fenced member to the others, beyond the content of etcd's files.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Promise {
     /// The member has voted in this term, and follows no leader of an earlier one.

@@ -4,7 +4,7 @@
 use crate::history::Comparison;
 use crate::view::{Peer, Report, Stage, View};
 
-/// What another member is to one that waits.
+/// The relation of another member to a waiting member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Relation {
     /// It does not answer.
@@ -25,7 +25,7 @@ pub enum Relation {
     Migrated,
 }
 
-/// What ends the wait of a member, if the members that do not answer stay down.
+/// The action that ends the wait of a member, if the members that do not answer stay down.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Remedy {
     /// Start Driftless on further members.
@@ -43,7 +43,7 @@ pub enum Remedy {
 }
 
 impl View {
-    /// What the member `id` is to this one.
+    /// The relation of the member `id` to this member.
     pub fn relation(&self, id: u64) -> Relation {
         let (comparison, can_join) = match self.peers.get(&id) {
             None | Some(Peer::Silent) => return Relation::Silent,
@@ -69,7 +69,7 @@ impl View {
         }
     }
 
-    /// What the operator must do if the member cannot take a step.
+    /// The action that the operator must take if the member cannot take a step.
     pub fn remedy(&self) -> Remedy {
         use Relation::{Migrated, NotHeard, OtherHistory, OtherLog, UnknownHistory, Unreachable};
         let has = |id, relations: &[Relation]| relations.contains(&self.relation(id));

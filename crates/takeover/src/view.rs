@@ -1,4 +1,4 @@
-//! What a member with etcd's files does next, from the reports of the others.
+//! The next step of a member with etcd's files, derived from the reports of the others.
 //!
 //! It joins a cluster that continues its log, if there is one. Otherwise the members hold an election of
 //! Raft (§5.2) in a term after etcd's. The winner is the *donor*: it creates a cluster from its log. The
@@ -10,7 +10,7 @@ use crate::history::{Comparison, History};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What a member that waits tells the others. The promise in it is durable.
+/// The report of a waiting member to the others. The promise in it is durable.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Report {
     /// Whether it can become the donor, or has become it.
@@ -54,7 +54,7 @@ pub struct Offer {
     pub last_term: u64,
 }
 
-/// What runs at the peer URL of a member.
+/// The program that runs at the peer URL of a member.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Peer {
     /// Nothing answers.
@@ -72,7 +72,7 @@ pub enum Peer {
     },
 }
 
-/// What the host must do. It publishes the [report](View::report) only afterwards.
+/// The step that the host must take. It publishes the [report](View::report) only afterwards.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
     /// Nothing, until there is news.
@@ -153,12 +153,12 @@ impl View {
         }
     }
 
-    /// What this member tells the others.
+    /// The report of this member to the others.
     pub fn report(&self) -> &Report {
         &self.own
     }
 
-    /// What runs at the peer URL of another member.
+    /// The program that runs at the peer URL of another member.
     pub fn peer(&self, id: u64) -> Option<&Peer> {
         self.peers.get(&id)
     }

@@ -62,7 +62,7 @@ pub(crate) async fn connect_to_any(shared: &SharedState, turn: &mut usize) -> Kv
     KvClient::new(channel).max_decoding_message_size(usize::MAX)
 }
 
-/// The same for the clients of other services.
+/// Connects to the members in turn until one accepts, and returns a channel for any service.
 pub(crate) async fn channel_to_any(shared: &SharedState, turn: &mut usize) -> Channel {
     loop {
         *turn += 1;

@@ -57,7 +57,7 @@ impl LocalMember {
 /// The `--initial-*` options of a member with data, which must not depend on them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum InitialOptions {
-    /// The same as at its first start.
+    /// The options of its first start.
     Same,
     /// None.
     Missing,

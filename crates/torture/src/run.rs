@@ -12,7 +12,7 @@ use std::time::Duration;
 use tokio::task::LocalSet;
 use tokio::time::Instant;
 
-/// What to do. The fields are the options of `driftless torture`, whose help describes them.
+/// The settings of a run. The fields are the options of `driftless torture`, whose help describes them.
 #[derive(Clone, Debug)]
 pub struct Options {
     /// The number of rounds.
@@ -44,7 +44,7 @@ const ROUNDS_PER_EPOCH: u32 = 5;
 /// In one of this many rounds a member stays down until it needs a snapshot.
 const ROUNDS_PER_OUTAGE: u32 = 10;
 
-/// Runs it. The members are started as `serve` of the current program.
+/// Runs the torture test. The members are started as `serve` of the current program.
 pub fn run(options: &Options, output: Output) -> Result<(), Error> {
     let seed = match options.seed {
         Some(seed) => seed,

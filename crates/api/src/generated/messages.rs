@@ -131,7 +131,7 @@ pub enum DowngradeAction {
     Cancel = 2,
 }
 
-/// What a permission allows.
+/// The operations that a permission allows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, prost::Enumeration)]
 #[repr(i32)]
 pub enum PermissionType {
@@ -1298,7 +1298,7 @@ pub struct AuthUserListResponse {
 /// The permission for a range of keys.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
 pub struct Permission {
-    /// What it allows.
+    /// The operations that the permission allows.
     #[prost(enumeration = "PermissionType", tag = "1")]
     pub perm_type: i32,
     /// The key, or the first key of a range.

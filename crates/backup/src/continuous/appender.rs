@@ -124,7 +124,7 @@ impl LogAppender {
         Ok(())
     }
 
-    /// The same with the leases that were granted since the last mark.
+    /// Writes a mark like [`Self::mark`], with the leases that were granted since the last mark.
     pub(super) fn mark_with(
         &mut self,
         time_ms: i64,

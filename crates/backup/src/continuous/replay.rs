@@ -24,8 +24,8 @@ impl BackupDirectory {
         self.load_in(moment, bump_revision, &std::env::temp_dir(), false)
     }
 
-    /// The same, with the temporary file in `values_directory`. If the backup lacks the users of the
-    /// moment, `accepts_older_users` selects those of its snapshot.
+    /// Loads the state at a moment, with the temporary file in `values_directory`. If the backup lacks
+    /// the users of the moment, `accepts_older_users` selects those of its snapshot.
     #[doc(hidden)]
     pub fn load_in(
         &self,

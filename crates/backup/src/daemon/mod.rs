@@ -25,7 +25,7 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// How long a backup that is stopped may take to record the last changes.
 const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// What a [`BackupDaemon`] reports.
+/// An event that a [`BackupDaemon`] reports.
 #[derive(Debug)]
 #[expect(missing_docs, reason = "the variants describe their fields")]
 pub enum BackupEvent {
@@ -61,7 +61,7 @@ pub struct BackupDaemon<'a> {
     interruption: RefCell<Option<String>>,
 }
 
-/// What a failure ends.
+/// The scope of a failure: it ends a request, a session or the backup.
 enum FailureScope {
     Request(CopyError),
     Session(CopyError),

@@ -1,4 +1,4 @@
-//! What [`follow`](super::follow) reports.
+//! The events that [`follow`](super::follow) reports.
 
 use crate::copy_error::CopyError;
 use driftless_client::Endpoint;

@@ -124,7 +124,7 @@ pub fn hand_back(root: &Path, wal_directory: Option<&Path>) -> Result<HandedBack
     hand_back_with(root, &HandBackOptions { wal_directory, ..HandBackOptions::default() })
 }
 
-/// The same as [`hand_back`], with all options.
+/// Converts a data directory for etcd like [`hand_back`], with all options.
 pub fn hand_back_with(root: &Path, options: &HandBackOptions) -> Result<HandedBack, HandBackError> {
     let change = HandBack::new(root, options.wal_directory.as_deref())?;
     let directory = match change.resume()? {

@@ -11,7 +11,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 use tonic::Status;
 
-/// What a run has measured. Each latency counts from the time at which the request was due.
+/// The measurements of a run. Each latency counts from the time at which the request was due.
 pub struct Outcome {
     /// The latencies of writes. A failed one counts as a minute.
     pub writes_us: Histogram<u64>,

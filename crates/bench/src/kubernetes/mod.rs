@@ -44,7 +44,7 @@ pub struct ControlPlane {
     pub compaction_interval: Option<Duration>,
 }
 
-/// What all tasks share.
+/// The state that all tasks share.
 struct World {
     servers: Vec<ApiServer>,
     objects: Objects,

@@ -30,7 +30,7 @@ pub(crate) enum BackupCommand {
     SetAside(set_aside::SetAsideArguments),
 }
 
-/// Runs it.
+/// Runs a subcommand of `driftless backup`.
 pub(crate) fn run(command: BackupCommand) -> Result<(), Failure> {
     match command {
         BackupCommand::Run(arguments) => run::run(&arguments),

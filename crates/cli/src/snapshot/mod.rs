@@ -25,7 +25,7 @@ pub(crate) enum SnapshotCommand {
     Restore(create::RestoreArguments),
 }
 
-/// Runs it.
+/// Runs a subcommand of `driftless snapshot`.
 pub(crate) fn run(command: SnapshotCommand) -> Result<(), Failure> {
     match command {
         SnapshotCommand::Save(arguments) => save::run(&arguments),

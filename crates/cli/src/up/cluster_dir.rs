@@ -35,8 +35,8 @@ struct Settings {
     step: Option<u16>,
     token: String,
     /// The names of the members that have had data. If one of them has none, it was lost.
-    #[serde(default)]
-    begun: BTreeSet<String>,
+    #[serde(default, rename = "begun")]
+    members_with_data: BTreeSet<String>,
     /// The names of the members that were removed from the cluster.
     #[serde(default)]
     removed: BTreeSet<String>,
@@ -78,7 +78,7 @@ impl ClusterDir {
 
     /// Whether a member has had data.
     pub(crate) fn has_had_data(&self, name: &str) -> bool {
-        self.settings.begun.contains(name)
+        self.settings.members_with_data.contains(name)
     }
 
     /// Whether a member was removed from the cluster.
@@ -88,7 +88,7 @@ impl ClusterDir {
 
     /// Records that a member has data.
     pub(crate) fn record_data(&mut self, name: &str) -> Result<(), Failure> {
-        self.settings.begun.insert(name.to_owned());
+        self.settings.members_with_data.insert(name.to_owned());
         write(&self.directory, &self.settings)
     }
 
@@ -165,7 +165,7 @@ fn merge_options(
             peer_port: arguments.peer_port.unwrap_or_else(|| adjacent_port(client_port)),
             step: None,
             token: format!("up-{random:016x}"),
-            begun: BTreeSet::new(),
+            members_with_data: BTreeSet::new(),
             removed: BTreeSet::new(),
         });
     };
@@ -298,7 +298,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     fn cluster(nodes: u16, client_port: u16, peer_port: u16) -> Settings {
-        let (begun, removed) = (BTreeSet::new(), BTreeSet::new());
+        let (members_with_data, removed) = (BTreeSet::new(), BTreeSet::new());
         Settings {
             format: FORMAT,
             nodes,
@@ -306,7 +306,7 @@ mod tests {
             peer_port,
             step: None,
             token: "t".to_owned(),
-            begun,
+            members_with_data,
             removed,
         }
     }

@@ -26,7 +26,7 @@ const LAST_LINES: usize = 5;
 /// How often a member's data directory is checked.
 const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
-/// The same for a new member until it has data. If its directory is deleted before that was seen, it
+/// How often a new member is checked until it has data. If its directory is deleted before that was seen, it
 /// does not count as lost.
 const STARTUP_CHECK_INTERVAL: Duration = Duration::from_millis(10);
 

@@ -122,7 +122,7 @@ impl<'a> Case<'a> {
         self.members.iter().any(|it| facts.leader.as_ref() == Some(&it.id) && self.runs(it))
     }
 
-    /// What the other members that have reported recently say about a member.
+    /// The links to a member, as the other members have reported them recently.
     fn links_to(&self, to: &Member) -> Vec<(&'a Member, &'a Facts, &'a Link)> {
         let link = |(from, facts): (&'a Member, &'a Facts)| {
             Some((from, facts, facts.links.iter().find(|link| link.to == to.id)?))
@@ -202,7 +202,7 @@ fn majority(members: &[Member]) -> usize {
     members.iter().filter(|member| member.votes).count() / 2 + 1
 }
 
-/// What a member had committed at least `ms` before its report. `None` if it did not run then.
+/// A member's commit index at least `ms` before its report. `None` if it did not run then.
 fn committed_before(facts: &Facts, ms: u64) -> Option<u64> {
     facts.log.committed_before.get(usize::try_from(ms.div_ceil(1000)).ok()?).copied()
 }

@@ -89,7 +89,7 @@ impl Case<'_> {
             && self.lack(member).is_none()
     }
 
-    /// What a member that runs lacks to follow the leader, as the rest of a sentence.
+    /// The reason why a running member cannot follow the leader, as the rest of a sentence.
     pub(super) fn lack(&self, member: &Member) -> Option<&'static str> {
         let own = self.facts(member);
         if own.is_some_and(|facts| facts.is_starting) {

@@ -1,10 +1,11 @@
-//! What makes a cluster slow: disks, cores, the network, and load.
+//! The causes of a slow cluster: disks, cores, the network, and load.
 
 use super::symptoms::UNKNOWN_CAUSE;
 use super::{Case, committed_before, duration};
 use crate::{Cause, Facts, Member, Share, WINDOW_S};
 
-/// A measurement is a problem if it is bad in this many of the last seconds. One pause is none.
+/// A measurement is a problem if it is bad in this many of the last seconds. A single pause is
+/// ignored.
 const SECONDS_MIN: u32 = 4;
 
 /// A round trip is slow if it exceeds this, and half the heartbeat interval. A busy machine alone causes
@@ -193,8 +194,8 @@ fn is_busy(facts: &Facts) -> bool {
     facts.cpu_cores.is_none_or(|cores| cores >= BUSY_CORES)
 }
 
-/// The one that has more than half of the load, and its percentage. Durations do not count, because
-/// they also grow for those who only wait. A request counts like a KiB.
+/// The client or prefix with more than half of the load, and its percentage. Durations do not count,
+/// because they also grow for requests that only wait. A request counts like a KiB.
 fn dominant(shares: &[Share]) -> Option<(&str, u64)> {
     let weight = |share: &Share| share.requests.saturating_add(share.bytes >> 10) as f64;
     let total: f64 = shares.iter().map(weight).sum();

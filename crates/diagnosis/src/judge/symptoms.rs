@@ -1,4 +1,4 @@
-//! What clients experience, whatever the cause: requests that fail, and repeated interruptions.
+//! The symptoms that clients experience, whatever the cause: requests that fail, and repeated interruptions.
 
 use super::{Case, list};
 use crate::{Cause, MEMORY_S, Service};

@@ -1,4 +1,4 @@
-//! What needs an operator even if the cluster is fast: the store, certificates and versions.
+//! The problems that need an operator even if the cluster is fast: the store, certificates and versions.
 
 use super::{Case, duration, list};
 use crate::{Cause, Certificate, Contact, Facts, Member, Store};

@@ -89,7 +89,7 @@ pub enum DatabaseError {
     Damaged {
         /// The number of the page.
         page: u64,
-        /// What is wrong.
+        /// A description of the problem.
         what: &'static str,
     },
     /// A read failed.

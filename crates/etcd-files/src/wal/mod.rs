@@ -56,7 +56,7 @@ pub enum WalError {
         file: PathBuf,
         /// The offset of the record.
         offset: usize,
-        /// What is wrong.
+        /// A description of the problem.
         what: &'static str,
     },
     /// Entries that are needed are not in the log.
@@ -179,7 +179,7 @@ pub fn read(directory: &Path, after: u64) -> Result<Wal, WalError> {
     read_with(directory, after, |_| true)
 }
 
-/// The same, with the data only of the entries that `needs_data` selects.
+/// Reads the log, with the data only of the entries that `needs_data` selects.
 fn read_with(
     directory: &Path,
     after: u64,

@@ -100,8 +100,8 @@ impl Snapshot {
         self.file_with_version(None)
     }
 
-    /// The same with a cluster version, such as `3.5.0`. Without one, etcd's leader chooses 3.0.0 if a
-    /// member does not answer.
+    /// The content of the file with a cluster version, such as `3.5.0`. Without it, etcd's leader
+    /// chooses 3.0.0 if a member does not answer.
     pub fn file_with_version(&self, cluster_version: Option<&str>) -> Vec<u8> {
         let v2_store = self.v2_store(cluster_version).to_string();
         let (members, index, term) = (Some(self.conf_state()), self.index, self.term);

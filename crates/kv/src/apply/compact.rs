@@ -19,7 +19,7 @@ const TRIM_MAX: usize = 64;
 /// Releasing a segment costs as much as checking this many records.
 const FREE_COST: usize = 64;
 
-/// What is being read, and must not be removed.
+/// The versions that are being read, and must not be removed.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Pinned {
     /// The oldest revision.

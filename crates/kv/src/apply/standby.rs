@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 impl StoreState {
-    /// What a standby cluster answers to a command that it does not execute. `None`: it executes it.
+    /// The reply of a standby cluster to a command that it refuses. `None` if it executes the command.
     pub(crate) fn refuse_as_standby(
         &self,
         command: &Command,
@@ -128,7 +128,7 @@ impl StoreState {
         let last = new.last().or(events.last()).map(|event| event.kv.mod_revision);
         let incomplete = last.filter(|_| !is_complete);
         let is_pending = |event: &Event| incomplete == Some(event.kv.mod_revision);
-        // What stays pending is copied, so that the buffer of the command can be released.
+        // Events that stay pending are copied, so that the buffer of the command can be released.
         let keep = |event: Event| if is_pending(&event) { owned(&event) } else { event };
         events.extend(new.into_iter().map(keep));
         let complete = events.iter().rposition(|event| !is_pending(event)).map_or(0, |n| n + 1);

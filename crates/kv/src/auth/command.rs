@@ -14,7 +14,7 @@ pub struct Caller {
     pub revision: u64,
 }
 
-/// What a permission allows. The numbers are etcd's.
+/// The operations that a permission allows. The numbers are etcd's.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Access {
     /// Reading.
@@ -49,7 +49,7 @@ impl Access {
 /// The permission for a range of keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Permission {
-    /// What it allows.
+    /// The operations that the permission allows.
     pub access: Access,
     /// The key, or the first key of a range.
     pub key: Bytes,

@@ -15,7 +15,7 @@ pub(crate) struct Queues(BTreeMap<Box<[u8]>, Queue>);
 pub(crate) struct Queue {
     /// The create revision of the key of each lease.
     created: BTreeMap<i64, i64>,
-    /// The same as pairs of create revision and lease.
+    /// The entries of `created` as pairs of create revision and lease.
     order: BTreeSet<(i64, i64)>,
 }
 

@@ -78,7 +78,7 @@ impl LeaseTable {
         self.attached_keys(id).into_iter().flatten().map(|key| &**key)
     }
 
-    /// The same as a set. `None` if there are none.
+    /// The set of the keys that are attached to a lease. `None` if there are none.
     pub(crate) fn attached_keys(&self, id: i64) -> Option<&BTreeSet<Box<[u8]>>> {
         self.attached.get(&id)
     }
@@ -186,7 +186,7 @@ impl LeaseTable {
         }
     }
 
-    /// The same for a lease that is known only from an attached key. Its TTL follows later.
+    /// Adds a lease of the source that is known only from an attached key. Its TTL follows later.
     pub(crate) fn copy_if_missing(&mut self, id: i64) {
         if id != 0 && !self.contains(id) {
             self.load(id, TTL_MAX, None);

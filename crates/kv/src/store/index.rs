@@ -174,7 +174,7 @@ impl Index {
         self.visit_written(versioned, from, end, 0, visitor);
     }
 
-    /// The same, but it may skip keys that were last written before `revision`.
+    /// Visits entries like [`Self::visit`], but may skip keys that were last written before `revision`.
     pub(crate) fn visit_written(
         &self,
         versioned: &Versioned,

@@ -11,7 +11,7 @@ use std::path::Path;
 #[cfg(test)]
 use super::simulated::perform;
 
-/// What an operation does to the disk.
+/// The effect of an operation on the disk.
 #[derive(Clone, Copy)]
 #[cfg_attr(not(test), expect(dead_code, reason = "only the simulated disk reads it"))]
 pub(super) enum Effect<'a> {
@@ -89,7 +89,7 @@ pub(super) fn sync(path: &Path) -> io::Result<()> {
     sync_open(&File::open(path)?, path)
 }
 
-/// The same for one that is open.
+/// Syncs an open file.
 pub(super) fn sync_open(file: &File, path: &Path) -> io::Result<()> {
     perform(Effect::Syncs(path), || file.sync_all())
 }

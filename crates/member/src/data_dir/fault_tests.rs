@@ -12,7 +12,7 @@ use std::{fs, io};
 
 const LOG_FILES: [&str; 2] = ["0.wal", "1.wal"];
 
-/// What the operator does.
+/// The actions of the operator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Plan {
     TakeOver,
@@ -28,7 +28,7 @@ struct Machine {
     told: Told,
 }
 
-/// What a program has told the other members, its clients or the operator.
+/// The progress that a program has announced to the other members, its clients or the operator.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 enum Told {
     #[default]
@@ -118,7 +118,7 @@ impl Machine {
         Ok(())
     }
 
-    /// What holds at any moment, and before any program has repaired anything.
+    /// Checks the invariants that hold at any moment, and before any program has repaired anything.
     fn check(&self, plan: Plan) {
         let at = |name| self.root.join(name);
         if at(GUARD).is_file() {

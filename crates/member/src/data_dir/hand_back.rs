@@ -35,7 +35,7 @@ impl DataDir {
     }
 }
 
-/// What [`HandBack::resume`] has found.
+/// The state of the directory that [`HandBack::resume`] has found.
 pub enum Resumed {
     /// etcd can start.
     Done,

@@ -51,7 +51,7 @@ pub enum LogDirError {
         wanted: PathBuf,
         /// The folder according to the data directory.
         recorded: PathBuf,
-        /// What is wrong with the log.
+        /// The problem with the log.
         problem: String,
     },
     /// A file operation failed.

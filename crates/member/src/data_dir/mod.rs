@@ -262,7 +262,7 @@ pub struct RestoreTarget {
     _created: Created,
 }
 
-/// What a restore has created around the files, from the inside out.
+/// The paths that a restore has created around the files, from the inside out.
 struct Created {
     files: PathBuf,
     paths: Vec<PathBuf>,

@@ -46,7 +46,7 @@ impl Owner {
         Some(Self { user, group, root, data_dir, log_folder })
     }
 
-    /// The same, but only if a member of that user has run in the directory.
+    /// The owner as in [`Self::of`], but only if a member of that user has run in the directory.
     pub fn of_member(root: &Path, wal_dir: Option<&Path>) -> Option<Self> {
         root.join(MEMBER).symlink_metadata().ok().filter(|it| it.uid() != 0)?;
         Self::of(root, wal_dir)

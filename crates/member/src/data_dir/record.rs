@@ -1,4 +1,4 @@
-//! What a member stores about its takeovers and hand-backs, in `member/origin`.
+//! The record of a member's takeovers and hand-backs, in `member/origin`.
 
 use super::disk::{self, remove, sync};
 use super::{DataDir, MEMBER};

@@ -109,7 +109,7 @@ pub enum ReplacementError {
     Io(#[from] io::Error),
 }
 
-/// What a call has done.
+/// The effect of a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
     /// It has moved data.

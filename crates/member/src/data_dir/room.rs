@@ -7,7 +7,7 @@ use std::io;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
-/// What the log needs to accept writes: its first segment, and the space that it keeps free.
+/// The space that the log needs to accept writes: its first segment, and the space that it keeps free.
 const LOG_BYTES: u64 = 128 << 20;
 
 /// The bytes that are needed on each file system, with a folder there.

@@ -21,7 +21,7 @@ type Name = (Inode, OsString);
 /// All paths below a folder, with the content of each file.
 pub(super) type Image = BTreeMap<PathBuf, Option<Vec<u8>>>;
 
-/// What happens from an operation on.
+/// The fault that begins at an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fault {
     /// The process ends, because it is killed or the power fails.
@@ -51,7 +51,7 @@ struct Node {
     durable: Vec<u8>,
 }
 
-/// What one operation has done to names.
+/// The changes of names by one operation.
 struct Change {
     names: Vec<(Name, Option<Inode>)>,
     unsynced: BTreeSet<Inode>,

@@ -1,4 +1,4 @@
-//! What operators, etcd and crashes do to a data directory.
+//! The effects of operators, etcd and crashes on a data directory.
 
 use super::*;
 use driftless::{ClusterId, NodeId, owner_of, restore_member};

@@ -303,7 +303,7 @@ pub(super) fn similar(given: &str) -> Option<&'static str> {
     nearest(given, all().map(|flag| flag.name))
 }
 
-/// The same for any names.
+/// The name with the smallest edit distance to `given`, if any is similar enough.
 pub(super) fn nearest<'a>(given: &str, names: impl Iterator<Item = &'a str>) -> Option<&'a str> {
     let distances = names.map(|name| (strsim::levenshtein(given, name), name));
     let (distance, name) = distances.min()?;

@@ -1,4 +1,4 @@
-//! What this member knows about the state of its cluster, for `/status`, `/metrics` and the page.
+//! This member's view of the state of its cluster, for `/status`, `/metrics` and the dashboard.
 //!
 //! Each second it measures itself (`window.rs`), sends its facts to the leader, and gets those of all
 //! others in the reply (`exchange.rs`). That needs no connection beyond the links of consensus, and a
@@ -52,7 +52,7 @@ pub(crate) struct Diagnosis<B> {
     window: Mutex<Window>,
     others: Mutex<Others>,
     history: Mutex<History>,
-    /// What has answered the last probe of each member without a link.
+    /// The program that has answered the last probe of each member without a link.
     probed: Mutex<BTreeMap<driftless::NodeId, Program>>,
 }
 

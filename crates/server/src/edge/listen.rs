@@ -47,7 +47,7 @@ pub async fn serve_connections<B: Backend>(
     serve_connections_on(runtimes, port.into(), services, limits, slots, stop).await;
 }
 
-/// The same, with connections on several runtimes.
+/// Serves clients like [`serve_connections`], with connections on several runtimes.
 pub(crate) async fn serve_connections_on<B: Backend>(
     runtimes: Runtimes,
     port: ClientPort,

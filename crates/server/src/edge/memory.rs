@@ -12,7 +12,7 @@ pub(super) const HTTP1_BYTES: usize = 24 << 10;
 /// A call of HTTP/2 without its headers and its body.
 pub(super) const CALL_BYTES: usize = 12 << 10;
 
-/// What is reserved for a message that has begun.
+/// The memory that is reserved for a partly received message.
 pub(super) const PARTIAL_MESSAGE_BYTES: usize = 64 << 10;
 
 /// Memory for each byte of input: a buffer doubles when it grows, and a message is decoded into a copy.

@@ -35,7 +35,7 @@ pub(super) struct Opened {
 
 /// The protocol of the first bytes.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum FirstWord {
+enum DetectedProtocol {
     Tls,
     Http1,
     Http2,
@@ -54,8 +54,8 @@ pub(super) async fn open(
         || "a client at a Unix socket".to_owned(),
         |address| format!("the client {}", address.ip()),
     );
-    match (first_word(&socket).await?, encryption) {
-        (FirstWord::Tls, Encryption::Required(tls) | Encryption::Optional(tls)) => {
+    match (detect_protocol(&socket).await?, encryption) {
+        (DetectedProtocol::Tls, Encryption::Required(tls) | Encryption::Optional(tls)) => {
             match accept(socket, tls, account).await {
                 Ok(opened) => opened,
                 Err(TlsFailure::Closed | TlsFailure::Socket(_)) => None,
@@ -65,27 +65,27 @@ pub(super) async fn open(
                 }
             }
         }
-        (FirstWord::Tls, Encryption::None) => {
+        (DetectedProtocol::Tls, Encryption::None) => {
             failures.log(format!(
                 "refused {from}: it uses TLS, and this port does not. The client must use http://, \
                  or the URL in --listen-client-urls must begin with https://"
             ));
             None
         }
-        (word, Encryption::Required(_)) => {
+        (protocol, Encryption::Required(_)) => {
             failures.log(format!(
                 "refused {from}: it does not use TLS, which this port requires. The client must use \
                  https://"
             ));
-            if word == FirstWord::Http1 {
+            if protocol == DetectedProtocol::Http1 {
                 // The client may have disconnected.
                 let _ = socket.write_all(TLS_REQUIRED).await;
                 close(socket).await;
             }
             None
         }
-        (word, Encryption::None | Encryption::Optional(_)) => {
-            let is_http2 = word == FirstWord::Http2;
+        (protocol, Encryption::None | Encryption::Optional(_)) => {
+            let is_http2 = protocol == DetectedProtocol::Http2;
             Some(Opened { stream: Stream::Plain(socket), address, is_http2 })
         }
     }
@@ -121,19 +121,19 @@ async fn is_http2(stream: &mut TlsStream<Socket>) -> Result<Option<bool>, TlsFai
 
 /// The protocol of a client without removing its first bytes from the socket; `None` if it has closed
 /// the connection.
-async fn first_word(stream: &Socket) -> Option<FirstWord> {
+async fn detect_protocol(stream: &Socket) -> Option<DetectedProtocol> {
     let mut word = [0; HTTP2_FIRST_WORD.len()];
     let mut pause = Duration::from_millis(5);
     loop {
         match stream.peek(&mut word).await {
             Ok(0) | Err(_) => return None,
-            Ok(_) if word[0] == TLS_FIRST_BYTE => return Some(FirstWord::Tls),
+            Ok(_) if word[0] == TLS_FIRST_BYTE => return Some(DetectedProtocol::Tls),
             Ok(length) => {
                 if word[..length] != HTTP2_FIRST_WORD[..length] {
-                    return Some(FirstWord::Http1);
+                    return Some(DetectedProtocol::Http1);
                 }
                 if length == word.len() {
-                    return Some(FirstWord::Http2);
+                    return Some(DetectedProtocol::Http2);
                 }
                 // The rest has not arrived yet. Each pause is longer, because it may never arrive.
                 sleep(pause).await;

@@ -34,7 +34,7 @@ pub(super) struct UnaryCall {
 pub(super) enum Answer {
     /// A framed message, with the status OK.
     Message(Bytes),
-    /// The same to a client that compresses its messages.
+    /// A framed message, with the status OK, for a client that compresses its messages.
     Compressed(Bytes),
     /// An error.
     Refused(Status),

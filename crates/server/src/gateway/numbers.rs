@@ -20,7 +20,7 @@ pub(super) fn integer(text: &str) -> Option<i128> {
     significant.parse::<i128>().ok()?.checked_mul(10_i128.checked_pow(zeros)?)
 }
 
-/// The same JSON text, with all integers of up to 64 bits in the plain notation.
+/// Rewrites a JSON text with all integers of up to 64 bits in the plain notation.
 pub(super) fn with_plain_integers(mut json: &[u8]) -> Vec<u8> {
     let mut out = Vec::with_capacity(json.len());
     while let Some(first) = json.first() {

@@ -9,7 +9,7 @@ pub fn encode(message: &impl Message) -> Bytes {
     frame_parts(message, &[])
 }
 
-/// The same, followed by fields of the message that are already encoded.
+/// A message in its frame, followed by fields of the message that are already encoded.
 #[doc(hidden)]
 pub fn frame_parts(message: &impl Message, fields: &[Bytes]) -> Bytes {
     let mut frame = BytesMut::new();

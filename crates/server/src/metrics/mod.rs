@@ -1,4 +1,4 @@
-//! What a member measures: counters, the heaviest load, the access log, and the text of `/metrics`.
+//! The measurements of a member: counters, the heaviest load, the access log, and the text of `/metrics`.
 
 mod access_log;
 mod call_counters;

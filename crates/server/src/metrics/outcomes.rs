@@ -20,7 +20,7 @@ pub(crate) struct Tally {
     pub(crate) failed: u64,
 }
 
-/// What the counters of calls do not know. Only rare events are counted here, or whole responses of watches.
+/// The outcomes that the counters of calls miss: only rare events, and whole responses of watches.
 #[derive(Debug, Default)]
 pub(crate) struct Outcomes {
     /// By the positions in [`SERVICES`].

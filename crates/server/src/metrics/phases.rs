@@ -10,7 +10,7 @@ use std::cmp::Reverse;
 use std::fmt;
 use std::time::{Duration, Instant};
 
-/// What a call does or waits for.
+/// The activity of a call, or the reason why it waits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Phase {
     /// A command in consensus.

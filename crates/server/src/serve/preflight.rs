@@ -4,7 +4,7 @@ use super::tls::MemberTls;
 use crate::config::{Endpoint, MemberConfig};
 use crate::error::ServeError;
 use crate::takeover::checks::{
-    cannot_write, check_files, check_folders, failed, first_view, marks_of_log, room,
+    cannot_write, check_files, check_folders, failed, first_view, marks_of_log, space_reservation,
 };
 use crate::takeover::messages::{CATCH_UP, USE_TCP, name};
 use crate::takeover::peers::{Peer, PeerReport, has_http_proxy, probe, report_of};
@@ -21,7 +21,7 @@ const ATTEMPTS: usize = 3;
 const PAUSE_SECONDS: u64 = 1;
 const PAUSE_SECONDS_PER_GB: u64 = 14;
 
-/// What the checks have found.
+/// The results of the checks.
 #[derive(Default)]
 pub(crate) struct Findings {
     pub(crate) obstacles: Vec<String>,
@@ -102,7 +102,8 @@ pub(crate) fn preflight(config: &MemberConfig) -> Findings {
             Err(error) => findings.obstacles.push(failed(config, error).to_string()),
         }
     }
-    let space = room(config, &directory, 2 * state_bytes).and_then(|room| room.check());
+    let space =
+        space_reservation(config, &directory, 2 * state_bytes).and_then(|room| room.check());
     findings.check(space.map_err(|error| cannot_write(config, error)));
     let is_forwarded = |own: &&Endpoint| {
         let others = files.members.iter().filter(|it| it.id != files.log.metadata.node_id);

@@ -21,7 +21,8 @@ pub(super) struct MemberTls {
 }
 
 impl MemberTls {
-    /// The same as [`MemberTls::load`]. `None` if that could create a self-signed certificate.
+    /// Loads the certificates like [`MemberTls::load`]. `None` if that could create a self-signed
+    /// certificate.
     pub(super) fn load_existing(config: &MemberConfig) -> Result<Option<Self>, ServeError> {
         let creates =
             [&config.client_tls, &config.peer_tls].map(|it| it.self_signed_years.is_some());

@@ -24,7 +24,8 @@ const CEILING_BYTES: usize = 512 << 20;
 /// their responses could fill the budget for good.
 const RESPONSES_AT_CEILING_BYTES: usize = 32 << 20;
 
-/// What each connection may add while the budget is exhausted, so that clients that read are served.
+/// The bytes that each connection may add while the budget is exhausted, so that clients that read are
+/// served.
 const OVERDRAFT_BYTES: usize = 256 << 10;
 
 /// The share of a connection in the queue of Raft, which has 64 MiB by default.

@@ -85,7 +85,7 @@ impl<B> Services<B> {
         &self.connection.holder
     }
 
-    /// The same services for a watch whose responses go to a stream of bytes.
+    /// Adapts the services to a watch whose responses go to a stream of bytes.
     pub(crate) fn accepting_pieces(self) -> Self {
         Self { accepts_pieces: true, ..self }
     }
@@ -193,7 +193,7 @@ impl<B: Backend> Services<B> {
         Self { connection, certificate_user, accepts_pieces: false }
     }
 
-    /// The same services without the user of a certificate. For the JSON gateway, as in etcd: browsers
+    /// A clone without the user of a certificate. The JSON gateway uses it, as in etcd: browsers
     /// present certificates also for requests of other web pages.
     pub(crate) fn without_certificate_user(&self) -> Self {
         Self { certificate_user: None, ..self.clone() }

@@ -1,4 +1,4 @@
-//! What can fail in a takeover, and is tried while etcd can still start.
+//! The steps of a takeover that can fail. They are tried while etcd can still start.
 
 use crate::config::{ConfigError, MemberConfig};
 use crate::error::{OriginError, ServeError};
@@ -50,7 +50,11 @@ pub(crate) fn marks_of_log(
 }
 
 /// The space for a state of this size: its snapshot, and its values unless they have a file already.
-pub(crate) fn room(config: &MemberConfig, directory: &EtcdDir, bytes: u64) -> io::Result<Room> {
+pub(crate) fn space_reservation(
+    config: &MemberConfig,
+    directory: &EtcdDir,
+    bytes: u64,
+) -> io::Result<Room> {
     Room::new(&directory.member(), config.wal_dir.as_deref().filter(|it| it.exists()), bytes)
 }
 

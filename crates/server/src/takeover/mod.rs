@@ -16,7 +16,7 @@ pub(crate) use peers::{Peer, probe};
 use crate::config::MemberConfig;
 use crate::edge::{ClientPort, Encryption};
 use crate::error::ServeError;
-use checks::{cannot_open, cannot_write, check_files, check_folders, failed, room};
+use checks::{cannot_open, cannot_write, check_files, check_folders, failed, space_reservation};
 use driftless::Tls;
 use driftless_backup::internal::{log_summary, successor_id};
 use driftless_backup::{Backup, BackupError, EtcdMember};
@@ -160,7 +160,8 @@ impl<'a> Takeover<'a> {
         let log = directory.log(config.wal_dir.as_deref());
         let files = EtcdMember::open(&directory.database(), &log);
         let mut files = files.map_err(|error| failed(config, error))?;
-        // What this member reports must survive a power failure, although etcd may have been killed.
+        // The state that this member reports must survive a power failure, although etcd may have been
+        // killed.
         EtcdDir::sync_log(&log).map_err(|error| cannot_write(config, error))?;
         check_folders(config, &directory)?;
         let (cluster_id, id) = (files.log.metadata.cluster_id, files.log.metadata.node_id);
@@ -332,7 +333,8 @@ impl<'a> Takeover<'a> {
 
     fn reserve(&mut self, state_bytes: u64) -> io::Result<()> {
         self.reserved = None;
-        self.reserved = Some(room(self.config, &self.directory, state_bytes)?.reserve()?);
+        self.reserved =
+            Some(space_reservation(self.config, &self.directory, state_bytes)?.reserve()?);
         Ok(())
     }
 

@@ -1,4 +1,4 @@
-//! What a member finds out at the peer ports of the others, and how it answers at its own.
+//! The questions of a member to the peer ports of the others, and its answers at its own.
 //!
 //! The question is etcd's own probe, with a [`PeerReport`] as its body. etcd ignores the body, and a
 //! migrated member answers with its report. A handshake with the frames of Driftless follows, because a
@@ -42,7 +42,7 @@ const ASK_PAUSE: Duration = Duration::from_millis(10);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
 const ANSWER_BYTES_MAX: usize = 1 << 20;
 
-/// What a migrated member says about itself.
+/// The report of a migrated member about itself.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct PeerReport {
     pub(super) cluster_id: u64,
@@ -52,7 +52,7 @@ pub(crate) struct PeerReport {
     pub(super) members: Vec<Member>,
 }
 
-/// What a running member says about its takeover.
+/// The report of a running member about its takeover.
 #[derive(Serialize)]
 pub(crate) struct OriginPage<'a> {
     #[serde(flatten)]
@@ -79,7 +79,7 @@ pub(super) enum PeerEvent {
     },
 }
 
-/// What runs at the peer URLs of a member.
+/// The program that runs at the peer URLs of a member.
 pub(crate) enum Peer {
     Etcd,
     /// Driftless, which waits with the data of etcd.

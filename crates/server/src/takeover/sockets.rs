@@ -48,7 +48,7 @@ pub(super) async fn connect(url: &str) -> io::Result<(Connection, String)> {
     })
 }
 
-/// What happens to the connections of clients.
+/// The treatment of the connections of clients.
 #[derive(Clone, PartialEq, Eq)]
 pub(super) enum Clients {
     /// They wait in the queue of the port, where the server finds them later.

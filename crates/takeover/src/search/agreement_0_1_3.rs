@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-/// What a migrated member tells the others.
+/// The report of a migrated member to the others.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct TakeoverState {
     pub(super) stage: Stage,
@@ -35,7 +35,7 @@ pub(super) enum Stage {
     Voted(u64),
 }
 
-/// What runs at the peer URL of a member.
+/// The program that runs at the peer URL of a member.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) enum PeerProgram {
     Nothing,
@@ -45,7 +45,7 @@ pub(super) enum PeerProgram {
     Running(Option<Origin>),
 }
 
-/// What a member does next.
+/// The next step of a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Step {
     Wait,

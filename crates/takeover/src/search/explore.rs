@@ -17,7 +17,8 @@ pub(super) enum Scope {
     /// The operator starts either program, kills, hands back, restores, loses disks, brings back old files
     /// and deletes kept ones.
     Disks,
-    /// The same, and cuts links, takes new copies of files, and lets elections fail.
+    /// The operator acts as in `Disks`, and also cuts links, takes new copies of files, and lets
+    /// elections fail.
     Everything,
     /// The operator starts etcd or release 0.1.3, kills, hands back and restores.
     Release,

@@ -63,7 +63,7 @@ pub(super) enum Program {
     Node,
 }
 
-/// What a leader knows beyond its disk.
+/// The state of a leader that is not on its disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Leader {
     /// The members that have its last entry, as bits.

@@ -4,7 +4,7 @@ use driftless_api as pb;
 use driftless_diagnosis::internal::StatusPage;
 use driftless_diagnosis::{Contact, StatusReport};
 
-/// What one member has answered.
+/// The answer of one member.
 pub(super) struct Answer {
     pub(super) member: pb::Member,
     pub(super) endpoint: String,

@@ -34,7 +34,7 @@ struct Caller {
 pub(super) struct Survey {
     /// The answer of each member.
     pub(super) answers: Vec<Answer>,
-    /// What is known of each from all answers.
+    /// The state of each member, combined from all answers.
     pub(super) members: Vec<Member>,
     pub(super) programs: Programs,
     /// The endpoints at which a member of another cluster has answered.

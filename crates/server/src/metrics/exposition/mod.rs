@@ -12,7 +12,7 @@ use super::counters::Metrics;
 use crate::backend::Backend;
 use driftless::internal::MetricsText;
 
-/// What the services know about their member.
+/// The state of the member, as its services know it.
 pub(crate) struct MemberCondition {
     pub(crate) member_id: u64,
     /// Also true for a future voter.

@@ -15,7 +15,7 @@ use std::fmt;
 use std::time::Instant;
 use thread_local::ThreadLocal;
 
-/// What requests have cost.
+/// The cost of requests.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Load {
     pub(crate) requests: u64,

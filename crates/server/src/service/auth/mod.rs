@@ -36,7 +36,7 @@ const STORE_VERSION: u32 = 2;
 /// How much of a wrong user name is logged. Clients without a user can send long ones.
 const LOGGED_CHARS_MAX: usize = 64;
 
-/// What a client has presented for a call.
+/// The credentials that a client has presented for a call.
 #[derive(Clone, Copy)]
 pub(crate) struct Credentials<'a> {
     pub(crate) token: Option<&'a AuthToken>,
@@ -51,7 +51,7 @@ pub(crate) struct StreamUser {
     token_key: TokenKey,
 }
 
-/// What authentication needs besides the replicated users and roles.
+/// The state of authentication besides the replicated users and roles.
 pub(crate) struct Auth<B> {
     member: Arc<LocalMember<B>>,
     tokens: Arc<Tokens>,
@@ -99,7 +99,7 @@ impl<B: Backend> Auth<B> {
         self.try_authorize(requirement, credentials)
     }
 
-    /// The same in the current state of the store, without waiting.
+    /// Checks whether a client may make this call in the current state of the store, without waiting.
     pub(crate) fn try_authorize(
         &self,
         requirement: Requirement,

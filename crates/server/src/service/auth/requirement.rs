@@ -1,4 +1,4 @@
-//! What a client needs for each method while authentication is enabled.
+//! The rights that a client needs for each method while authentication is enabled.
 //!
 //! The `match` has no default, so a new method does not compile without a decision here.
 
@@ -7,7 +7,7 @@ use crate::service::call::decode;
 use bytes::Bytes;
 use driftless_api as pb;
 
-/// What a client needs for a call.
+/// The rights that a client needs for a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Requirement {
     /// Nothing, not even a user.
@@ -19,7 +19,7 @@ pub(crate) enum Requirement {
     /// Permissions for the keys in the request. The store checks them: it refuses commands and reads of
     /// keys without a user, and those that the user may not make.
     Keys,
-    /// The same for each message of the stream, because permissions may change while it is open.
+    /// Permissions for the keys in each message of the stream, because they may change while it is open.
     KeysOfMessages,
 }
 
@@ -53,7 +53,7 @@ pub(crate) fn is_checked_again(method: Method, requirement: Requirement) -> bool
         )
 }
 
-/// What a client needs for a call of this method. `message` is empty for streams.
+/// The rights that a client needs for a call of this method. `message` is empty for streams.
 #[expect(clippy::match_same_arms, reason = "methods with the same reason are together")]
 pub(crate) fn requirement(method: Method, message: &Bytes) -> Requirement {
     match method {

@@ -51,7 +51,7 @@ impl<B: Backend> LocalMember<B> {
         self.last_term.store(self.backend().term().0, Relaxed);
     }
 
-    /// What the members are called. A removed one keeps its name if it was known at the start.
+    /// The names of the members. A removed member keeps its name if it was known at the start.
     pub(crate) fn names(&self) -> impl Fn(NodeId) -> String {
         let members = self.members();
         move |id| {

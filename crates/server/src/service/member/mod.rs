@@ -1,5 +1,5 @@
-//! What all services share: the identity, the limits and the store of this member, and whether it may
-//! answer calls.
+//! The state that all services share: the identity, the limits and the store of this member, and
+//! whether it may answer calls.
 
 mod agreement;
 mod elections;

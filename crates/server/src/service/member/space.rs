@@ -83,7 +83,7 @@ impl<B: Backend> LocalMember<B> {
         full.chain(corrupt.map(of(pb::AlarmType::Corrupt))).collect()
     }
 
-    /// What `/metrics` shows about this member.
+    /// The state of this member for `/metrics`.
     pub(crate) fn condition(&self) -> MemberCondition {
         MemberCondition {
             member_id: self.identity().member_id,
