@@ -10,7 +10,7 @@
 //! # Code map
 //!
 //! `snapshot_stream.rs` writes the snapshots that `Maintenance.Snapshot` sends. `database.rs` reads a
-//! database, `loader.rs` builds the store from it, and `replay.rs` applies etcd's log. `auth.rs` converts
+//! database, `build_store.rs` builds the store from it, and `replay.rs` applies etcd's log. `auth.rs` converts
 //! users and roles, and `supplement.rs` has the state for which etcd's format has no place.
 //!
 //! `continuous/` has the files of continuous backups, and `daemon/` records them. `follow/` copies a
