@@ -1,5 +1,6 @@
-//! The paths that a program can name, from rustdoc's JSON, and the rules for removed and added paths.
+//! The rules for released and new items.
 
+use super::paths::{Item, items_of};
 use crate::{Failure, Findings};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,16 +20,6 @@ const HELPER_CRATES: [&str; 6] = [
 /// The description of each crate, by its name.
 pub(super) struct Interface(BTreeMap<String, Value>);
 
-/// An item that a program can name.
-struct Item {
-    /// Its key in the index of its crate.
-    id: String,
-    /// For an item of another crate: its path there.
-    source: Option<String>,
-    /// Whether it is a struct or an enum that could never get another field or variant.
-    is_exhaustive: bool,
-}
-
 impl Interface {
     pub(super) fn read(folder: &Path) -> Result<Self, Failure> {
         let mut crates = BTreeMap::new();
@@ -44,6 +35,19 @@ impl Interface {
     fn promised_items(&self) -> BTreeMap<String, Item> {
         let promised = self.0.iter().filter(|(name, _)| !HELPER_CRATES.contains(&name.as_str()));
         promised.flat_map(|(name, description)| items_of(name, description)).collect()
+    }
+
+    /// The description of a crate in which aliases are neither hidden nor deprecated. `cargo-semver-checks` would
+    /// take the former name of a renamed item for removed.
+    pub(super) fn with_visible_aliases(&self, name: &str) -> Value {
+        let mut description = self.0.get(name).cloned().unwrap_or_default();
+        for item in description["index"].as_object_mut().into_iter().flat_map(|it| it.values_mut())
+        {
+            if ["use", "type_alias"].iter().any(|kind| item["inner"].get(kind).is_some()) {
+                (item["attrs"], item["deprecation"]) = (json!([]), Value::Null);
+            }
+        }
+        description
     }
 
     /// The description of each crate. In a helper crate, the items that are not re-exported are hidden, so
@@ -78,23 +82,44 @@ impl Interface {
     }
 }
 
-/// No released path may vanish. A new one must be named in `news`, the changelog since the release.
+/// A released path must remain, with its types. A new one must be named in `news`, the changelog since the release.
 pub(super) fn compare(old: &Interface, new: &Interface, news: &str) -> Findings {
     let (old, new) = (old.promised_items(), new.promised_items());
+    let kept = || old.iter().filter_map(|(path, before)| Some((path, before, new.get(path)?)));
     let removed = old.keys().filter(|path| !new.contains_key(*path));
     let mut findings: Findings =
         removed.map(|path| format!("{path}: a released path must remain")).collect();
-    for (path, item) in new.iter().filter(|(path, _)| !old.contains_key(*path)) {
-        let (parent, name) = path.rsplit_once("::").unwrap_or_default();
-        let mention = format!("{}::{name}`", parent.rsplit("::").next().unwrap_or_default());
+    let renamed: Vec<_> = kept().filter(|(_, before, after)| before.name != after.name).collect();
+    for (path, before, after) in
+        kept().filter(|(_, before, after)| before.signature != after.signature)
+    {
+        let expected = renamed.iter().fold(before.signature.clone(), |text, (_, before, after)| {
+            text.replace(&format!("{:?}", before.name), &format!("{:?}", after.name))
+        });
+        if expected != after.signature {
+            findings.push(format!("{path}: the types of a released item must remain"));
+        }
+    }
+
+    let key =
+        |path: &str, item: &Item| (path.split("::").next().map(str::to_owned), item.id.clone());
+    let released: BTreeSet<_> = kept().map(|(path, _, item)| key(path, item)).collect();
+    let added =
+        || new.iter().filter(|(path, _)| !old.contains_key(*path) && !path.contains("::impl "));
+    // One name is enough for an item with several paths.
+    let named = added().filter(|(path, _)| news.contains(&mention(path)));
+    let named: BTreeSet<_> = named.map(|(path, item)| key(path, item)).collect();
+    for (path, item) in added() {
+        let parent = path.rsplit_once("::").unwrap_or_default().0;
         // The name of a new type or module stands for its content.
         let is_in_new_parent = new.contains_key(parent) && !old.contains_key(parent);
-        if !is_in_new_parent && !news.contains(&mention) {
+        if !is_in_new_parent && !named.contains(&key(path, item)) {
             findings.push(format!(
-                "{path}: write `{mention} in CHANGELOG.md, or move the item into an `internal` module"
+                "{path}: write `{} in CHANGELOG.md, or move the item into an `internal` module",
+                mention(path)
             ));
         }
-        if item.is_exhaustive {
+        if item.is_exhaustive && !released.contains(&key(path, item)) {
             findings
                 .push(format!("{path}: a new type needs `#[non_exhaustive]` or a private field"));
         }
@@ -102,84 +127,67 @@ pub(super) fn compare(old: &Interface, new: &Interface, news: &str) -> Findings 
     findings
 }
 
-fn items_of(name: &str, description: &Value) -> BTreeMap<String, Item> {
-    let mut items = BTreeMap::new();
-    add_content(&description["index"], name, &description["root"], &mut items);
-    items
-}
-
-/// Adds the public content of a module, or the methods and constants of a type.
-fn add_content(index: &Value, path: &str, id: &Value, items: &mut BTreeMap<String, Item>) {
-    let inner = &index[id.to_string()]["inner"];
-    let impls = list(&inner["struct"]["impls"]).iter().chain(list(&inner["enum"]["impls"]));
-    let impls = impls.map(|id| &index[id.to_string()]["inner"]["impl"]);
-    let members = impls.filter(|it| it["trait"].is_null()).flat_map(|it| list(&it["items"]));
-    for id in list(&inner["module"]["items"]).iter().chain(members) {
-        let item = &index[id.to_string()];
-        let import = &item["inner"]["use"];
-        let (name, target) =
-            if import.is_null() { (&item["name"], id) } else { (&import["name"], &import["id"]) };
-        let (Some(name), true) = (name.as_str(), item["visibility"] == "public") else { continue };
-        let definition = &index[target.to_string()];
-        let is_ours = definition["crate_id"] == 0;
-        if import["is_glob"] == true && is_ours {
-            add_content(index, path, target, items);
-        } else if name != "internal" {
-            let path = format!("{path}::{name}");
-            let source = import["source"].as_str().filter(|_| !is_ours).map(str::to_owned);
-            let is_exhaustive = is_exhaustive(index, definition);
-            let id = if is_ours { target } else { id }.to_string();
-            add_content(index, &path, target, items);
-            items.insert(path, Item { id, source, is_exhaustive });
-        }
-    }
-}
-
-fn is_exhaustive(index: &Value, item: &Value) -> bool {
-    let (inner, kind) = (&item["inner"], &item["inner"]["struct"]["kind"]);
-    let mut fields = list(&kind["plain"]["fields"]).iter().chain(list(&kind["tuple"]));
-    let is_open_struct =
-        !kind.is_null() && fields.all(|id| index[id.to_string()]["visibility"] == "public");
-    (is_open_struct || !inner["enum"].is_null())
-        && !list(&item["attrs"]).contains(&json!("non_exhaustive"))
-}
-
-fn list(value: &Value) -> &[Value] {
-    value.as_array().map_or(&[], Vec::as_slice)
+/// The last two segments of a path, and the end of the code span.
+fn mention(path: &str) -> String {
+    let from = path.rmatch_indices("::").nth(1).map_or(0, |(at, _)| at + 2);
+    format!("{}`", &path[from..])
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// A crate with these public enums, and an `internal` module with all of them.
-    fn interface(enums: &[(&str, &[&str])]) -> Interface {
-        let ids: Vec<_> = (2..enums.len() + 2).collect();
-        let module = |name: &str, items: &[usize]| json!({ "name": name, "visibility": "public", "inner": { "module": { "items": items } } });
-        let mut index =
-            json!({ "0": module("a", &[&[1], &ids[..]].concat()), "1": module("internal", &ids) });
-        for (id, (name, attrs)) in ids.iter().zip(enums) {
-            index[id.to_string()] = json!({ "name": name, "visibility": "public", "attrs": attrs, "inner": { "enum": {} } });
+    /// The crate `a` with these public items, and with an `internal` module that has all of them.
+    fn interface(items: &[(&str, Value)]) -> Interface {
+        let ids: Vec<_> = (2..items.len() + 2).collect();
+        let module = |ids: &[usize]| json!({ "module": { "items": ids } });
+        let modules = [("a", module(&[&[1], &ids[..]].concat())), ("internal", module(&ids))];
+        let mut description = json!({ "root": 0 });
+        for (id, (name, inner)) in modules.iter().chain(items).enumerate() {
+            let attrs = if name.starts_with("Open") { vec!["non_exhaustive"] } else { vec![] };
+            description["index"][id.to_string()] = json!({
+                "name": name, "crate_id": 0, "visibility": "public", "attrs": attrs, "inner": inner
+            });
+            description["paths"][id.to_string()] = json!({ "path": ["a", name] });
         }
-        Interface([("a".to_owned(), json!({ "root": 0, "index": index }))].into())
+        Interface([("a".to_owned(), description)].into())
+    }
+
+    fn an_enum() -> Value {
+        json!({ "enum": {} })
+    }
+
+    fn returning(id: usize) -> Value {
+        json!({ "function": { "sig": { "output": { "resolved_path": { "id": id } } } } })
     }
 
     #[test]
-    fn released_paths_remain_and_new_ones_are_announced_and_can_grow() {
-        let old = interface(&[("Old", &[])]);
+    fn released_items_remain_and_new_ones_are_announced_and_can_grow() {
+        let old = interface(&[("Old", an_enum()), ("get", returning(2))]);
         let new = interface(&[
-            ("Closed", &[]),
-            ("Open", &["non_exhaustive"]),
-            ("Silent", &["non_exhaustive"]),
+            ("Closed", an_enum()),
+            ("Open", an_enum()),
+            ("OpenButSilent", an_enum()),
+            ("get", returning(2)),
         ]);
         assert_eq!(compare(&old, &old, ""), [""; 0]);
         assert_eq!(
-            compare(&old, &new, "Silent users get `a::Closed` and `a::Open`."),
+            compare(&old, &new, "`OpenButSilent` users get `a::Closed` and `a::Open`."),
             [
                 "a::Old: a released path must remain",
+                "a::get: the types of a released item must remain",
                 "a::Closed: a new type needs `#[non_exhaustive]` or a private field",
-                "a::Silent: write `a::Silent` in CHANGELOG.md, or move the item into an `internal` module",
+                "a::OpenButSilent: write `a::OpenButSilent` in CHANGELOG.md, or move the item into an \
+                 `internal` module",
             ]
         );
+    }
+
+    #[test]
+    fn a_type_can_be_renamed_if_an_alias_remains() {
+        let old = interface(&[("Old", an_enum()), ("get", returning(2))]);
+        let alias = json!({ "type_alias": { "type": { "resolved_path": { "id": 4 } } } });
+        let new = interface(&[("Old", alias), ("get", returning(4)), ("New", an_enum())]);
+        assert_eq!(compare(&old, &new, "`a::New`"), [""; 0]);
     }
 }

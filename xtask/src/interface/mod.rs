@@ -1,10 +1,13 @@
 //! Checks that this version keeps the interface of the releases, and adds to it only on purpose.
 //!
 //! Three checks complement each other. `cargo-semver-checks` compares the shape of each public item with the
-//! last release. [`items`] covers the paths that this tool ignores: hidden aliases and re-exports of other
-//! crates. [`programs`] finds changed types of parameters.
+//! last release. [`items`] covers what this tool ignores: hidden items, re-exports of other crates, and the types
+//! of parameters and fields. [`programs`] compiles the examples of all releases.
+//!
+//! The features are those of the whole workspace, so an item that moves behind a feature is not noticed.
 
 mod items;
+mod paths;
 mod programs;
 
 use crate::workspace::Workspace;
@@ -33,12 +36,13 @@ pub(crate) fn check(workspace: &Workspace) -> Result<Findings, Failure> {
     let news = changelog.split(last).next().unwrap_or_default();
     let mut findings = items::compare(&old, &new, news);
     for (name, description) in old.promised_descriptions() {
-        let baseline = folder.join("baseline.json");
+        let (baseline, current) = (folder.join("baseline.json"), folder.join("current.json"));
+        fs::write(&current, new.with_visible_aliases(name).to_string())?;
         fs::write(&baseline, description.to_string())?;
         let mut tool = Command::new("cargo-semver-checks");
         // Before 1.0, the version numbers would allow any change.
         tool.args(["semver-checks", "--release-type=patch", "--baseline-rustdoc"]).arg(baseline);
-        tool.arg("--current-rustdoc").arg(new_folder.join(format!("{name}.json")));
+        tool.arg("--current-rustdoc").arg(current);
         let output = tool.output().map_err(|error| format!("cargo-semver-checks: {error}"))?;
         if !output.status.success() {
             let [report, log] =
