@@ -19,7 +19,21 @@ import type {
   Time,
 } from "./engine.js";
 import { isDecision, stateAfter } from "./moments.js";
-import type { Recording } from "./recording.js";
+
+/** The end of a run of the simulator. */
+export interface Recording extends Moments {
+  format: 1;
+  /** The seed of the run, as text, because it can be larger than a number here. */
+  seed: string;
+  /** The command that repeats the run. */
+  command: string;
+  /** When the recording begins and ends, in the time of the whole run. */
+  from: Time;
+  until: Time;
+  electionTimeout: [Time, Time];
+  /** What the simulator found at the end. */
+  failure?: { property: string; text: string };
+}
 
 /** A run with all its steps. */
 export interface Track {

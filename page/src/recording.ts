@@ -3,25 +3,11 @@
  * its own runs, but cannot change them. `driftless sim --seed N --record FILE` writes one.
  */
 
-import type { Moments, Run, State, Time } from "./engine.js";
-import { type Track, trackOf } from "./history.js";
+import type { Run, State } from "./engine.js";
+import { type Recording, type Track, trackOf } from "./history.js";
 import { stateAfter } from "./moments.js";
 import { label, say, sayEntry } from "./say.js";
 import { t } from "./text.js";
-
-export interface Recording extends Moments {
-  format: 1;
-  /** The seed of the run, as text, because it can be larger than a number here. */
-  seed: string;
-  /** The command that repeats the run. */
-  command: string;
-  /** When the recording begins and ends, in the time of the whole run. */
-  from: Time;
-  until: Time;
-  electionTimeout: [Time, Time];
-  /** What the simulator found at the end. */
-  failure?: { property: string; text: string };
-}
 
 /** The recording cannot be shown. The message says why, in the language of the page. */
 export class RecordingError extends Error {}

@@ -16,6 +16,7 @@ mod page;
 mod paper;
 mod readme;
 mod release;
+mod rule_mutation_table;
 mod rule_mutations;
 mod search;
 mod site;

@@ -5,7 +5,7 @@
 //! `docs/learners/paper.tsv` lists the rules. `// Rule AE.3: …` cites one in the code.
 //! `xtask/rule_mutations.toml` contains the mutations (see `rule_mutations`).
 
-use crate::rule_mutations::{self, Mutation};
+use crate::rule_mutation_table::{self, Mutation};
 use crate::source;
 use crate::workspace::Workspace;
 use crate::{Failure, Findings};
@@ -93,7 +93,7 @@ impl Paper {
             }
         }
         let rules = parse_rules(&workspace.read(RULES)?)?;
-        Ok(Self { rules, code, tests, mutations: rule_mutations::read(workspace)? })
+        Ok(Self { rules, code, tests, mutations: rule_mutation_table::read(workspace)? })
     }
 
     /// The place of the rule's test, and the folder and the name of its package.
@@ -116,7 +116,7 @@ impl Paper {
             if !self.mutations.iter().any(|mutation| mutation.rule == rule.id) {
                 findings.push(format!(
                     "{}: rule {} has no mutation, which would show that its test can fail",
-                    rule_mutations::TABLE,
+                    rule_mutation_table::TABLE,
                     rule.id
                 ));
             }
@@ -125,11 +125,13 @@ impl Paper {
             if !self.rules.iter().any(|rule| rule.id == mutation.rule) {
                 findings.push(format!(
                     "{}: there is no rule {}",
-                    rule_mutations::TABLE,
+                    rule_mutation_table::TABLE,
                     mutation.rule
                 ));
             } else if let Some(place) = self.code_of(&mutation.rule) {
-                findings.extend(mutation.mismatch(place, &workspace.read(&place.file)?));
+                findings.extend(
+                    mutation.mismatch((&place.file, place.line), &workspace.read(&place.file)?),
+                );
             }
         }
         Ok(findings)
@@ -231,11 +233,6 @@ impl Paper {
 }
 
 impl Place {
-    #[cfg(test)]
-    pub(crate) fn at(file: &str, line: usize) -> Self {
-        Self { file: file.to_owned(), line, item: String::new() }
-    }
-
     /// A link to the file, with the name of the function. A line number would change too often.
     fn link(&self) -> String {
         let short = self.file.trim_start_matches("crates/").replacen("/src/", "/", 1);

@@ -3,9 +3,9 @@
 import type { App } from "../app.js";
 import { type Child, h, type Node } from "../dom.js";
 import { tell } from "../facts.js";
+import type { Recording } from "../history.js";
 import type { Lesson } from "../lesson.js";
 import { messageBehind } from "../messages.js";
-import type { Recording } from "../recording.js";
 import { rich, t, story as texts } from "../text.js";
 import { card } from "./card.js";
 
