@@ -31,23 +31,23 @@ impl Interface {
         Ok(Self(crates))
     }
 
-    /// The paths outside of helper crates and `internal` modules.
+    /// The paths outside of helper crates and `internal` modules. A type that is re-exported from such a module of
+    /// another crate is promised with its content.
     fn promised_items(&self) -> BTreeMap<String, Item> {
         let promised = self.0.iter().filter(|(name, _)| !HELPER_CRATES.contains(&name.as_str()));
-        promised.flat_map(|(name, description)| items_of(name, description)).collect()
-    }
-
-    /// The description of a crate in which aliases are neither hidden nor deprecated. `cargo-semver-checks` would
-    /// take the former name of a renamed item for removed.
-    pub(super) fn with_visible_aliases(&self, name: &str) -> Value {
-        let mut description = self.0.get(name).cloned().unwrap_or_default();
-        for item in description["index"].as_object_mut().into_iter().flat_map(|it| it.values_mut())
-        {
-            if ["use", "type_alias"].iter().any(|kind| item["inner"].get(kind).is_some()) {
-                (item["attrs"], item["deprecation"]) = (json!([]), Value::Null);
+        let all = promised.flat_map(|(name, description)| items_of(name, description));
+        let (internal, mut items): (BTreeMap<_, _>, BTreeMap<_, _>) =
+            all.partition(|(path, _)| path.split("::").any(|segment| segment == "internal"));
+        let sources =
+            items.iter().filter_map(|(path, it)| Some((path.clone(), it.source.clone()?)));
+        for (path, source) in sources.collect::<Vec<_>>() {
+            for (inner, item) in &internal {
+                if let Some(member) = inner.strip_prefix(&format!("{source}::")) {
+                    items.insert(format!("{path}::{member}"), item.clone());
+                }
             }
         }
-        description
+        items
     }
 
     /// The description of each crate. In a helper crate, the items that are not re-exported are hidden, so

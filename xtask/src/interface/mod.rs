@@ -36,13 +36,12 @@ pub(crate) fn check(workspace: &Workspace) -> Result<Findings, Failure> {
     let news = changelog.split(last).next().unwrap_or_default();
     let mut findings = items::compare(&old, &new, news);
     for (name, description) in old.promised_descriptions() {
-        let (baseline, current) = (folder.join("baseline.json"), folder.join("current.json"));
-        fs::write(&current, new.with_visible_aliases(name).to_string())?;
+        let baseline = folder.join("baseline.json");
         fs::write(&baseline, description.to_string())?;
         let mut tool = Command::new("cargo-semver-checks");
         // Before 1.0, the version numbers would allow any change.
         tool.args(["semver-checks", "--release-type=patch", "--baseline-rustdoc"]).arg(baseline);
-        tool.arg("--current-rustdoc").arg(current);
+        tool.arg("--current-rustdoc").arg(new_folder.join(format!("{name}.json")));
         let output = tool.output().map_err(|error| format!("cargo-semver-checks: {error}"))?;
         if !output.status.success() {
             let [report, log] =

@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
 /// An item that a program can name.
+#[derive(Clone)]
 pub(super) struct Item {
     /// The key of its definition in the index of its crate. Aliases have the key of their target.
     pub(super) id: String,
@@ -17,7 +18,7 @@ pub(super) struct Item {
     pub(super) is_exhaustive: bool,
 }
 
-/// The items outside of `internal` modules, by their paths. The implementation of a trait is an item too, such as
+/// The items of a crate, by their paths. The implementation of a trait is an item too, such as
 /// `a::Type::impl Debug`.
 pub(super) fn items_of(name: &str, description: &Value) -> BTreeMap<String, Item> {
     let mut reader = Reader { description, items: BTreeMap::new() };
@@ -68,7 +69,7 @@ impl<'a> Reader<'a> {
                 self.add_content(path, target);
             } else if !is_ours {
                 self.add(format!("{path}::{name}"), id, import["source"].as_str());
-            } else if name != "internal" {
+            } else {
                 self.add(format!("{path}::{name}"), target, None);
                 self.add_content(&format!("{path}::{name}"), target);
             }
