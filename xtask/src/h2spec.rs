@@ -88,7 +88,7 @@ fn install(folder: &Path) -> Result<PathBuf, Failure> {
 struct Case {
     section: String,
     title: String,
-    /// What was expected and what happened, if it has failed or was skipped.
+    /// The expected and the actual result, if the case has failed or was skipped.
     failure: Option<String>,
 }
 

@@ -11,7 +11,7 @@ use crate::{Failure, Findings};
 use packages::{HARNESS, PRODUCTS};
 use std::fmt::Write as _;
 
-/// What an example may import: the packages for users, to run a state machine and to test it.
+/// An example may import the packages for users, to run a state machine and to test it.
 const EXAMPLE_IMPORTS: &[&str] = &["driftless", "driftless-sim"];
 
 /// The packages that the simulator runs, and the simulator. Their results depend only on the seed:

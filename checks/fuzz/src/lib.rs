@@ -1,4 +1,4 @@
-//! What the fuzz targets have in common: each checks one parser with any input.
+//! The common code of the fuzz targets. Each checks one parser with any input.
 
 pub mod backup_log;
 pub mod codec;

@@ -1,4 +1,4 @@
-//! What a typed state machine and its clients decode: requests, entries, results and snapshots.
+//! The inputs that a typed state machine and its clients decode: requests, entries, results and snapshots.
 
 use bytes::Bytes;
 use driftless_codec::{Version, Versions};

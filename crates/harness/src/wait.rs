@@ -20,7 +20,7 @@ pub fn eventually<T>(what: &str, mut found: impl FnMut() -> Option<T>) -> T {
     }
 }
 
-/// The same as [`eventually`], in a Tokio runtime.
+/// Like [`eventually`], in a Tokio runtime.
 pub async fn eventually_async<T>(what: &str, mut found: impl AsyncFnMut() -> Option<T>) -> T {
     let deadline = Instant::now() + TIMEOUT;
     loop {

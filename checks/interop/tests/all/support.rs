@@ -20,7 +20,7 @@ impl Cluster {
         Self::start(&driftless(), &["serve"], members)
     }
 
-    /// The same with etcd; see [`etcd`] for its program.
+    /// Starts a cluster of etcd; see [`etcd`] for its program.
     pub(crate) fn etcd(program: &Path, members: usize) -> Self {
         Self::start(program, &[], members)
     }

@@ -35,7 +35,7 @@ impl Etcdctl {
         succeeded(&self.run(arguments))
     }
 
-    /// The same for a membership change.
+    /// Runs a command that changes the members.
     #[track_caller]
     fn changes(&self, arguments: &[&str]) -> String {
         succeeded(&crate::common::once_healthy(|| self.run(arguments)))

@@ -96,7 +96,7 @@ fn is_health_check(method: Method) -> bool {
     method.service() == "grpc.health.v1.Health"
 }
 
-/// What a ready member answers.
+/// The answers of a ready member.
 struct Expected(Vec<(Method, Outcome)>);
 
 impl Expected {

@@ -17,7 +17,7 @@ const VERSIONS: [&str; 3] = ["etcd-3.5", "etcd-3.6", "etcd"];
 enum Mishap {
     /// A voter is down during the rollout.
     Down,
-    /// The same, and another member is replaced before it returns.
+    /// A member is down, and another member is replaced before it returns.
     DownAndReplaced,
     /// A member was replaced while etcd ran.
     ReplacedBefore,

@@ -18,7 +18,7 @@ fn frequent_snapshots(id: NodeId) -> NodeOptions {
     }
 }
 
-/// The same, but the log keeps no entries for followers.
+/// Options with which the log keeps no entries for followers.
 fn short_log(id: NodeId) -> NodeOptions {
     let mut options = frequent_snapshots(id);
     options.raft.catch_up_entries_max = 5;

@@ -21,7 +21,7 @@ use std::sync::Arc;
 const USERS: [&str; 3] = ["alice", "bob", "carol"];
 const ROLES: [&str; 3] = ["r1", "r2", "r3"];
 
-/// What the answers of a run have shown at least once.
+/// The cases that the answers of a run have shown at least once.
 #[derive(Default, Debug)]
 struct Seen {
     values: usize,

@@ -22,9 +22,9 @@ const COMMAND_TIMEOUT_MS: u64 = 5_000;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Fault {
     Election,
-    /// The leader continues for a moment. What it appends is committed afterwards.
+    /// The leader continues for a moment. Its new entries are committed afterwards.
     NoMajority,
-    /// The same while a client tries to renew.
+    /// The majority is lost while a client tries to renew.
     NoMajorityAndRenewal,
     RestartOfAll,
     /// The leader stays, but no process runs.

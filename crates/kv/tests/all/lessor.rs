@@ -30,7 +30,7 @@ fn run(lessor: &mut Lessor, from_ms: u64, until_ms: u64) -> Vec<(u64, LeaseComma
     run_with(lessor, from_ms, until_ms, &mut Cluster::default())
 }
 
-/// What executes the commands.
+/// The executor of the commands.
 #[derive(Default)]
 struct Cluster {
     /// The time between the proposal and the result.
@@ -41,7 +41,7 @@ struct Cluster {
     most_in_flight: usize,
 }
 
-/// The same with this cluster. It returns the commands with the times at which they are executed.
+/// Runs the lessor with this cluster, and returns the commands with the times at which they are executed.
 fn run_with(
     lessor: &mut Lessor,
     from_ms: u64,

@@ -32,7 +32,7 @@ enum Mistake {
     SkipTermCheck,
 }
 
-/// What a client knows about its lease.
+/// A client's knowledge of its lease.
 #[derive(Clone, Copy, Debug)]
 struct Held {
     granted_at: Time,

@@ -26,7 +26,7 @@ fn elected_leader() -> Member {
     me
 }
 
-/// The same with these settings.
+/// An elected leader with these settings.
 fn elected_leader_with(set: impl FnOnce(&mut Config)) -> Member {
     let mut config = Config { pre_vote: false, check_quorum: false, ..Config::new(ME) };
     set(&mut config);

@@ -1,4 +1,4 @@
-//! What callers without a user can make a member hold.
+//! The memory that unauthenticated clients can make a member hold.
 
 use crate::auth::{enable, limits};
 use crate::http2::{call, connect};

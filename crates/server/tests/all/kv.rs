@@ -337,7 +337,7 @@ async fn the_deadline_of_a_call_is_respected() {
     assert!(matches!(status.code(), Code::DeadlineExceeded | Code::Cancelled), "{status:?}");
 }
 
-/// The same value, 1,600 times.
+/// Reads one value 1,600 times.
 #[tokio::test]
 async fn a_response_that_is_too_large_is_refused() {
     let server = start().await;

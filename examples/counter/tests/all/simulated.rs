@@ -1,4 +1,4 @@
-//! The same counter in simulated clusters, with network partitions, power failures, full and
+//! The counter in simulated clusters, with network partitions, power failures, full and
 //! corrupted disks, and clock jumps. The histories of all clients must be linearizable.
 
 #[path = "../../src/machine.rs"]

@@ -22,7 +22,7 @@ struct File {
 type Overwritten = (usize, Vec<u8>);
 
 impl Disk {
-    /// What the next process finds after a crash of this one. Later writes do not reach the copy.
+    /// The files that the next process finds after a crash of this one. Later writes do not reach the copy.
     pub(crate) fn copy(&self) -> Self {
         Self(Arc::new(Mutex::new(self.0.lock().unwrap().clone())))
     }

@@ -34,7 +34,7 @@ pub struct Batch {
 /// A key, and the [revision](Store::revision) at which a client began to watch it.
 pub type Watched = (Bytes, u64);
 
-/// What a batch of version 1 needs to know of its connection.
+/// The settings of its connection that a batch of version 1 needs.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Scope {
     /// The database that is selected at its start.

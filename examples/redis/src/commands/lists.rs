@@ -111,7 +111,7 @@ impl Pop {
         }
     }
 
-    /// Runs it without waiting.
+    /// Runs the command without waiting.
     pub(super) fn run(self, writer: &mut Writer) -> Result {
         let mut lists =
             self.keys.iter().map(|key| Ok(writer.view().get::<List>(key)?.map(|_| key)));

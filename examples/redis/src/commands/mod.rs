@@ -30,7 +30,7 @@ use std::sync::LazyLock;
 
 type Write = fn(&mut Writer, &[Bytes]) -> Result;
 
-/// What a command needs, and its function.
+/// The requirements of a command, and its function.
 #[derive(Clone, Copy)]
 pub(crate) enum Run {
     /// Nothing of the store.

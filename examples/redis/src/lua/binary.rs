@@ -3,7 +3,7 @@
 use super::Meter;
 use mlua::{IntoLuaMulti, Lua, MultiValue, Table, Value};
 
-/// What it costs to convert one field, without its bytes.
+/// The cost of converting one field, without its bytes.
 const FIELD_INSTRUCTIONS: usize = 20;
 
 /// An operation of `bit`. Its operands are rounded, and taken modulo 2^32.

@@ -11,9 +11,9 @@ use serde_json::Value as Json;
 
 /// The deepest nesting of a reply. A table may contain itself.
 const LEVELS_MAX: usize = 100;
-/// What it costs to convert one value, without its bytes.
+/// The cost of converting one value, without its bytes.
 const VALUE_INSTRUCTIONS: usize = 10;
-/// What it costs since version 1 to find out which kind of reply a table is.
+/// The cost, since version 1, of finding out which kind of reply a table is.
 const TABLE_INSTRUCTIONS: usize = 50;
 
 pub(super) fn strings(lua: &Lua, strings: &[Bytes]) -> mlua::Result<Value> {

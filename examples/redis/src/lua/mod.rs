@@ -30,7 +30,7 @@ const MEMORY_BYTES_MAX: usize = 64 << 20;
 const SOURCE_BYTES_MAX: usize = 64 << 10;
 /// The instructions between two checks of the limit.
 const HOOK_INSTRUCTIONS: u32 = 1000;
-/// What it costs to start an interpreter, and to call a command.
+/// The costs of starting an interpreter, and of calling a command.
 const START_INSTRUCTIONS: usize = 10_000;
 const COMMAND_INSTRUCTIONS: usize = 100;
 

@@ -1,4 +1,4 @@
-//! What a client has said about itself: its password, its protocol and its name.
+//! The identity of a client: its password, its protocol and its name.
 
 use super::introspection;
 use crate::commands::{keyword, unknown_subcommand};

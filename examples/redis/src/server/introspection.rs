@@ -1,4 +1,4 @@
-//! What a member says about itself and the cluster: `HELLO`, `INFO`, `CONFIG`, `COMMAND` and `SENTINEL`.
+//! The commands that describe a member and the cluster: `HELLO`, `INFO`, `CONFIG`, `COMMAND` and `SENTINEL`.
 //!
 //! Every member accepts writes, so every member calls itself a master.
 
@@ -35,7 +35,7 @@ pub(super) fn role() -> Reply {
     Reply::Array(vec![Reply::string("master"), Reply::Integer(0), Reply::Array(Vec::new())])
 }
 
-/// What this member knows, without a question to the others.
+/// The view of this member, without a question to the others.
 pub(super) fn info(server: &Server, wanted: &[Bytes]) -> Reply {
     let status = server.member.status();
     let (version, process) = (env!("CARGO_PKG_VERSION"), std::process::id());

@@ -70,7 +70,7 @@ const LOCAL: &[Row<Local>] = &[
     ("watch", -2, Local::Watch),
 ];
 
-/// What follows when the batch is done.
+/// The step that follows when the batch is done.
 enum Next {
     Request(Vec<Bytes>),
     Refusal(ProtocolError),

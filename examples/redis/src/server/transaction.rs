@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 
 /// The limit for the requests of a transaction together with its watched keys.
 const TRANSACTION_BYTES_MAX: usize = Limits::AUTHENTICATED.bytes;
-/// What an argument or a watched key needs in the log besides its bytes.
+/// The space that an argument or a watched key needs in the log besides its bytes.
 pub(super) const ARGUMENT_BYTES: usize = 16;
 
 /// Requests for the store, in RESP.
@@ -46,7 +46,7 @@ pub(super) fn since(request: &[Bytes]) -> u32 {
     commands::row(&request[0]).map_or(0, |(_, since)| *since)
 }
 
-/// What a client has begun for its next `EXEC`.
+/// The commands and watched keys of a client for its next `EXEC`.
 #[derive(Default)]
 pub(super) struct Transaction {
     /// The revision for each database and key.

@@ -67,7 +67,7 @@ pub enum Command {
     ExpireIn(u8, Bytes),
 }
 
-/// What wakes the clients that wait.
+/// The event that wakes the clients that wait.
 #[derive(Debug, Serialize, Deserialize)]
 pub enum Event {
     /// A list was created, in this database and under this key.
@@ -240,7 +240,7 @@ macro_rules! types {
 }
 types!(String: Bytes, Hash: Table<Bytes>, SortedSet: SortedSet, List: List, Set: Set);
 
-/// What a batch has cost so far, in instructions of Lua. Commands add what their arguments and replies
+/// The cost of a batch so far, in instructions of Lua. Commands add what their arguments and replies
 /// do not show.
 #[derive(Debug, Default)]
 pub(crate) struct Work(Cell<u64>);

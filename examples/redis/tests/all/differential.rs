@@ -1,4 +1,4 @@
-//! The same requests go to this server and to Redis, and every reply is compared.
+//! Identical requests go to this server and to Redis, and every reply is compared.
 
 use crate::generator::{self, Request, pick};
 use crate::support::{Client, Cluster, RealRedis, Reply, encoded};

@@ -48,7 +48,7 @@ fn a_member_without_a_majority_gives_no_answer_that_could_be_wrong() {
     assert!(client.ask("EXEC").starts_with("-EXECABORT"));
 }
 
-/// What one connection has sent to its own log, and what it was told.
+/// The values that one connection has sent to its own log, and the replies.
 #[derive(Default)]
 struct History {
     acknowledged: Vec<u64>,

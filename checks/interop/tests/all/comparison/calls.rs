@@ -108,7 +108,7 @@ impl Member {
         Self { url: url.to_owned(), channel, token: None }
     }
 
-    /// The same connection for calls with a token. Without a user, it is empty.
+    /// This connection, for calls with a token. Without a user, it is empty.
     pub(super) fn with_token(&self, token: &str) -> Self {
         let token = (!token.is_empty()).then(|| token.parse().expect("a token is ASCII"));
         Self { url: self.url.clone(), channel: self.channel.clone(), token }

@@ -21,7 +21,7 @@ const METHODS: &str = include_str!("../../../../../crates/api/src/generated/meth
 enum Way {
     /// A path below `/v3/`, and the request.
     Json(&'static str, &'static str),
-    /// The same, for the first response on a stream.
+    /// Compares the first response on a stream.
     JsonStream(&'static str, &'static str),
     /// The gateway does not have it.
     Grpc,

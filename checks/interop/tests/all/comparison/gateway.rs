@@ -108,7 +108,7 @@ async fn call(url: &str, method: &str, path: &str, body: &str) -> (u16, Value) {
     receive(send(url, method, path, body).await, path).await
 }
 
-/// The same for a POST request with a token.
+/// Sends a POST request with a token.
 pub(super) async fn call_as(url: &str, token: &str, path: &str, body: &str) -> (u16, Value) {
     receive(send_as(url, token, "POST", path, body).await, path).await
 }

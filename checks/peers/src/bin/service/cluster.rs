@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use tempfile::TempDir;
 use tokio::runtime;
 
-/// What a member knows. 0 stands for none.
+/// The status of a member. 0 stands for none.
 #[derive(Clone, Copy)]
 pub struct Status {
     pub term: u64,

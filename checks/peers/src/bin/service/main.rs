@@ -31,7 +31,7 @@ const FEW_OBJECTS: usize = 10_240;
 /// The longest wait is measured until each member has completed this many snapshots.
 const SNAPSHOTS: usize = 3;
 
-/// What a member of any implementation is started with.
+/// The settings of a member of any implementation.
 struct Settings {
     id: u64,
     peers: BTreeMap<u64, String>,

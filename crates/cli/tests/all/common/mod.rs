@@ -185,7 +185,7 @@ impl Client {
         succeeded(&self.run(arguments))
     }
 
-    /// The same for a membership change.
+    /// Runs a command that changes the members.
     #[track_caller]
     pub(crate) fn changes(&self, arguments: &[&str]) -> String {
         succeeded(&once_healthy(|| self.run(arguments)))

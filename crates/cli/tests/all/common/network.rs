@@ -19,7 +19,7 @@ pub(crate) struct Network {
     state: Arc<Mutex<State>>,
 }
 
-/// What happens to a connection.
+/// The fate of a connection.
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum Fault {
     /// It is closed, as by a firewall that rejects packets.

@@ -1,4 +1,4 @@
-//! What a restart begins with: the initial state, the newest snapshot, and the log after it.
+//! The sources of the state after a restart: the initial state, the newest snapshot, and the log after it.
 
 use super::{Command, Counter, Members, until};
 use driftless::{App, Context, Queries};

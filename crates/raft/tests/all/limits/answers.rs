@@ -71,7 +71,7 @@ fn a_rejection_from_before_the_probe_is_ignored() {
     assert_eq!((match_and_next(&me), bob(&me).flow()), ((3, 5), &Flow::Probe { sent: false }));
 }
 
-/// The same with a log that is compacted up to entry 4. Bob has stored `stored_by_bob` entries.
+/// A leader with a log that is compacted up to entry 4. Bob has stored `stored_by_bob` entries.
 fn compacted(stored_by_bob: u64) -> Member {
     let mut me = elected_leader(|_| {});
     me.step(Input::Propose { count: 5 });

@@ -23,7 +23,7 @@ const CLUSTER: &str = "released-jobs";
 const PEER_PORTS: [u16; 3] = [29901, 29902, 29903];
 const CALL_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// What clients saw before the cluster was stopped.
+/// The values that clients saw before the cluster was stopped.
 #[derive(Deserialize)]
 struct Expected {
     /// At the time of the snapshots and the export.
