@@ -12,7 +12,7 @@ use driftless_kv::{Command, DeleteRangeRequest, PutRequest};
 use driftless_server::grpc::{CallMetadata, MessageBuffer, Method};
 use driftless_server::pb::{self, client::KvClient, watch_request::RequestUnion};
 use driftless_server::service::{Call, Requests};
-use driftless_server::{Backend as _, Status};
+use driftless_server::{Backend as _, ConnectionLimits, Limits, Status};
 use prost::Message;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -342,7 +342,12 @@ async fn users(count: usize) {
 }
 
 async fn connections(count: usize) {
-    let server = start().await;
+    // On a slow machine, the timers of all connections could expire during a measurement.
+    let day = Duration::from_secs(24 * 3600);
+    let (first_word, write_timeout, ping_interval) = (day, day, day);
+    let limits =
+        ConnectionLimits { first_word, write_timeout, ping_interval, ..Default::default() };
+    let server = start_with(Limits::default(), limits).await;
     let mut clients = Vec::new();
     measure("open a connection", count, async {
         for _ in 0..count {
