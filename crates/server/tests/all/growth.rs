@@ -3,7 +3,9 @@
 //! The test runs itself under Callgrind, which counts instructions. So it does not depend on the speed of the
 //! machine, and sees every loop, also one that a later change adds.
 
-use crate::support::{Server, put_command, put_request, range_request, start, watch_request};
+use crate::support::{
+    Server, put_command, put_request, range_request, start, start_with, watch_request,
+};
 use bytes::Bytes;
 use driftless_harness::report_skipped;
 use driftless_kv::auth::{AuthCommand, Permission};
