@@ -40,7 +40,8 @@ impl Interface {
             all.partition(|(path, _)| path.split("::").any(|segment| segment == "internal"));
         let sources =
             items.iter().filter_map(|(path, it)| Some((path.clone(), it.source.clone()?)));
-        for (path, source) in sources.collect::<Vec<_>>() {
+        let moved: Vec<_> = sources.filter(|(_, source)| internal.contains_key(source)).collect();
+        for (path, source) in moved {
             for (inner, item) in &internal {
                 if let Some(member) = inner.strip_prefix(&format!("{source}::")) {
                     items.insert(format!("{path}::{member}"), item.clone());
