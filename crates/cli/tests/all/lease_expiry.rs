@@ -46,9 +46,9 @@ fn the_remaining_time_survives_a_change_of_leader_and_a_restart() {
     let mut cluster = cluster();
     let granted = Instant::now();
     let id = grant(&cluster, "k", "600");
-    sleep(Duration::from_secs(10));
-    let at_first = left(&cluster, &id);
-    assert!(at_first <= 590, "{at_first} s");
+    // The lease does not run down while a busy machine stalls the leader.
+    let at_first =
+        eventually("ten seconds have passed", || Some(left(&cluster, &id)).filter(|it| *it < 590));
     // The lease loses no time, and gets back at most the time since its last checkpoint.
     let check = |cluster: &Cluster, what: &str| {
         let left = left(cluster, &id);

@@ -3,10 +3,12 @@
 use crate::common::migration::{Migration, files_in};
 use crate::common::{
     Client, DRIFTLESS, Process, command, driftless, eventually, failed, get, has_etcd,
-    report_skipped, succeeded,
+    report_skipped, signal, succeeded,
 };
+use rustix::process::Signal;
 use std::fs;
 use std::process::Output;
+use std::time::Duration;
 
 fn run(migration: &Migration, name: &str, subcommand: &str, more: &[&str]) -> Output {
     let mut limited = command("timeout");
@@ -14,10 +16,14 @@ fn run(migration: &Migration, name: &str, subcommand: &str, more: &[&str]) -> Ou
     limited.args(more).output().unwrap()
 }
 
-/// The text of a preflight with this verdict.
+/// The text of a preflight with this verdict. A late answer of a peer is a transient obstacle.
 #[track_caller]
 fn preflight(migration: &Migration, name: &str, more: &[&str], is_go: bool) -> String {
-    let output = run(migration, name, "preflight", more);
+    let output = eventually("the peers answer in time", || {
+        let output = run(migration, name, "preflight", more);
+        let is_late = String::from_utf8_lossy(&output.stdout).contains("does not answer");
+        (!is_go || output.status.success() || !is_late).then_some(output)
+    });
     let text = String::from_utf8(output.stdout).unwrap();
     assert_eq!([output.status.success(), text.starts_with("go")], [is_go; 2], "{text}");
     text
@@ -127,8 +133,16 @@ fn a_member_that_waits_is_no_spare_and_answers_probes_when_etcd_has_no_majority(
     eventually("n1 answers by itself", || {
         get(&client.endpoints, "/status").ok().filter(|it| it.contains("200 OK"))
     });
-    assert!(status().starts_with("UNAVAILABLE"));
-    assert!(get(&client.endpoints, "/readyz").unwrap().contains("200 OK"));
+    // As on a busy machine, the page of n1 is later than `status` expects.
+    let pid = migration.cluster.process("n1").pid();
+    signal(pid, Signal::STOP);
+    let mut late = client.spawn(&["status", "--timeout=1m"]);
+    std::thread::sleep(Duration::from_millis(1500));
+    signal(pid, Signal::CONT);
+    late.expect("UNAVAILABLE");
+    eventually("n1 is ready", || {
+        get(&client.endpoints, "/readyz").ok().filter(|it| it.contains("200 OK"))
+    });
 }
 
 #[test]

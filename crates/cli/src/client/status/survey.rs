@@ -58,7 +58,17 @@ pub(super) async fn survey(connection: &Connection, cluster: &Cluster) -> Result
                 .unwrap_or_else(|_| report.members.iter().map(listed).collect())
         }
         Some((_, page)) => page.report.members.iter().map(listed).collect(),
-        None => member_list(cluster, "status").await?,
+        None => {
+            // A member that does not serve yet answers no calls, so its late page is the only list.
+            let late = async {
+                let first = first_report(&caller, cluster.endpoints(), cluster.timeout()).await;
+                first.map(|(_, page)| page.report).filter(|report| !serves(report))
+            };
+            tokio::select! {
+                members = member_list(cluster, "status") => members?,
+                Some(report) = late => report.members.iter().map(listed).collect(),
+            }
+        }
     };
     let urls = members.iter().flat_map(|member| &member.client_urls);
     let everyone: Vec<Endpoint> = urls.filter_map(|url| url.parse().ok()).collect();
