@@ -1,7 +1,7 @@
 //! `driftless-redis serve`: one member and its port for clients.
 
 use clap::builder::NonEmptyStringValueParser;
-use driftless::{Builder, NodeId, NodeOptions, Tls, TlsOptions, Typed};
+use driftless::{Builder, NodeId, Tls, TlsOptions, Typed};
 use driftless_redis::Store;
 use driftless_redis::server::{Address, COMMAND_BYTES_MAX, Server};
 use std::error::Error;
@@ -115,7 +115,7 @@ async fn serve(options: Options) -> Result<(), Box<dyn Error>> {
     let mut builder =
         Builder::new(NodeId(id), options.name.as_str(), options.dir, Typed::<Store>::new())
             // This concerns only a member that was started with `--replace-lost-disk`.
-            .options(NodeOptions { readmit_lost_disks: true, ..NodeOptions::new(NodeId(id)) })
+            .readmit_lost_disks()
             .members(options.peers.iter().map(Address::to_string))
             .listen(own(&options.peers))
             .election_timeout(Duration::from_millis(options.election_timeout_ms))

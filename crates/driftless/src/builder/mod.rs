@@ -81,6 +81,8 @@ pub struct Builder<M> {
     is_closed: bool,
     listen: Option<String>,
     pub(crate) options: NodeOptions,
+    /// The calls of setters so far, which `options` includes.
+    setters: Vec<options::Setter>,
     /// Whether the heartbeat interval was set, and does not follow the election timeout.
     pub(crate) has_heartbeat_interval: bool,
     log_options: Option<LogOptions>,
@@ -130,6 +132,7 @@ impl<M: StateMachine> Builder<M> {
             is_closed: false,
             listen: None,
             options: NodeOptions::new(node_id),
+            setters: Vec::new(),
             has_heartbeat_interval: false,
             log_options: None,
             origin: Origin::Bootstrap,
@@ -217,16 +220,6 @@ impl<M: StateMachine> Builder<M> {
     #[must_use]
     pub fn replace_lost_disk(mut self) -> Self {
         self.origin = Origin::ReplaceDisk;
-        self
-    }
-
-    /// Sets all limits and timeouts, also those that other methods have set before. The builder
-    /// sets the member's ID in them.
-    #[must_use]
-    pub fn options(mut self, options: NodeOptions) -> Self {
-        self.options = options;
-        self.has_heartbeat_interval = false;
-        self.options.raft.id = self.node_id;
         self
     }
 

@@ -6,7 +6,8 @@ use crate::handle::Handle;
 use crate::metrics::Metrics;
 use crate::metrics_text::MetricsText;
 use driftless_node::machine::StateMachine;
-use driftless_node::{MemberKind, Status};
+use driftless_node::raft::NodeId;
+use driftless_node::{Comparison, MemberKind, Status};
 
 impl<M: StateMachine> Handle<M> {
     /// The [`status`](Self::status), the [`metrics`](Self::metrics) and the
@@ -20,6 +21,7 @@ impl<M: StateMachine> Handle<M> {
         write_role(&mut text, &status, followers.is_some(), kind == Some(MemberKind::Learner));
         write_positions(&mut text, &status);
         write_followers(&mut text, &followers.unwrap_or_default());
+        write_verdict(&mut text, verdict(&self.watch_comparison().borrow(), status.node_id));
         write_counters(&mut text, &metrics);
         write_durations(&mut text, &metrics);
         text.finish()
@@ -66,6 +68,24 @@ fn write_followers(text: &mut MetricsText, followers: &[Follower]) {
         for follower in followers {
             text.sample(name, &format!("member=\"{}\"", follower.id.0), value(follower));
         }
+    }
+}
+
+/// The result of the comparisons for `member`, as a value of the label `verdict`.
+pub(crate) fn verdict(comparison: &Comparison, member: NodeId) -> &'static str {
+    match comparison {
+        Comparison { differing, .. } if differing.contains(&member) => "diverged",
+        Comparison { is_undecided: true, .. } => "undecided",
+        Comparison { is_confirmed: true, .. } => "confirmed",
+        _ => "unconfirmed",
+    }
+}
+
+fn write_verdict(text: &mut MetricsText, current: &str) {
+    let name = "driftless_comparison_verdict";
+    text.head(name, "gauge", "1 for the result of comparing this member's state with the others.");
+    for verdict in ["unconfirmed", "confirmed", "diverged", "undecided"] {
+        text.sample(name, &format!("verdict=\"{verdict}\""), u8::from(verdict == current));
     }
 }
 

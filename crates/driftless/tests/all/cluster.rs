@@ -268,6 +268,7 @@ async fn a_leader_whose_state_differs_refuses_requests_until_it_has_recovered() 
     std::fs::create_dir(&obstacle).unwrap();
     handle.reader().lock().unwrap()[0] = "wrong".into();
     comparison.wait_for(|it| it.differing.contains(&leader)).await.unwrap();
+    assert!(handle.prometheus().contains("comparison_verdict{verdict=\"diverged\"} 1\n"));
     assert_eq!(handle.read_barrier(soon()).await, Err(RequestError::Corrupt));
     assert_eq!(handle.propose("no".into(), soon()).await.unwrap_err(), RequestError::Corrupt);
     let other = running[leader.0 as usize % 3].handle();

@@ -137,11 +137,12 @@ async fn metrics_have_the_names_and_types_of_the_server() {
     let snapshot = handle.snapshot().await.unwrap();
     let text = handle.prometheus();
     let manual = include_str!("../../../../docs/operators/metrics.md");
+    let library_manual = include_str!("../../../../docs/library/operating.md");
     let (mut family, mut values) = ("?", BTreeMap::new());
     for line in text.lines().filter(|line| !line.starts_with("# HELP ")) {
         if let Some((name, kind)) = line.strip_prefix("# TYPE ").and_then(|it| it.split_once(' ')) {
             let is_known = manual.contains(&format!("| `{name}` | {kind} |"));
-            assert!(is_known || name.starts_with("driftless_follower_"), "{line}");
+            assert!(is_known || library_manual.contains(&format!("| `{name}` |")), "{line}");
             family = name;
         } else {
             let (series, value) = line.split_once(' ').unwrap();
@@ -164,9 +165,12 @@ async fn metrics_have_the_names_and_types_of_the_server() {
 async fn setters_change_the_options_in_any_order() {
     let cluster = Cluster::new(1, fast_elections);
     let [short, long] = [20, 50].map(Duration::from_millis);
+    let options = || fast_elections(NodeId(1));
     for builder in [
         cluster.builder(1).heartbeat_interval(long).election_timeout(short),
         cluster.builder(1).election_timeout(short).heartbeat_interval(long),
+        cluster.builder(1).heartbeat_interval(long).options(options()).election_timeout(short),
+        cluster.builder(1).election_timeout(short).heartbeat_interval(long).options(options()),
     ] {
         let Err(StartError::Node(error)) = builder.start() else { panic!("it is refused") };
         let timing =
@@ -176,7 +180,8 @@ async fn setters_change_the_options_in_any_order() {
     cluster.builder(1).election_timeout(Duration::MAX).start().unwrap_err();
 
     let builder = cluster.builder(1).election_timeout(short).quiesce_after(long);
-    let handle = builder.command_bytes_max(3).snapshot_every_entries(2).start().unwrap().handle();
+    let builder = builder.command_bytes_max(3).options(options()).snapshot_every_entries(2);
+    let handle = builder.start().unwrap().handle();
     let refused = handle.propose("four".into(), soon()).await;
     assert_eq!(refused, Err(RequestError::TooLarge { bytes: 4, bytes_max: 3 }));
     handle.propose("one".into(), soon()).await.unwrap();
