@@ -4,6 +4,7 @@
 
 #![forbid(unsafe_code)]
 
+mod app;
 mod backup;
 mod bench;
 mod client;
@@ -61,6 +62,7 @@ Examples:
   driftless backup run ./backup         record all changes, to restore any moment
   driftless import --help               take over the data of an etcd cluster
   driftless follow --help               the same while it runs, until you switch
+  driftless app --help                  operate an application of the library
   driftless bench put --seconds 10      measure the speed
   driftless sim --seeds 1000            simulate a thousand clusters with faults
   driftless play                        watch Raft decide, step by step, in a browser
@@ -89,6 +91,8 @@ enum Command {
     },
     #[command(flatten)]
     Client(client::ClientCommand),
+    #[command(subcommand)]
+    App(app::AppCommand),
     Bench(bench::BenchArguments),
     Torture(torture::TortureArguments),
     Sim(sim_command::SimArguments),
@@ -147,6 +151,7 @@ fn main() -> ExitCode {
             warn_about_variables();
             client::run(command)
         }
+        Command::App(command) => app::run(&command),
         Command::Bench(arguments) => bench::run(&arguments),
         Command::Torture(arguments) => torture::run(arguments),
         Command::Sim(arguments) => match sim_command::run(&arguments) {

@@ -78,7 +78,8 @@
 //! Each member has a *consensus thread* (one tokio task on it owns the node, the state machine and
 //! the links), a thread for the log and a thread for snapshot files. Each of them takes everything
 //! that is waiting as one batch. So a slow disk or network causes larger batches, and no message
-//! waits for a batch to fill.
+//! waits for a batch to fill. A further thread answers the command `driftless app`, on a Unix socket
+//! in the data directory.
 //!
 //! # Encryption
 //!
@@ -93,6 +94,7 @@
 #![forbid(unsafe_code)]
 
 mod aborting;
+mod admin;
 mod assembly;
 mod builder;
 mod clock;
@@ -172,6 +174,10 @@ pub use typed::subscription::{Notice, Subscription};
 /// The items for the other packages of Driftless. They may change in any version.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::admin::client::{ask, export};
+    pub use crate::admin::lost_disk::mark_as_replacement;
+    pub use crate::admin::protocol::{AdminError, Request};
+    pub use crate::builder::without_admin_socket;
     pub use crate::metrics_text::MetricsText;
 }
 

@@ -32,6 +32,8 @@ mod apply;
 mod comparison;
 mod envelope;
 mod former_names;
+#[doc(hidden)]
+pub mod internal;
 mod membership;
 #[doc(hidden)]
 pub mod node;

@@ -95,6 +95,7 @@ const SERVER: &[PackageRule] = &[
         folder: "crates/cli",
         what: "the `driftless` binary: arguments and output",
         imports: &[
+            "driftless",
             "driftless-diagnosis",
             "driftless-api",
             "driftless-backup",

@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, reason = "what fails here fails the test")]
 
 mod access_log;
+mod app;
 mod backup;
 mod bad_input;
 mod bench;

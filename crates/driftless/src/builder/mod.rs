@@ -4,6 +4,7 @@ mod join;
 mod options;
 mod start_from;
 
+use crate::admin::{AdminThread, lost_disk};
 use crate::assembly::{Assembled, Assembly, COMPARE_EVERY};
 use crate::cluster_id::ClusterId;
 use crate::consensus::report_logger::{Hints, ReportLogger};
@@ -71,6 +72,7 @@ use tokio::runtime;
 /// member.stop().await;
 /// # Ok(()) }
 /// ```
+#[expect(clippy::struct_excessive_bools, reason = "the options are independent")]
 pub struct Builder<M> {
     pub(crate) node_id: NodeId,
     pub(crate) cluster_id: ClusterId,
@@ -91,6 +93,7 @@ pub struct Builder<M> {
     hints: Option<Hints>,
     http: Option<HttpHandler>,
     reuses_port: bool,
+    has_admin_socket: bool,
     pub(crate) security: Option<Arc<dyn Security>>,
     pub(crate) client_port: Option<PortPlan>,
     /// An address in [`Builder::members`] that cannot work. It would be a voter for ever.
@@ -140,6 +143,7 @@ impl<M: StateMachine> Builder<M> {
             hints: None,
             http: None,
             reuses_port: false,
+            has_admin_socket: true,
             security: None,
             client_port: None,
             bad_member: None,
@@ -213,10 +217,12 @@ impl<M: StateMachine> Builder<M> {
 
     /// With a new directory, the member returns after it lost its disk. It does not vote before
     /// the cluster has re-admitted it, first as a learner. The leader does this by itself with
-    /// [`NodeOptions::readmit_lost_disks`]. Otherwise request
-    /// [`Change::Readmit`](crate::raft::Change::Readmit) with the data in
+    /// [`readmit_lost_disks`](Self::readmit_lost_disks). Otherwise run `driftless app readmit` on
+    /// another member, or request [`Change::Readmit`](crate::raft::Change::Readmit) with the data in
     /// [`Report::PeerLostItsDisk`]. The old disk must not be used again. An existing directory is
     /// used as it is.
+    ///
+    /// The command `driftless app replace-disk` has the same effect as this method.
     #[must_use]
     pub fn replace_lost_disk(mut self) -> Self {
         self.origin = Origin::ReplaceDisk;
@@ -356,6 +362,10 @@ impl<M: StateMachine> Builder<M> {
         let listen_at = listen_at.ok_or(StartError::NotAMember { node_id })?;
         let binder = Binder::default().reuse_port(self.reuses_port);
         let listener = PeerListener::bind_with(binder, listen_at, self.security.as_deref())?;
+        let is_marked = lost_disk::is_marked(&self.directory);
+        if is_marked {
+            self.origin = Origin::ReplaceDisk;
+        }
         let initial = self.initial_state()?;
         if let Some(security) = &self.security {
             security.reload_changed_files().map_err(StartError::System)?;
@@ -369,8 +379,13 @@ impl<M: StateMachine> Builder<M> {
         let (inbox, counters) = (assembly.inbox.clone(), assembly.counters.clone());
         let owner = Owner { cluster_id: self.cluster_id.0, node_id };
         let promise_us = self.options.raft.prior_promise_us();
-        let Storage { log, identity, recovered, known_peers, snapshots } =
+        let Storage { disk, log, identity, recovered, known_peers, snapshots } =
             storage::open(&self.directory, owner, &initial, log_options, promise_us, &counters)?;
+        if is_marked {
+            lost_disk::remove_mark(&self.directory);
+        }
+        let is_replacement = identity.replacement;
+        let needs_operator = self.has_admin_socket && !self.options.readmit_lost_disks;
         if self.origin == Origin::Bootstrap && recovered.membership != initial.membership {
             let members: Vec<String> =
                 recovered.membership.iter().map(|id| id.to_string()).collect();
@@ -408,7 +423,13 @@ impl<M: StateMachine> Builder<M> {
         let dialler = Dialler::new(links.clone());
         let Assembled { consensus, handle, ended } =
             assembly.finish(node, self.machine, log, snapshots, dialler);
-        let consensus = consensus.log_reports_with(ReportLogger::new(self.hints));
+        let hints: Hints = Box::new(move |report, status| {
+            let own = self.hints.as_ref().and_then(|hints| hints(report, status));
+            own.or_else(|| lost_disk::hint(report).filter(|_| needs_operator))
+        });
+        let consensus = consensus.log_reports_with(ReportLogger::new(Some(hints)));
+        let admin = self.has_admin_socket.then_some(disk);
+        let admin = admin.and_then(|disk| AdminThread::start(disk, handle.clone(), is_replacement));
         let members = handle.watch_members();
         let joined = async move {
             if is_joining {
@@ -421,6 +442,9 @@ impl<M: StateMachine> Builder<M> {
             let (outcome, ()) = tokio::join!(run(consensus, links, listener, release), joined);
             if let Some(port) = client_port {
                 port.finish().await;
+            }
+            if let Some(admin) = admin {
+                admin.finish(&outcome).await;
             }
             ended.send_replace(Some(outcome));
         };
@@ -441,6 +465,12 @@ impl<M: StateMachine> Builder<M> {
         }
         Ok(initial)
     }
+}
+
+/// The member opens no socket for `driftless app`. The server has commands of its own, which check
+/// the permissions of its users.
+pub fn without_admin_socket<M>(builder: Builder<M>) -> Builder<M> {
+    Builder { has_admin_socket: false, ..builder }
 }
 
 /// After a snapshot, the log releases all segments that it covers at once. They are kept for

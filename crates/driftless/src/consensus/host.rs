@@ -3,6 +3,7 @@
 use crate::aborting;
 use crate::consensus::apply_thread::ApplyWork;
 use crate::consensus::leadership::Follower;
+use driftless_node::internal::{Readmission, readmissions};
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::{Index, Moment, NodeId, Time};
 use driftless_node::{
@@ -34,6 +35,10 @@ pub(crate) trait Host: Send + 'static {
     fn full_disks(&self, now: Time) -> FullDisks {
         let _ = now;
         FullDisks::default()
+    }
+    /// The members with a new disk that do not have their previous role yet.
+    fn readmissions(&self) -> BTreeMap<NodeId, Readmission> {
+        BTreeMap::new()
     }
     /// When the next heartbeat is due, if this member sends any.
     fn next_heartbeat(&self) -> Option<Time> {
@@ -120,6 +125,10 @@ impl Host for Node {
 
     fn full_disks(&self, now: Time) -> FullDisks {
         Node::full_disks(self, now)
+    }
+
+    fn readmissions(&self) -> BTreeMap<NodeId, Readmission> {
+        readmissions(self)
     }
 
     fn next_heartbeat(&self) -> Option<Time> {

@@ -498,6 +498,7 @@ impl<H: Host, M: StateMachine> Consensus<H, M> {
             self.publishers.comparison.send_replace(comparison.clone());
         }
         publish_change(&self.publishers.versions, self.host.versions());
+        publish_change(&self.publishers.readmissions, self.host.readmissions());
     }
 }
 

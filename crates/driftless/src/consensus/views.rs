@@ -3,6 +3,7 @@
 use crate::consensus::host::Host;
 use crate::consensus::leadership::Leadership;
 use crate::consensus::wait_history::WaitHistory;
+use driftless_node::internal::Readmission;
 use driftless_node::raft::{NodeId, Role, Term, Time};
 use driftless_node::{Comparison, Election, FullDisks, Members, Status, VersionStatus};
 use std::collections::BTreeMap;
@@ -19,6 +20,7 @@ pub(crate) struct StatusPublishers {
     pub(crate) versions: watch::Sender<VersionStatus>,
     pub(crate) full_disks: watch::Sender<FullDisks>,
     pub(crate) comparison: watch::Sender<Comparison>,
+    pub(crate) readmissions: watch::Sender<BTreeMap<NodeId, Readmission>>,
     /// Notifies when a leadership of this member begins or ends.
     pub(crate) leadership: watch::Sender<Option<Leadership>>,
     elections: watch::Sender<Vec<(SystemTime, Election)>>,
@@ -34,6 +36,7 @@ pub(crate) struct StatusReceivers {
     pub(crate) versions: watch::Receiver<VersionStatus>,
     pub(crate) full_disks: watch::Receiver<FullDisks>,
     pub(crate) comparison: watch::Receiver<Comparison>,
+    pub(crate) readmissions: watch::Receiver<BTreeMap<NodeId, Readmission>>,
     pub(crate) leadership: watch::Receiver<Option<Leadership>>,
     pub(crate) elections: watch::Receiver<Vec<(SystemTime, Election)>>,
     pub(crate) waits: WaitHistory,
@@ -98,6 +101,7 @@ pub(crate) fn views(node: &impl Host) -> (StatusPublishers, StatusReceivers) {
     let (versions, versions_view) = watch::channel(node.versions());
     let (full_disks, full_disks_view) = watch::channel(FullDisks::default());
     let (comparison, comparison_view) = watch::channel(Comparison::default());
+    let (readmissions, readmissions_view) = watch::channel(node.readmissions());
     let (leadership, leadership_view) = watch::channel(None);
     let (elections, elections_view) = watch::channel(Vec::new());
     let waits = WaitHistory::default();
@@ -109,6 +113,7 @@ pub(crate) fn views(node: &impl Host) -> (StatusPublishers, StatusReceivers) {
         versions: versions_view,
         full_disks: full_disks_view,
         comparison: comparison_view,
+        readmissions: readmissions_view,
         leadership: leadership_view,
         elections: elections_view,
         waits: waits.clone(),
@@ -122,6 +127,7 @@ pub(crate) fn views(node: &impl Host) -> (StatusPublishers, StatusReceivers) {
             versions,
             full_disks,
             comparison,
+            readmissions,
             leadership,
             elections,
             waits,

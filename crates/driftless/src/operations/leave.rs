@@ -2,7 +2,7 @@
 
 use crate::handle::Handle;
 use driftless_node::machine::StateMachine;
-use driftless_node::raft::ChangeRefusal;
+use driftless_node::raft::{ChangeRefusal, NodeId};
 use driftless_node::{MemberKind, RequestError};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -21,19 +21,8 @@ impl<M: StateMachine> Handle<M> {
         let (now, deadline) = (Instant::now(), self.deadline());
         let halfway = now + (deadline - now) / 2;
         self.hand_over(halfway).await;
-        let removed = loop {
-            match self.remove(self.status().node_id, deadline).await {
-                // A new leader has not heard from all members yet.
-                Err(RequestError::Change(ChangeRefusal::QuorumUnreachable))
-                    if Instant::now() < halfway =>
-                {
-                    sleep(RETRY_PAUSE).await;
-                }
-                removed => break removed,
-            }
-        };
-        match removed {
-            Ok(_) => {
+        match self.remove_patiently(self.status().node_id, halfway, deadline).await {
+            Ok(()) => {
                 let _ = self.ended().await;
                 Ok(())
             }
@@ -41,6 +30,26 @@ impl<M: StateMachine> Handle<M> {
                 Ok(())
             }
             Err(error) => Err(error),
+        }
+    }
+
+    /// Removes a member. A new leader has not heard from all members yet, so a refusal for lack of a
+    /// quorum counts only after `retry_until`.
+    pub(crate) async fn remove_patiently(
+        &self,
+        id: NodeId,
+        retry_until: Instant,
+        deadline: Instant,
+    ) -> Result<(), RequestError> {
+        loop {
+            match self.remove(id, deadline).await {
+                Err(RequestError::Change(ChangeRefusal::QuorumUnreachable))
+                    if Instant::now() < retry_until =>
+                {
+                    sleep(RETRY_PAUSE).await;
+                }
+                removed => return removed.map(drop),
+            }
         }
     }
 

@@ -4,5 +4,5 @@
 pub(crate) mod join;
 mod leadership;
 mod leave;
-mod prometheus;
+pub(crate) mod prometheus;
 pub(crate) mod snapshots;

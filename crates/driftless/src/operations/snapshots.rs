@@ -5,7 +5,7 @@
 
 use crate::handle::Handle;
 use crate::inbox::Message;
-use crate::storage::export_file;
+use crate::storage::export_file::{self, Export};
 use driftless_node::RequestError;
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::{Index, Position};
@@ -65,10 +65,7 @@ impl<M: StateMachine> Handle<M> {
     pub async fn export(&self, file: impl AsRef<Path>) -> Result<Position, SnapshotError> {
         let file = file.as_ref().to_owned();
         self.read_barrier(self.deadline()).await?;
-        self.snapshot().await?;
-        let (reply, opened) = oneshot::channel();
-        self.shared.inbox.push(Message::OpenSnapshot(reply));
-        let opened = opened.await.map_err(|_| RequestError::Stopped)?;
+        let opened = self.open_new_snapshot().await?;
         let (reply, written) = oneshot::channel();
         let path = file.clone();
         let copy = move || drop(reply.send(opened.and_then(|it| export_file::write(&path, it))));
@@ -77,5 +74,13 @@ impl<M: StateMachine> Handle<M> {
             Err(error) => Err(error),
         };
         result.map_err(|error| SnapshotError::Export { file, error })
+    }
+
+    /// Takes a snapshot, and opens its file.
+    pub(crate) async fn open_new_snapshot(&self) -> Result<io::Result<Export>, SnapshotError> {
+        self.snapshot().await?;
+        let (reply, opened) = oneshot::channel();
+        self.shared.inbox.push(Message::OpenSnapshot(reply));
+        Ok(opened.await.map_err(|_| RequestError::Stopped)?)
     }
 }

@@ -14,6 +14,8 @@ use std::sync::Arc;
 mod tests;
 
 pub(crate) const LOCK: &str = "lock";
+/// The socket for `driftless app`. It stays if the process is killed.
+pub(crate) const ADMIN_SOCKET: &str = "admin.sock";
 /// Exists until a restore is complete.
 pub(crate) const RESTORING: &str = "restoring";
 /// Written by the log. A copy of a directory may lack the lock file, but has this file.

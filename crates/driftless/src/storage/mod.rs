@@ -41,6 +41,7 @@ pub(crate) type CountedDisk = Metered<RealDisk>;
 
 /// An open data directory.
 pub(crate) struct Storage {
+    pub(crate) disk: RealDisk,
     pub(crate) log: RealLog,
     pub(crate) identity: Identity,
     pub(crate) recovered: Recovered,
@@ -72,7 +73,7 @@ pub(crate) fn open(
 ) -> Result<Storage, StartError> {
     let refused = |error| StartError::Data { directory: directory.to_owned(), error };
     let disk = RealDisk::open(directory).map_err(refused)?;
-    let files = disk.path().to_owned();
+    let (files, real_disk) = (disk.path().to_owned(), disk.clone());
     let disk = Metered::new(disk, counters.clone());
     let snapshots = disk.clone();
     options.drawn = getrandom::u64().map_err(|error| StartError::System(error.into()))?;
@@ -101,7 +102,7 @@ pub(crate) fn open(
     let recovered = groups.into_iter().find(|recovered| recovered.group == GROUP);
     let recovered = recovered.ok_or_else(|| refused(OpenError::NotFound))?;
     let snapshots = Snapshots::open(snapshots).map_err(|error| refused(error.into()))?;
-    Ok(Storage { log, identity, recovered, known_peers, snapshots })
+    Ok(Storage { disk: real_disk, log, identity, recovered, known_peers, snapshots })
 }
 
 /// The cluster and the member whose data is in `directory`; `None` if there is no data.

@@ -1,7 +1,7 @@
 //! Creates the data directory of a member from a backup.
 
 use crate::cluster_id::{ClusterId, GROUP};
-use crate::storage::disk::{LOCK, RESTORING, RealDisk, SNAPSHOTS};
+use crate::storage::disk::{ADMIN_SOCKET, LOCK, RESTORING, RealDisk, SNAPSHOTS};
 use driftless_node::codec::{Version, Versions};
 use driftless_node::log::{Disk, Identity, Log, OpenError, Opened, Options, SnapshotStore};
 use driftless_node::machine::{Snapshot, StateMachine};
@@ -168,12 +168,12 @@ impl Drop for Restoring {
 }
 
 /// The content of a directory, without what a new one may contain.
-fn files_in(directory: &Path) -> io::Result<Vec<PathBuf>> {
+pub(crate) fn files_in(directory: &Path) -> io::Result<Vec<PathBuf>> {
     let mut files = Vec::new();
     for entry in fs::read_dir(directory)? {
         let entry = entry?;
         match entry.file_name().to_str() {
-            Some(LOCK | RESTORING | "lost+found") => {}
+            Some(ADMIN_SOCKET | LOCK | RESTORING | "lost+found") => {}
             Some(SNAPSHOTS) => files.extend(files_in(&entry.path())?),
             _ => files.push(entry.path()),
         }

@@ -8,6 +8,29 @@ use crate::port::{Action, Answer, Report, RequestError, RequestToken};
 use crate::requests::refuse;
 use driftless_codec::{EntryKind, PeerFrame};
 use driftless_raft::{Change, ChangeRefusal, Index, Input, Moment, NodeId, Role, Time};
+use std::collections::BTreeMap;
+
+/// The stage of a member that has returned with a new disk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Readmission {
+    /// The member waits for [`Change::Readmit`].
+    Waits {
+        /// The incarnation of its new disk.
+        incarnation: u64,
+    },
+    /// The member was a voter, and is a learner until [`Change::Promote`].
+    CatchesUp,
+}
+
+/// The members with a new disk that do not have their previous role yet, as far as `node` knows.
+pub fn readmissions(node: &Node) -> BTreeMap<NodeId, Readmission> {
+    let in_force = node.raft.membership();
+    let mut stages = BTreeMap::new();
+    stages.extend(in_force.returning.iter().map(|id| (*id, Readmission::CatchesUp)));
+    let waiting = node.peers.identities.waiting(in_force);
+    stages.extend(waiting.map(|(id, incarnation)| (id, Readmission::Waits { incarnation })));
+    stages
+}
 
 impl Node {
     /// Advances every pending change as far as possible now.

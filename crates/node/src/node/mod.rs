@@ -15,7 +15,7 @@ mod lifecycle;
 mod log_events;
 mod log_repair;
 pub(crate) mod machine_port;
-mod member_changes;
+pub(crate) mod member_changes;
 mod snapshots;
 mod steps;
 mod waits;

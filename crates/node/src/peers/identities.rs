@@ -173,11 +173,15 @@ impl PeerIdentities {
 
     /// Members that returned with another disk and wait to be re-admitted, and its incarnation.
     pub(crate) fn lost(&mut self, in_force: &Membership) -> Vec<(NodeId, u64)> {
-        let waits = |id: &NodeId, incarnation: &mut u64| {
+        self.lost = self.waiting(in_force).collect();
+        self.waiting(in_force).collect()
+    }
+
+    /// The same as [`lost`](Self::lost), without forgetting the members that no longer wait.
+    pub(crate) fn waiting(&self, in_force: &Membership) -> impl Iterator<Item = (NodeId, u64)> {
+        self.lost.iter().map(|(id, incarnation)| (*id, *incarnation)).filter(|(id, incarnation)| {
             in_force.contains(*id) && in_force.readmitted.get(id) != Some(incarnation)
-        };
-        self.lost.retain(waits);
-        self.lost.iter().map(|(id, incarnation)| (*id, *incarnation)).collect()
+        })
     }
 
     /// The member was re-admitted, or cannot be.

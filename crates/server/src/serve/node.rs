@@ -3,6 +3,7 @@
 use crate::config::{MemberConfig, Url};
 use crate::operator_hints::operator_hint;
 use driftless::StartMode;
+use driftless::internal::without_admin_socket;
 use driftless::{Builder, NodeId, NodeOptions, Running, StartError, Zone};
 use driftless_kv::Store;
 use std::collections::BTreeMap;
@@ -31,6 +32,7 @@ pub(super) fn start_node(
         Some(StartMode::Join) | None => builder.join(),
         Some(StartMode::ReplaceDisk) => builder.replace_lost_disk(),
     };
+    builder = without_admin_socket(builder);
     builder = builder.closed_cluster().compare_every(config.corruption_check.interval);
     let readmits = config.readmit_lost_disks;
     builder = builder.hints(move |report, status| operator_hint(readmits, report, status));

@@ -1,0 +1,145 @@
+//! The command's side of the admin socket. Its calls block.
+
+use super::protocol::AdminError::{self, Refused, Unavailable};
+use super::protocol::{DENIED, GREETING, Head, LINE_BYTES_MAX, Request};
+use super::{is_socket, socket_path};
+use crate::handle::TIMEOUT;
+use crate::storage::disk::{ADMIN_SOCKET, RealDisk};
+use crate::storage::export_file::{self, Export};
+use driftless_node::raft::Position;
+use socket2::{Domain, SockAddr, Socket, Type};
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, ErrorKind, Read, Write};
+use std::os::fd::OwnedFd;
+use std::os::unix::net::UnixStream;
+use std::path::Path;
+
+/// No text of a member is longer.
+const TEXT_BYTES_MAX: u64 = 16 << 20;
+
+/// Sends `request` to the member that runs in `directory`, and returns the text of its reply.
+pub fn ask(directory: &Path, request: Request<'_>) -> Result<String, AdminError> {
+    let (_, body) = send(directory, request)?;
+    body.text().map_err(|error| explain(directory, &error))
+}
+
+/// Writes the state of the member that runs in `directory` to `file`, as
+/// [`Handle::export`](crate::Handle::export) does. The file belongs to the user of this process.
+pub fn export(directory: &Path, file: &Path) -> Result<Position, AdminError> {
+    let (Head::Export(last, agreed), body) = send(directory, Request::Export)? else {
+        return Err(explain(directory, &ErrorKind::InvalidData.into()));
+    };
+    let written = export_file::write(file, Export { last, agreed, state: Box::new(body) });
+    written.map_err(|error| match error.kind() {
+        ErrorKind::UnexpectedEof => explain(directory, &error),
+        _ => Refused(format!("cannot export to {}: {error}", file.display())),
+    })
+}
+
+/// Returns the reply, unless it is an error.
+fn send(directory: &Path, request: Request<'_>) -> Result<(Head, Body), AdminError> {
+    let failed = |error| explain(directory, &error);
+    match exchange(directory, request).map_err(failed)? {
+        (Head::Refused, body) => Err(Refused(body.text().map_err(failed)?)),
+        (Head::Unavailable, body) => Err(Unavailable(body.text().map_err(failed)?)),
+        reply => Ok(reply),
+    }
+}
+
+fn exchange(directory: &Path, request: Request<'_>) -> io::Result<(Head, Body)> {
+    let mut stream = BufReader::new(connect(directory)?);
+    match &*read_line(&mut stream)? {
+        GREETING => {}
+        DENIED => return Err(ErrorKind::PermissionDenied.into()),
+        _ => return Err(ErrorKind::InvalidData.into()),
+    }
+    let grows_with_state = matches!(request, Request::Export | Request::Readmit(_));
+    stream.get_ref().set_read_timeout((!grows_with_state).then_some(2 * TIMEOUT))?;
+    stream.get_mut().write_all(format!("{request}\n").as_bytes())?;
+    let head = Head::parse(&read_line(&mut stream)?).ok_or(ErrorKind::InvalidData)?;
+    Ok((head, Body { stream, chunk_bytes: 0, has_ended: false }))
+}
+
+fn connect(directory: &Path) -> io::Result<UnixStream> {
+    // A link could lead root to the socket of another member.
+    if !is_socket(&directory.join(ADMIN_SOCKET))? {
+        return Err(ErrorKind::NotFound.into());
+    }
+    let opened = File::open(directory)?;
+    let socket = Socket::new(Domain::UNIX, Type::STREAM, None)?;
+    socket.set_read_timeout(Some(TIMEOUT))?;
+    // This also limits the wait for a place in the backlog.
+    socket.set_write_timeout(Some(TIMEOUT))?;
+    socket.connect(&SockAddr::unix(socket_path(directory, &opened))?)?;
+    Ok(OwnedFd::from(socket).into())
+}
+
+fn read_line(stream: &mut impl BufRead) -> io::Result<String> {
+    let mut line = String::new();
+    match stream.take(LINE_BYTES_MAX).read_line(&mut line)? {
+        0 => Err(ErrorKind::UnexpectedEof.into()),
+        _ if line.pop() == Some('\n') => Ok(line),
+        _ => Err(ErrorKind::InvalidData.into()),
+    }
+}
+
+fn explain(directory: &Path, error: &io::Error) -> AdminError {
+    let shown = directory.display();
+    match error.kind() {
+        ErrorKind::NotFound if RealDisk::locate(directory) != directory => Refused(format!(
+            "{shown} belongs to `driftless serve`: use `driftless status` and `driftless member`"
+        )),
+        ErrorKind::NotFound | ErrorKind::NotADirectory if !RealDisk::is_at(directory) => {
+            Refused(format!("{shown} is not the data directory of a member"))
+        }
+        ErrorKind::NotFound => Unavailable(format!(
+            "{shown} has no socket {ADMIN_SOCKET}: start the member. If it runs, it uses a release \
+             before 0.1.4, or its log says why it has no socket"
+        )),
+        ErrorKind::ConnectionRefused => {
+            Unavailable(format!("the member in {shown} does not run: start it"))
+        }
+        ErrorKind::PermissionDenied => Refused(format!(
+            "permission denied for {shown}: run this command as the user of the member, or as root"
+        )),
+        ErrorKind::WouldBlock | ErrorKind::TimedOut => Unavailable(format!(
+            "the member in {shown} does not answer: check whether its process is suspended"
+        )),
+        ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset | ErrorKind::BrokenPipe => {
+            Unavailable(format!("the member in {shown} closed the connection: see its log"))
+        }
+        ErrorKind::InvalidData => Refused(format!(
+            "the reply of the member in {shown} is not understood: use a newer `driftless`"
+        )),
+        _ => Refused(format!("cannot reach the member in {shown}: {error}")),
+    }
+}
+
+/// The chunks of a reply. If the connection ends before the last chunk, reading fails.
+struct Body {
+    stream: BufReader<UnixStream>,
+    /// The unread part of the current chunk.
+    chunk_bytes: usize,
+    has_ended: bool,
+}
+
+impl Body {
+    fn text(self) -> io::Result<String> {
+        io::read_to_string(self.take(TEXT_BYTES_MAX))
+    }
+}
+
+impl Read for Body {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        if self.chunk_bytes == 0 && !self.has_ended {
+            let mut length = [0; 4];
+            self.stream.read_exact(&mut length)?;
+            self.chunk_bytes = u32::from_le_bytes(length) as usize;
+            self.has_ended = self.chunk_bytes == 0;
+        }
+        let bytes = self.chunk_bytes.min(buffer.len());
+        self.stream.read_exact(&mut buffer[..bytes])?;
+        self.chunk_bytes -= bytes;
+        Ok(bytes)
+    }
+}

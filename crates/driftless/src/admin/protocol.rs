@@ -1,0 +1,112 @@
+//! The protocol of the admin socket. A connection carries one request.
+//!
+//! 1. The member sends the line [`GREETING`], or [`DENIED`]. The client waits for it, so a member that
+//!    was suspended does not execute a request that its client has given up.
+//! 2. The client sends a [`Request`] as a line. If it closes the connection, the member stops waiting.
+//! 3. The member sends a [`Head`] as a line, and then a text or the exported state in chunks. Each
+//!    chunk begins with its length as four little-endian bytes. An empty chunk ends the reply.
+
+use driftless_node::codec::{Version, Versions};
+use driftless_node::raft::Position;
+use std::fmt;
+
+pub(super) const GREETING: &str = "driftless admin 1";
+pub(super) const DENIED: &str = "denied";
+/// The length of the longest line, with its line break.
+pub(super) const LINE_BYTES_MAX: u64 = 256;
+
+/// A request of an operator. A member is named by its ID in hexadecimal, as the operator typed it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Request<'a> {
+    /// The status and the members, as text.
+    Status,
+    /// The metrics, in Prometheus' text format.
+    Metrics,
+    /// Removes a member.
+    Remove(&'a str),
+    /// Transfers the leadership to a member.
+    MoveLeader(&'a str),
+    /// Re-admits a member that has replaced its disk, and restores its role.
+    Readmit(&'a str),
+    /// The state of the state machine.
+    Export,
+}
+
+impl<'a> Request<'a> {
+    pub(super) fn parse(line: &'a str) -> Option<Self> {
+        Some(match line.strip_suffix('\n')?.split(' ').collect::<Vec<_>>()[..] {
+            ["status"] => Self::Status,
+            ["metrics"] => Self::Metrics,
+            ["remove", member] => Self::Remove(member),
+            ["move-leader", member] => Self::MoveLeader(member),
+            ["readmit", member] => Self::Readmit(member),
+            ["export"] => Self::Export,
+            _ => return None,
+        })
+    }
+}
+
+impl fmt::Display for Request<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Status => f.write_str("status"),
+            Self::Metrics => f.write_str("metrics"),
+            Self::Remove(member) => write!(f, "remove {member}"),
+            Self::MoveLeader(member) => write!(f, "move-leader {member}"),
+            Self::Readmit(member) => write!(f, "readmit {member}"),
+            Self::Export => f.write_str("export"),
+        }
+    }
+}
+
+/// The first line of a reply.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Head {
+    Done,
+    Refused,
+    Unavailable,
+    /// The state after this entry follows.
+    Export(Position, Versions),
+}
+
+impl Head {
+    pub(super) fn parse(line: &str) -> Option<Self> {
+        Some(match line.split(' ').collect::<Vec<_>>()[..] {
+            ["done"] => Self::Done,
+            ["refused"] => Self::Refused,
+            ["unavailable"] => Self::Unavailable,
+            ["export", term, index, protocol, machine] => Self::Export(
+                Position::new(term.parse().ok()?, index.parse().ok()?),
+                Versions {
+                    protocol: Version(protocol.parse().ok()?),
+                    machine: machine.parse().ok()?,
+                },
+            ),
+            _ => return None,
+        })
+    }
+}
+
+impl fmt::Display for Head {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Done => f.write_str("done"),
+            Self::Refused => f.write_str("refused"),
+            Self::Unavailable => f.write_str("unavailable"),
+            Self::Export(Position { term, index }, Versions { protocol, machine }) => {
+                write!(f, "export {} {} {} {machine}", term.0, index.0, protocol.0)
+            }
+        }
+    }
+}
+
+/// Why a command of an operator has failed. The text names the cause and the remedy.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum AdminError {
+    /// The command was refused, or a file could not be used.
+    #[error("{0}")]
+    Refused(String),
+    /// The member does not run, or the member or its cluster did not answer in time.
+    #[error("{0}")]
+    Unavailable(String),
+}

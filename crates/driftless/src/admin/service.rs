@@ -1,0 +1,329 @@
+//! The member's side of a connection to the admin socket: the operations, and their checks.
+
+use super::protocol::AdminError::{self, Refused, Unavailable};
+use super::protocol::{DENIED, GREETING, Head, LINE_BYTES_MAX, Request};
+use super::{Outcome, status};
+use crate::handle::{Handle, TIMEOUT};
+use crate::operations::snapshots::SnapshotError;
+use crate::storage::export_file::Export;
+use driftless_node::internal::Readmission;
+use driftless_node::machine::StateMachine;
+use driftless_node::raft::{Change, ChangeRefusal, NodeId};
+use driftless_node::{MemberKind, Members, RequestError};
+use std::io::{self, Read};
+use std::time::Duration;
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::net::UnixStream;
+use tokio::sync::watch;
+use tokio::task::spawn_blocking;
+use tokio::time::{Instant, sleep, timeout};
+
+/// How long a client may take to send its request.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a client may take to read a chunk. During an export, it syncs its file in between.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
+/// The node enforces the deadline of a request, unless `apply` blocks the consensus thread.
+const NODE_TIMEOUT: Duration = TIMEOUT.saturating_add(Duration::from_secs(5));
+const READMISSION_POLL: Duration = Duration::from_millis(100);
+const CHUNK_BYTES: u64 = 256 << 10;
+
+/// Executes the requests of operators.
+pub(super) struct Service<M: StateMachine> {
+    pub(super) handle: Handle<M>,
+    /// Whether the data directory has replaced a lost one.
+    pub(super) is_replacement: bool,
+    pub(super) stopping: watch::Receiver<Outcome>,
+}
+
+enum Reply {
+    Text(String),
+    Export(Export),
+}
+
+impl<M: StateMachine> Service<M> {
+    /// Waits until the node has stopped. Returns whether it was removed from its cluster.
+    pub(super) async fn stopped(&self) -> bool {
+        let mut stopping = self.stopping.clone();
+        let outcome = stopping.wait_for(Option::is_some).await;
+        outcome.is_ok_and(|it| matches!(&*it, Some(Err(failure)) if failure.is_removal()))
+    }
+
+    /// Answers the request on `stream`. An error only ends this connection.
+    pub(super) async fn serve(self, mut stream: UnixStream) -> io::Result<()> {
+        // The mode of the socket file is not enough, because it can be changed.
+        let user = stream.peer_cred()?.uid();
+        if user != 0 && user != rustix::process::geteuid().as_raw() {
+            return send(&mut stream, format!("{DENIED}\n").as_bytes()).await;
+        }
+        send(&mut stream, format!("{GREETING}\n").as_bytes()).await?;
+        let mut line = Vec::new();
+        let mut reader = BufReader::new((&mut stream).take(LINE_BYTES_MAX));
+        tokio::select! {
+            read = timeout(REQUEST_TIMEOUT, reader.read_until(b'\n', &mut line)) => read??,
+            _ = self.stopped() => return Ok(()),
+        };
+        let reply = match str::from_utf8(&line).ok().and_then(Request::parse) {
+            None => Err(Refused("the member does not know this request: upgrade it".into())),
+            Some(request) => {
+                let own = self.handle.status().node_id;
+                let is_leaving =
+                    matches!(request, Request::Remove(it) if hexadecimal(it) == Some(own));
+                tokio::select! {
+                    biased;
+                    reply = self.execute(request) => reply,
+                    is_removed = self.stopped() => if is_removed && is_leaving {
+                        Ok(Reply::Text(removed(own)))
+                    } else {
+                        Err(RequestError::Stopped.into())
+                    },
+                    _ = stream.read_u8() => return Ok(()),
+                }
+            }
+        };
+        let (head, text) = match reply {
+            Ok(Reply::Export(export)) => return send_export(&mut stream, export).await,
+            Ok(Reply::Text(text)) => (Head::Done, text),
+            Err(Refused(text)) => (Head::Refused, text),
+            Err(Unavailable(text)) => (Head::Unavailable, text),
+        };
+        send(&mut stream, format!("{head}\n").as_bytes()).await?;
+        send_chunk(&mut stream, text.as_bytes()).await?;
+        send_chunk(&mut stream, &[]).await
+    }
+
+    async fn execute(&self, request: Request<'_>) -> Result<Reply, AdminError> {
+        let member = |word| find_member(word, &self.handle.members());
+        Ok(Reply::Text(match request {
+            Request::Status => status::text(&self.handle, self.is_replacement),
+            Request::Metrics => self.handle.prometheus(),
+            Request::Remove(word) => self.remove(member(word)?).await?,
+            Request::MoveLeader(word) => self.move_leader(member(word)?).await?,
+            Request::Readmit(word) => self.readmit(member(word)?).await?,
+            Request::Export => return self.export().await.map(Reply::Export),
+        }))
+    }
+
+    async fn remove(&self, id: NodeId) -> Result<String, AdminError> {
+        let (handle, own) = (&self.handle, self.handle.status().node_id);
+        let members = handle.members();
+        if members.removed.contains(&id) {
+            return Ok(removed(id));
+        }
+        check_quorum_without(id, &members, |it| it == own || handle.reached_for(it).is_some())?;
+        if id == own {
+            in_time(handle.leave()).await??;
+        } else {
+            in_time(handle.remove_patiently(id, Instant::now() + TIMEOUT / 2, handle.deadline()))
+                .await??;
+        }
+        Ok(removed(id))
+    }
+
+    async fn move_leader(&self, to: NodeId) -> Result<String, AdminError> {
+        match in_time(self.handle.transfer_leadership(to, self.handle.deadline())).await? {
+            Err(RequestError::NotLeader { leader: Some(leader) }) if leader != to => {
+                let address =
+                    self.handle.members().members.remove(&leader).and_then(|it| it.address);
+                let at = address.map(|address| format!(" at {address}")).unwrap_or_default();
+                Err(Refused(format!(
+                    "only the leader can transfer the leadership: run this command on member \
+                     {leader}{at}"
+                )))
+            }
+            Ok(()) | Err(RequestError::NotLeader { leader: Some(_) }) => {
+                Ok(format!("Member {to} is the leader.\n"))
+            }
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// Takes the steps that a leader with `readmit_lost_disks` takes. Each step follows from the
+    /// membership, so a second call continues an interrupted one, also on another member.
+    async fn readmit(&self, id: NodeId) -> Result<String, AdminError> {
+        let handle = &self.handle;
+        if id == handle.status().node_id {
+            return Err(Refused(format!(
+                "this is member {id}: run this command on another member"
+            )));
+        }
+        let mut deadline = handle.deadline();
+        while Instant::now() < deadline {
+            let stage = handle.shared.views.readmissions.borrow().get(&id).copied();
+            let is_connected = handle.reached_for(id).is_some();
+            if is_connected {
+                // Catching up takes as long as the state is large.
+                deadline = handle.deadline();
+            }
+            let change = match stage {
+                Some(Readmission::Waits { incarnation }) => {
+                    Some(Change::Readmit { id, incarnation })
+                }
+                Some(Readmission::CatchesUp) => Some(Change::Promote(id)),
+                None if is_connected => {
+                    return Ok(format!("Member {id} is admitted, and has its previous role.\n"));
+                }
+                None => None,
+            };
+            if let Some(change) = change {
+                match in_time(handle.change_members(change.into(), handle.deadline())).await? {
+                    Ok(_) => deadline = handle.deadline(),
+                    // The leader may also have taken the step by itself.
+                    Err(RequestError::Change(
+                        ChangeRefusal::NotCaughtUp(_)
+                        | ChangeRefusal::NotLearner(_)
+                        | ChangeRefusal::NoChange,
+                    )) => {}
+                    Err(error) => return Err(error.into()),
+                }
+            }
+            sleep(READMISSION_POLL).await;
+        }
+        Err(Unavailable(format!(
+            "member {id} has not connected with a new disk: run `driftless app replace-disk` on its \
+             empty data directory, start it, and repeat this command"
+        )))
+    }
+
+    async fn export(&self) -> Result<Export, AdminError> {
+        in_time(self.handle.read_barrier(self.handle.deadline())).await??;
+        match self.handle.open_new_snapshot().await {
+            Ok(Ok(export)) => Ok(export),
+            Ok(Err(error)) => Err(Refused(format!("the member cannot read its snapshot: {error}"))),
+            Err(SnapshotError::Request(error)) => Err(error.into()),
+            Err(error) => Err(Refused(error.to_string())),
+        }
+    }
+}
+
+impl<M: StateMachine> Clone for Service<M> {
+    fn clone(&self) -> Self {
+        Self { handle: self.handle.clone(), stopping: self.stopping.clone(), ..*self }
+    }
+}
+
+impl From<RequestError> for AdminError {
+    fn from(error: RequestError) -> Self {
+        match error {
+            RequestError::NoLeader
+            | RequestError::NotLeader { leader: None }
+            | RequestError::TimedOut
+            | RequestError::Stopped => Unavailable(format!("{error}: see `driftless app status`")),
+            error => Refused(error.to_string()),
+        }
+    }
+}
+
+async fn in_time<T>(request: impl Future<Output = T>) -> Result<T, RequestError> {
+    timeout(NODE_TIMEOUT, request).await.map_err(|_| RequestError::TimedOut)
+}
+
+fn removed(id: NodeId) -> String {
+    format!("Member {id} is removed. Its data directory can be deleted once it has stopped.\n")
+}
+
+fn hexadecimal(word: &str) -> Option<NodeId> {
+    u64::from_str_radix(word.trim_start_matches("0x"), 16).ok().map(NodeId)
+}
+
+/// The present or former member that `word` names. Logs show IDs in hexadecimal, but programs
+/// usually count in decimal, so a word that could name two members is refused.
+fn find_member(word: &str, members: &Members) -> Result<NodeId, AdminError> {
+    if members.members.is_empty() {
+        let text = "this member is not admitted yet: run this command on another member";
+        return Err(Refused(text.into()));
+    }
+    let is_known = |id: &NodeId| members.members.contains_key(id) || members.removed.contains(id);
+    let decimal = word.parse().ok().map(NodeId).filter(is_known);
+    match (hexadecimal(word).filter(is_known), decimal) {
+        (Some(id), Some(other)) if id != other => {
+            Err(Refused(format!("{word} could name two members: write 0x{id} or 0x{other}")))
+        }
+        (Some(id), _) => Ok(id),
+        (None, _) => Err(Refused(format!(
+            "there is no member {word}: the IDs in hexadecimal are {}",
+            list(members.members.keys())
+        ))),
+    }
+}
+
+/// Refuses a removal after which the voters that are up would be no majority. The leader checks this
+/// too, but it counts a voter for an election timeout after its process has ended.
+fn check_quorum_without(
+    id: NodeId,
+    members: &Members,
+    is_up: impl Fn(NodeId) -> bool,
+) -> Result<(), AdminError> {
+    let voters = members.members.iter().filter(|(_, member)| member.kind != MemberKind::Learner);
+    let (up, down): (Vec<_>, Vec<_>) =
+        voters.map(|(id, _)| *id).filter(|it| *it != id).partition(|it| is_up(*it));
+    if down.is_empty() || up.len() > down.len() {
+        return Ok(());
+    }
+    Err(Refused(format!(
+        "without member {id}, the cluster would have no quorum: first start or remove the voters \
+         that are not connected to this member ({})",
+        list(&down)
+    )))
+}
+
+fn list<'a>(ids: impl IntoIterator<Item = &'a NodeId>) -> String {
+    ids.into_iter().map(NodeId::to_string).collect::<Vec<_>>().join(", ")
+}
+
+/// Sends the state. The client writes the file, so the member opens no path that a client names.
+async fn send_export(stream: &mut UnixStream, export: Export) -> io::Result<()> {
+    let Export { last, agreed, mut state } = export;
+    send(stream, format!("{}\n", Head::Export(last, agreed)).as_bytes()).await?;
+    loop {
+        let read = move || {
+            let mut chunk = Vec::new();
+            state.by_ref().take(CHUNK_BYTES).read_to_end(&mut chunk).map(|_| (state, chunk))
+        };
+        let warn = |error: &io::Error| log::warn!("an export cannot read the snapshot: {error}");
+        let chunk;
+        (state, chunk) = spawn_blocking(read).await?.inspect_err(warn)?;
+        send_chunk(stream, &chunk).await?;
+        if chunk.is_empty() {
+            return Ok(());
+        }
+    }
+}
+
+async fn send_chunk(stream: &mut UnixStream, chunk: &[u8]) -> io::Result<()> {
+    send(stream, &[&(chunk.len() as u32).to_le_bytes(), chunk].concat()).await
+}
+
+async fn send(stream: &mut UnixStream, bytes: &[u8]) -> io::Result<()> {
+    timeout(WRITE_TIMEOUT, stream.write_all(bytes)).await?
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use driftless_node::raft::Membership;
+
+    fn voters(ids: &[u64]) -> Members {
+        Members::of(&Membership::of(ids.iter().copied().map(NodeId)), |_| None)
+    }
+
+    #[test]
+    fn an_id_that_could_be_decimal_names_no_member_by_accident() {
+        let members = voters(&[1, 10, 16, 17]);
+        let find = |word| find_member(word, &members).map(|id| id.0).ok();
+        assert_eq!(["1", "a", "0x10", "11"].map(find), [1, 10, 16, 17].map(Some));
+        assert_eq!(["10", "17", "2", "", "n1"].map(find), [None; 5]);
+    }
+
+    #[test]
+    fn a_removal_must_leave_a_majority_that_is_up() {
+        let mut members = voters(&[1, 2, 3, 4]);
+        members.members.get_mut(&NodeId(4)).unwrap().kind = MemberKind::Learner;
+        let allowed = |down: &[u64]| {
+            let is_up = |id: NodeId| !down.contains(&id.0);
+            [1, 2, 3, 4].map(|id| check_quorum_without(NodeId(id), &members, is_up).is_ok())
+        };
+        assert_eq!(allowed(&[4]), [true; 4]);
+        assert_eq!(allowed(&[3]), [false, false, true, true]);
+        assert_eq!(allowed(&[2, 3]), [false; 4]);
+    }
+}

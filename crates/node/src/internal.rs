@@ -1,0 +1,3 @@
+//! The items for the other packages of Driftless. They may change in any version.
+
+pub use crate::node::member_changes::{Readmission, readmissions};
