@@ -268,6 +268,7 @@ fn a_member_replaces_a_stale_socket_and_starts_if_it_cannot_create_one() {
     drop(site.start(1));
     let member = site.start(1);
     site.expect_status(1, "leader      1");
+    assert_eq!(succeeded(&site.app(1, &["move-leader", "1"])), "Member 1 is the leader.\n");
     drop(member);
 
     let socket = site.directory(1).join("admin.sock");

@@ -8,7 +8,7 @@ use crate::operations::snapshots::SnapshotError;
 use crate::storage::export_file::Export;
 use driftless_node::internal::Readmission;
 use driftless_node::machine::StateMachine;
-use driftless_node::raft::{Change, ChangeRefusal, NodeId};
+use driftless_node::raft::{Change, ChangeRefusal, NodeId, TransferRefusal};
 use driftless_node::{MemberKind, Members, RequestError};
 use std::io::{self, Read};
 use std::time::Duration;
@@ -120,6 +120,8 @@ impl<M: StateMachine> Service<M> {
     }
 
     async fn move_leader(&self, to: NodeId) -> Result<String, AdminError> {
+        let own = self.handle.status().node_id;
+        let leads = || Ok(format!("Member {to} is the leader.\n"));
         match in_time(self.handle.transfer_leadership(to, self.handle.deadline())).await? {
             Err(RequestError::NotLeader { leader: Some(leader) }) if leader != to => {
                 let address =
@@ -130,9 +132,9 @@ impl<M: StateMachine> Service<M> {
                      {leader}{at}"
                 )))
             }
-            Ok(()) | Err(RequestError::NotLeader { leader: Some(_) }) => {
-                Ok(format!("Member {to} is the leader.\n"))
-            }
+            Ok(()) | Err(RequestError::NotLeader { leader: Some(_) }) => leads(),
+            // Only the leader refuses a transfer for this reason.
+            Err(RequestError::Transfer(TransferRefusal::CannotLead(_))) if to == own => leads(),
             Err(error) => Err(error.into()),
         }
     }
