@@ -174,7 +174,8 @@ pub enum PeerFrame {
         /// of the new members is reachable.
         forced: bool,
     },
-    /// The result of a membership change.
+    /// The result of a membership change. With one of two reserved request numbers, it carries the
+    /// question whether a voter has applied an entry, or the confirmation.
     ChangeAnswer {
         /// The request.
         request: u64,

@@ -19,6 +19,7 @@
 //! - **Processes** crash, pause, and lose power between any two disk operations.
 //! - **Networks** are partitioned, break connections and lose packets. From
 //!   [`Plan::FIRST_DISTANT_SEED`] on, the members are far apart.
+//! - **State machines** are blocked for seconds, in the seeds from 900,000,000 to 999,999,999.
 //! - **Clocks** jump and drift.
 //! - **Disks** are slow, stalled, full, corrupted, wiped or restored from an old copy. They fail to
 //!   sync, or lose a write.

@@ -142,7 +142,7 @@ impl Applier {
     }
 
     /// The last entry that is applied or being applied.
-    fn last_begun(&self) -> Index {
+    pub(crate) fn last_begun(&self) -> Index {
         self.outstanding.as_ref().map_or(self.applied.index, |(through, _)| through.index)
     }
 

@@ -3,6 +3,7 @@
 mod addresses;
 pub(crate) mod change_request;
 pub(crate) mod leadership_transfers;
+pub(crate) mod slow_apply;
 pub(crate) mod versions;
 
 use crate::apply::Applier;

@@ -18,6 +18,10 @@ pub(super) struct Elections {
     reason: Option<ElectionReason>,
     /// When the last message of the leader arrived.
     heard_at: Time,
+    /// Whether the last message from any member has quiesced the cluster.
+    is_quiesced: bool,
+    /// When this member last led, or the last quiescence ended.
+    expects_leader_since: Time,
     /// Whether this member leads, and has told another to take over.
     has_handed_over: bool,
     stepped_at: Time,
@@ -25,10 +29,17 @@ pub(super) struct Elections {
     pause: Option<(Time, u64)>,
 }
 
+impl Elections {
+    /// For how long this member has neither led nor heard from a leader that it expects to hear from.
+    pub(super) fn without_leader_us(&self, now: Time) -> u64 {
+        if self.is_quiesced { 0 } else { now.since(self.heard_at.max(self.expects_leader_since)) }
+    }
+}
+
 /// The facts about the input of a step that its notes do not contain.
 #[derive(Clone, Copy)]
 pub(super) enum StepInput {
-    Message { from: NodeId },
+    Message { from: NodeId, quiesces: bool },
     VoteRequest { from: NodeId, transfer: bool },
     Paused,
     Other,
@@ -40,7 +51,9 @@ impl StepInput {
             Input::Receive { from, message: Message::RequestVote { transfer, .. } } => {
                 Self::VoteRequest { from, transfer }
             }
-            Input::Receive { from, .. } => Self::Message { from },
+            Input::Receive { from, ref message } => {
+                Self::Message { from, quiesces: matches!(message, Message::Quiesce { .. }) }
+            }
             Input::Paused => Self::Paused,
             _ => Self::Other,
         }
@@ -61,6 +74,12 @@ impl Node {
         {
             self.elections.pause = Some((now, since_step));
         }
+        if matches!(step_input, StepInput::Message { .. } | StepInput::VoteRequest { .. }) {
+            let quiesces = matches!(step_input, StepInput::Message { quiesces: true, .. });
+            if std::mem::replace(&mut self.elections.is_quiesced, quiesces) {
+                self.elections.expects_leader_since = now;
+            }
+        }
         for note in notes {
             match note {
                 Note::TransferHandedOver { .. } => self.elections.has_handed_over = true,
@@ -75,9 +94,14 @@ impl Node {
             self.elections.has_handed_over = false;
         }
         let Some((leader, term)) = current else { return };
+        if leader == self.raft.id() {
+            self.elections.expects_leader_since = now;
+        }
         // The member may have found its previous leader again, in the same term.
         let reason = self.elections.reason.take();
-        if matches!(step_input, StepInput::Message { from } if from == leader) || current != last {
+        if matches!(step_input, StepInput::Message { from, .. } if from == leader)
+            || current != last
+        {
             self.elections.heard_at = now;
         }
         if current != last {
@@ -135,7 +159,7 @@ impl Node {
         {
             ElectionReason::Removed(old)
         } else if is_transfer {
-            ElectionReason::HandedOver(old, if old == me { self.why_hand_over() } else { None })
+            ElectionReason::HandedOver(old, if old == me { self.why_hand_over(now) } else { None })
         } else if noted(|note| matches!(note, Note::LeaderLost { .. })) {
             ElectionReason::ConnectionLost(old)
         } else if matches!(step_input, StepInput::VoteRequest { from, .. } if from == old) {
@@ -148,13 +172,14 @@ impl Node {
     }
 
     /// To the algorithm, most of these are a stalled disk (`eligibility.rs`).
-    fn why_hand_over(&self) -> Option<HandOver> {
+    fn why_hand_over(&self, now: Time) -> Option<HandOver> {
         let (space, repair) = (&self.storage.space, &self.storage.repair);
         let causes = [
             (self.storage.stalls.is_stalled(), HandOver::DiskStalled),
             (self.while_corrupt.is_some(), HandOver::StateDiffers),
             (repair.is_repairing() || repair.lacks_snapshot(), HandOver::DiskDamaged),
             (self.yields_while_loading, HandOver::LoadingSnapshot),
+            (self.slow_apply.is_transferring(now), HandOver::SlowApply),
             (!self.changes.transfers.is_empty(), HandOver::Requested),
             (space.is_low() || space.is_yielding(), HandOver::DiskFull),
         ];

@@ -1,6 +1,7 @@
 //! Whether this member can lead. It cannot while its disk stalls, while its state machine loads a
 //! snapshot for too long, or while its log is being repaired. It also cannot for some time after it
-//! has given up leadership because disks are full, or because its state differs.
+//! has given up leadership because disks are full, because its state differs, or because its state
+//! machine does not finish a batch.
 
 use crate::node::Node;
 use crate::port::{Action, Report};
@@ -46,7 +47,35 @@ impl Node {
         !self.storage.repair.is_repairing()
             && has_state
             && !self.yields_while_loading
+            && !self.yields_while_blocked
             && !self.storage.space.is_yielding()
+    }
+
+    /// Whether this member would serve better than a leader whose batch is slow.
+    pub(super) fn can_take_over(&self, now: Time) -> bool {
+        self.could_lead()
+            && !self.is_corrupt()
+            && !self.storage.stalls.is_stalled()
+            && !self.storage.space.is_low()
+            && !self.slow_apply.is_slow(now)
+            && !self.snapshots.must_load()
+            // The snapshot may hold the state, although no batch waits for it yet.
+            && !self.snapshots.is_saving()
+    }
+
+    /// After a batch has caused a transfer, leaves the leadership to the others until that batch
+    /// ends. But they may need the entries of this member before they can be elected. So it may
+    /// lead again if it has heard from no leader for three election timeouts.
+    pub(super) fn yield_while_blocked(&mut self, moment: Moment, actions: &mut Vec<Action>) {
+        let yields = self.slow_apply.is_blocked()
+            && self.raft.role() != Role::Leader
+            && self.elections.without_leader_us(moment.now)
+                < 3 * self.options.raft.election_timeout_us;
+        match (std::mem::replace(&mut self.yields_while_blocked, yields), yields) {
+            (false, true) => self.step(moment, Input::DiskStalled, actions),
+            (true, false) => self.allow_leading(moment, actions),
+            _ => {}
+        }
     }
 
     /// Gives up leadership if writes have to wait because this leader's state machine is loading a

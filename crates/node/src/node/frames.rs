@@ -2,6 +2,7 @@
 
 use crate::apply::tally::ComparisonEntry;
 use crate::envelope::{ENVELOPE_BYTES, OpenSession};
+use crate::membership::slow_apply::ApplyProbe;
 use crate::node::Node;
 use crate::peers::LinkChange;
 use crate::peers::dialling::MembershipView;
@@ -119,6 +120,9 @@ impl Node {
                 self.on_change_request(moment, peer, request, changes, forced, actions);
             }
             PeerFrame::ChangeAnswer { request, answer } => {
+                if let Some(probe) = ApplyProbe::of(request, answer) {
+                    return self.on_apply_probe(moment, peer, probe, actions);
+                }
                 let applied = self.applier.applied().index;
                 actions.extend(self.changes.on_reply(moment.now, applied, request, answer));
             }

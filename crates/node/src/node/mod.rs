@@ -16,6 +16,7 @@ mod log_events;
 mod log_repair;
 pub(crate) mod machine_port;
 pub(crate) mod member_changes;
+mod slow_apply;
 mod snapshots;
 mod steps;
 mod waits;
@@ -25,6 +26,7 @@ use crate::apply::sessions::Sessions;
 use crate::apply::{Applier, sidecar};
 use crate::comparison::Comparer;
 use crate::membership::Changes;
+use crate::membership::slow_apply::SlowApply;
 use crate::node::elections::Elections;
 use crate::node::eligibility::WhileCorrupt;
 use crate::node::lifecycle::Lifecycle;
@@ -74,6 +76,9 @@ pub struct Node {
     while_corrupt: Option<WhileCorrupt>,
     /// Whether this member does not lead, because its state machine is loading a snapshot.
     yields_while_loading: bool,
+    slow_apply: SlowApply,
+    /// Whether this member does not lead, because it has handed over during the current batch.
+    yields_while_blocked: bool,
 }
 
 impl NodeOptions {
@@ -170,6 +175,8 @@ impl Node {
             elections: Elections::default(),
             while_corrupt: None,
             yields_while_loading: false,
+            slow_apply: SlowApply::new(options.raft.election_timeout_us),
+            yields_while_blocked: false,
             options,
             raft,
         })
@@ -196,6 +203,7 @@ impl Node {
         let of_raft = || raft.deadline().filter(|_| !is_repairing);
         let deadline = || of_raft().into_iter().chain(housekeeping).min();
         if self.lifecycle.has_started() && stalls.was_paused(moment.now, deadline) {
+            self.slow_apply.resumed(moment.now);
             self.step(moment, Input::Paused, actions);
         }
         match event {
@@ -280,6 +288,7 @@ impl Node {
             }
             self.serve_reads(actions);
         }
+        self.watch_apply(moment, actions);
         let idle = self.requests.is_idle()
             && self.changes.is_idle()
             && self.changes.versions.is_idle()
@@ -289,6 +298,7 @@ impl Node {
             && self.storage.repair.is_done()
             && self.while_corrupt.is_none()
             && !self.yields_while_loading
+            && !self.yields_while_blocked
             && !self.storage.space.is_yielding()
             && self.snapshots.is_idle()
             && (self.requests.proposals.session().is_some() || self.is_witness());
@@ -312,6 +322,7 @@ impl Node {
             .into_iter()
             .chain(own)
             .chain(self.tick_deadline())
+            .chain(self.slow_apply_deadline())
             .min()
     }
 
@@ -425,6 +436,7 @@ impl Node {
         }
         self.send_due_notices(moment.now, actions);
         self.check_disk_stall(moment, actions);
+        self.watch_apply(moment, actions);
         self.advance_comparison(moment, actions);
         if self.lifecycle.housekeeping_at.is_some_and(|at| at <= moment.now) {
             self.lifecycle.housekeeping_at = None;

@@ -44,6 +44,7 @@ pub(crate) enum HandOver {
     DiskDamaged,
     StateDiffers,
     LoadingSnapshot,
+    SlowApply,
 }
 
 impl Election {
@@ -72,6 +73,7 @@ impl Election {
                     Some(HandOver::DiskDamaged) => " because its files are damaged",
                     Some(HandOver::StateDiffers) => " because its state differs",
                     Some(HandOver::LoadingSnapshot) => " because it is loading a snapshot",
+                    Some(HandOver::SlowApply) => " because its state machine is blocked",
                 };
                 format!("{} handed over{cause}", name(old))
             }

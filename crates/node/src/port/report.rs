@@ -186,6 +186,14 @@ pub enum Report {
     StateNotSetAside(String),
     /// The state of this member could not be read for a comparison.
     DigestFailed(String),
+    /// The state machine of this leader does not finish a batch, so the leader transfers leadership
+    /// to a voter that has applied the batch.
+    HandsOverForApply {
+        /// The next leader.
+        to: NodeId,
+        /// How long the batch has taken so far, in microseconds.
+        busy_us: u64,
+    },
 }
 
 /// Why a received frame was refused.
@@ -293,6 +301,12 @@ impl fmt::Display for Report {
             Self::HandsOverForSpace { to } => write!(
                 f,
                 "the disk is nearly full: transferring leadership to member {to}, which has space"
+            ),
+            Self::HandsOverForApply { to, busy_us } => write!(
+                f,
+                "the state machine has not finished a batch for {} ms: transferring leadership to \
+                 member {to}, which has applied it; check for long reads, and the CPU and the disk",
+                busy_us / 1000
             ),
             Self::Disk { is_stalled: true } => f.write_str(
                 "the disk does not respond: this member cannot lead until it does; check the disk",

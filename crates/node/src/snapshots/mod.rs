@@ -288,6 +288,10 @@ impl Snapshots {
         self.entries_since = 0;
     }
 
+    pub(crate) fn is_saving(&self) -> bool {
+        self.saving
+    }
+
     pub(crate) fn saved(&mut self) {
         self.saving = false;
         self.wanted = false;

@@ -29,7 +29,7 @@ impl<M: StateMachine> Cluster<'_, M> {
         let running = self.running(process);
         assert!(running.apply.is_none(), "one apply is outstanding at most");
         running.apply = Some(job);
-        let takes_us = self.random.below(200);
+        let takes_us = self.random.below(200) + self.slow_applies.delay_us(id, self.now);
         self.after(takes_us, SimEvent::Node(process, ToNode::Apply));
         Ok(())
     }

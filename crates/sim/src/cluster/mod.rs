@@ -26,6 +26,7 @@ use crate::engine::trace::Trace;
 use crate::invariants::InvariantChecker;
 use crate::observer::Observer;
 use crate::plan::distance::Distance;
+use crate::plan::slow_applies::SlowApplies;
 use crate::plan::{Plan, Target};
 use crate::property::Breach;
 use crate::random::Random;
@@ -51,6 +52,7 @@ pub(crate) struct Cluster<'a, M: StateMachine> {
     pub(crate) witnesses: BTreeSet<NodeId>,
     pub(crate) network: Network,
     pub(crate) distance: Distance,
+    slow_applies: SlowApplies,
     pub(crate) invariants: InvariantChecker,
     pub(crate) report: RunReport,
     pub(crate) trace: Trace<'a>,
@@ -105,6 +107,7 @@ impl<'a, M: StateMachine> Cluster<'a, M> {
             witnesses: BTreeSet::new(),
             network: Network::new(),
             distance: Distance::of(plan.seed),
+            slow_applies: SlowApplies::of(&plan),
             invariants: InvariantChecker::new(plan.zones),
             report: RunReport::of_one_world(),
             trace: Trace::default(),

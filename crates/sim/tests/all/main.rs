@@ -5,6 +5,7 @@ mod distance;
 mod joining;
 mod mutations;
 mod simulations;
+mod slow_applies;
 mod support;
 mod typed;
 mod witnesses;

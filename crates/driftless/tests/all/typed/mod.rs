@@ -1,5 +1,6 @@
 //! Typed state machines in real members.
 
+mod blocked_leader;
 mod bursts;
 mod clients;
 mod events;

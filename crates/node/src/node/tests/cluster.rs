@@ -285,7 +285,9 @@ impl Cluster {
                     let numbers = first..member.machine.seen.len();
                     let reply = |number: usize| Bytes::from((number + 1).to_string());
                     let given = numbers.filter(|_| !member.drops_replies);
-                    Some(Event::Applied { replies: given.map(reply).collect() })
+                    member.batch = Some(given.map(reply).collect());
+                    let ended = member.batch.take_if(|_| !member.applies_wait);
+                    ended.map(|replies| Event::Applied { replies })
                 }
                 Action::Snapshot(job) => snapshot_job(member, job).map(Event::Snapshot),
                 Action::Write { link, frame } => {

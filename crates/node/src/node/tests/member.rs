@@ -58,6 +58,9 @@ pub(super) struct TestMember {
     pub(super) damaged: BTreeSet<u64>,
     /// Whether its state machine returns no replies.
     pub(super) drops_replies: bool,
+    /// Whether the test itself reports applied batches. The replies are in `batch` until then.
+    pub(super) applies_wait: bool,
+    pub(super) batch: Option<Vec<Bytes>>,
     /// Whether its state machine never finishes loading a snapshot.
     pub(super) loads_hang: bool,
     /// Whether its snapshot is damaged.
@@ -91,6 +94,8 @@ impl TestMember {
             room: AMPLE,
             damaged: BTreeSet::new(),
             drops_replies: false,
+            applies_wait: false,
+            batch: None,
             loads_hang: false,
             snapshot_damaged: false,
             answers: BTreeMap::new(),

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 impl Cluster {
     /// Requests a change from member `at`. The members in `added` get addresses, which are their
     /// IDs.
-    fn change(&mut self, at: u64, token: u64, changes: &[Change], added: &[u64]) {
+    pub(super) fn change(&mut self, at: u64, token: u64, changes: &[Change], added: &[u64]) {
         let addresses: BTreeMap<NodeId, String> =
             added.iter().map(|id| (NodeId(*id), id.to_string())).collect();
         let change = MemberChange { changes: changes.to_vec(), contacts: addresses, forced: false };
@@ -21,7 +21,7 @@ impl Cluster {
     }
 
     #[track_caller]
-    fn assert_changed(&mut self, at: u64, token: u64) {
+    pub(super) fn assert_changed(&mut self, at: u64, token: u64) {
         self.advance(5_000_000);
         assert_eq!(self.answer(at, token), Some(&Answer::Changed));
     }
@@ -59,7 +59,7 @@ impl Cluster {
     }
 }
 
-fn named(id: NodeId) -> NodeOptions {
+pub(super) fn named(id: NodeId) -> NodeOptions {
     let addresses = (1..=3).map(|id| (NodeId(id), id.to_string())).collect();
     NodeOptions { addresses, ..options(id) }
 }

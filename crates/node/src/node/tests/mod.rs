@@ -13,5 +13,6 @@ mod log_repair;
 mod member;
 mod members;
 mod peers;
+mod slow_apply;
 mod snapshots;
 mod ticks;

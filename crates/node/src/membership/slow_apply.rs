@@ -1,0 +1,160 @@
+//! Decides when a leader hands over because its state machine does not finish a batch.
+//!
+//! Such a leader still sends heartbeats, but it answers no client and fires no timer. Another leader
+//! helps only if the batch is not slow on all members. So the leader asks the voters whether they
+//! have applied the whole batch, and hands over when it has taken twice as long as one of them.
+//!
+//! For example, the leader first asks after 1 s. If a voter confirms at once, the leader hands over
+//! after 2 s. If a command takes 3 s on a voter, the leader has 6 s to finish it.
+
+use driftless_codec::PeerFrame;
+use driftless_raft::{ChangeRefusal, Index, NodeId, Time};
+use std::collections::BTreeMap;
+
+/// A batch is slow after an election timeout, but not before this time. A busy machine can delay a
+/// thread for longer than a short election timeout.
+const SLOW_AFTER_US_MIN: u64 = 1_000_000;
+/// How often the leader asks within the time after which a batch is slow.
+const QUESTIONS: u64 = 4;
+/// The leader waits for at most this many of these times after a voter has first confirmed.
+const GRACE_MAX: u64 = 10;
+
+/// A message about the last entry of the leader's batch.
+///
+/// It is sent as a `ChangeAnswer` with a reserved request number. Members of all releases ignore the
+/// answer to a request that they have not sent, so the message needs no new protocol version.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ApplyProbe {
+    /// The leader asks whether the receiver has applied this entry.
+    Question(Index),
+    /// The sender has applied this entry, and can lead. Other members do not reply.
+    Confirmation(Index),
+}
+
+impl ApplyProbe {
+    const QUESTION: u64 = u64::from_le_bytes(*b"applied?");
+    const CONFIRMATION: u64 = u64::from_le_bytes(*b"applied!");
+
+    pub(crate) fn frame(self) -> PeerFrame {
+        let (request, index) = match self {
+            Self::Question(index) => (Self::QUESTION, index),
+            Self::Confirmation(index) => (Self::CONFIRMATION, index),
+        };
+        PeerFrame::ChangeAnswer { request, answer: Ok(index) }
+    }
+
+    /// The message in the fields of a `ChangeAnswer`, if there is one.
+    pub(crate) fn of(request: u64, answer: Result<Index, ChangeRefusal>) -> Option<Self> {
+        match request {
+            Self::QUESTION => answer.ok().map(Self::Question),
+            Self::CONFIRMATION => answer.ok().map(Self::Confirmation),
+            _ => None,
+        }
+    }
+}
+
+/// The duration of the current batch, and the voters that have finished it.
+#[derive(Debug)]
+pub(crate) struct SlowApply {
+    slow_after_us: u64,
+    batch: Option<RunningBatch>,
+    /// The deadline of the last transfer that a slow batch has caused.
+    transfer_until: Time,
+}
+
+#[derive(Debug)]
+struct RunningBatch {
+    /// The last entry before the batch.
+    after: Index,
+    began: Time,
+    /// Set while this member leads and asks the voters.
+    inquiry: Option<Inquiry>,
+    has_caused_transfer: bool,
+}
+
+#[derive(Debug)]
+struct Inquiry {
+    began: Time,
+    repeat_at: Time,
+    /// The voters that have confirmed, and from when each may take over.
+    successors: BTreeMap<NodeId, Time>,
+}
+
+impl SlowApply {
+    pub(crate) fn new(election_timeout_us: u64) -> Self {
+        let slow_after_us = election_timeout_us.max(SLOW_AFTER_US_MIN);
+        Self { slow_after_us, batch: None, transfer_until: Time(0) }
+    }
+
+    /// The state machine applies the batch that follows the entry `after`, or none.
+    pub(crate) fn observe(&mut self, now: Time, after: Option<Index>, leads: bool) {
+        match &mut self.batch {
+            Some(batch) if Some(batch.after) == after => {
+                batch.inquiry.take_if(|_| !leads);
+            }
+            batch => {
+                *batch = after.map(|after| RunningBatch {
+                    after,
+                    began: now,
+                    inquiry: None,
+                    has_caused_transfer: false,
+                });
+            }
+        }
+    }
+
+    /// The whole process was paused, which says nothing about the state machine.
+    pub(crate) fn resumed(&mut self, now: Time) {
+        if let Some(batch) = self.batch.as_mut().filter(|batch| batch.inquiry.is_none()) {
+            batch.began = now;
+        }
+    }
+
+    pub(crate) fn is_slow(&self, now: Time) -> bool {
+        self.batch.as_ref().is_some_and(|batch| now.since(batch.began) >= self.slow_after_us)
+    }
+
+    /// When a leader must ask the voters next.
+    pub(crate) fn deadline(&self) -> Option<Time> {
+        let batch = self.batch.as_ref()?;
+        let repeat_at = batch.inquiry.as_ref().map(|inquiry| inquiry.repeat_at);
+        Some(repeat_at.unwrap_or(batch.began.after(self.slow_after_us)))
+    }
+
+    /// The leader has asked the voters.
+    pub(crate) fn asked(&mut self, now: Time) {
+        let Some(batch) = &mut self.batch else { return };
+        let new = || Inquiry { began: now, repeat_at: now, successors: BTreeMap::new() };
+        batch.inquiry.get_or_insert_with(new).repeat_at = now.after(self.slow_after_us / QUESTIONS);
+    }
+
+    /// `voter` has applied the batch. Returns whether to hand over to it now.
+    pub(crate) fn confirmed(&mut self, now: Time, voter: NodeId) -> bool {
+        let Some(RunningBatch { inquiry: Some(inquiry), .. }) = &mut self.batch else {
+            return false;
+        };
+        let grace_us = self.slow_after_us + now.since(inquiry.began);
+        let grace_us = grace_us.min(GRACE_MAX * self.slow_after_us);
+        *inquiry.successors.entry(voter).or_insert(now.after(grace_us)) <= now
+    }
+
+    /// A transfer has begun, which ends at `deadline` at the latest. Returns how long the batch has
+    /// taken, in microseconds.
+    pub(crate) fn begin_transfer(&mut self, now: Time, deadline: Time) -> u64 {
+        self.transfer_until = deadline;
+        let Some(batch) = &mut self.batch else { return 0 };
+        batch.has_caused_transfer = true;
+        // A transfer delays the commands of all members. If it fails, the next one must wait.
+        batch.inquiry.iter_mut().for_each(|inquiry| inquiry.successors.clear());
+        now.since(batch.began)
+    }
+
+    pub(crate) fn is_transferring(&self, now: Time) -> bool {
+        now < self.transfer_until
+    }
+
+    /// Whether the state machine still applies a batch that has caused a transfer.
+    pub(crate) fn is_blocked(&self) -> bool {
+        self.batch.as_ref().is_some_and(|batch| batch.has_caused_transfer)
+    }
+}

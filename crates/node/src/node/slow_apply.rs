@@ -1,0 +1,68 @@
+//! Hands over the leadership while the state machine does not finish a batch.
+//! `membership/slow_apply.rs` decides when.
+
+use crate::membership::slow_apply::ApplyProbe;
+use crate::node::Node;
+use crate::port::{Action, Report};
+use driftless_raft::{Input, Moment, NodeId, Role, Time};
+
+impl Node {
+    /// Measures the time of the current batch. As leader, asks the voters about a slow batch.
+    pub(super) fn watch_apply(&mut self, moment: Moment, actions: &mut Vec<Action>) {
+        let (now, me) = (moment.now, self.raft.id());
+        let after = self.applier.is_busy().then(|| self.applier.applied().index);
+        self.slow_apply.observe(now, after, self.raft.role() == Role::Leader);
+        if self.slow_apply_deadline().is_some_and(|deadline| deadline <= now) {
+            self.slow_apply.asked(now);
+            // Members cut their batches differently. A voter that has applied only a part of this
+            // batch may be about to begin the slow command.
+            let question = ApplyProbe::Question(self.applier.last_begun()).frame();
+            let members = self.raft.membership();
+            for &voter in members.voters.iter().filter(|id| **id != me && members.may_lead(**id)) {
+                self.peers.send(voter, &question, actions);
+            }
+        }
+        self.yield_while_blocked(moment, actions);
+    }
+
+    /// When [`Node::watch_apply`] must ask the voters.
+    pub(super) fn slow_apply_deadline(&self) -> Option<Time> {
+        let deadline = self.slow_apply.deadline().filter(|_| self.raft.role() == Role::Leader);
+        deadline.filter(|_| self.raft.membership().voters.len() > 1)
+    }
+
+    pub(super) fn on_apply_probe(
+        &mut self,
+        moment: Moment,
+        peer: NodeId,
+        probe: ApplyProbe,
+        actions: &mut Vec<Action>,
+    ) {
+        let now = moment.now;
+        match probe {
+            ApplyProbe::Question(last) => {
+                if last <= self.applier.applied().index && self.can_take_over(now) {
+                    self.peers.send(peer, &ApplyProbe::Confirmation(last).frame(), actions);
+                }
+            }
+            ApplyProbe::Confirmation(last) => {
+                if self.raft.role() == Role::Leader
+                    && self.applier.is_busy()
+                    && last == self.applier.last_begun()
+                    && self.slow_apply.confirmed(now, peer)
+                {
+                    self.hand_over_for_apply(moment, peer, actions);
+                }
+            }
+        }
+    }
+
+    fn hand_over_for_apply(&mut self, moment: Moment, to: NodeId, actions: &mut Vec<Action>) {
+        let deadline = moment.now.after(self.options.raft.election_timeout_us);
+        self.step(moment, Input::TransferLeadership { to, deadline }, actions);
+        if self.changes.transfers.take_refusal().is_none() {
+            let busy_us = self.slow_apply.begin_transfer(moment.now, deadline);
+            actions.push(Action::Report(Report::HandsOverForApply { to, busy_us }));
+        }
+    }
+}
