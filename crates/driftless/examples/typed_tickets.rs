@@ -18,7 +18,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 /// The pause between two calls keeps the state small. A large one would be compared less often.
 const CALL_PAUSE: Duration = Duration::from_millis(10);
 /// The reports that end a member. They are given by name, because releases lack some of them.
-const FATAL_REPORTS: [&str; 4] = ["StateDiffers", "StatesUndecided", "LogKept", "SnapshotLost"];
+const FATAL_REPORTS: [&str; 3] = ["StateDiffers", "StatesUndecided", "SnapshotLost"];
 
 #[derive(Default, Serialize, Deserialize)]
 struct Tickets {

@@ -135,7 +135,8 @@ pub use driftless_node::{
 #[cfg(feature = "tls")]
 pub use driftless_tls::{LoadError, Tls, TlsOptions};
 pub use driftless_typed::{
-    App, CallError, Context, Events, InvalidRequestId, Queries, Reader, RequestId, TimerId, Typed,
+    AgreedTime, App, CallError, Context, Events, InvalidRequestId, Queries, Reader, RequestId,
+    TimerId, Typed,
 };
 pub use error::{NodeFailure, StartError};
 #[doc(hidden)]

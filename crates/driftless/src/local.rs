@@ -9,6 +9,7 @@ use crate::storage::Snapshots;
 use crate::storage::log_worker::LogWorker;
 use crate::storage::release::LockRelease;
 use crate::storage::snapshot_thread::SnapshotThread;
+use crate::typed::local::{LocalPort, LocalPorts};
 use driftless_node::log::Identity;
 use driftless_node::log::memory::MemoryDisk;
 use driftless_node::machine::StateMachine;
@@ -29,6 +30,9 @@ use tokio::sync::oneshot;
 /// encoded frames. Only threads, sockets and disks are missing. The data is lost when the process
 /// ends. A member that was stopped or [killed](Self::kill_member) keeps its data and can be started
 /// again. Links can be [cut](Self::cut) and healed.
+///
+/// The member of an [`App`](crate::App) applies each command to a second copy too, which is decoded from
+/// a snapshot. If the results differ, the member stops, and its calls fail with the cause.
 ///
 /// # Examples
 ///
@@ -66,7 +70,8 @@ pub struct LocalCluster<M: StateMachine> {
     members: BTreeMap<NodeId, LocalMember<M>>,
     /// In a mutex, so that the threads of a test can share the cluster.
     options: Mutex<Box<dyn Fn(NodeId) -> NodeOptions + Send>>,
-    runtime: runtime::Handle,
+    pub(crate) runtime: runtime::Handle,
+    pub(crate) ports: LocalPorts<M>,
     network: LocalNetwork,
     /// Dropping it ends the thread.
     _thread: Option<oneshot::Sender<()>>,
@@ -170,6 +175,7 @@ impl<M: StateMachine> LocalCluster<M> {
             members: ids().map(|id| (id, LocalMember::new(id, Membership::of(ids())))).collect(),
             options: Mutex::new(Box::new(options)),
             runtime,
+            ports: LocalPorts::default(),
             network: LocalNetwork::new(),
             _thread: thread,
         };
@@ -210,6 +216,8 @@ impl<M: StateMachine> LocalCluster<M> {
             let log = member.log.lock();
             (member.identity.clone(), log.recovered(), log.known_peers().clone())
         };
+        let command_bytes_max = options.command_bytes_max;
+        machine.enable_checks();
         let node = assembly.node(options, stored, &mut machine, COMPARE_EVERY)?;
         let inbox = assembly.inbox.clone();
         let snapshots = Snapshots::open(member.snapshots.clone()).map_err(StartError::System)?;
@@ -237,6 +245,8 @@ impl<M: StateMachine> LocalCluster<M> {
             release.wait().await;
             ended.send_replace(Some(outcome));
         });
+        let port = LocalPort { handle: handle.clone(), command_bytes_max, service: None };
+        self.ports.lock().insert(id, port);
         (member.handle, member.kill) = (Some(handle), Some(kill));
         Ok(())
     }

@@ -129,7 +129,7 @@ pub trait StateMachine: Send + 'static {
     /// Reads the state from any thread while commands are applied.
     type Reader: Clone + Send + Sync + 'static;
 
-    /// Returns the state that is on disk. Called once, before all other methods.
+    /// Returns the state that is on disk. Called once, before any command.
     fn open(&mut self) -> Durable;
 
     /// Applies the commands and returns one reply for each, in order. An invalid command needs
@@ -225,8 +225,28 @@ pub trait StateMachine: Send + 'static {
         None
     }
 
-    /// Where the state machine, or the reader of a frozen state, puts evidence that snapshots may not
-    /// restore the state. The member reports it, and keeps its log until it restarts.
+    /// Allows the next call of [`StateMachine::apply`] to end early, after the command with which its
+    /// replies reach `bytes_max` in total. The member passes the other commands in a further call. A
+    /// state machine in memory can thus limit the memory of large replies. One with a disk must not.
+    fn use_reply_limit(&mut self, bytes_max: usize) {
+        let _ = bytes_max;
+    }
+
+    /// The member runs in a test, so the state machine may make slow checks. It reports their findings
+    /// as a [`failure`](StateMachine::failure). `LocalCluster` calls this before [`StateMachine::open`].
+    fn enable_checks(&mut self) {}
+
+    /// The name, the help text and the value of each metric that `Handle::prometheus` adds to those of
+    /// the member. A name that ends in `_total` is a counter, and any other a gauge. It must not wait.
+    fn metrics(reader: &Self::Reader) -> Vec<(&'static str, &'static str, f64)>
+    where
+        Self: Sized,
+    {
+        let _ = reader;
+        Vec::new()
+    }
+
+    /// Members do not call this method.
     #[doc(hidden)]
     fn snapshot_doubt(&self) -> Option<Arc<OnceLock<String>>> {
         None

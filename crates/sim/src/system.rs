@@ -89,6 +89,7 @@ impl<M: StateMachine, W: Workload<M>> System<'_, M, W> {
                 Some(Event::Frame { link, frame })
             }
             ToNode::Wake => self.cluster.on_timer(process).then_some(Event::Wake),
+            ToNode::Apply if self.clients.delay_apply(&mut self.cluster, process) => None,
             ToNode::Apply => self.cluster.apply(process)?,
             ToNode::LogIdle => {
                 let outcome = self.cluster.log_idle(process);
@@ -99,7 +100,7 @@ impl<M: StateMachine, W: Workload<M>> System<'_, M, W> {
                 self.result_of(process, outcome)
             }
             ToNode::Port(event) => {
-                self.clients.on_port(&mut self.cluster, process, event);
+                self.clients.on_port(&mut self.cluster, process, event)?;
                 None
             }
             ToNode::Flush => return self.flush(process),

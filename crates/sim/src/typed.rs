@@ -187,9 +187,13 @@ impl<A: App> Workload<Typed<A>> for Callers<'_, A> {
         Unrelated
     }
 
-    fn machine(&mut self, _: NodeId) -> Typed<A> {
+    fn machine(&mut self, id: NodeId) -> Typed<A> {
         let (invariant, ledger) = (self.invariant.clone(), self.ledger.clone());
-        Typed::new().inspected(move |step| lock(&ledger).check(&step, &*invariant))
+        let mut machine = Typed::new();
+        if id == NodeId(1) {
+            machine.enable_checks();
+        }
+        machine.inspected(move |step| lock(&ledger).check(&step, &*invariant))
     }
 
     fn next(&mut self, random: &mut Random) -> Request<u64> {
@@ -213,9 +217,8 @@ impl<A: App> Workload<Typed<A>> for Callers<'_, A> {
     fn digest(&self, machine: &mut Typed<A>) -> u64 {
         let mut bytes = Vec::new();
         let mut frozen = machine.state_to_compare().expect("a typed machine is compared");
-        let error = frozen.read_chunk(usize::MAX, &mut bytes).err().map(|error| error.to_string());
-        if let Some(why) = error.or_else(|| machine.snapshot_doubt()?.get().cloned()) {
-            panic!("{why}");
+        if let Err(error) = frozen.read_chunk(usize::MAX, &mut bytes) {
+            panic!("{error}");
         }
         hash_bytes(&bytes)
     }
@@ -252,8 +255,8 @@ impl<A: App> RemoteApp<Typed<A>> for Callers<'_, A> {
         reader.client_address(member.0)
     }
 
-    fn count_steps(&self, reader: &Reader<A>) -> Result<Bytes, CallError> {
-        succeeded(&reader.steps(), &mut Vec::new()).map_err(CallError::Refused)
+    fn count_steps(&self, reader: &Reader<A>) -> Bytes {
+        succeeded(&reader.steps(), &mut Vec::new()).expect("it is a number")
     }
 
     fn cursor(&self, reader: &Reader<A>, topic: &[u8], after: Option<u64>) -> Cursor {

@@ -1,7 +1,7 @@
 //! Which commands may enter the log: those that every member can apply.
 
 use crate::app::App;
-use crate::encoding::decode_request_marked;
+use crate::encoding::{decode_request_marked, encode_request_marked};
 use crate::entry::{Entry, Origin};
 use crate::error::CallError;
 use crate::panics::refusing_panics;
@@ -21,14 +21,25 @@ pub struct Admitted {
 
 /// Checks an encoded command with the code of the application.
 pub fn admit<A: App>(command: &[u8], origin: Option<Origin>) -> Result<Admitted, CallError> {
-    let needs = refusing_panics(|| {
-        let (decoded, has_marker) = decode_request_marked(command)?;
-        A::check(&decoded).map_err(CallError::Invalid)?;
-        // The leader calls it when its disk is full, and cannot refuse a command for a panic then.
-        A::frees_space(&decoded);
-        let protocol = if has_marker { Version::EXACT_VALUES } else { Version::FIRST };
-        Ok(Versions { protocol, machine: A::since(&decoded) })
-    })?;
+    refusing_panics(|| check::<A>(decode_request_marked(command)?, command, origin))
+}
+
+/// Encodes and checks a command of the member's own process.
+pub fn admit_own<A: App>(command: &A::Command) -> Result<Admitted, CallError> {
+    let mut encoded = Vec::with_capacity(128);
+    refusing_panics(|| check::<A>(encode_request_marked(command, &mut encoded)?, &encoded, None))
+}
+
+fn check<A: App>(
+    (decoded, has_marker): (A::Command, bool),
+    command: &[u8],
+    origin: Option<Origin>,
+) -> Result<Admitted, CallError> {
+    A::check(&decoded).map_err(CallError::Invalid)?;
+    // The leader calls it when its disk is full, and cannot refuse a command for a panic then.
+    A::frees_space(&decoded);
+    let protocol = if has_marker { Version::EXACT_VALUES } else { Version::FIRST };
+    let needs = Versions { protocol, machine: A::since(&decoded) };
     Ok(Admitted { entry: Entry::Command { writer: A::VERSION, origin, command }.encode(), needs })
 }
 

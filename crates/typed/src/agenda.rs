@@ -10,8 +10,33 @@ use std::time::Duration;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct TimerId(u64, u64);
 
+/// The agreed time for a read: that of the last command or timer, plus the time since this member has
+/// applied it. It is an estimate, so members differ slightly, and a later read can see an earlier time.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct AgreedTime {
+    elapsed: Duration,
+    since_epoch: Duration,
+}
+
+impl AgreedTime {
+    /// The time that the cluster has run, like [`Context::elapsed`](crate::Context::elapsed).
+    pub fn elapsed(&self) -> Duration {
+        self.elapsed
+    }
+
+    /// The wall clock of the leader, like [`Context::now`](crate::Context::now).
+    #[expect(clippy::disallowed_types, reason = "the value comes from the log")]
+    pub fn now(&self) -> std::time::SystemTime {
+        std::time::UNIX_EPOCH + self.since_epoch
+    }
+
+    pub(crate) fn after(self, passed: Duration) -> Self {
+        Self { elapsed: self.elapsed + passed, since_epoch: self.since_epoch + passed }
+    }
+}
+
 /// The time, and the commands that wait for a later time.
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Agenda<C> {
     elapsed_us: u64,
     since_epoch_us: u64,
@@ -37,8 +62,19 @@ impl<C> Agenda<C> {
         Duration::from_micros(self.elapsed_us)
     }
 
-    pub(crate) fn since_epoch(&self) -> Duration {
-        Duration::from_micros(self.since_epoch_us)
+    pub(crate) fn time(&self) -> AgreedTime {
+        let since_epoch = Duration::from_micros(self.since_epoch_us);
+        AgreedTime { elapsed: self.elapsed(), since_epoch }
+    }
+
+    /// Tells the last tick from those of any other history, which a leader has appended in another
+    /// microsecond.
+    pub(crate) fn stamp(&self) -> u64 {
+        self.since_epoch_us
+    }
+
+    pub(crate) fn timers(&self) -> u64 {
+        self.timers.len() as u64
     }
 
     /// SplitMix64 (Steele, Lea and Flood, 2014). Logs are replayed, so this can never change.
@@ -61,9 +97,9 @@ impl<C> Agenda<C> {
     }
 
     /// Removes the first timer if it is due.
-    pub(crate) fn take_due(&mut self) -> Option<C> {
+    pub(crate) fn take_due(&mut self) -> Option<(TimerId, C)> {
         let first = self.timers.first_entry()?;
-        (first.key().0 <= self.elapsed_us).then(|| first.remove())
+        (first.key().0 <= self.elapsed_us).then(|| first.remove_entry())
     }
 
     /// The time until the next timer is due.

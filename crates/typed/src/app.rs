@@ -1,7 +1,7 @@
 //! The traits that an application implements, and the context of `apply`.
 
-use crate::agenda::{Agenda, TimerId};
-use crate::encoding::{encode_checked, encode_summarized};
+use crate::agenda::{Agenda, AgreedTime, TimerId};
+use crate::encoding::{encode, encode_checked, fingerprint};
 use crate::feed::{Emitted, Feed};
 use bytes::Bytes;
 use serde::Serialize;
@@ -12,8 +12,8 @@ use std::time::Duration;
 /// and every member applies the same commands in the same order.
 ///
 /// Only the command, the state and the [`Context`] may influence `apply`. Do not use the system's
-/// clock, other random numbers, or the order of a `HashMap`. `apply` runs more than once for a command
-/// on each member, so it must have no effects outside of the state.
+/// clock, other random numbers, or the order of a `HashMap`. Every member applies a command, and again
+/// after a restart, so `apply` must have no effects outside of the state.
 ///
 // The example needs a cluster, so `driftless` runs it.
 #[cfg_attr(not(doctest), doc = include_str!("examples/app.md"))]
@@ -65,6 +65,13 @@ pub trait Queries: App {
 
     /// Answers a query. Commands wait meanwhile.
     fn query(&self, query: Self::Query) -> Self::Answer;
+
+    /// Answers a query that depends on the agreed time. Members call only this method, which calls
+    /// [`query`](Self::query) by default.
+    fn query_at(&self, query: Self::Query, time: AgreedTime) -> Self::Answer {
+        let _ = time;
+        self.query(query)
+    }
 }
 
 /// Events for which callers can wait, instead of polling. [`Context::emit`] sends an event.
@@ -84,9 +91,10 @@ pub struct Context<'a, A: App> {
     pub(crate) version: u32,
     /// The number of this call of `apply`.
     pub(crate) step: u64,
-    /// `None` in a copy of the state that does not answer.
+    pub(crate) timer: Option<TimerId>,
+    /// `None` in the copy that checks the state.
     pub(crate) feed: Option<&'a Feed>,
-    /// The events of this call, if the simulator checks them.
+    /// The events of this call, if they are checked.
     pub(crate) inspected: Option<Vec<Emitted>>,
 }
 
@@ -100,7 +108,7 @@ impl<A: App> Context<'_, A> {
     /// The wall clock of the leader. It is as wrong as that clock, and may go back.
     #[expect(clippy::disallowed_types, reason = "the value comes from the log")]
     pub fn now(&self) -> std::time::SystemTime {
-        std::time::UNIX_EPOCH + self.agenda.since_epoch()
+        self.agenda.time().now()
     }
 
     /// A random number. It is not fit for secrets.
@@ -120,6 +128,11 @@ impl<A: App> Context<'_, A> {
         self.agenda.schedule(delay, command)
     }
 
+    /// The timer whose command is being applied. `None`: a caller has sent the command.
+    pub fn timer(&self) -> Option<TimerId> {
+        self.timer
+    }
+
     /// Cancels a timer. Returns false if it has fired or was cancelled already.
     pub fn cancel(&mut self, timer: TimerId) -> bool {
         self.agenda.cancel(timer)
@@ -131,17 +144,15 @@ impl<A: App> Context<'_, A> {
     where
         A: Events,
     {
-        let Some(feed) = self.feed else { return };
         let mut bytes = Vec::new();
-        let content = encode_summarized(event, &mut bytes).and_then(|summary| {
-            if self.inspected.is_some() {
-                encode_checked(event, &mut Vec::new())?;
-            }
-            Ok((bytes.into_boxed_slice().into(), summary.fingerprint))
-        });
+        let hash = match self.inspected {
+            Some(_) => encode_checked(event, &mut bytes).and_then(|()| fingerprint(event)),
+            None => encode(event, &mut bytes).map(|()| 0),
+        };
+        let content = hash.map(|hash| (bytes.into_boxed_slice().into(), hash));
         let emitted =
             Emitted { step: self.step, topic: Bytes::copy_from_slice(topic.as_ref()), content };
         self.inspected.iter_mut().for_each(|events| events.push(emitted.clone()));
-        feed.push(emitted);
+        self.feed.inspect(|feed| feed.push(emitted));
     }
 }

@@ -1,6 +1,6 @@
 //! The log entries and the replies of a typed state machine (`docs/contributors/typed-format.md`).
 
-use crate::encoding::{decode_tolerantly, encode, encode_summarized};
+use crate::encoding::{decode_tolerantly, encode};
 use crate::error::CallError;
 use bytes::{Buf, BufMut, Bytes};
 use serde::de::DeserializeOwned;
@@ -167,18 +167,13 @@ const ERROR: u8 = 1;
 
 /// Encodes a result with a value. `buffer` is reused between calls.
 pub fn succeeded(value: &impl Serialize, buffer: &mut Vec<u8>) -> Result<Bytes, String> {
-    fingerprinted(value, buffer).map(|(result, _)| result)
-}
-
-/// Encodes a result with a value, and returns the fingerprint of the value too.
-pub(crate) fn fingerprinted(
-    value: &impl Serialize,
-    buffer: &mut Vec<u8>,
-) -> Result<(Bytes, u64), String> {
     buffer.clear();
     buffer.push(VALUE);
-    let summary = encode_summarized(value, buffer)?;
-    Ok((Bytes::copy_from_slice(buffer), summary.fingerprint))
+    encode(value, buffer)?;
+    if buffer.len() < 64 << 10 {
+        return Ok(Bytes::copy_from_slice(buffer));
+    }
+    Ok(std::mem::take(buffer).into_boxed_slice().into())
 }
 
 /// Encodes a result with an error.

@@ -3,6 +3,9 @@
 //! An event has the number of its *step*, the call of `apply` that has emitted it. That number is the same
 //! on all members, so a subscriber can continue at any of them. All subscribers share the stored events,
 //! so a slow one costs only its cursor.
+//!
+//! After a restore or a recovery, the same numbers belong to other steps. So a subscriber also has the
+//! *mark* of its position: the stamp of the last tick before it.
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -18,6 +21,8 @@ const STORED_BYTES_MAX: usize = if cfg!(test) { 4_000 } else { 32 << 20 };
 const DELIVERY_BYTES: usize = if cfg!(test) { 600 } else { 256 << 10 };
 /// The memory of an event besides its bytes, if it has a topic of its own.
 const EVENT_BYTES: usize = 256;
+/// The number of stored marks. A busy leader appends a tick in each millisecond, so they last four minutes.
+const MARKS_MAX: usize = 1 << 18;
 
 /// An event, as `apply` has emitted it.
 #[derive(Clone, Debug)]
@@ -26,7 +31,7 @@ pub struct Emitted {
     pub step: u64,
     /// The event's topic.
     pub topic: Bytes,
-    /// The encoded event and its fingerprint, or why it cannot be encoded.
+    /// The encoded event and, if it is checked, its fingerprint; or why it cannot be encoded.
     pub content: Result<(Bytes, u64), String>,
 }
 
@@ -37,6 +42,9 @@ pub struct Delivery {
     pub through: u64,
     /// The encoded events. `None`: some of them may be lost.
     pub events: Option<Vec<Bytes>>,
+    /// The mark of `through`, or 0 if it is unknown.
+    #[serde(default)]
+    pub mark: u64,
 }
 
 #[derive(Default)]
@@ -53,6 +61,9 @@ struct Stored {
     /// The topic of each event, oldest first.
     order: VecDeque<Bytes>,
     bytes: usize,
+    /// For each tick, the last step before it and its stamp.
+    marks: VecDeque<(u64, u64)>,
+    cursors: usize,
     cursors_opened: u64,
     /// The cursors to wake at the end of that batch.
     woken: Vec<Waker>,
@@ -86,6 +97,19 @@ impl Feed {
         }
     }
 
+    /// A tick follows this step.
+    pub(crate) fn mark(&self, step: u64, stamp: u64) {
+        let marks = &mut self.0.lock().marks;
+        if marks.len() == MARKS_MAX {
+            marks.pop_front();
+        }
+        marks.push_back((step, stamp));
+    }
+
+    pub(crate) fn cursors(&self) -> usize {
+        self.0.lock().cursors
+    }
+
     /// A batch has ended with this step.
     pub(crate) fn advance(&self, step: u64) {
         let mut stored = self.0.lock();
@@ -96,7 +120,7 @@ impl Feed {
     }
 
     /// The state was replaced by a snapshot after `step`. Snapshots contain no events.
-    pub(crate) fn restart(&self, step: u64) {
+    pub(crate) fn restart(&self, step: u64, stamp: u64) {
         let (mut stored, mut woken) = (self.0.lock(), Vec::new());
         stored.topics.retain(|_, topic| {
             (topic.events, topic.lost_through) = (VecDeque::new(), step);
@@ -105,6 +129,7 @@ impl Feed {
         });
         (stored.through, stored.lost_through) = (step, step);
         (stored.order, stored.bytes) = Default::default();
+        stored.marks = [(step, stamp)].into();
         drop(stored);
         woken.into_iter().for_each(Waker::wake);
     }
@@ -113,14 +138,22 @@ impl Feed {
     pub(crate) fn cursor(self: &Arc<Self>, topic: &[u8], after: Option<u64>) -> Cursor {
         let (mut stored, topic) = (self.0.lock(), Bytes::copy_from_slice(topic));
         stored.topic(&topic).cursors += 1;
+        stored.cursors += 1;
         stored.cursors_opened += 1;
-        // A later step belongs to another history, such as the one before a restore from an export.
+        // A later step belongs to another history.
         let after = Some(after.unwrap_or(stored.through)).filter(|it| *it <= stored.through);
         Cursor { feed: self.clone(), id: stored.cursors_opened, topic, after }
     }
 }
 
 impl Stored {
+    /// The marks that a position after `step` can have had, newest first.
+    fn marks_of(&self, step: u64) -> impl Iterator<Item = u64> {
+        let until = self.marks.partition_point(|(before, _)| *before <= step);
+        let from = self.marks.partition_point(|(before, _)| *before < step).saturating_sub(1);
+        self.marks.range(from..until).rev().map(|(_, stamp)| *stamp)
+    }
+
     fn topic(&mut self, name: &Bytes) -> &mut Topic {
         let lost_through = self.lost_through;
         self.topics.entry(name.clone()).or_insert(Topic { lost_through, ..Topic::default() })
@@ -156,6 +189,12 @@ pub struct Cursor {
 }
 
 impl Cursor {
+    /// Begins with a gap unless the cursor's position has this mark in the history of this member.
+    pub(crate) fn require_mark(&mut self, mark: u64) {
+        let stored = self.feed.0.lock();
+        self.after.take_if(|after| mark != 0 && !stored.marks_of(*after).any(|it| it == mark));
+    }
+
     /// The next events, or a gap. If there is neither, `waker` is woken when there is.
     pub fn poll(&mut self, waker: &Waker) -> Poll<Delivery> {
         let delivery = self.read(Some(waker));
@@ -194,13 +233,15 @@ impl Cursor {
             }
         }
         self.after = Some(through);
-        Delivery { through, events }
+        let mark = stored.marks_of(through).next().unwrap_or(0);
+        Delivery { through, events, mark }
     }
 }
 
 impl Drop for Cursor {
     fn drop(&mut self) {
         let mut stored = self.feed.0.lock();
+        stored.cursors -= 1;
         let topic = stored.topic(&self.topic);
         topic.cursors -= 1;
         let waker = topic.waiting.remove(&self.id);
@@ -235,6 +276,38 @@ mod tests {
         pending: Option<Arc<Flag>>,
     }
 
+    /// Two histories share their first ticks and steps. Each `true` is a tick, and each `false` a step.
+    #[test]
+    fn a_position_of_another_history_gives_a_gap_and_no_other_does() {
+        for seed in 0..200 {
+            let random = &mut fastrand::Rng::with_seed(seed);
+            let (feeds, mut steps) = ([(); 2].map(|()| Arc::<Feed>::default()), [0; 2]);
+            let (fork, mut positions) = (random.u64(2..30), Vec::new());
+            for at in 1..40 {
+                let is_common_tick = at == 1 || random.bool();
+                for (index, feed) in feeds.iter().enumerate() {
+                    // The second history has a new leader, which begins with a tick.
+                    let is_own = at >= fork && index == 1;
+                    if if is_own { at == fork || random.bool() } else { is_common_tick } {
+                        feed.mark(steps[index], at + 100 * u64::from(is_own));
+                    } else {
+                        steps[index] += 1;
+                        feed.advance(steps[index]);
+                    }
+                }
+                positions.push((at, feeds[0].cursor(b"", None).take()));
+            }
+            for (at, Delivery { through, mark, .. }) in positions {
+                let has_gap = feeds.each_ref().map(|feed| {
+                    let mut cursor = feed.cursor(b"", Some(through));
+                    cursor.require_mark(mark);
+                    cursor.take().events.is_none()
+                });
+                assert_eq!(has_gap, [false, at >= fork], "seed {seed}");
+            }
+        }
+    }
+
     /// The model keeps every event for ever.
     #[test]
     fn a_cursor_gets_each_event_once_or_a_gap_and_is_woken_for_both() {
@@ -260,7 +333,7 @@ mod tests {
                 all.extend(emitted.clone());
                 if random.u8(..) < 3 {
                     snapshot = step;
-                    feed.restart(step);
+                    feed.restart(step, 0);
                 } else {
                     for event in emitted {
                         feed.push(event);
@@ -293,14 +366,14 @@ mod tests {
                         (it.pending, it.after) = (Some(flag), step);
                         "pending"
                     }
-                    Poll::Ready(Delivery { through, events: Some(events) }) => {
+                    Poll::Ready(Delivery { through, events: Some(events), .. }) => {
                         let own = own.filter(|e| e.step <= through);
                         let own: Vec<_> = own.map(|e| e.content.clone().unwrap().0).collect();
                         assert_eq!(events, own, "seed {seed}");
                         it.after = through;
                         if through < step { "some events" } else { "all events" }
                     }
-                    Poll::Ready(Delivery { through, events: None }) => {
+                    Poll::Ready(Delivery { through, events: None, .. }) => {
                         // The events of other topics cause no gap while a cursor is open.
                         let has_cause = own.count() > 0 || it.after < snapshot.max(it.opened_at);
                         assert!(has_cause && through == step, "seed {seed}");
@@ -314,7 +387,7 @@ mod tests {
             drop(subscribers);
             assert!(feed.0.lock().topics.values().all(|it| !it.events.is_empty()));
             let of_another_history = feed.cursor(b"", Some(300)).take();
-            assert_eq!(of_another_history, Delivery { through: 299, events: None });
+            assert_eq!(of_another_history, Delivery { through: 299, events: None, mark: 0 });
         }
         assert_eq!(seen.len(), 4, "{seen:?}");
     }

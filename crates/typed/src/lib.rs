@@ -4,16 +4,17 @@
 //!
 //! An [`App`] has commands, replies and one function. [`Typed`] makes it a
 //! [`StateMachine`](driftless_machine::StateMachine): it encodes them, keeps the agreed time and the
-//! timers, applies each request of a client once, and takes snapshots without a pause. The
+//! timers, applies each request of a client once, and takes the snapshots. The
 //! client and its port are here too.
-//! There are no threads, sockets or clocks here, so the simulator runs the same code.
+//! There are no threads or sockets here, and no clock affects the state, so the simulator runs the same code.
 //!
 //! # Code map
 //!
 //! | path | contents |
 //! |---|---|
-//! | `replica.rs` | one copy of the state: the application, its timers (`agenda.rs`) and the sessions of its clients |
-//! | `copies.rs` | several such copies, for snapshots without a pause (ADR 10) |
+//! | `replica.rs` | the replicated state: the application, its timers (`agenda.rs`) and the sessions of its clients |
+//! | `state.rs`, `frozen.rs` | its readers, and its snapshots (ADR 10) |
+//! | `checks.rs` | the copy that finds mistakes in the tests of an application |
 //! | `feed.rs` | the recent events, for subscribers (ADR 12) |
 //! | `encoding/` | the rules for what is stored and what is equal |
 //! | `remote/` | the client with its retries, and the port, which `driftless` and `driftless-sim` drive |
@@ -25,28 +26,30 @@
 mod admission;
 mod agenda;
 mod app;
-mod copies;
+mod checks;
 mod encoding;
 mod entry;
 mod error;
 mod feed;
-mod journal;
+mod frozen;
 mod machine;
 mod panics;
 mod remote;
 mod replica;
 mod sessions;
+mod state;
 
-pub use agenda::TimerId;
+pub use agenda::{AgreedTime, TimerId};
 pub use app::{App, Context, Events, Queries};
 pub use error::CallError;
-pub use machine::{Reader, Typed};
+pub use machine::Typed;
 pub use remote::request_id::{InvalidRequestId, RequestId};
+pub use state::Reader;
 
 /// The items that only `driftless` and the simulator need. They may change in any version.
 #[doc(hidden)]
 pub mod internal {
-    pub use crate::admission::{AGREEMENT_WAIT, Admitted, admit};
+    pub use crate::admission::{AGREEMENT_WAIT, Admitted, admit, admit_own};
     pub use crate::encoding::{
         Summary, decode_request, decode_request_marked, decode_strictly, decode_tolerantly, encode,
         encode_checked, encode_request, encode_summarized, fingerprint, summarize,
@@ -56,7 +59,8 @@ pub mod internal {
     pub use crate::feed::{Cursor, Delivery, Emitted};
     pub use crate::panics::{current_command, panic_message, refusal_for_panic};
     pub use crate::remote::caller::{Caller, Done, Wish};
-    pub use crate::remote::port::{Host, Limits, Port, Stage, TICK_INTERVAL, Ticket};
+    pub use crate::remote::port::{Budget, Host, Limits, Port, Stage, TICK_INTERVAL, Ticket};
     pub use crate::remote::wire;
     pub use crate::replica::Step;
+    pub use crate::state::explain;
 }

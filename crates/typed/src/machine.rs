@@ -1,21 +1,20 @@
 //! An application as a state machine of the byte interface.
 
 use crate::app::{App, Queries};
-use crate::copies::Copies;
+use crate::checks::Checks;
 use crate::encoding::{decode_request, decode_tolerantly, encode_checked};
-use crate::entry::{ClientAddress, Entry, succeeded};
+use crate::entry::{Entry, succeeded};
 use crate::error::CallError;
-use crate::feed::Cursor;
-use crate::journal::Purpose;
-use crate::panics::{catching, refusing_panics};
-use crate::replica::{Inspect, Replica, Step};
+use crate::frozen::{Freeze, MakeCopy, Purpose};
+use crate::panics::catching;
+use crate::replica::{Inspect, Output, Replica, Step};
+use crate::state::{Reader, State, Stopwatch};
 use bytes::Bytes;
 use driftless_machine::{Batch, Durable, Failure, RestoreError, Snapshot, StateMachine, Tick};
+use parking_lot::RwLock;
 use std::io::{self, Read};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
-
-type AnswerQuery<A> = fn(&Reader<A>, &[u8]) -> Result<Bytes, CallError>;
 
 /// The [`StateMachine`] for an [`App`].
 ///
@@ -31,15 +30,14 @@ pub struct Typed<A: App> {
     initial: Option<Bytes>,
     version: u32,
     tick: Option<Tick>,
+    reply_bytes_max: usize,
     next_timer: Option<Duration>,
     failure: Option<Failure>,
+    /// The requests for the current state.
+    freezes: Vec<Weak<Freeze<A>>>,
+    make_copy: Option<MakeCopy<A>>,
+    checks: Option<Box<Checks<A>>>,
     inspect: Option<Box<Inspect<A>>>,
-}
-
-/// Reads the state of a [`Typed`] machine from any thread.
-pub struct Reader<A: App> {
-    copies: Arc<Copies<A>>,
-    answer_query: Option<AnswerQuery<A>>,
 }
 
 impl<A: App> Typed<A> {
@@ -48,13 +46,20 @@ impl<A: App> Typed<A> {
         let (replica, mut state) = (Replica::<A>::default(), Vec::new());
         // A state that cannot be stored is reported with each attempt at a snapshot.
         let encoded = catching(|| encode_checked(&replica.app, &mut state)) == Ok(Ok(()));
+        let initial = encoded.then(|| Entry::Begin { writer: A::VERSION, state: &state }.encode());
+        let (feed, facts) = Default::default();
+        let state = Arc::new(State { replica: RwLock::new(Ok(replica)), feed, facts });
         Self {
-            reader: Reader { copies: Arc::new(Copies::new(replica)), answer_query: None },
-            initial: encoded.then(|| Entry::Begin { writer: A::VERSION, state: &state }.encode()),
+            reader: Reader { state, answer_query: None },
+            initial,
             version: 0,
             tick: None,
+            reply_bytes_max: usize::MAX,
             next_timer: None,
             failure: None,
+            freezes: Vec::new(),
+            make_copy: None,
+            checks: None,
             inspect: None,
         }
     }
@@ -67,11 +72,27 @@ impl<A: App> Typed<A> {
         let mut machine = Self::new();
         machine.reader.answer_query = Some(|reader, query| {
             let query = decode_request(query)?;
-            let answer = reader.read(|app| app.query(query))?;
+            let answer = reader.read(|app| app.query_at(query, reader.time()))?;
             succeeded(&answer, &mut Vec::new())
                 .map_err(|why| CallError::Refused(format!("the answer cannot be encoded: {why}")))
         });
         machine
+    }
+
+    /// Takes snapshots and comparisons from a clone of the state. Commands then wait only for the clone,
+    /// and not while the state is encoded.
+    ///
+    /// This helps if the large parts of the state are persistent collections, such as those of `imbl`,
+    /// which are cloned in constant time. Timers and the stored replies of sessions are cloned one by
+    /// one. A clone must not change when `apply` changes the original, as it would through an
+    /// `Arc<Mutex<T>>`.
+    #[must_use]
+    pub fn with_frozen_copies(self) -> Self
+    where
+        A: Clone,
+        A::Command: Clone,
+    {
+        Self { make_copy: Some(Replica::copy), ..self }
     }
 
     /// Calls `inspect` after each command and timer. Its error stops the member.
@@ -84,11 +105,50 @@ impl<A: App> Typed<A> {
         Self { inspect: Some(Box::new(inspect)), ..self }
     }
 
-    /// Notes what the member asks for after each change of the state.
-    fn note_state(&mut self) {
-        if let Some(replica) = self.reader.copies.serving.read().as_ref() {
-            self.next_timer = replica.agenda.next_timer();
-            self.initial.take_if(|_| replica.has_begun);
+    fn freeze(&mut self, purpose: Purpose) -> Box<dyn Snapshot> {
+        let freeze = Freeze::new(self.reader.state.clone(), purpose, self.make_copy);
+        self.freezes.retain(|freeze| freeze.strong_count() > 0);
+        self.freezes.push(Arc::downgrade(&freeze));
+        freeze.into_snapshot()
+    }
+
+    /// Returns the state, once no snapshot or comparison needs it to stay as it is.
+    fn state_to_change(&mut self) -> Arc<State<A>> {
+        self.freezes.drain(..).filter_map(|it| it.upgrade()).for_each(|it| it.capture());
+        self.reader.state.clone()
+    }
+
+    fn apply_to(
+        &mut self,
+        replica: &mut Replica<A>,
+        commands: &[Bytes],
+    ) -> Result<Vec<Bytes>, Failure> {
+        let (tick, began) = (self.tick.take(), Stopwatch::start());
+        let is_checked = self.checks.is_some() || self.inspect.is_some();
+        let mut output = Output::new(commands.len(), is_checked);
+        (output.feed, output.inspect) = (Some(&*self.reader.state.feed), self.inspect.as_deref());
+        output.reply_bytes_left = self.reply_bytes_max;
+        replica.apply(self.version, tick, commands, &mut output)?;
+        let Output { replies, hash, .. } = output;
+        if let Some(checks) = &mut self.checks {
+            checks.check(replica, (self.version, tick, &commands[..replies.len()]), hash)?;
+        }
+        self.note_state(replica, began, tick.is_some());
+        Ok(replies)
+    }
+
+    /// Notes what the member and the readers ask for after each change of the state.
+    fn note_state(&mut self, replica: &Replica<A>, began: Stopwatch, has_new_time: bool) {
+        self.next_timer = replica.agenda.next_timer();
+        self.initial.take_if(|_| replica.has_begun);
+        let mut facts = self.reader.state.facts.lock();
+        (facts.sessions, facts.timers) = (replica.sessions.count(), replica.agenda.timers());
+        facts.apply_time += began.elapsed();
+        if has_new_time {
+            facts.time = Some((replica.agenda.time(), began));
+        }
+        if facts.addresses != replica.addresses {
+            facts.addresses.clone_from(&replica.addresses);
         }
     }
 }
@@ -107,10 +167,23 @@ impl<A: App> StateMachine for Typed<A> {
     }
 
     fn apply(&mut self, batch: &Batch<'_>) -> Vec<Bytes> {
-        let agreed = (self.version, self.tick.take());
-        let applied = self.reader.copies.apply(agreed, batch, self.inspect.as_deref());
-        self.note_state();
-        applied.map_err(|failure| self.failure = Some(failure)).unwrap_or_default()
+        let state = self.state_to_change();
+        let mut locked = state.replica.write();
+        let Ok(replica) = locked.as_mut() else { return Vec::new() };
+        let (applied, steps) = (self.apply_to(replica, batch.commands), replica.steps);
+        match applied {
+            Ok(replies) => {
+                // A subscriber that wakes up must find the state unlocked.
+                drop(locked);
+                state.feed.advance(steps);
+                replies
+            }
+            Err(failure) => {
+                state.facts.lock().failure = Some(failure.why.clone());
+                (*locked, self.failure) = (Err(failure.why.clone()), Some(failure));
+                Vec::new()
+            }
+        }
     }
 
     /// Any command can take long: a `HashMap` with a million keys needs a second to grow.
@@ -123,11 +196,11 @@ impl<A: App> StateMachine for Typed<A> {
     }
 
     fn snapshot(&mut self) -> Box<dyn Snapshot> {
-        self.reader.copies.freeze(Purpose::Snapshot)
+        self.freeze(Purpose::Snapshot)
     }
 
     fn state_to_compare(&mut self) -> Option<Box<dyn Snapshot>> {
-        Some(self.reader.copies.freeze(Purpose::Comparison))
+        Some(self.freeze(Purpose::Comparison))
     }
 
     fn frees_space(entry: &Bytes) -> bool {
@@ -160,8 +233,20 @@ impl<A: App> StateMachine for Typed<A> {
         self.failure.clone()
     }
 
-    fn snapshot_doubt(&self) -> Option<Arc<OnceLock<String>>> {
-        Some(self.reader.copies.doubt.clone())
+    fn use_reply_limit(&mut self, bytes_max: usize) {
+        self.reply_bytes_max = bytes_max;
+    }
+
+    fn enable_checks(&mut self) {
+        self.checks = Some(Box::new(Checks::new()));
+    }
+
+    fn metrics(reader: &Reader<A>) -> Vec<(&'static str, &'static str, f64)> {
+        reader.metrics()
+    }
+
+    fn snapshot_bytes(&self) -> u64 {
+        self.reader.state.facts.lock().bytes as u64
     }
 
     fn initial_command(&self) -> Option<Bytes> {
@@ -179,53 +264,19 @@ impl<A: App> StateMachine for Typed<A> {
     fn restore(&mut self, snapshot: &mut dyn Read) -> Result<(), RestoreError> {
         let mut bytes = Vec::new();
         snapshot.read_to_end(&mut bytes)?;
-        self.reader.copies.restore(&bytes).map_err(|why| {
+        let state = self.state_to_change();
+        let replica = Replica::decode(&bytes).map_err(|why| {
             // The file is intact, so the snapshot of another member would not help.
             self.failure = Some(Failure { command: None, why: why.clone() });
             io::Error::new(io::ErrorKind::InvalidData, why)
         })?;
-        self.note_state();
+        let (steps, stamp) = (replica.steps, replica.agenda.stamp());
+        self.checks.iter_mut().for_each(|checks| **checks = Checks::new());
+        self.note_state(&replica, Stopwatch::start(), true);
+        state.facts.lock().bytes = bytes.len();
+        // The old state is freed without the lock.
+        let _old = std::mem::replace(&mut *state.replica.write(), Ok(replica));
+        state.feed.restart(steps, stamp);
         Ok(())
-    }
-}
-
-impl<A: App> Reader<A> {
-    /// Reads the state as this member has it now, which may be outdated. Commands wait meanwhile.
-    pub fn read<T>(&self, read: impl FnOnce(&A) -> T) -> Result<T, CallError> {
-        let why = || "the state machine of this member has failed".into();
-        let failed = || CallError::Unavailable { why: why(), may_be_done: false };
-        Ok(read(&self.copies.serving.read().as_ref().ok_or_else(failed)?.app))
-    }
-
-    /// The result of an encoded query.
-    #[doc(hidden)]
-    pub fn answer(&self, query: &[u8]) -> Result<Bytes, CallError> {
-        let why = "the member answers no queries: start it with `Typed::with_queries`";
-        let answer = self.answer_query.ok_or_else(|| CallError::Refused(why.into()))?;
-        refusing_panics(|| answer(self, query))
-    }
-
-    /// The number of calls of [`App::apply`] that have led to the state.
-    #[doc(hidden)]
-    pub fn steps(&self) -> Option<u64> {
-        Some(self.copies.serving.read().as_ref()?.steps)
-    }
-
-    /// Reads the events of `topic` after a step, or else from now on. Call it after a read barrier.
-    #[doc(hidden)]
-    pub fn cursor(&self, topic: &[u8], after: Option<u64>) -> Cursor {
-        self.copies.feed.cursor(topic, after)
-    }
-
-    /// Where a member listens for clients.
-    #[doc(hidden)]
-    pub fn client_address(&self, member: u64) -> Option<ClientAddress> {
-        self.copies.serving.read().as_ref()?.addresses.get(&member).cloned()
-    }
-}
-
-impl<A: App> Clone for Reader<A> {
-    fn clone(&self) -> Self {
-        Self { copies: self.copies.clone(), answer_query: self.answer_query }
     }
 }

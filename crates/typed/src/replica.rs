@@ -1,10 +1,10 @@
-//! One copy of the replicated state: the application, its timers and the sessions of its clients.
+//! The replicated state: the application, its timers and the sessions of its clients.
 
-use crate::agenda::{Agenda, micros, mix};
+use crate::agenda::{Agenda, TimerId, micros};
 use crate::app::{App, Context};
 use crate::encoding::{Summary, decode_strictly, decode_tolerantly};
 use crate::encoding::{encode_checked, encode_summarized, fingerprint, summarize};
-use crate::entry::{ClientAddress, Entry, FORMAT, Origin, failed, fingerprinted, succeeded};
+use crate::entry::{ClientAddress, Entry, FORMAT, Origin, failed, succeeded};
 use crate::error::CallError;
 use crate::feed::{Emitted, Feed};
 use crate::panics::{applying, catching};
@@ -32,7 +32,7 @@ pub(crate) struct Replica<A: App> {
     /// The number of calls of [`App::apply`].
     pub(crate) steps: u64,
     pub(crate) agenda: Agenda<A::Command>,
-    sessions: Sessions,
+    pub(crate) sessions: Sessions,
     pub(crate) addresses: BTreeMap<u64, ClientAddress>,
     pub(crate) app: A,
 }
@@ -58,18 +58,21 @@ pub(crate) type Inspect<A> = dyn Fn(Step<'_, A>) -> Result<(), String> + Send;
 /// The output of a batch, besides the new state.
 pub(crate) struct Output<'a, A> {
     pub(crate) replies: Vec<Bytes>,
-    /// A hash of the replies of the application, also of those to timers.
-    pub(crate) hash: u64,
+    /// The batch ends early when its replies have used these up.
+    pub(crate) reply_bytes_left: usize,
+    /// If the batch is checked: a hash of the replies and the events, also of those of timers.
+    pub(crate) hash: Option<u64>,
     /// `None` if the events are not needed.
     pub(crate) feed: Option<&'a Feed>,
-    inspect: Option<&'a Inspect<A>>,
+    pub(crate) inspect: Option<&'a Inspect<A>>,
     buffer: Vec<u8>,
 }
 
-impl<'a, A> Output<'a, A> {
-    pub(crate) fn new(commands: usize, inspect: Option<&'a Inspect<A>>) -> Self {
-        let replies = Vec::with_capacity(commands);
-        Self { replies, hash: 0, feed: None, inspect, buffer: Vec::new() }
+impl<A> Output<'_, A> {
+    pub(crate) fn new(commands: usize, is_checked: bool) -> Self {
+        let (replies, hash) = (Vec::with_capacity(commands), is_checked.then_some(0));
+        let (feed, inspect, buffer) = Default::default();
+        Self { replies, reply_bytes_left: usize::MAX, hash, feed, inspect, buffer }
     }
 }
 
@@ -81,7 +84,16 @@ impl<A: App> Default for Replica<A> {
 }
 
 impl<A: App> Replica<A> {
-    /// Applies a batch. After an error, the state may be half changed.
+    pub(crate) fn copy(&self) -> Self
+    where
+        A: Clone,
+        A::Command: Clone,
+    {
+        let (agenda, sessions) = (self.agenda.clone(), self.sessions.clone());
+        Self { agenda, sessions, addresses: self.addresses.clone(), app: self.app.clone(), ..*self }
+    }
+
+    /// Applies a batch, or its first commands. After an error, the state may be half changed.
     pub(crate) fn apply(
         &mut self,
         version: u32,
@@ -95,16 +107,21 @@ impl<A: App> Replica<A> {
         let applied = catching(|| {
             if let Some(tick) = tick {
                 self.agenda.advance(tick);
+                output.feed.inspect(|feed| feed.mark(self.steps, self.agenda.stamp()));
                 self.sessions.expire(micros(self.agenda.elapsed()));
-                while let Some(due) = self.agenda.take_due() {
-                    self.step(due, None, output)?;
+                while let Some((timer, due)) = self.agenda.take_due() {
+                    self.step(due, (Some(timer), None), output)?;
                 }
             }
             for entry in entries {
                 command = Some(output.replies.len());
                 applying(command);
                 let reply = self.apply_entry(entry, output)?;
+                output.reply_bytes_left = output.reply_bytes_left.saturating_sub(reply.len());
                 output.replies.push(reply);
+                if output.reply_bytes_left == 0 {
+                    break;
+                }
             }
             Ok(())
         });
@@ -128,7 +145,10 @@ impl<A: App> Replica<A> {
                 }
                 // A later version may have removed a field.
                 let command = decode::<A, _>("command", command, writer, writer >= A::VERSION)?;
-                let result = self.step(command, origin, output)?;
+                let reply = self.step(command, (None, origin), output)?;
+                let result = succeeded(&reply, &mut output.buffer).unwrap_or_else(|why| {
+                    failed(&CallError::ReplyLost(format!("its reply cannot be encoded: {why}")))
+                });
                 origin.inspect(|origin| self.sessions.record(*origin, result.clone()));
                 Ok(result)
             }
@@ -158,39 +178,40 @@ impl<A: App> Replica<A> {
         }
     }
 
-    /// Calls the application, and returns the encoded result.
+    /// Calls the application, for a timer or for the request of a client.
     fn step(
         &mut self,
         command: A::Command,
-        origin: Option<Origin>,
+        (timer, origin): (Option<TimerId>, Option<Origin>),
         output: &mut Output<'_, A>,
-    ) -> Result<Bytes, String> {
+    ) -> Result<A::Reply, String> {
         let mut context = Context {
             agenda: &mut self.agenda,
             version: self.version,
             step: self.steps + 1,
+            timer,
             feed: output.feed,
-            inspected: output.inspect.map(|_| Vec::new()),
+            inspected: output.hash.map(|_| Vec::new()),
         };
         let reply = self.app.apply(command, &mut context);
         let events = &context.inspected.unwrap_or_default();
         self.steps += 1;
         self.has_begun = true;
-        let (result, hash) = fingerprinted(&reply, &mut output.buffer).unwrap_or_else(|why| {
-            (failed(&CallError::ReplyLost(format!("its reply cannot be encoded: {why}"))), 0)
-        });
-        output.hash = mix(output.hash.rotate_left(1) ^ hash);
+        let Some(sum) = &mut output.hash else { return Ok(reply) };
+        let hash = fingerprint(&reply).unwrap_or(0);
+        let emitted = events.iter().map(|it| (&it.topic, it.content.as_ref().map(|it| it.1)));
+        *sum = fingerprint(&(*sum, hash, Vec::from_iter(emitted)))?;
         if let Some(inspect) = output.inspect {
             let check_encodings = &|| {
                 encode_checked(&reply, &mut Vec::new())
                     .map_err(|why| format!("its reply does not reach the caller: {why}"))?;
-                let decoded = self.encode().and_then(|(bytes, it)| Self::decode_again(&bytes, it));
+                let decoded = self.encode(0).and_then(|(bytes, it)| Self::decode_again(&bytes, it));
                 decoded.map(drop).map_err(|why| unstorable::<A>(&why))
             };
             let (number, app) = (self.steps, &self.app);
             inspect(Step { number, app, origin, reply: hash, events, check_encodings })?;
         }
-        Ok(result)
+        Ok(reply)
     }
 
     /// Adopts the initial state of the cluster, unless the replica has begun already.
@@ -206,14 +227,15 @@ impl<A: App> Replica<A> {
         Ok(())
     }
 
-    /// A hash of what all members of one version have in common. The replies in the sessions may come
+    /// The part that all members of one version have in common. The replies in the sessions may come
     /// from an earlier program.
-    pub(crate) fn fingerprint(&self) -> Result<u64, String> {
-        fingerprint(&(self.steps, &self.agenda, self.has_begun.then_some(&self.app)))
+    pub(crate) fn compared(&self) -> impl Serialize {
+        (self.steps, &self.agenda, self.has_begun.then_some(&self.app))
     }
 
-    pub(crate) fn encode(&self) -> Result<(Bytes, Summary), String> {
-        let mut out = vec![FORMAT];
+    pub(crate) fn encode(&self, expected_bytes: usize) -> Result<(Bytes, Summary), String> {
+        let mut out = Vec::with_capacity(expected_bytes + expected_bytes / 4);
+        out.put_u8(FORMAT);
         out.put_u32_le(A::VERSION);
         out.put_u32_le(self.version);
         let summary = encode_summarized(self, &mut out)?;

@@ -20,7 +20,7 @@ const REPLY_BYTES_MAX: usize = if cfg!(test) { 100 } else { 64 << 20 };
 const IDLE_US: u64 = if cfg!(test) { 30 } else { 2_000_000 };
 
 /// The open sessions, and their requests that may be repeated.
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Sessions {
     open: BTreeMap<u64, Session>,
     /// For each session, a time before which it does not end.
@@ -37,7 +37,7 @@ pub(crate) struct Sessions {
     replaceable: BTreeSet<(u64, u64)>,
 }
 
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 struct Session {
     timeout_us: u64,
     used_us: u64,
@@ -48,7 +48,7 @@ struct Session {
 }
 
 /// The session, the sequence number and the reply. A tuple, because snapshots contain many.
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 struct Record(u64, u64, Bytes);
 
 impl Sessions {

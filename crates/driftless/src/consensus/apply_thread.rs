@@ -27,6 +27,7 @@ impl<M: Send + 'static> ApplyThread<M> {
             let _end: oneshot::Sender<()> = end;
             let _guard = PanicGuard { inbox: inbox.clone(), thread: "the state machine" };
             for (mut machine, work) in waiting {
+                inbox.wait_for_budget();
                 let applied = work(&mut machine);
                 // Before the event, after which the consensus thread takes it. Fails if the
                 // consensus thread has ended.

@@ -3,7 +3,10 @@
 //! To wake a task on another thread takes a system call. If a request names the runtime of its
 //! client, the answers of a turn for that runtime are passed to it as one task, with one wake-up.
 
+use crate::inbox::mailbox::Mailbox;
 use driftless_node::Answer;
+use driftless_typed::internal::Ticket;
+use std::sync::Arc;
 use std::time::Instant;
 use tokio::runtime;
 use tokio::sync::oneshot;
@@ -12,10 +15,11 @@ use tokio::sync::oneshot;
 type Answered = (Answer, Instant);
 
 /// A client that waits for an answer.
-pub(crate) struct Client {
-    pub(super) channel: oneshot::Sender<Answered>,
-    /// The runtime that delivers the answer. `None`: the consensus thread does.
-    pub(super) runtime: Option<runtime::Handle>,
+pub(crate) enum Client {
+    /// `runtime` delivers the answer. `None`: the consensus thread does.
+    Task { channel: oneshot::Sender<Answered>, runtime: Option<runtime::Handle> },
+    /// The port for the clients of a typed state machine.
+    Port { mailbox: Arc<Mailbox>, ticket: Ticket, is_proposal: bool },
 }
 
 /// The clients that wait for the answer to a request.
@@ -38,6 +42,8 @@ impl Clients {
 #[derive(Default)]
 pub(crate) struct Answers {
     batches: Vec<(runtime::Handle, Batch)>,
+    /// The mailbox of the port, if it has new answers.
+    mailbox: Option<Arc<Mailbox>>,
     /// The time of the first answer since the last flush, which all share.
     now: Option<Instant>,
 }
@@ -55,7 +61,13 @@ impl Answers {
         }
     }
 
-    fn send_to(&mut self, Client { channel, runtime }: Client, answer: Answer) {
+    fn send_to(&mut self, client: Client, answer: Answer) {
+        let (channel, runtime) = match client {
+            Client::Task { channel, runtime } => (channel, runtime),
+            Client::Port { mailbox, ticket, is_proposal } => {
+                return self.mailbox.get_or_insert(mailbox).put(ticket, is_proposal, answer);
+            }
+        };
         let answer = (answer, *self.now.get_or_insert_with(Instant::now));
         let Some(runtime) = runtime else { return drop(channel.send(answer)) };
         match self.batches.iter_mut().find(|(known, _)| known.id() == runtime.id()) {
@@ -67,6 +79,7 @@ impl Answers {
     /// Passes each batch to its runtime.
     pub(crate) fn flush(&mut self) {
         self.now = None;
+        self.mailbox.take().inspect(|mailbox| mailbox.flush());
         for (runtime, batch) in self.batches.drain(..) {
             runtime.spawn(async move { drop(batch) });
         }
@@ -91,7 +104,7 @@ mod tests {
 
     fn answer(answers: &mut Answers, on: Option<&runtime::Runtime>) -> oneshot::Receiver<Answered> {
         let (channel, answered) = oneshot::channel();
-        let client = Client { channel, runtime: on.map(|runtime| runtime.handle().clone()) };
+        let client = Client::Task { channel, runtime: on.map(|runtime| runtime.handle().clone()) };
         answers.send(Clients::Readers(vec![client]), Answer::ReadReady);
         answered
     }

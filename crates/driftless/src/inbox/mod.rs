@@ -6,13 +6,16 @@
 //! cause none while the node confirms earlier ones.
 
 pub(crate) mod answers;
+pub(crate) mod mailbox;
 
 use crate::consensus::snapshot_demands::SnapshotReply;
 use crate::inbox::answers::Client;
+use crate::inbox::mailbox::Mailbox;
 use crate::storage::export_file::OpenReply;
 use bytes::Bytes;
 use driftless_node::raft::Time;
 use driftless_node::{Answer, ClientRequest, Event, Frame, LinkId, RequestError, RequestToken};
+use driftless_typed::internal::{Budget, Ticket};
 use parking_lot::Mutex;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -108,6 +111,8 @@ pub(crate) struct Inbox {
     client_bytes_max: usize,
     /// The node's deadline at the end of its last turn; `u64::MAX`: none.
     deadline: AtomicU64,
+    /// The memory of the results that the port for clients has not sent yet.
+    pub(crate) budget: Arc<Budget>,
 }
 
 struct InboxState {
@@ -159,6 +164,7 @@ impl Inbox {
             }),
             client_bytes_max,
             deadline: AtomicU64::new(u64::MAX),
+            budget: Budget::new(Budget::BYTES),
         }
     }
 
@@ -201,25 +207,36 @@ impl Inbox {
         runtime: Option<runtime::Handle>,
     ) -> Result<oneshot::Receiver<(Answer, Instant)>, RequestError> {
         let (channel, answered) = oneshot::channel();
-        let client = Client { channel, runtime };
-        let bytes = match &operation {
-            Operation::Propose { command, .. } => command.len(),
-            Operation::Read { .. } => 0,
-            Operation::Other { bytes, .. } => *bytes,
-        };
+        let client = Client::Task { channel, runtime };
+        self.change(|state| state.submit(operation, client, self.client_bytes_max))?;
+        Ok(answered)
+    }
+
+    /// Adds the requests of the port for clients with one wake-up. `mailbox` gets their answers.
+    pub(crate) fn submit_all(
+        &self,
+        requests: impl Iterator<Item = (Ticket, Operation)>,
+        mailbox: &Arc<Mailbox>,
+    ) {
         self.change(|state| {
-            state.check_space(bytes, self.client_bytes_max)?;
-            match operation {
-                Operation::Propose { command, deadline } => {
-                    state.messages.push(Message::Propose { command, deadline, client });
-                }
-                Operation::Read { deadline } => state.add_read(deadline, client),
-                Operation::Other { request, .. } => {
-                    state.messages.push(Message::Request { request, client });
+            for (ticket, operation) in requests {
+                let is_proposal = matches!(operation, Operation::Propose { .. });
+                let client = Client::Port { mailbox: mailbox.clone(), ticket, is_proposal };
+                mailbox.expect(is_proposal);
+                if let Err(error) = state.submit(operation, client, self.client_bytes_max) {
+                    mailbox.put(ticket, is_proposal, Answer::Refused(error));
+                    mailbox.flush();
                 }
             }
-            Ok(answered)
-        })
+        });
+    }
+
+    /// Blocks the thread that applies commands while the port holds too many results. The port ends
+    /// connections if that lasts.
+    pub(crate) fn wait_for_budget(&self) {
+        while self.budget.is_full() && !self.state.lock().closed {
+            std::thread::sleep(Duration::from_millis(1));
+        }
     }
 
     /// Whether links should pause reading.
@@ -316,6 +333,30 @@ impl Inbox {
 }
 
 impl InboxState {
+    fn submit(
+        &mut self,
+        operation: Operation,
+        client: Client,
+        bytes_max: usize,
+    ) -> Result<(), RequestError> {
+        let bytes = match &operation {
+            Operation::Propose { command, .. } => command.len(),
+            Operation::Read { .. } => 0,
+            Operation::Other { bytes, .. } => *bytes,
+        };
+        self.check_space(bytes, bytes_max)?;
+        match operation {
+            Operation::Propose { command, deadline } => {
+                self.messages.push(Message::Propose { command, deadline, client });
+            }
+            Operation::Read { deadline } => self.add_read(deadline, client),
+            Operation::Other { request, .. } => {
+                self.messages.push(Message::Request { request, client });
+            }
+        }
+        Ok(())
+    }
+
     /// The consensus thread determines the read index after it has taken the message, so one read
     /// index is valid for all reads in it.
     fn add_read(&mut self, deadline: Instant, client: Client) {

@@ -4,8 +4,8 @@ use super::background;
 use crate::aborting::{Afterwards, refusing_panics};
 use crate::handle::Handle;
 use bytes::Bytes;
-use driftless_typed::internal::{AGREEMENT_WAIT, Admitted, admit, command_error, read_error};
-use driftless_typed::internal::{encode_request, reply_in, value_in};
+use driftless_typed::internal::{AGREEMENT_WAIT, Admitted, admit_own, command_error, read_error};
+use driftless_typed::internal::{explain, reply_in, value_in};
 use driftless_typed::{App, CallError, Typed};
 use tokio::time::{Instant, timeout_at};
 
@@ -15,22 +15,22 @@ impl<A: App> Handle<Typed<A>> {
     /// The member retries by itself until the [timeout](Self::with_timeout). After an error, check
     /// [`CallError::may_be_done`] before you call again. Dropping the future does not cancel the command.
     pub async fn call(&self, command: A::Command) -> Result<A::Reply, CallError> {
-        let mut encoded = Vec::new();
-        encode_request(&command, &mut encoded)?;
-        let command = refusing_panics(Afterwards::Continue, move || admit::<A>(&encoded, None))?;
+        let command = refusing_panics(Afterwards::Continue, move || admit_own::<A>(&command))?;
         let deadline = self.deadline();
         let entry = match command.entry(self.versions().agreed) {
             Ok(entry) => entry,
             Err(_) => Box::pin(self.when_agreed(command, deadline)).await?,
         };
-        let applied = self.propose_via(entry, deadline, None).await.0.map_err(command_error)?;
+        let applied = self.propose_via(entry, deadline, None).await.0;
+        let applied = applied.map_err(|error| explain(self.reader(), command_error(error)))?;
         reply_in(&value_in(&applied.reply)?)
     }
 
     /// Reads a state that contains every command that was acknowledged before this call. Commands wait
     /// while `read` runs. `self.reader().read(…)` does not ask the leader, and may be outdated.
     pub async fn read<T>(&self, read: impl FnOnce(&A) -> T) -> Result<T, CallError> {
-        self.read_barrier(self.deadline()).await.map_err(read_error)?;
+        let barrier = self.read_barrier(self.deadline()).await;
+        barrier.map_err(|error| explain(self.reader(), read_error(error)))?;
         self.reader().read(read)
     }
 

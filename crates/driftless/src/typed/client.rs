@@ -1,6 +1,6 @@
 //! The client of a typed state machine, for other processes.
 
-use super::connection::CallerTask;
+use super::connection::{CallerTask, Dial, open};
 use super::subscription::Subscription;
 use crate::cluster_id::ClusterId;
 use crate::handle::{TIMEOUT, TIMEOUT_MAX};
@@ -113,7 +113,16 @@ impl<A: App> Client<A> {
                 .map_err(|error| CallError::Refused(error.to_string()))?;
         }
         let addresses = address::parse(addresses).map(|address| address.text.to_owned()).collect();
-        let task = Arc::new(CallerTask::start(cluster, addresses, security)?);
+        let dial = move |address: &str| Box::pin(open(address.to_owned(), security.clone())) as _;
+        Self::through(cluster, addresses, Box::new(dial)).await
+    }
+
+    pub(super) async fn through(
+        cluster: ClusterId,
+        addresses: Vec<String>,
+        dial: Dial,
+    ) -> Result<Self, CallError> {
+        let task = Arc::new(CallerTask::start(cluster, addresses, dial)?);
         task.fulfil(Wish::Connection, TIMEOUT).await?;
         Ok(Self { task, timeout: TIMEOUT, app: PhantomData })
     }

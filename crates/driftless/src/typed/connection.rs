@@ -18,7 +18,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncRead, AsyncWrite, DuplexStream, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Sleep, sleep};
@@ -28,7 +28,10 @@ const READ_BYTES: usize = 64 << 10;
 const ORDERS_MAX: usize = 1_024;
 
 type SocketWork = fn(&mut Driver, &mut Context<'_>, Time) -> Poll<io::Result<()>>;
-type Opened = io::Result<Box<dyn Stream>>;
+pub(super) type Opened = io::Result<Box<dyn Stream>>;
+pub(super) type Opening = Pin<Box<dyn Future<Output = Opened> + Send>>;
+/// Opens a connection to an address.
+pub(super) type Dial = Box<dyn FnMut(&str) -> Opening + Send>;
 type Reply = oneshot::Sender<Result<Bytes, CallError>>;
 
 /// The task of one client. Dropping this value ends it.
@@ -46,12 +49,12 @@ impl CallerTask {
     pub(super) fn start(
         cluster: ClusterId,
         addresses: Vec<String>,
-        security: Option<Arc<dyn Security>>,
+        dial: Dial,
     ) -> Result<Self, CallError> {
         let (orders, received) = mpsc::unbounded_channel();
         let mut driver = Driver {
             caller: Caller::new(cluster.0, addresses),
-            security,
+            dial,
             orders: received,
             replies: HashMap::new(),
             socket: None,
@@ -87,7 +90,7 @@ impl Drop for CancelOnDrop<'_> {
 
 struct Driver {
     caller: Caller,
-    security: Option<Arc<dyn Security>>,
+    dial: Dial,
     orders: mpsc::UnboundedReceiver<Order>,
     replies: HashMap<u64, Reply>,
     /// With the number that the caller has for it.
@@ -98,13 +101,14 @@ struct Driver {
 }
 
 enum Socket {
-    Opening(Pin<Box<dyn Future<Output = Opened> + Send>>),
+    Opening(Opening),
     /// With the bytes that are not written yet.
     Open(Box<dyn Stream>, Bytes),
 }
 
-trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
+pub(super) trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
 impl Stream for TcpStream {}
+impl Stream for DuplexStream {}
 impl Stream for Box<dyn SecureStream> {}
 
 impl Driver {
@@ -155,9 +159,8 @@ impl Driver {
     fn poll_socket(&mut self, context: &mut Context<'_>, now: Time, work: SocketWork) -> Poll<()> {
         let wanted = self.caller.connection();
         if wanted.map(|(number, _)| number) != self.socket.as_ref().map(|(number, _)| *number) {
-            let opening = |address: &str| Box::pin(open(address.to_owned(), self.security.clone()));
             self.socket =
-                wanted.map(|(number, address)| (number, Socket::Opening(opening(address))));
+                wanted.map(|(number, address)| (number, Socket::Opening((self.dial)(address))));
         }
         if let Err(error) = ready!(work(self, context, now)) {
             self.caller.disconnected(now, failure(&error));
@@ -202,7 +205,7 @@ impl Driver {
     }
 }
 
-async fn open(address: String, security: Option<Arc<dyn Security>>) -> Opened {
+pub(super) async fn open(address: String, security: Option<Arc<dyn Security>>) -> Opened {
     let invalid = || io::Error::new(io::ErrorKind::InvalidInput, "this is no address");
     let address = address::parse(&address).next().ok_or_else(invalid)?;
     let stream = connect(address.host).await?;

@@ -5,6 +5,8 @@ mod background;
 mod calls;
 pub(crate) mod client;
 mod connection;
+mod listener;
+pub(crate) mod local;
 pub(crate) mod options;
 pub(crate) mod port;
 mod service;

@@ -1,6 +1,8 @@
 //! The options of the port for clients.
 
+use crate::cluster_id::ClusterId;
 use crate::net::security::Security;
+use driftless_typed::internal::Limits;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,10 +13,11 @@ use std::time::Duration;
 #[must_use]
 pub struct ClientPort {
     pub(super) address: String,
+    pub(super) advertised: Option<String>,
     pub(super) security: Option<Arc<dyn Security>>,
-    pub(super) session_timeout: Duration,
-    pub(super) sessions_max: u64,
-    pub(super) pending_max: u32,
+    session_timeout: Duration,
+    sessions_max: u64,
+    pending_max: u32,
     pub(super) connections_max: usize,
 }
 
@@ -24,12 +27,19 @@ impl ClientPort {
     pub fn new(address: impl Into<String>) -> Self {
         Self {
             address: address.into(),
+            advertised: None,
             security: None,
             session_timeout: Duration::from_secs(3_600),
             sessions_max: 100_000,
             pending_max: 16_384,
             connections_max: 10_000,
         }
+    }
+
+    /// Lets clients learn this address instead, for example that of a container's host. Write `host:port`,
+    /// or a URL.
+    pub fn advertise(self, address: impl Into<String>) -> Self {
+        Self { advertised: Some(address.into()), ..self }
     }
 
     /// Encrypts the port. By default, it has the certificates of the peer port, if that has any. Clients
@@ -62,6 +72,19 @@ impl ClientPort {
     /// files that the process may open.
     pub fn connections_max(self, connections_max: usize) -> Self {
         Self { connections_max, ..self }
+    }
+
+    pub(super) fn limits(&self, cluster: ClusterId, command_bytes_max: usize) -> Limits {
+        let &Self { session_timeout, sessions_max, pending_max, connections_max, .. } = self;
+        let cluster = cluster.0;
+        Limits {
+            cluster,
+            command_bytes_max,
+            session_timeout,
+            sessions_max,
+            pending_max,
+            connections_max,
+        }
     }
 }
 

@@ -1,10 +1,10 @@
 //! The port for clients: its options, and the thread that accepts their connections.
 //!
 //! Clients have a port of their own, because a peer may vote. They have a thread of their own, because
-//! handshakes and queries must not delay heartbeats.
+//! handshakes and the checks of commands must not delay heartbeats.
 
+use super::listener::{self, OpenPort};
 use super::options::ClientPort;
-use super::service::{OpenPort, Service};
 use crate::cluster_id::ClusterId;
 use crate::error::StartError;
 use crate::handle::Handle;
@@ -45,7 +45,7 @@ impl PortPlan {
     pub(crate) fn new<A: App>(options: ClientPort) -> Self {
         let serve: Serve = |handle, port| {
             let handle: &Handle<Typed<A>> = handle.downcast_ref().expect("the builder's handle");
-            Box::pin(Service::run(handle.clone(), port))
+            Box::pin(listener::serve(handle.clone(), port))
         };
         Self { options, serve }
     }
@@ -65,6 +65,12 @@ impl PortPlan {
                 return Err(StartError::ListenForClients { address: options.address, error });
             }
             security.reload_changed_files().map_err(StartError::System)?;
+        }
+        if let Some(address) = options.advertised.clone()
+            && !matches!(Vec::from_iter(address::parse(&address))[..], [it] if it.is_complete())
+        {
+            let error = io::Error::other("advertise one address, as host:port or as a URL");
+            return Err(StartError::ListenForClients { address, error });
         }
         options.security = options.security.or(peer_security);
         // The log must still be able to open files.

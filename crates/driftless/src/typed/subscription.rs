@@ -71,7 +71,8 @@ enum Source<A: Events> {
 struct Remote {
     task: Arc<CallerTask>,
     topic: Bytes,
-    after: u64,
+    /// The last step that was delivered, and its mark.
+    after: (u64, u64),
     /// The request outlasts a cancelled [`Subscription::next`], so that it is not sent again.
     waiting: Option<Waiting>,
 }
@@ -93,8 +94,8 @@ impl<A: Events> Subscription<A> {
         topic: Bytes,
         timeout: Duration,
     ) -> Result<Self, CallError> {
-        let after = decoded::<Delivery>(&task.fulfil(Wish::Position, timeout).await?)?.through;
-        Ok(Self(Source::Client(Remote { task, topic, after, waiting: None })))
+        let Delivery { through, mark, .. } = decoded(&task.fulfil(Wish::Position, timeout).await?)?;
+        Ok(Self(Source::Client(Remote { task, topic, after: (through, mark), waiting: None })))
     }
 
     /// Waits for the next events, also through failovers and outages of any length. Dropping the future
@@ -122,13 +123,14 @@ impl Remote {
     async fn next(&mut self) -> Result<Delivery, CallError> {
         loop {
             let waiting = self.waiting.get_or_insert_with(|| {
-                let (task, wish) = (self.task.clone(), Wish::Wait(self.after, self.topic.clone()));
+                let (task, (after, mark)) = (self.task.clone(), self.after);
+                let wish = Wish::Wait(after, mark, self.topic.clone());
                 Box::pin(async move { task.fulfil(wish, TIMEOUT_MAX).await })
             });
             let result = waiting.await;
             self.waiting = None;
             let delivery: Delivery = decoded(&result?)?;
-            self.after = delivery.through;
+            self.after = (delivery.through, delivery.mark);
             if delivery.events != Some(Vec::new()) {
                 return Ok(delivery);
             }

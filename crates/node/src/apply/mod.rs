@@ -12,7 +12,7 @@ use crate::apply::applied_members::AppliedMembers;
 use crate::apply::sessions::{Admission, AdmittedCommand, Sessions};
 use crate::apply::tally::ComparisonEntry;
 use crate::envelope::{Envelope, OpenSession, SessionId};
-use crate::port::StopReason;
+use crate::port::{ApplyJob, StopReason};
 use crate::storage::cache::entry_cost;
 use crate::timekeeper::tick_in;
 use bytes::Bytes;
@@ -20,6 +20,7 @@ use driftless_codec::{Entry, EntryKind, Founders, PeerAddress, Version, Versions
 use driftless_log::SnapshotMeta;
 use driftless_machine::Tick;
 use driftless_raft::{Index, Membership, Position};
+use std::sync::Arc;
 use std::vec::IntoIter;
 
 /// The progress of applying entries.
@@ -30,7 +31,7 @@ pub(crate) struct Applier {
     /// The last entry that may be applied, according to the Raft algorithm.
     target: Index,
     /// The batch that the state machine is applying.
-    outstanding: Option<(Position, Vec<AdmittedCommand>)>,
+    outstanding: Option<Outstanding>,
     /// The tick with which the last prepared batch begins.
     tick: Option<Tick>,
     /// Whether entries are being read back from the log.
@@ -40,8 +41,17 @@ pub(crate) struct Applier {
     /// Entries that were read from the log and follow the last batch. A batch may be short, and
     /// reading the same entries again for every batch would take quadratic time.
     read_ahead: IntoIter<Entry>,
-    sessions: Sessions,
-    members: AppliedMembers,
+    /// These two are shared with the thread that applies a batch, during which they do not change.
+    sessions: Arc<Sessions>,
+    members: Arc<AppliedMembers>,
+}
+
+/// The part of a batch that has no replies yet.
+#[derive(Debug)]
+struct Outstanding {
+    through: Position,
+    admitted: Vec<AdmittedCommand>,
+    commands: Vec<Bytes>,
 }
 
 /// The effect of an entry on client sessions, if the state machine is not involved.
@@ -79,8 +89,8 @@ impl Applier {
         Self {
             applied,
             reported_members: members.membership().clone(),
-            sessions,
-            members,
+            sessions: sessions.into(),
+            members: members.into(),
             target: applied.index,
             outstanding: None,
             tick: None,
@@ -125,7 +135,7 @@ impl Applier {
 
     /// The entries with the commands of the current batch.
     pub(crate) fn entries(&self) -> impl Iterator<Item = Index> {
-        let admitted = self.outstanding.iter().flat_map(|(_, admitted)| admitted);
+        let admitted = self.outstanding.iter().flat_map(|it| &it.admitted);
         admitted.filter(|it| it.is_fresh).map(|it| it.position.index)
     }
 
@@ -143,7 +153,7 @@ impl Applier {
 
     /// The last entry that is applied or being applied.
     pub(crate) fn last_begun(&self) -> Index {
-        self.outstanding.as_ref().map_or(self.applied.index, |(through, _)| through.index)
+        self.outstanding.as_ref().map_or(self.applied.index, |it| it.through.index)
     }
 
     /// The first and last index of the entries after the current batch, unless they were read ahead.
@@ -169,23 +179,44 @@ impl Applier {
     }
 
     /// The state machine begins a batch that ends at `through`.
-    pub(crate) fn begin_batch(&mut self, through: Position, admitted: Vec<AdmittedCommand>) {
-        self.outstanding = Some((through, admitted));
+    pub(crate) fn begin_batch(
+        &mut self,
+        through: Position,
+        admitted: Vec<AdmittedCommand>,
+        commands: Vec<Bytes>,
+    ) {
+        self.outstanding = Some(Outstanding { through, admitted, commands });
     }
 
-    /// The state machine has returned `replies`. Stores them in the sessions, and returns the last
-    /// entry and the commands of the batch, if there was one.
-    pub(crate) fn end_batch(
+    /// The commands of the current batch that are not applied yet.
+    pub(crate) fn job(&self) -> Option<ApplyJob> {
+        let Outstanding { through, commands, .. } = self.outstanding.as_ref()?;
+        Some(ApplyJob { through: *through, commands: commands.clone() })
+    }
+
+    /// The state machine has returned `replies`, for all commands or until they had `bytes_max`. Stores
+    /// them in the sessions, and returns the last entry of the batch and the commands of these replies.
+    pub(crate) fn settle(
         &mut self,
         replies: &[Bytes],
+        bytes_max: usize,
     ) -> Result<Option<(Position, Vec<AdmittedCommand>)>, StopReason> {
-        let Some((through, admitted)) = self.outstanding.take() else { return Ok(None) };
-        let commands = admitted.iter().filter(|admitted| admitted.is_fresh).count();
-        if commands != replies.len() {
-            // The replies cannot be matched to the commands.
-            return Err(StopReason::WrongReplies { commands, replies: replies.len() });
+        let Some(Outstanding { through, mut admitted, mut commands }) = self.outstanding.take()
+        else {
+            return Ok(None);
+        };
+        if commands.len() != replies.len() {
+            let is_at_limit = replies.iter().map(Bytes::len).sum::<usize>() >= bytes_max;
+            let mut fresh = admitted.iter().enumerate().filter(|(_, it)| it.is_fresh);
+            let Some((next, _)) = fresh.nth(replies.len()).filter(|_| is_at_limit) else {
+                // The replies cannot be matched to the commands.
+                let (commands, replies) = (commands.len(), replies.len());
+                return Err(StopReason::WrongReplies { commands, replies });
+            };
+            self.begin_batch(through, admitted.split_off(next), commands.split_off(replies.len()));
+            self.tick = None;
         }
-        self.sessions.settle(&admitted, replies);
+        Arc::make_mut(&mut self.sessions).settle(&admitted, replies);
         Ok(Some((through, admitted)))
     }
 
@@ -205,14 +236,14 @@ impl Applier {
 
     /// A snapshot has replaced the log of a witness, which receives only its membership.
     pub(crate) fn restored_as_witness(&mut self, meta: &SnapshotMeta) {
-        self.members.jump_to(meta.membership.clone());
+        Arc::make_mut(&mut self.members).jump_to(meta.membership.clone());
         self.applied = meta.last;
         self.allow(meta.last.index);
     }
 
     /// A snapshot up to `last` has replaced the state.
     pub(crate) fn restored(&mut self, last: Position, sessions: Sessions, members: AppliedMembers) {
-        (self.applied, self.sessions, self.members) = (last, sessions, members);
+        (self.applied, self.sessions, self.members) = (last, sessions.into(), members.into());
         self.allow(last.index);
     }
 
@@ -230,7 +261,8 @@ impl Applier {
         entries: impl Iterator<Item = &'a Entry>,
         count: usize,
     ) -> Prepared {
-        let (sessions, applied_members) = (&mut self.sessions, &mut self.members);
+        let (sessions, applied_members) =
+            (Arc::make_mut(&mut self.sessions), Arc::make_mut(&mut self.members));
         let mut prepared = Prepared {
             through: self.applied,
             commands: Vec::with_capacity(count),
@@ -348,24 +380,24 @@ fn ends_sessions(applied_members: &AppliedMembers) -> bool {
     applied_members.agreed().protocol >= Version::AGREEMENT
 }
 
-/// A copy of the node's replicated state, while a batch is being applied.
+/// The node's replicated state, while a batch is being applied.
 #[derive(Clone)]
 pub(crate) struct PendingSidecar {
-    sessions: Sessions,
+    sessions: Arc<Sessions>,
     admitted: Vec<AdmittedCommand>,
-    members: AppliedMembers,
+    members: Arc<AppliedMembers>,
 }
 
 impl PendingSidecar {
     pub(crate) fn of(applier: &Applier) -> Self {
-        let admitted = applier.outstanding.as_ref().map(|(_, admitted)| admitted.clone());
+        let admitted = applier.outstanding.as_ref().map(|it| it.admitted.clone());
         let (sessions, members) = (applier.sessions.clone(), applier.members.clone());
         Self { sessions, admitted: admitted.unwrap_or_default(), members }
     }
 
     /// The sidecar as of the end of the batch.
     pub(crate) fn sidecar_after(mut self, replies: &[Bytes]) -> Bytes {
-        self.sessions.settle(&self.admitted, replies);
+        Arc::make_mut(&mut self.sessions).settle(&self.admitted, replies);
         sidecar::encode(&self.sessions, &self.members)
     }
 }

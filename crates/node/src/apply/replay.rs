@@ -37,14 +37,14 @@ impl Replay {
             if let Some(placeholder) = prepared.placeholder {
                 return Err(StopReason::WithoutData(placeholder));
             }
-            self.0.begin_batch(prepared.through, prepared.admitted);
+            self.0.begin_batch(prepared.through, prepared.admitted, prepared.commands.clone());
             machine.use_version(self.0.members().agreed().machine);
             if let Some(tick) = self.0.tick() {
                 machine.use_tick(tick);
             }
             let (through, commands) = (applied_position(prepared.through), &prepared.commands);
             let replies = machine.apply(&Batch { through, commands, sidecar: &|_| Bytes::new() });
-            self.0.end_batch(&replies)?;
+            self.0.settle(&replies, usize::MAX)?;
             self.0.advance_to(prepared.through);
             entries = &entries[prepared.entries as usize..];
         }

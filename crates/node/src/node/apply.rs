@@ -4,7 +4,7 @@ use crate::apply::sessions::{AdmittedCommand, CommandOutcome};
 use crate::apply::{Prepared, SessionEvent};
 use crate::envelope::SessionId;
 use crate::node::Node;
-use crate::port::{Action, Answer, ApplyJob, Report, RequestError, SnapshotJob, StopReason};
+use crate::port::{Action, Answer, Report, RequestError, SnapshotJob, StopReason};
 use crate::requests::refuse_all;
 use crate::storage::ReadPurpose;
 use bytes::Bytes;
@@ -167,8 +167,8 @@ impl Node {
             self.applied_through(through, actions);
             return;
         }
-        self.applier.begin_batch(through, admitted);
-        actions.push(Action::Apply(ApplyJob { through, commands }));
+        self.applier.begin_batch(through, admitted, commands);
+        actions.extend(self.applier.job().map(Action::Apply));
     }
 
     /// An applied entry or a snapshot has changed members, addresses or agreed versions.
@@ -182,8 +182,13 @@ impl Node {
         actions.push(Action::MembersChanged);
     }
 
+    /// The size of the replies after which a state machine may end a batch early.
+    pub(super) fn reply_bytes_max(&self) -> usize {
+        self.options.apply_bytes_max.max(1).try_into().unwrap_or(usize::MAX)
+    }
+
     pub(super) fn applied(&mut self, replies: &[Bytes], actions: &mut Vec<Action>) {
-        let (through, admitted) = match self.applier.end_batch(replies) {
+        let (through, admitted) = match self.applier.settle(replies, self.reply_bytes_max()) {
             Ok(Some(batch)) => batch,
             Ok(None) => return,
             Err(reason) => return actions.push(Action::Stop(reason)),
@@ -202,7 +207,10 @@ impl Node {
                 actions.push(Action::Answer { token, answer });
             }
         }
-        self.applied_through(through, actions);
+        match self.applier.job() {
+            Some(rest) => actions.push(Action::Apply(rest)),
+            None => self.applied_through(through, actions),
+        }
     }
 
     fn applied_through(&mut self, through: Position, actions: &mut Vec<Action>) {

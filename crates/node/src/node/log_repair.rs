@@ -193,10 +193,7 @@ impl Node {
             if self.is_worth_loading(last) {
                 self.snapshots.request_load(meta.clone());
             }
-            // The majority may have lost commands that only this log has.
-            let is_intact = self.storage.repair.readable(last) == last;
-            let keeps_log = is_intact && self.snapshots.doubt().is_some();
-            self.compact(moment, if keeps_log { Index(0) } else { last }, actions);
+            self.compact(moment, last, actions);
             self.advance_state_machine(actions);
             self.forget_covered_damage(moment, actions);
         }

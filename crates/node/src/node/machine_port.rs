@@ -4,7 +4,7 @@ use crate::apply::PendingSidecar;
 use crate::node::Node;
 use crate::port::{Action, ApplyJob, Event, Report, StopReason};
 use bytes::Bytes;
-use driftless_machine::{AppliedPosition, Batch, Failure, StateMachine, Tick};
+use driftless_machine::{AppliedPosition, Batch, Failure, StateMachine};
 use driftless_raft::{Index, Position};
 use std::time::Duration;
 
@@ -14,7 +14,6 @@ impl Node {
     pub fn observe_machine(&mut self, machine: &impl StateMachine, actions: &mut Vec<Action>) {
         self.timekeeper.observe(machine.time_since(), machine.next_timer());
         self.snapshots.set_state_bytes(machine.snapshot_bytes());
-        self.snapshots.watch_doubt(machine);
         match machine.initial_command() {
             None => self.requests.proposals.end_initial(),
             Some(_) if self.lifecycle.has_started() => {}
@@ -54,7 +53,7 @@ impl Node {
 
 /// Applies a batch of `node`, and returns the event with the replies.
 pub fn apply_inline<M: StateMachine>(node: &Node, machine: &mut M, job: &ApplyJob) -> Event {
-    announce(machine, node.agreed_versions().machine, node.applier.tick());
+    announce(node)(machine);
     let sidecar = |replies: &[Bytes]| PendingSidecar::of(&node.applier).sidecar_after(replies);
     Event::Applied { replies: machine.apply(&batch(job, &sidecar)) }
 }
@@ -66,7 +65,7 @@ pub fn try_apply_inline<M: StateMachine>(
     machine: &mut M,
     job: &ApplyJob,
 ) -> Option<Event> {
-    announce(machine, node.agreed_versions().machine, node.applier.tick());
+    announce(node)(machine);
     let sidecar = |replies: &[Bytes]| PendingSidecar::of(&node.applier).sidecar_after(replies);
     Some(Event::Applied { replies: machine.try_apply(&batch(job, &sidecar))? })
 }
@@ -76,10 +75,9 @@ pub fn apply_detached<M: StateMachine>(
     node: &Node,
     job: ApplyJob,
 ) -> impl FnOnce(&mut M) -> Event + Send + use<M> {
-    let (version, state) = (node.agreed_versions().machine, PendingSidecar::of(&node.applier));
-    let tick = node.applier.tick();
+    let (announce, state) = (announce(node), PendingSidecar::of(&node.applier));
     move |machine| {
-        announce(machine, version, tick);
+        announce(machine);
         let sidecar = |replies: &[Bytes]| state.clone().sidecar_after(replies);
         Event::Applied { replies: machine.apply(&batch(&job, &sidecar)) }
     }
@@ -90,10 +88,16 @@ pub fn applied_position(position: Position) -> AppliedPosition {
     AppliedPosition { term: position.term.0, index: position.index.0 }
 }
 
-fn announce(machine: &mut impl StateMachine, version: u32, tick: Option<Tick>) {
-    machine.use_version(version);
-    if let Some(tick) = tick {
-        machine.use_tick(tick);
+/// Returns a function that tells the state machine the conditions of the next batch.
+fn announce<M: StateMachine>(node: &Node) -> impl FnOnce(&mut M) + Send + use<M> {
+    let (version, tick) = (node.agreed_versions().machine, node.applier.tick());
+    let reply_bytes_max = node.reply_bytes_max();
+    move |machine| {
+        machine.use_version(version);
+        machine.use_reply_limit(reply_bytes_max);
+        if let Some(tick) = tick {
+            machine.use_tick(tick);
+        }
     }
 }
 

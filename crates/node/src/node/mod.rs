@@ -34,7 +34,7 @@ use crate::node::steps::Steps;
 use crate::peers::Peers;
 use crate::peers::dialling::MembershipView;
 use crate::port::{
-    Action, Answer, Event, LogJob, Members, NodeOptions, Report, RequestError, Status, StopReason,
+    Action, Answer, Event, LogJob, Members, NodeOptions, RequestError, Status, StopReason,
     VersionStatus,
 };
 use crate::replication::Replication;
@@ -247,7 +247,6 @@ impl Node {
             }
             self.advance_state_machine(actions);
         }
-        actions.extend(self.snapshots.new_doubt().map(|why| Action::Report(Report::LogKept(why))));
         self.request_repair(moment.now, actions);
         self.advance_changes(moment, actions);
         self.update_links(moment, actions);

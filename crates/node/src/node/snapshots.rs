@@ -318,10 +318,7 @@ impl Node {
         // entries between two snapshots are limited in size. The exception is for followers that
         // answer and are not far behind. Without these entries, they would need a snapshot.
         let needed = self.raft.log_needed_from(moment.now).previous();
-        let needed = if let Some(why) = self.snapshots.doubt() {
-            actions.push(Action::Report(Report::LogKept(why.clone())));
-            Index(0)
-        } else if self.storage.space.is_low() {
+        let needed = if self.storage.space.is_low() {
             Index(u64::MAX)
         } else if frees_space {
             // A transfer of a snapshot can need any number of entries.
@@ -379,7 +376,6 @@ impl Node {
         if let Some(covered) = covered
             && covered > self.raft.log_terms().base().index
             && !self.snapshots.must_load()
-            && self.snapshots.doubt().is_none()
         {
             self.compact(moment, covered, actions);
         }

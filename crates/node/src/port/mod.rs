@@ -91,7 +91,8 @@ pub enum Event {
     Log(LogDone),
     /// The state machine has applied the batch of the outstanding [`ApplyJob`].
     Applied {
-        /// One reply for each command, in order.
+        /// One reply for each command, in order; or fewer, if they have reached the limit of
+        /// `StateMachine::use_reply_limit`.
         replies: Vec<Bytes>,
     },
     /// A snapshot job has a result.

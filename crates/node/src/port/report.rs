@@ -131,8 +131,7 @@ pub enum Report {
     SnapshotLost(String),
     /// A snapshot could not be saved or received. This is retried.
     SnapshotFailed(String),
-    /// The state machine has evidence that its snapshots may not restore its state. No entries are
-    /// removed from the log until the member restarts.
+    /// Members do not report this. Those of 0.1.3 kept their log if they doubted their snapshots.
     LogKept(String),
     /// The initial state is larger than a command may be, so it is not in the log.
     InitialStateNotLogged {

@@ -5,10 +5,8 @@ mod window;
 
 use crate::port::{NodeOptions, SnapshotChunk};
 use driftless_log::SnapshotMeta;
-use driftless_machine::StateMachine;
 use driftless_raft::{Index, NodeId, Position, Term, Time};
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Arc, OnceLock};
 use window::WINDOW_BYTES_MAX;
 pub(crate) use window::Window;
 
@@ -119,9 +117,6 @@ pub(crate) struct Snapshots {
     entries_since: u64,
     /// The size of a snapshot, if the state machine reports it.
     state_bytes: u64,
-    /// Where the state machine puts evidence that its snapshots may be wrong.
-    doubt: Option<Arc<OnceLock<String>>>,
-    is_doubt_reported: bool,
 }
 
 impl Snapshots {
@@ -144,25 +139,7 @@ impl Snapshots {
             bytes_since: 0,
             entries_since: 0,
             state_bytes: 0,
-            doubt: None,
-            is_doubt_reported: false,
         }
-    }
-
-    pub(crate) fn watch_doubt(&mut self, machine: &impl StateMachine) {
-        self.doubt = self.doubt.take().or_else(|| machine.snapshot_doubt());
-    }
-
-    /// The evidence that snapshots may be wrong.
-    pub(crate) fn doubt(&self) -> Option<&String> {
-        self.doubt.as_ref()?.get()
-    }
-
-    /// Returns the evidence that snapshots may be wrong, but only once.
-    pub(crate) fn new_doubt(&mut self) -> Option<String> {
-        let why = self.doubt().filter(|_| !self.is_doubt_reported)?.clone();
-        self.is_doubt_reported = true;
-        Some(why)
     }
 
     pub(crate) fn newest(&self) -> Option<&SnapshotMeta> {

@@ -138,10 +138,13 @@ impl<'a, M: StateMachine, W: Workload<M>> Clients<'a, M, W> {
         cluster: &mut Cluster<'_, M>,
         process: Process,
         event: PortEvent,
-    ) {
-        if let Some(ports) = self.ports() {
-            ports.on_port_event(cluster, process, event);
-        }
+    ) -> Result<(), Breach> {
+        self.ports().map_or(Ok(()), |ports| ports.on_port_event(cluster, process, event))
+    }
+
+    /// Postpones the batch of a process if its port makes it wait. Returns whether it does.
+    pub(crate) fn delay_apply(&mut self, cluster: &mut Cluster<'_, M>, process: Process) -> bool {
+        self.ports().is_some_and(|ports| ports.delay_apply(cluster, process))
     }
 
     /// A request reaches its member. Returns whether to pass it to the node.

@@ -2,12 +2,16 @@
 //!
 //! A connection carries bytes in order, in pieces of any size. While faults occur, it may break, or
 //! fall silent without either side being told.
+//!
+//! In some runs, the ports have a small budget, and one client is greedy: its queries run long and have
+//! large answers. It reads slowly, or freezes and keeps its connection open for ever.
 
 use crate::clients::remote_app::RemoteApp;
 use crate::cluster::Cluster;
 use crate::engine::clock::WorldTime;
 use crate::engine::event::{Phase, Pipe, PortEvent, RemoteEvent, SimEvent, ToNode};
 use crate::engine::network::Process;
+use crate::property::{Breach, ensure};
 use crate::random::Random;
 use bytes::Bytes;
 use driftless_node::codec::Versions;
@@ -16,12 +20,21 @@ use driftless_node::raft::{NodeId, Time};
 use driftless_node::{Answer, ClientRequest, Event, Members, Node, RequestToken};
 use driftless_typed::CallError;
 use driftless_typed::internal::{
-    Admitted, ClientAddress, Cursor, Host, Limits, Origin, Port, Stage, TICK_INTERVAL, Ticket,
+    Admitted, Budget, ClientAddress, Cursor, Host, Limits, Origin, Port, Stage, TICK_INTERVAL,
+    Ticket,
 };
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::task::Wake;
+
+/// The index of the greedy client.
+pub(super) const GREEDY: usize = 0;
+const SMALL_BUDGET_BYTES: usize = 64 << 10;
+/// The size of the answers of the greedy client.
+const ANSWER_BYTES: usize = 40 << 10;
+/// Beyond the budget, a port may hold one answer, and the small results of the requests in progress.
+const HELD_BYTES_MAX: usize = SMALL_BUDGET_BYTES + ANSWER_BYTES + (24 << 10);
 
 /// The ports of the running processes.
 pub(super) struct Ports<'a, M: StateMachine> {
@@ -29,6 +42,9 @@ pub(super) struct Ports<'a, M: StateMachine> {
     /// Decides about the connections and about the calls of the clients.
     pub(super) random: Random,
     limits: Limits,
+    pub(super) has_greedy_client: bool,
+    /// Whether the application has large replies, for which [`HELD_BYTES_MAX`] does not hold.
+    has_large_replies: bool,
     open: BTreeMap<Process, SimPort>,
 }
 
@@ -39,6 +55,12 @@ struct SimPort {
     connections: BTreeMap<u64, Pipe>,
     tickets: BTreeMap<RequestToken, Ticket>,
     has_events: Arc<HasEvents>,
+    budget: Arc<Budget>,
+    /// The connections whose last output is not read yet.
+    writing: BTreeSet<u64>,
+    /// The numbers of the pipes that are frozen, or that the port has closed.
+    deaf: BTreeSet<u64>,
+    runs_query: bool,
 }
 
 /// Whether clients that wait at a port have events.
@@ -58,6 +80,8 @@ struct SimHost<'a, M: StateMachine> {
     app: &'a dyn RemoteApp<M>,
     requests: Vec<(Ticket, Option<Bytes>, Time)>,
     woken: Vec<u64>,
+    has_queries: bool,
+    ended: Vec<u64>,
 }
 
 impl<M: StateMachine> Host for SimHost<'_, M> {
@@ -85,10 +109,6 @@ impl<M: StateMachine> Host for SimHost<'_, M> {
         self.app.admit(&command, origin)
     }
 
-    fn answer(&self, _: Bytes) -> Result<Bytes, CallError> {
-        self.app.count_steps(&self.reader)
-    }
-
     fn cursor(&self, topic: &[u8], after: Option<u64>) -> Cursor {
         self.app.cursor(&self.reader, topic, after)
     }
@@ -100,20 +120,86 @@ impl<M: StateMachine> Host for SimHost<'_, M> {
     fn wake(&mut self, connection: u64) {
         self.woken.push(connection);
     }
+
+    fn wake_queries(&mut self) {
+        self.has_queries = true;
+    }
+
+    fn hang_up(&mut self, connection: u64) {
+        self.ended.push(connection);
+    }
+}
+
+/// The output of each connection, and the later events with their delays.
+type Work = (Vec<(u64, Vec<u8>)>, Vec<(u64, PortEvent)>);
+
+impl SimPort {
+    /// Writes to the connections, and begins a query. `greed` decides how the greedy client behaves.
+    fn work<M: StateMachine>(
+        &mut self,
+        now: Time,
+        host: &mut SimHost<'_, M>,
+        mut greed: Option<&mut Random>,
+    ) -> Work {
+        let (mut outputs, mut later) = Work::default();
+        while host.has_queries || !host.woken.is_empty() {
+            if std::mem::take(&mut host.has_queries)
+                && let Some(query) = self.port.next_query(now, host)
+            {
+                let mut answer = Vec::from(host.app.count_steps(&host.reader));
+                answer.resize(answer.len().max(query.len() * ANSWER_BYTES), 0);
+                let long = greed.as_mut().filter(|_| !query.is_empty()).map(|it| it.below(200_000));
+                self.runs_query = true;
+                later.push((long.unwrap_or(1), PortEvent::QueryDone(answer.into())));
+            }
+            let Some(id) = host.woken.pop().filter(|id| !self.writing.contains(id)) else {
+                continue;
+            };
+            let mut output = Vec::from(self.port.take_output(now, id, host));
+            if output.is_empty() {
+                continue;
+            }
+            let pipe = self.connections[&id];
+            match greed.as_mut().filter(|_| pipe.client == GREEDY).map(|it| it.below(400)) {
+                Some(0) => _ = (self.writing.insert(id), self.deaf.insert(pipe.number)),
+                Some(delay_ms @ 1..20) => {
+                    self.writing.insert(id);
+                    later.push((delay_ms * 1_000, PortEvent::Written(id)));
+                }
+                _ => host.woken.push(id),
+            }
+            // The network gets the pieces that follow each other together.
+            if let Some((_, mut before)) = outputs.pop_if(|it| it.0 == id && !it.1.is_empty()) {
+                before.append(&mut output);
+                output = before;
+            }
+            outputs.push((id, output));
+            if matches!(self.port.stage(id), Some((Stage::Refused(_), _))) {
+                outputs.push((id, Vec::new()));
+            }
+        }
+        (outputs, later)
+    }
 }
 
 impl<'a, M: StateMachine> Ports<'a, M> {
-    pub(super) fn new(app: Box<dyn RemoteApp<M> + 'a>, random: Random, limits: Limits) -> Self {
-        Self { app, random, limits, open: BTreeMap::new() }
+    pub(super) fn new(app: Box<dyn RemoteApp<M> + 'a>, mut random: Random, limits: Limits) -> Self {
+        let (has_greedy_client, has_large_replies) = (random.chance(1, 3), false);
+        Self { app, random, limits, has_greedy_client, has_large_replies, open: BTreeMap::new() }
     }
 }
 
 impl<M: StateMachine> Ports<'_, M> {
     /// Opens the port of a process that has started.
     pub(super) fn open_port(&mut self, cluster: &mut Cluster<'_, M>, process: Process) {
-        let (connections, tickets, has_events) = Default::default();
-        let port = Port::new(self.limits, Arc::<HasEvents>::clone(&has_events).into());
-        self.open.insert(process, SimPort { port, connections, tickets, has_events });
+        let (connections, tickets, has_events, writing, deaf, runs_query) = Default::default();
+        let budget =
+            Budget::new(if self.has_greedy_client { SMALL_BUDGET_BYTES } else { Budget::BYTES });
+        let waker = Arc::<HasEvents>::clone(&has_events).into();
+        let port = Port::new(self.limits, budget.clone(), waker);
+        let port =
+            SimPort { port, connections, tickets, has_events, budget, writing, deaf, runs_query };
+        self.open.insert(process, port);
         cluster.after(0, SimEvent::Node(process, ToNode::Port(PortEvent::Tick)));
     }
 
@@ -135,20 +221,29 @@ impl<M: StateMachine> Ports<'_, M> {
         }
     }
 
+    /// Commands wait while a query runs, and while the budget is full.
+    pub(super) fn delay_apply(&self, cluster: &mut Cluster<'_, M>, process: Process) -> bool {
+        let waits = self.open.get(&process).is_some_and(|it| it.runs_query || it.budget.is_full());
+        if waits {
+            cluster.after(5_000, SimEvent::Node(process, ToNode::Apply));
+        }
+        waits
+    }
+
     pub(super) fn on_port_event(
         &mut self,
         cluster: &mut Cluster<'_, M>,
         process: Process,
         event: PortEvent,
-    ) {
+    ) -> Result<(), Breach> {
         if matches!(event, PortEvent::Tick) {
             let tick = SimEvent::Node(process, ToNode::Port(PortEvent::Tick));
             cluster.after(TICK_INTERVAL.as_micros() as u64, tick);
         }
         let member = &cluster.members[&process.member];
         let (now, running) = (member.clock.at(cluster.now), member.running.as_ref());
-        let Some(running) = running else { return };
-        let Some(mut sim) = self.open.remove(&process) else { return };
+        let Some(running) = running else { return Ok(()) };
+        let Some(mut sim) = self.open.remove(&process) else { return Ok(()) };
         self.app.observe_agreement(running.node.agreed_versions());
         let mut host = SimHost {
             id: process.member,
@@ -157,13 +252,22 @@ impl<M: StateMachine> Ports<'_, M> {
             app: &*self.app,
             requests: Vec::new(),
             woken: Vec::new(),
+            has_queries: false,
+            ended: Vec::new(),
         };
         match event {
             PortEvent::Tick => sim.port.tick(now, &mut host),
             PortEvent::HasEvents => sim.port.deliver(now, &mut host),
             PortEvent::Answered(ticket, answer) => {
+                sim.budget.release(answer.as_ref().map_or(0, Bytes::len));
                 sim.port.answered(now, ticket, answer, &mut host);
             }
+            PortEvent::Written(id) => host.woken.extend(sim.writing.take(&id)),
+            PortEvent::QueryDone(answer) => {
+                (sim.runs_query, host.has_queries) = (false, true);
+                sim.port.query_done(now, Ok(answer), &mut host);
+            }
+            PortEvent::Arrives(pipe, _) if sim.deaf.contains(&pipe.number) => {}
             PortEvent::Arrives(pipe, bytes) => {
                 let known = sim.connections.iter().find(|(_, it)| it.number == pipe.number);
                 let id = known.map_or_else(|| sim.port.open(), |(id, _)| *id);
@@ -175,21 +279,17 @@ impl<M: StateMachine> Ports<'_, M> {
                 }
             }
         }
-        let mut outputs = Vec::new();
-        while let Some(id) = host.woken.pop() {
-            let output = sim.port.take_output(now, id, &mut host);
-            if !output.is_empty() {
-                host.woken.push(id);
-                outputs.push((id, Bytes::from(output)));
-                if matches!(sim.port.stage(id), Stage::Refused(_)) {
-                    outputs.push((id, Bytes::new()));
-                }
-            }
-        }
-        let requests = host.requests;
-        for (id, output) in outputs {
+        let may_be_greedy = self.has_greedy_client && cluster.phase == Phase::Faults;
+        let (outputs, later) = sim.work(now, &mut host, may_be_greedy.then_some(&mut self.random));
+        let (requests, ended) = (host.requests, host.ended);
+        for (id, output) in outputs.into_iter().chain(ended.iter().map(|id| (*id, Vec::new()))) {
             let pipe = sim.connections.get_mut(&id).expect("only open connections have output");
-            self.send_to_client(cluster, pipe, output);
+            self.send_to_client(cluster, pipe, output.into());
+        }
+        sim.deaf
+            .extend(ended.iter().filter_map(|id| sim.connections.remove(id)).map(|it| it.number));
+        for (delay_us, event) in later {
+            cluster.after(delay_us, SimEvent::Node(process, ToNode::Port(event)));
         }
         for (ticket, entry, deadline) in requests {
             let token = cluster.new_token();
@@ -202,7 +302,16 @@ impl<M: StateMachine> Ports<'_, M> {
             });
             cluster.after(1, SimEvent::Node(process, ToNode::Event(Event::Client(request))));
         }
+        let (held, mut is_bounded) = (sim.budget.used(), false);
         self.open.insert(process, sim);
+        self.app
+            .with_events(&mut |it| is_bounded = it.topics.is_empty() && !self.has_large_replies);
+        ensure!(
+            held <= HELD_BYTES_MAX || !is_bounded,
+            Liveness,
+            "a port holds {held} bytes, and its budget is {SMALL_BUDGET_BYTES}"
+        );
+        Ok(())
     }
 
     /// Whether a request belongs to a port.
@@ -218,10 +327,14 @@ impl<M: StateMachine> Ports<'_, M> {
         token: RequestToken,
         answer: &Answer,
     ) -> bool {
-        let port = self.open.get_mut(&process);
-        let Some(ticket) = port.and_then(|port| port.tickets.remove(&token)) else { return false };
+        let Some(port) = self.open.get_mut(&process) else { return false };
+        let Some(ticket) = port.tickets.remove(&token) else { return false };
         let answer = match answer {
-            Answer::Applied { reply, .. } => Ok(reply.clone()),
+            Answer::Applied { reply, .. } => {
+                self.has_large_replies |= reply.len() > 64;
+                port.budget.charge(reply.len());
+                Ok(reply.clone())
+            }
             Answer::Refused(error) => Err(*error),
             _ => Ok(Bytes::new()),
         };

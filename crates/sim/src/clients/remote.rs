@@ -3,7 +3,7 @@
 //! They send bursts and single calls with all kinds of timeouts, repeat request IDs, subscribe to events,
 //! and are replaced by new clients. The application judges each result.
 
-use crate::clients::ports::Ports;
+use crate::clients::ports::{GREEDY, Ports};
 use crate::clients::remote_app::RemoteApp;
 use crate::cluster::Cluster;
 use crate::engine::event::{Phase, Pipe, PortEvent, RemoteEvent, SimEvent, ToNode};
@@ -48,10 +48,10 @@ struct RemoteClient {
     /// The caller's number for its connection, and the process that has accepted it.
     connection: Option<(u64, Option<Process>, Pipe)>,
     wake_at: Option<Time>,
-    /// The key of the call after all faults.
+    /// The key of the first call after all faults.
     last_call: Option<u64>,
-    /// The topic and the last step of each subscription, by the key of its wait.
-    waits: BTreeMap<u64, (Bytes, u64)>,
+    /// The topic, the last step and its mark of each subscription, by the key of its wait.
+    waits: BTreeMap<u64, (Bytes, u64, u64)>,
     /// After the last call: the first step whose events have not arrived, and since when.
     missing: Option<(u64, Time)>,
 }
@@ -64,9 +64,10 @@ impl RemoteClient {
         Self { caller, calls, submitted, connection, wake_at, last_call, waits, missing }
     }
 
-    fn wait(&mut self, now: Time, topic: Bytes, after: u64) {
-        self.caller.submit(now, self.submitted, Wish::Wait(after, topic.clone()), Time(u64::MAX));
-        self.waits.insert(self.submitted, (topic, after));
+    fn wait(&mut self, now: Time, (topic, after, mark): (Bytes, u64, u64)) {
+        let wish = Wish::Wait(after, mark, topic.clone());
+        self.caller.submit(now, self.submitted, wish, Time(u64::MAX));
+        self.waits.insert(self.submitted, (topic, after, mark));
         self.submitted += 1;
     }
 
@@ -96,6 +97,8 @@ impl<'a, M: StateMachine> RemoteClients<'a, M> {
         };
         let clients = (0..CLIENTS).map(|_| RemoteClient::new(cluster.plan.members)).collect();
         (0..CLIENTS).for_each(|client| cluster.after(0, RemoteEvent::Turn(client)));
+        // The replies of a few commands then end a batch early.
+        cluster.apply_bytes_max = random.chance(1, 2).then_some(500);
         let ports = Ports::new(app, random, limits);
         Self { ports, clients, ids: Vec::new(), acknowledged: 0, connections: 0 }
     }
@@ -161,12 +164,19 @@ impl<M: StateMachine> RemoteClients<'_, M> {
             let members = cluster.members.keys().last().map_or(0, |id| id.0);
             let client = &mut self.clients[index];
             let old = std::mem::replace(client, RemoteClient::new(members));
-            old.waits.into_values().for_each(|(topic, after)| client.wait(now, topic, after));
+            old.waits.into_values().for_each(|position| client.wait(now, position));
         }
-        let Self { ports: Ports { app, random, .. }, clients, ids, acknowledged, .. } = self;
+        let Self {
+            ports: Ports { app, random, has_greedy_client, .. },
+            clients,
+            ids,
+            acknowledged,
+            ..
+        } = self;
         let client = &mut clients[index];
         if is_last && is_idle {
             client.last_call = Some(client.submitted);
+            client.submit(now, Wish::Query(Bytes::new()), LAST_TIMEOUT_US, *acknowledged);
             return client.submit(
                 now,
                 Wish::Call(app.command(random)),
@@ -184,6 +194,11 @@ impl<M: StateMachine> RemoteClients<'_, M> {
             };
             let timeout_us = *random.pick(&TIMEOUTS_US).expect("there are several");
             client.submit(now, wish, timeout_us, *acknowledged);
+        }
+        if *has_greedy_client && index == GREEDY && cluster.phase == Phase::Faults {
+            for _ in 0..random.below(6) {
+                client.submit(now, Wish::Query("1".into()), TIMEOUTS_US[3], *acknowledged);
+            }
         }
         if client.waits.len() > SUBSCRIPTIONS_MAX {
             client.waits.pop_first().inspect(|(key, _)| client.caller.cancel(*key));
@@ -240,7 +255,8 @@ impl<M: StateMachine> RemoteClients<'_, M> {
     fn first_missing(&self, client: &RemoteClient) -> Option<u64> {
         let mut first = None;
         self.ports.app.with_events(&mut |events| {
-            let missing = |(topic, after): &(Bytes, u64)| events.after(topic, *after).next();
+            let missing =
+                |(topic, after, _): &(Bytes, u64, u64)| events.after(topic, *after).next();
             first = client.waits.values().filter_map(missing).map(|(step, _)| step).min();
         });
         first
@@ -264,7 +280,7 @@ impl<M: StateMachine> RemoteClients<'_, M> {
     fn check(&mut self, now: Time, index: usize, done: &Done) -> Result<(), Breach> {
         let client = &mut self.clients[index];
         let delivery = || done.result.clone().and_then(|value| reply_in::<Delivery>(&value));
-        if let Some((topic, after)) = client.waits.remove(&done.key) {
+        if let Some((topic, after, _)) = client.waits.remove(&done.key) {
             let (delivery, mut is_right) = (delivery(), false);
             self.ports.app.with_events(&mut |events| {
                 is_right = delivery.as_ref().is_ok_and(|it| events.is_right(&topic, after, it));
@@ -274,14 +290,15 @@ impl<M: StateMachine> RemoteClients<'_, M> {
                 Linearizable,
                 "a subscriber of {topic:?} has got other events than those after step {after}: {delivery:?}"
             );
-            client.wait(now, topic, delivery.map_or(after, |it| it.through));
+            let Delivery { through, mark, .. } = delivery.unwrap_or_default();
+            client.wait(now, (topic, through, mark));
             return Ok(());
         }
         let Some((wish, acknowledged)) = client.calls.remove(&done.key) else {
             return Err(Breach(Property::AnsweredOnce, format!("a call ends again: {done:?}")));
         };
         ensure!(
-            client.last_call != Some(done.key)
+            client.last_call.is_none_or(|first| done.key < first)
                 || !matches!(done.result, Err(CallError::Unavailable { .. } | CallError::Busy)),
             Liveness,
             "all faults are over, and a client is not served: {done:?}"
@@ -297,7 +314,8 @@ impl<M: StateMachine> RemoteClients<'_, M> {
             }
             (Wish::RequestId, Ok(value)) => self.ids.extend(reply_in::<RequestId>(value)),
             (Wish::Position, Ok(_)) => {
-                let (after, mut topic) = (delivery().map_or(0, |it| it.through), None);
+                let Delivery { through: after, mark, .. } = delivery().unwrap_or_default();
+                let mut topic = None;
                 ensure!(
                     after >= acknowledged,
                     ReadIsFresh,
@@ -306,7 +324,7 @@ impl<M: StateMachine> RemoteClients<'_, M> {
                 self.ports
                     .app
                     .with_events(&mut |it| topic = self.ports.random.pick(&it.topics).cloned());
-                client.wait(now, topic.unwrap_or_default(), after);
+                client.wait(now, (topic.unwrap_or_default(), after, mark));
             }
             (Wish::Query(_), Ok(value)) => ensure!(
                 reply_in(value).is_ok_and(|steps: u64| steps >= acknowledged),

@@ -16,7 +16,7 @@ pub(crate) trait RemoteApp<M: StateMachine> {
     fn admit(&self, command: &[u8], origin: Origin) -> Result<Admitted, CallError>;
     fn announced(&self, reader: &M::Reader, member: NodeId) -> Option<ClientAddress>;
     /// The result of every query: the number of commands and timers that the member has applied.
-    fn count_steps(&self, reader: &M::Reader) -> Result<Bytes, CallError>;
+    fn count_steps(&self, reader: &M::Reader) -> Bytes;
     fn cursor(&self, reader: &M::Reader, topic: &[u8], after: Option<u64>) -> Cursor;
     fn with_events(&self, read: &mut dyn FnMut(&EventLog));
     /// A member has applied an agreement on these versions.

@@ -39,7 +39,7 @@ impl<M: StateMachine> Cluster<'_, M> {
         let id = process.member;
         let sabotage = self.plan.sabotage.filter(|_| self.random.chance(1, 40));
         let running = self.running(process);
-        let Some(job) = running.apply.take() else { return Ok(None) };
+        let Some(mut job) = running.apply.take() else { return Ok(None) };
         let (applied, after) = (running.applied, running.applied_through);
         let event = match sabotage {
             Some(Sabotage::ApplyTwice) if !job.commands.is_empty() => {
@@ -57,15 +57,23 @@ impl<M: StateMachine> Cluster<'_, M> {
             }
             _ => apply_inline(&running.node, &mut running.machine, &job),
         };
-        running.applied_through = job.through.index;
+        // A batch may end early. The node then asks for the rest.
+        let mut through = Some(job.through.index);
+        if let Event::Applied { replies } = &event
+            && replies.len() < job.commands.len()
+        {
+            job.commands.truncate(replies.len());
+            through = None;
+        }
+        running.applied_through = through.unwrap_or(after);
         let commands: Vec<u64> = job.commands.iter().map(|command| hash_bytes(command)).collect();
         for command in &commands {
             self.trace.digest.word(*command);
         }
-        let check = self.invariants.check_applied(id, applied, &commands, job.through.index);
+        let check = self.invariants.check_applied(id, applied, &commands, through);
         let count = self.enforce(check, applied + commands.len())?;
         self.running(process).applied = count;
-        if self.invariants.repeated_between(after, job.through.index) > 0 {
+        if self.invariants.repeated_between(after, through.unwrap_or(after)) > 0 {
             self.count(Situation::DuplicateSuppressed);
         }
         Ok(Some(event))

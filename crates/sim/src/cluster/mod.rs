@@ -40,6 +40,8 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The state that clients, operator, faults and checks act on.
 pub(crate) struct Cluster<'a, M: StateMachine> {
     pub(crate) plan: Plan,
+    /// Replaces the default of the members' option.
+    pub(crate) apply_bytes_max: Option<u64>,
     pub(crate) now: WorldTime,
     pub(crate) phase: Phase,
     pub(crate) random: Random,
@@ -118,6 +120,7 @@ impl<'a, M: StateMachine> Cluster<'a, M> {
             schedule: Schedule::default(),
             last_token: 0,
             plan,
+            apply_bytes_max: None,
         }
     }
 

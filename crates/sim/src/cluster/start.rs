@@ -45,6 +45,7 @@ impl<M: StateMachine> Cluster<'_, M> {
         let Opened { mut log, identity, mut groups } = opened;
         member.boots = identity.boots;
         let mut options = options(id, &self.plan);
+        options.apply_bytes_max = self.apply_bytes_max.unwrap_or(options.apply_bytes_max);
         let differs = draw_different_leases(&mut options.raft, &mut member.random);
         // The lease promise that it may give from now on is durable before it gives it.
         let promise_us = options.raft.prior_promise_us().max(identity.lease_promise_us);

@@ -156,6 +156,9 @@ pub(crate) enum RemoteEvent {
 pub(crate) enum PortEvent {
     Tick,
     HasEvents,
+    /// A slow client has read the last output of the connection with this ID.
+    Written(u64),
+    QueryDone(Bytes),
     /// Bytes of a client; none if it has closed the connection. The first bytes open it.
     Arrives(Pipe, Bytes),
     Answered(Ticket, Result<Bytes, RequestError>),

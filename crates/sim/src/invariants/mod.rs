@@ -487,7 +487,7 @@ impl InvariantChecker {
         member: NodeId,
         mut count: usize,
         commands: &[u64],
-        through: Index,
+        through: Option<Index>,
     ) -> Result<usize, Breach> {
         for &command in commands {
             if let Some(known) = self.applied.get(count) {
@@ -510,6 +510,7 @@ impl InvariantChecker {
             }
             count += 1;
         }
+        let Some(through) = through else { return Ok(count) };
         let known = *self.applied_through.entry(through).or_insert(count);
         ensure!(
             known == count,

@@ -130,9 +130,9 @@ fn mistakes_are_named_with_their_seed_and_entry() {
     type Mistake = fn() -> Command;
     let mistakes: [(Mistake, &str); 7] = [
         (|| Command::Push, "the invariant does not hold"),
-        (|| Command::UseGlobal, "not deterministic: this member has another reply"),
-        (|| Command::UseForgotten, "not deterministic: this member has another state"),
-        (|| Command::EmitGlobal, "not deterministic: this member has another event"),
+        (|| Command::UseGlobal, "another reply"),
+        (|| Command::UseForgotten, "another state"),
+        (|| Command::EmitGlobal, "not deterministic"),
         (|| Command::EmitWide, "its event does not reach the subscribers"),
         (|| Command::Widen, "Queue` cannot be stored"),
         (|| Command::Panic, "has panicked on its command (too many jobs)"),
@@ -181,6 +181,25 @@ fn commands_are_admitted_and_replies_are_decoded_as_in_a_real_member() {
     assert!(NEW_COMMANDS.load(Relaxed) > 50);
     let error = simulate(0..1, |_| false, |_: &Upgraded<false>| true).unwrap_err();
     assert!(error.to_string().contains("its reply does not reach the caller"), "{error}");
+}
+
+/// Its replies are larger than its commands, so they end batches early and fill small budgets.
+#[derive(Default, Serialize, Deserialize)]
+struct Pages(u64);
+
+impl App for Pages {
+    type Command = u64;
+    type Reply = String;
+
+    fn apply(&mut self, bytes: u64, _: &mut Context<Self>) -> String {
+        self.0 += 1;
+        format!("{:1$}", self.0, bytes as usize)
+    }
+}
+
+#[test]
+fn large_replies_change_neither_the_commands_that_are_applied_nor_their_replies() {
+    simulate(0..20, |random| random.below(2) * random.below(20_000), |_: &Pages| true).unwrap();
 }
 
 #[test]

@@ -43,7 +43,7 @@ impl<'a> Encoder<'a> {
     }
 
     pub(super) fn summary(&self) -> Summary {
-        Summary { fingerprint: self.writer.hash, types: self.types }
+        Summary { fingerprint: self.writer.hash, types: self.types, bytes: self.writer.bytes }
     }
 
     #[inline]

@@ -31,13 +31,15 @@ const SOME: u8 = 0xc1;
 /// The name of the newtype struct that stands for an extension type of MessagePack, by convention.
 const EXTENSION: &str = "_ExtStruct";
 
-/// Two hashes of a value. A value that survives encoding and decoding keeps both.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// Two hashes of a value, and its size. A value that survives encoding and decoding keeps them.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Summary {
     /// The [`fingerprint`] of the value.
     pub fingerprint: u64,
     /// A hash of the types that serde showed, in any order. It tells `5_u8` from `5_u64`.
     types: u64,
+    /// The length of the encoding.
+    pub(crate) bytes: usize,
 }
 
 /// Appends `value` to `out`. After an error, `out` is unchanged.
@@ -56,7 +58,7 @@ pub fn encode_checked<T: Serialize + DeserializeOwned>(
     value: &T,
     out: &mut Vec<u8>,
 ) -> Result<(), String> {
-    encode_checked_within(value, out, STORED_LEVELS_MAX)
+    encode_checked_within(value, out, STORED_LEVELS_MAX).map(drop)
 }
 
 /// Appends a command or a query, unless it would be decoded as another value or not at all.
@@ -64,6 +66,14 @@ pub fn encode_request<T: Serialize + DeserializeOwned>(
     request: &T,
     out: &mut Vec<u8>,
 ) -> Result<(), CallError> {
+    encode_request_marked(request, out).map(drop)
+}
+
+/// Like [`encode_request`]. Also returns what [`decode_request_marked`] would.
+pub(crate) fn encode_request_marked<T: Serialize + DeserializeOwned>(
+    request: &T,
+    out: &mut Vec<u8>,
+) -> Result<(T, bool), CallError> {
     encode_checked_within(request, out, REQUEST_LEVELS_MAX).map_err(CallError::Invalid)
 }
 
@@ -133,10 +143,11 @@ fn encode_checked_within<T: Serialize + DeserializeOwned>(
     value: &T,
     out: &mut Vec<u8>,
     levels: u32,
-) -> Result<(), String> {
+) -> Result<(T, bool), String> {
     let from = out.len();
     let written = run(value, Writer::new(Some(out)), levels)?;
-    let decoded = Decoder::new(&out[from..], Mode::Request, levels).decode::<T>();
+    let mut decoder = Decoder::new(&out[from..], Mode::Request, levels);
+    let (decoded, has_marker) = (decoder.decode::<T>(), decoder.reader.has_some_prefix);
     // A collection in hash order may be written as a list, which then has another order.
     let is_reordered = |decoded: &T| {
         let [mut first, mut second] = [out[from..].to_vec(), Vec::new()];
@@ -146,9 +157,10 @@ fn encode_checked_within<T: Serialize + DeserializeOwned>(
         first == second
     };
     let problem = match decoded.and_then(|decoded| Ok((summarize(&decoded)?, decoded))) {
-        Ok((read, _)) if read == written => return Ok(()),
-        Ok((read, decoded)) if read.types == written.types && is_reordered(&decoded) => {
-            return Ok(());
+        Ok((read, decoded))
+            if read == written || read.types == written.types && is_reordered(&decoded) =>
+        {
+            return Ok((decoded, has_marker));
         }
         Ok(_) => "would be decoded as another value".to_owned(),
         Err(why) => format!("cannot be decoded from its own encoding ({why})"),

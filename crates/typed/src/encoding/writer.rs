@@ -13,7 +13,7 @@ use crate::agenda::mix;
 pub(super) struct Writer<'a> {
     out: Option<&'a mut Vec<u8>>,
     /// The length of the encoding so far, also without an output.
-    bytes: usize,
+    pub(super) bytes: usize,
     /// The hash of the tokens so far. Inside of a map, it covers only the current entry.
     pub(super) hash: u64,
     /// If false, the hash leaves out texts and binaries, and is not a fingerprint.

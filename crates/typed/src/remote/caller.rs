@@ -34,8 +34,8 @@ pub enum Wish {
     Query(Bytes),
     /// A [`Delivery`](crate::internal::Delivery) without events, after which a subscription begins.
     Position,
-    /// The next delivery after a step, for a topic. After a while, it may have no events.
-    Wait(u64, Bytes),
+    /// The next delivery after a step with this mark, for a topic. After a while, it may have no events.
+    Wait(u64, u64, Bytes),
 }
 
 /// A call that has ended.
@@ -240,7 +240,9 @@ impl Caller {
             Some(Wish::Connection) => return self.finish(key, Ok(Bytes::new())),
             Some(Wish::Query(query)) => Request::Query(query),
             Some(Wish::Position) => Request::Position,
-            Some(Wish::Wait(after, topic)) => Request::Wait(*after, topic),
+            Some(Wish::Wait(after, mark, topic)) => {
+                Request::Wait(*after, if welcome.checks_marks { *mark } else { 0 }, topic)
+            }
             Some(Wish::CallOnce(RequestId { session, sequence }, command)) => {
                 let origin = Origin { session: *session, sequence: *sequence, done_below: 0 };
                 Request::Call(*call.origin.insert(origin), command)

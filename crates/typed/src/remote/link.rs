@@ -22,6 +22,8 @@ const GRACE_US: u64 = 500_000;
 pub(super) const PAUSE_MAX_US: u64 = 200_000;
 /// The time after which a connection that only waits for events gets a probe.
 const PROBE_US: u64 = 1_000_000;
+/// An idle client keeps a connection too, so that it learns of new members. It dials at most this often.
+const IDLE_PAUSE_US: u64 = 1_000_000;
 /// The key of a probe, which belongs to no call.
 const PROBE: u64 = u64::MAX / 2;
 const WELCOME_BYTES_MAX: usize = 1 << 20;
@@ -36,6 +38,7 @@ pub(super) struct Link {
     dialled: u64,
     /// No member is dialled before this time.
     paused_until: Time,
+    dialled_at: Option<Time>,
     wait_us: u64,
 }
 
@@ -66,6 +69,8 @@ struct Attempt {
     bytes: Option<usize>,
     sent_at: Time,
     wait_us: u64,
+    /// For a query: when its caller gives up.
+    query_deadline: Option<Time>,
 }
 
 /// The outcome of requests.
@@ -85,6 +90,7 @@ impl Link {
             connection: None,
             dialled: 0,
             paused_until: Time(0),
+            dialled_at: None,
             wait_us: WAIT_US,
         }
     }
@@ -114,13 +120,16 @@ impl Link {
 
     /// When to call [`Link::advance`].
     pub(super) fn deadline(&self, is_needed: bool) -> Option<Time> {
-        let Some(it) = &self.connection else { return is_needed.then_some(self.paused_until) };
+        let Some(it) = &self.connection else {
+            let idle = self.dialled_at.map(|at| at.after(IDLE_PAUSE_US).max(self.paused_until));
+            return if is_needed { Some(self.paused_until) } else { idle };
+        };
         it.expiry().or((!it.attempts.is_empty()).then_some(it.probe_at))
     }
 
-    /// Probes a member, leaves a silent member, and dials the next member if requests wait.
+    /// Probes a member, leaves a silent member, and dials the next member.
     pub(super) fn advance(&mut self, now: Time, is_needed: bool, outcomes: &mut Vec<Outcome>) {
-        let is_due = self.deadline(false).is_some_and(|at| at <= now);
+        let is_due = self.connection.is_some() && self.deadline(false).is_some_and(|at| at <= now);
         if is_due && self.connection.as_ref().is_some_and(|it| it.expiry().is_none()) {
             self.send(now, PROBE, Request::Position, Time(u64::MAX));
         } else if is_due {
@@ -128,9 +137,10 @@ impl Link {
             self.wait_us = self.wait_us.saturating_mul(1 + u64::from(self.welcome().is_some()));
             self.leave(now, unavailable(why, false), outcomes);
         }
-        if self.connection.is_some() || !is_needed || now < self.paused_until {
+        if self.connection.is_some() || self.deadline(is_needed).is_none_or(|at| now < at) {
             return;
         }
+        self.dialled_at = Some(now);
         let Some((address, is_optional)) = self.route.next() else {
             return outcomes.extend(self.route.take_refusal().map(Outcome::Refused));
         };
@@ -171,7 +181,9 @@ impl Link {
         // The member says why it has no result, if its wait ends before the deadline.
         let wait_us = self.wait_us.min(deadline.since(now) / 10 * 9);
         bytes.inspect(|bytes| it.window.add(*bytes));
-        let number = it.attempts.insert(Attempt { call, bytes, sent_at: now, wait_us }) as u32;
+        let query_deadline = matches!(request, Request::Query(_)).then_some(deadline);
+        let attempt = Attempt { call, bytes, sent_at: now, wait_us, query_deadline };
+        let number = it.attempts.insert(attempt) as u32;
         Frame::put(&mut it.output, number, |out| request.put(Duration::from_micros(wait_us), out));
         wait_us < self.wait_us
     }
@@ -190,7 +202,7 @@ impl Link {
                     }
                     return;
                 }
-                Some(Frame::Whole(WELCOME, result)) => self.welcomed(&result),
+                Some(Frame::Whole(WELCOME, result)) => self.welcomed(now, &result),
                 Some(Frame::Whole(number, result)) if is_open => {
                     self.answered(now, number, &result, outcomes)
                 }
@@ -226,16 +238,20 @@ impl Link {
         self.leave(now, error, outcomes);
     }
 
-    fn welcomed(&mut self, result: &Bytes) -> Result<(), CallError> {
+    fn welcomed(&mut self, now: Time, result: &Bytes) -> Result<(), CallError> {
         let welcome: Welcome = decode_tolerantly(&value_in(result)?)
             .map_err(|why| CallError::Refused(format!("its welcome cannot be decoded: {why}")))?;
         self.route.learn(&welcome);
-        if let Some(it) = self.connection.as_mut().filter(|it| it.welcome.is_none()) {
-            if self.route.accepts(&welcome) {
-                it.welcome = Some(welcome);
-            } else {
-                self.connection = None;
-            }
+        let it = self.connection.as_mut().expect("the welcome has arrived on it");
+        if it.welcome.is_some() {
+            // The member runs a long query, which would only run again at another member.
+            let first = it.attempts.iter().filter_map(|(_, it)| it.query_deadline).min();
+            let until = first.map(|deadline| deadline.min(now.after(WAIT_US + GRACE_US)));
+            it.expires_at = it.expires_at.max(until.unwrap_or(it.expires_at));
+        } else if self.route.accepts(&welcome) {
+            it.welcome = Some(welcome);
+        } else {
+            self.connection = None;
         }
         Ok(())
     }

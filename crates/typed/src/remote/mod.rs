@@ -6,6 +6,5 @@ mod link;
 pub(crate) mod port;
 pub(crate) mod request_id;
 mod route;
-mod waiters;
 mod window;
 pub mod wire;

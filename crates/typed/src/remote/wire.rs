@@ -25,6 +25,7 @@ const QUERY: u8 = 3;
 const OPEN_PLAIN: u8 = 4;
 const POSITION: u8 = 5;
 const WAIT: u8 = 6;
+const WAIT_WITH_MARK: u8 = 7;
 
 /// The body of the first frame.
 pub fn hello(cluster: u64) -> Vec<u8> {
@@ -36,7 +37,7 @@ pub fn cluster_in(hello: &[u8]) -> Option<u64> {
     Some(u64::from_le_bytes(hello.strip_prefix(MAGIC)?.try_into().ok()?))
 }
 
-/// The answer to a hello. The member sends it again when it changes.
+/// The answer to a hello. The member sends it again when it changes, and while a query runs long.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Welcome {
     pub(super) member: u64,
@@ -48,6 +49,9 @@ pub(super) struct Welcome {
     /// Whether the member knows [`Request::OpenPlain`].
     #[serde(default)]
     pub(super) opens_plain: bool,
+    /// Whether the member knows a [`Request::Wait`] with a mark.
+    #[serde(default)]
+    pub(super) checks_marks: bool,
 }
 
 /// A request after the hello.
@@ -63,8 +67,8 @@ pub enum Request<'a> {
     Query(&'a [u8]),
     /// The last step, as a delivery without events.
     Position,
-    /// The next delivery after a step, for a topic.
-    Wait(u64, &'a [u8]),
+    /// The next delivery after a step with this mark, for a topic. The mark 0 is not checked.
+    Wait(u64, u64, &'a [u8]),
 }
 
 impl<'a> Request<'a> {
@@ -80,9 +84,10 @@ impl<'a> Request<'a> {
             }
             Self::Query(_) => out.put_u8(QUERY),
             Self::Position => out.put_u8(POSITION),
-            Self::Wait(after, _) => {
-                out.put_u8(WAIT);
+            Self::Wait(after, mark, _) => {
+                out.put_u8(if mark == 0 { WAIT } else { WAIT_WITH_MARK });
                 out.put_u64_le(after);
+                out.extend((mark != 0).then(|| mark.to_le_bytes()).into_iter().flatten());
             }
         }
         out.put_slice(self.value());
@@ -97,7 +102,11 @@ impl<'a> Request<'a> {
             CALL => Self::Call(Origin::take(&mut body)?, body),
             QUERY => Self::Query(body),
             POSITION if body.is_empty() => Self::Position,
-            WAIT => Self::Wait(body.try_get_u64_le().ok()?, body),
+            WAIT => Self::Wait(body.try_get_u64_le().ok()?, 0, body),
+            WAIT_WITH_MARK => {
+                let (after, mark) = (body.try_get_u64_le().ok()?, body.try_get_u64_le().ok()?);
+                Self::Wait(after, (mark != 0).then_some(mark)?, body)
+            }
             _ => return None,
         };
         Some((request, wait))
@@ -107,7 +116,7 @@ impl<'a> Request<'a> {
     pub fn value(self) -> &'a [u8] {
         match self {
             Self::Open | Self::OpenPlain | Self::Position => &[],
-            Self::Call(_, value) | Self::Query(value) | Self::Wait(_, value) => value,
+            Self::Call(_, value) | Self::Query(value) | Self::Wait(.., value) => value,
         }
     }
 }
@@ -134,13 +143,16 @@ impl Frame {
         })
     }
 
+    pub(super) fn header(number: u32, bytes: usize) -> [u8; HEADER_BYTES] {
+        (u64::from(number) << 32 | bytes as u64).to_le_bytes()
+    }
+
     /// Appends a frame, whose body `put` appends.
     pub(super) fn put(out: &mut Vec<u8>, number: u32, put: impl FnOnce(&mut Vec<u8>)) {
-        let start = out.len();
-        out.put_u32_le(0);
-        out.put_u32_le(number);
+        let body = out.len() + HEADER_BYTES;
+        out.resize(body, 0);
         put(out);
-        let bytes = (out.len() - start - HEADER_BYTES) as u32;
-        out[start..start + 4].copy_from_slice(&bytes.to_le_bytes());
+        let header = Self::header(number, out.len() - body);
+        out[body - HEADER_BYTES..body].copy_from_slice(&header);
     }
 }

@@ -1,4 +1,4 @@
-//! Snapshots of the copy that has answered, and the comparison of states.
+//! Snapshots, the comparison of states, and the checks of tests.
 #![expect(clippy::disallowed_types, reason = "applications have hash maps")]
 
 use crate::support::{apply, digest, entry, read, tick};
@@ -6,6 +6,7 @@ use driftless_machine::StateMachine;
 use driftless_typed::internal::{reply_in, value_in};
 use driftless_typed::{App, Context, Typed};
 use serde::{Deserialize, Serialize};
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::time::Duration;
 
@@ -17,7 +18,7 @@ struct Sets {
     lossy: u8,
 }
 
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 enum Command {
     Add(u8),
     Clear(u8),
@@ -50,8 +51,10 @@ impl App for Sets {
     }
 }
 
-fn doubt(machine: &impl StateMachine) -> Option<String> {
-    machine.snapshot_doubt()?.get().cloned()
+fn checked<A: App>() -> Typed<A> {
+    let mut machine = Typed::new();
+    machine.enable_checks();
+    machine
 }
 
 fn state(machine: &Typed<Sets>) -> Sets {
@@ -64,7 +67,11 @@ fn state(machine: &Typed<Sets>) -> Sets {
 fn a_snapshot_has_the_state_at_which_it_was_frozen() {
     for seed in 0..30 {
         let mut random = fastrand::Rng::with_seed(seed);
-        let (mut member, mut other) = (Typed::<Sets>::new(), Typed::<Sets>::new());
+        let mut member = Typed::<Sets>::new();
+        let mut other = if seed < 3 { checked::<Sets>() } else { Typed::new() };
+        if seed % 2 == 0 {
+            member = member.with_frozen_copies();
+        }
         let mut frozen = Vec::new();
         for _ in 0..60 {
             let tick = tick(random.u64(0..30));
@@ -92,29 +99,30 @@ fn a_snapshot_has_the_state_at_which_it_was_frozen() {
             }
         }
         assert_eq!(state(&member), state(&other), "seed {seed}");
-        assert_eq!([doubt(&member), doubt(&other)], [None, None], "seed {seed}");
+        assert_eq!([member.failure(), other.failure()], [None, None], "seed {seed}");
     }
 }
 
 #[test]
-fn replies_in_hash_order_put_snapshots_in_doubt() {
-    let mut member = Typed::<Sets>::new();
+fn replies_in_hash_order_fail_the_checks() {
+    let mut member = checked::<Sets>();
     apply(&mut member, &(0..50).map(|key| entry::<Sets>(&Command::Add(key))).collect::<Vec<_>>());
-    assert_eq!(doubt(&member), None);
+    assert_eq!(member.failure(), None);
     apply(&mut member, &[entry::<Sets>(&Command::First)]);
-    assert!(doubt(&member).unwrap().contains("gives other replies"));
+    assert!(member.failure().unwrap().why.contains("gives another reply"));
 }
 
 #[test]
 fn a_snapshot_that_would_lose_something_is_refused() {
-    let mut member = Typed::<Sets>::new();
-    apply(&mut member, &[entry::<Sets>(&Command::Lose)]);
-    let error = read(member.snapshot()).unwrap_err().to_string();
-    assert!(error.contains("Sets` cannot be stored"), "{error}");
+    for mut member in [Typed::<Sets>::new(), Typed::new().with_frozen_copies()] {
+        apply(&mut member, &[entry::<Sets>(&Command::Lose)]);
+        let error = read(member.snapshot()).unwrap_err().to_string();
+        assert!(error.contains("Sets` cannot be stored"), "{error}");
+    }
 }
 
 /// Accounts with an index that is not serialized. `REBUILDS`: whether it is rebuilt after a restore.
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Clone, Default, Serialize, Deserialize)]
 struct Bank<const REBUILDS: bool> {
     balances: BTreeMap<u32, u64>,
     #[serde(skip)]
@@ -163,15 +171,16 @@ fn total(snapshot: &[u8]) -> u64 {
     restored.reader().read(|bank| bank.balances.values().sum()).unwrap()
 }
 
-/// Whatever the order of deposits and snapshots: a snapshot that succeeds has every deposit, and a
-/// deposit that a restart would lose is reported by the next comparison at the latest.
+/// Whatever the order of deposits and snapshots: a snapshot has every deposit, and the checks report the
+/// first deposit that a restart would lose.
 #[test]
 fn a_field_that_is_not_rebuilt_is_reported_and_costs_no_snapshot_a_command() {
     let mut seen = BTreeSet::new();
     for seed in 0..200 {
         let mut random = fastrand::Rng::with_seed(seed);
-        let (mut member, mut corrected) = (Typed::<Bank<false>>::new(), Typed::<Bank<true>>::new());
-        let (mut accounts, mut deposits, mut stored, mut is_at_risk) = (0, 0, 0, false);
+        let mut member = Typed::<Bank<false>>::new();
+        let (mut tested, mut corrected) = (checked::<Bank<false>>(), checked::<Bank<true>>());
+        let (mut accounts, mut deposits) = (0, 0_u32);
         for _ in 0..random.u32(2..12) {
             let account = random.u32(..accounts.max(1));
             let next = match random.u8(0..6) {
@@ -179,76 +188,83 @@ fn a_field_that_is_not_rebuilt_is_reported_and_costs_no_snapshot_a_command() {
                 2 => Order::Deposit(account),
                 3 => Order::DepositQuietly(account),
                 _ => {
-                    assert_eq!(total(&read(member.snapshot()).unwrap()), deposits, "seed {seed}");
-                    read(corrected.snapshot()).unwrap();
-                    stored = accounts;
+                    assert_eq!(
+                        total(&read(member.snapshot()).unwrap()),
+                        u64::from(deposits),
+                        "seed {seed}"
+                    );
                     continue;
                 }
             };
             order(&mut member, next);
+            order(&mut tested, next);
             order(&mut corrected, next);
-            if let Order::Open(..) = next {
-                accounts += 1;
-            } else {
-                (deposits, is_at_risk) = (deposits + 1, is_at_risk || account < stored);
-            }
+            *if let Order::Open(..) = next { &mut accounts } else { &mut deposits } += 1;
         }
         assert_eq!(digest(&mut member), digest(&mut corrected), "seed {seed}");
-        assert_eq!(doubt(&member).is_some(), is_at_risk, "seed {seed}");
-        assert_eq!(doubt(&corrected), None, "seed {seed}");
-        seen.insert(is_at_risk);
+        let is_named = tested.failure().map(|it| it.why.contains("after_restore"));
+        assert_eq!(is_named, (deposits > 0).then_some(true), "seed {seed}");
+        assert_eq!(corrected.failure(), None, "seed {seed}");
+        seen.insert(is_named);
     }
     assert_eq!(seen.len(), 2);
 }
 
 #[test]
-fn a_first_snapshot_that_replays_wrongly_never_replaces_the_log() {
-    for chunks_before in 0..3 {
-        let mut member = Typed::<Bank<false>>::new();
-        order(&mut member, Order::Open(0, 1));
-        let mut frozen = member.snapshot();
-        (0..chunks_before).for_each(|_| frozen.read_chunk(10, &mut Vec::new()).unwrap());
-        order(&mut member, Order::Deposit(0));
-        for snapshot in [frozen, member.snapshot()] {
-            assert!(read(snapshot).unwrap_err().to_string().contains("after_restore"));
+fn commands_get_right_replies_while_another_thread_reads_states() {
+    for mut member in [Typed::<Bank<false>>::new(), Typed::new().with_frozen_copies()] {
+        order(&mut member, Order::Open(0, LARGE));
+        let mut deposits = 0;
+        for _ in 0..4 {
+            let frozen = [member.state_to_compare().unwrap(), member.snapshot()];
+            let reader = std::thread::spawn(move || frozen.map(|it| read(it).unwrap()));
+            let expected = deposits;
+            while !reader.is_finished() {
+                deposits += 1;
+                let reply = apply(&mut member, &[entry::<Bank<false>>(&Order::Deposit(7))]);
+                assert_eq!(reply_in(&value_in(&reply[0]).unwrap()), Ok(Some(deposits)));
+            }
+            assert_eq!(total(&reader.join().unwrap()[1]), expected);
         }
-        assert_eq!(member.reader().read(|bank| bank.balances[&0]), Ok(1));
-        // After a leader's snapshot, the log alone no longer restores the state.
-        member.restore(&mut &*read(Typed::<Bank<false>>::new().snapshot()).unwrap()).unwrap();
-        assert_eq!(total(&read(member.snapshot()).unwrap()), 0);
+    }
+}
+
+/// Counts the calls of `apply` and the passes of serde over the state.
+#[derive(Clone, Default, Deserialize)]
+struct Counted;
+
+thread_local!(static WORK: Cell<[u32; 2]> = const { Cell::new([0; 2]) });
+
+impl Serialize for Counted {
+    fn serialize<S: serde::Serializer>(&self, encoder: S) -> Result<S::Ok, S::Error> {
+        WORK.set([WORK.get()[0], WORK.get()[1] + 1]);
+        encoder.serialize_unit()
+    }
+}
+
+impl App for Counted {
+    type Command = ();
+    type Reply = ();
+
+    fn apply(&mut self, (): (), _: &mut Context<Self>) {
+        WORK.set([WORK.get()[0] + 1, WORK.get()[1]]);
     }
 }
 
 #[test]
-fn commands_get_right_replies_while_another_thread_reads_states_even_without_a_rebuild() {
-    deposit_during_snapshots::<true>();
-    deposit_during_snapshots::<false>();
-}
-
-fn deposit_during_snapshots<const REBUILDS: bool>() {
-    let mut member = Typed::<Bank<REBUILDS>>::new();
-    order(&mut member, Order::Open(0, LARGE));
-    read(member.snapshot()).unwrap();
-    let (mut deposits, mut random) = (0, fastrand::Rng::with_seed(1));
-    for _ in 0..4 {
-        let frozen =
-            [member.state_to_compare().unwrap(), member.snapshot()].map(|it| (it, deposits));
-        let reader = std::thread::spawn(move || frozen.map(|(it, sum)| (read(it).unwrap(), sum)));
-        let mut later = None;
-        while !reader.is_finished() {
-            deposits += 1;
-            let reply =
-                apply(&mut member, &[entry::<Bank<REBUILDS>>(&Order::Deposit(7))]).remove(0);
-            assert_eq!(reply_in(&value_in(&reply).unwrap()), Ok(Some(deposits)));
-            if later.is_none() && random.u8(..) == 0 {
-                later = member.state_to_compare();
-            }
-        }
-        let [_, (snapshot, expected)] = reader.join().unwrap();
-        assert_eq!(total(&snapshot), expected);
-        assert!(later.is_none_or(|later| read(later).is_ok()));
+fn a_command_is_applied_once_and_waits_for_one_encoding_or_for_none() {
+    for (mut member, passes) in
+        [(Typed::<Counted>::new(), 1), (Typed::new().with_frozen_copies(), 0)]
+    {
+        let (frozen, command) = (member.snapshot(), [entry::<Counted>(&())]);
+        WORK.take();
+        apply(&mut member, &command);
+        assert_eq!(WORK.take(), [1, passes]);
+        read(frozen).unwrap();
+        WORK.take();
+        apply(&mut member, &command);
+        assert_eq!(WORK.take(), [1, 0]);
     }
-    assert_eq!(doubt(&member).is_none(), REBUILDS);
 }
 
 #[derive(Serialize, Deserialize)]
@@ -282,6 +298,5 @@ fn only_the_first_initial_state_counts_also_after_a_snapshot() {
         assert_eq!(after.initial_command().is_some(), restored_at == 0);
         apply(&mut after, &log[restored_at..]);
         assert_eq!(after.reader().read(|stock| stock.0), Ok(1));
-        assert_eq!(doubt(&after), None);
     }
 }

@@ -5,6 +5,7 @@ mod bursts;
 mod clients;
 mod events;
 mod mistakes;
+mod neighbours;
 mod proxy;
 mod released;
 mod restarts;

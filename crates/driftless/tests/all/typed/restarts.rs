@@ -1,7 +1,7 @@
 //! The sources of the state after a restart: the initial state, the newest snapshot, and the log after it.
 
 use super::{Command, Counter, Members, until};
-use driftless::{App, Context, Queries};
+use driftless::{App, Context, LocalCluster, Queries, Typed};
 use serde::{Deserialize, Serialize};
 
 /// A stock whose initial size depends on the program. `is_open` is not serialized, and only version 2
@@ -98,35 +98,14 @@ async fn a_restart_begins_at_the_first_snapshot() {
 }
 
 #[tokio::test]
-async fn a_member_that_doubts_its_snapshots_keeps_its_log_and_a_corrected_program_loses_nothing() {
-    doubt_snapshots(false).await;
-    // No reply differs, so the evidence is found only while the next snapshot is taken.
-    doubt_snapshots(true).await;
-}
-
-async fn doubt_snapshots(is_quiet: bool) {
-    let mut members = Members::new(1);
-    members.cluster.options = |id| {
-        let mut options = super::fast_elections(id);
-        options.retained_entries = 0;
-        options
-    };
-    let member = members.builder::<Stock<0>>(1).start().unwrap();
-    let handle = member.handle();
-    handle.call(Order::Open).await.unwrap();
-    handle.snapshot().await.unwrap();
-    until("the log is compacted", async || handle.status().first_index.0 > 1).await;
-    let first_index = handle.status().first_index;
-    for left in [99, 98, 97] {
-        let (order, reply) = if is_quiet { (Order::SellQuietly, 0) } else { (Order::Sell, left) };
-        assert_eq!(handle.call(order).await, Ok(reply));
-        handle.snapshot().await.unwrap();
+async fn a_local_cluster_names_a_field_that_is_not_rebuilt() {
+    for order in [Order::Sell, Order::SellQuietly] {
+        let cluster = LocalCluster::start(1, |_| Typed::<Stock<0>>::new()).unwrap();
+        let leader = cluster.leader().await;
+        leader.call(Order::Open).await.unwrap();
+        let error = leader.call(order).await.unwrap_err().to_string();
+        assert!(error.contains("`App::after_restore` does not rebuild"), "{error}");
     }
-    assert_eq!(handle.call(Order::Sell).await, Ok(96));
-    assert_eq!(handle.status().first_index, first_index);
-    member.stop().await;
-    let corrected = members.builder::<Stock<2>>(1).start().unwrap();
-    assert_eq!(corrected.handle().read(|it| it.left).await, Ok(96));
 }
 
 #[tokio::test]

@@ -21,6 +21,8 @@ type Key = (u64, u32);
 pub(super) struct Waiters {
     all: BTreeMap<Key, Waiter>,
     units: usize,
+    /// The units of each connection that has waiters.
+    shares: BTreeMap<u64, usize>,
     expiries: BTreeSet<(Time, Key)>,
     /// For each connection, the waiters that may have a delivery.
     due: BTreeMap<u64, VecDeque<u32>>,
@@ -54,21 +56,43 @@ impl Wake for KeyWaker {
 impl Waiters {
     /// `port` is woken when [`Waiters::collect`] has work.
     pub(super) fn new(port: Waker) -> Self {
-        let (all, units, expiries, due, woken) = Default::default();
-        Self { all, units, expiries, due, signal: Arc::new(Signal { woken, port }) }
+        let (all, units, shares, expiries, due, woken) = Default::default();
+        Self { all, units, shares, expiries, due, signal: Arc::new(Signal { woken, port }) }
     }
 
-    /// Adds a waiter, which is due at first. Returns false at the limit.
-    pub(super) fn add(&mut self, now: Time, key: Key, cursor: Cursor, topic_bytes: usize) -> bool {
+    /// Adds a waiter, which is due at first. Returns the waiters for which there is no room: this one,
+    /// or those of a connection with more than an equal share.
+    pub(super) fn add(
+        &mut self,
+        now: Time,
+        key: Key,
+        cursor: Cursor,
+        topic_bytes: usize,
+    ) -> Vec<Key> {
         let (units, until) = (1 + (topic_bytes >> 10), now.after(WAIT_US));
-        if self.units + units > WAITERS_MAX || self.all.contains_key(&key) {
-            return false;
+        let own = self.shares.get(&key.0);
+        let share = WAITERS_MAX / (self.shares.len() + usize::from(own.is_none()));
+        let is_greedy = own.unwrap_or(&0) + units > share;
+        if is_greedy && self.units + units > WAITERS_MAX || self.all.contains_key(&key) {
+            return vec![key];
+        }
+        let mut displaced = Vec::new();
+        while self.units + units > WAITERS_MAX {
+            let most = self.shares.iter().max_by_key(|(_, units)| **units);
+            let first = most.and_then(|(connection, _)| self.first_of(*connection));
+            displaced.push(first.expect("the units belong to waiters"));
+            self.remove(displaced[displaced.len() - 1]);
         }
         self.units += units;
+        *self.shares.entry(key.0).or_default() += units;
         self.all.insert(key, Waiter { cursor, units, until });
         self.expiries.insert((until, key));
         self.due.entry(key.0).or_default().push_back(key.1);
-        true
+        displaced
+    }
+
+    pub(super) fn has_due(&self, connection: u64) -> bool {
+        self.due.contains_key(&connection)
     }
 
     /// Makes the waiters due that were woken or have expired. Returns their connections.
@@ -106,16 +130,23 @@ impl Waiters {
     /// A connection has ended.
     pub(super) fn close(&mut self, connection: u64) {
         self.due.remove(&connection);
-        while let Some((&key, _)) = self.all.range((connection, 0)..=(connection, u32::MAX)).next()
-        {
+        while let Some(key) = self.first_of(connection) {
             self.remove(key);
         }
     }
 
+    fn first_of(&self, connection: u64) -> Option<Key> {
+        self.all.range((connection, 0)..=(connection, u32::MAX)).next().map(|(key, _)| *key)
+    }
+
     fn remove(&mut self, key: Key) {
-        if let Some(waiter) = self.all.remove(&key) {
-            self.units -= waiter.units;
-            self.expiries.remove(&(waiter.until, key));
+        let Some(waiter) = self.all.remove(&key) else { return };
+        self.units -= waiter.units;
+        self.expiries.remove(&(waiter.until, key));
+        let share = self.shares.get_mut(&key.0).expect("it has this waiter");
+        *share -= waiter.units;
+        if *share == 0 {
+            self.shares.remove(&key.0);
         }
     }
 }
@@ -131,8 +162,10 @@ mod tests {
         let mut add = |key, topic: &[u8], units: usize| {
             waiters.add(Time(0), key, feed.cursor(topic, None), (units - 1) << 10)
         };
-        assert!(add((1, 0), b"a", 1) && add((1, 1), b"b", 1) && add((2, 0), b"a", WAITERS_MAX - 2));
-        assert!(!add((3, 0), b"a", 1));
+        assert_eq!([add((1, 0), b"a", 1), add((2, 0), b"a", 9)], [[]; 2]);
+        assert_eq!(add((2, 1), b"a", WAITERS_MAX - 10), []);
+        assert_eq!(add((2, 2), b"a", 1), [(2, 2)], "the largest share does not grow");
+        assert_eq!(add((1, 1), b"b", 1), [(2, 0)], "a smaller one grows at its cost");
         assert_eq!([1, 2].map(|connection| waiters.take(Time(0), connection)), [None, None]);
 
         let content = Ok(("event".into(), 0));
@@ -140,11 +173,11 @@ mod tests {
         feed.advance(1);
         waiters.close(2);
         assert_eq!(waiters.collect(Time(1)), [1].into());
-        let delivery = Delivery { through: 1, events: Some(vec!["event".into()]) };
+        let delivery = Delivery { through: 1, events: Some(vec!["event".into()]), mark: 0 };
         assert_eq!([(); 2].map(|()| waiters.take(Time(1), 1)), [Some((0, delivery)), None]);
 
         assert_eq!(waiters.collect(Time(WAIT_US)), [1].into());
-        let delivery = Delivery { through: 1, events: Some(Vec::new()) };
+        let delivery = Delivery { through: 1, events: Some(Vec::new()), mark: 0 };
         assert_eq!([(); 2].map(|()| waiters.take(Time(WAIT_US), 1)), [Some((1, delivery)), None]);
         assert!(waiters.units == 0 && waiters.expiries.is_empty() && waiters.due.is_empty());
     }

@@ -1,9 +1,16 @@
 //! A member's side of the connections of clients. It checks each request before it proposes it.
 //!
 //! A result is never dropped while its connection lasts. Instead, a connection whose
-//! [window](super::window) is full is not read.
+//! [window](super::window) is full is not read, and all connections share one [`Budget`]. A connection
+//! ends if it keeps that budget from the others.
 
-use super::waiters::Waiters;
+mod output;
+mod queries;
+mod waiters;
+
+pub use output::Budget;
+
+use self::{output::Output, queries::Queries, waiters::Waiters};
 use super::window::Window;
 use super::wire::{self, Frame, Request, WELCOME, Welcome};
 use crate::admission::{AGREEMENT_WAIT, Admitted};
@@ -11,12 +18,13 @@ use crate::agenda::micros;
 use crate::entry::{ClientAddress, Entry, Origin, failed, succeeded};
 use crate::error::{CallError, command_error, read_error, unavailable};
 use crate::feed::{Cursor, Delivery};
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::{Bytes, BytesMut};
 use driftless_node::codec::{Version, Versions};
 use driftless_node::raft::{NodeId, Time};
 use driftless_node::{MemberKind, Members, RequestError};
 use slab::Slab;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 use std::task::Waker;
 use std::time::Duration;
 
@@ -28,8 +36,10 @@ const WAIT_MAX: Duration = Duration::from_secs(60);
 const ANNOUNCE_WAIT: Duration = Duration::from_secs(5);
 /// A request counts once towards the limit for each part of this size.
 const PENDING_UNIT_BYTES: usize = 4 << 10;
-/// Events are added to the output of a connection only up to this size.
-const EVENT_OUTPUT_BYTES: usize = 256 << 10;
+/// While others wait for the budget, a connection ends if its client reads nothing for this long.
+const STALL_US: u64 = 1_000_000;
+/// A connection ends if commands have waited for so many ticks while it had much to read.
+const HELD_UP_TICKS_MAX: u32 = 30;
 
 /// The member of a port.
 pub trait Host {
@@ -45,19 +55,21 @@ pub trait Host {
     fn client_address(&self, peer_address: &str) -> String;
     /// Calls [`admit`](crate::internal::admit).
     fn admit(&self, command: Bytes, origin: Origin) -> Result<Admitted, CallError>;
-    /// The result of a query, from the current state.
-    fn answer(&self, query: Bytes) -> Result<Bytes, CallError>;
     /// Calls [`Reader::cursor`](crate::Reader::cursor).
     fn cursor(&self, topic: &[u8], after: Option<u64>) -> Cursor;
     /// Proposes an entry, or without one requests a read barrier. [`Port::answered`] follows later.
     fn request(&mut self, ticket: Ticket, entry: Option<Bytes>, deadline: Time);
     /// A connection has output, or wants input again.
     fn wake(&mut self, connection: u64);
+    /// [`Port::next_query`] may have a query.
+    fn wake_queries(&mut self);
+    /// The port has ended a connection.
+    fn hang_up(&mut self, connection: u64);
 }
 
 /// Identifies a request of a port to its member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Ticket(usize);
+pub struct Ticket(pub usize);
 
 /// The limits of a client port.
 #[derive(Clone, Copy, Debug)]
@@ -83,7 +95,11 @@ pub struct Port {
     opened: u64,
     pending: Slab<Pending>,
     pending_units: usize,
+    budget: Arc<Budget>,
+    queries: Queries,
     waiters: Waiters,
+    /// The connections whose events wait for the budget.
+    starved: VecDeque<u64>,
     /// The commands that wait for an agreement on versions, and until when.
     early: Vec<(Ticket, Admitted, Time)>,
     /// The addresses that the connections know.
@@ -91,21 +107,22 @@ pub struct Port {
     is_announcing: bool,
 }
 
-#[derive(Default)]
 struct Connection {
     input: BytesMut,
-    output: Vec<u8>,
-    /// The size of the output that was taken, and is not written yet.
-    writing_bytes: usize,
+    output: Output,
     window: Window,
     stage: Stage,
+    /// Whether it is not read, until it has room again.
+    is_paused: bool,
+    is_starved: bool,
+    /// The ticks at which it had a part in a full budget, since it was last idle.
+    held_up_ticks: u32,
 }
 
 /// How far a connection is.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Stage {
     /// The client has sent no hello yet.
-    #[default]
     Greeting,
     /// The connection accepts requests.
     Serving,
@@ -114,7 +131,7 @@ pub enum Stage {
 }
 
 struct Pending {
-    /// The connection and the number of the request. `None`: the announcement of the port.
+    /// The connection and the number of the request. `None`: the port itself.
     from: Option<(u64, u32)>,
     bytes: usize,
     deadline: Time,
@@ -126,14 +143,16 @@ enum Next {
     Reply,
     Query(Bytes),
     Position,
-    Wait(u64, Bytes),
+    Wait(u64, u64, Bytes),
     Propose(Admitted),
+    EndAnnouncing,
+    RunQueries,
 }
 
 impl Port {
     /// A port without connections. Call [`Port::deliver`] after `waker` is woken, from any thread.
-    pub fn new(limits: Limits, waker: Waker) -> Self {
-        let (connections, pending, early, addresses) = Default::default();
+    pub fn new(limits: Limits, budget: Arc<Budget>, waker: Waker) -> Self {
+        let (connections, pending, queries, starved, early, addresses) = Default::default();
         let (opened, pending_units, is_announcing) = (0, 0, false);
         Self {
             limits,
@@ -141,7 +160,10 @@ impl Port {
             opened,
             pending,
             pending_units,
+            budget,
+            queries,
             waiters: Waiters::new(waker),
+            starved,
             early,
             addresses,
             is_announcing,
@@ -151,7 +173,11 @@ impl Port {
     /// A client has connected. Returns the ID of its connection.
     pub fn open(&mut self) -> u64 {
         self.opened += 1;
-        self.connections.insert(self.opened, Connection::default());
+        let (input, window, is_paused, is_starved, held_up_ticks) = Default::default();
+        let (output, stage) = (Output::new(self.budget.clone()), Stage::Greeting);
+        let connection =
+            Connection { input, output, window, stage, is_paused, is_starved, held_up_ticks };
+        self.connections.insert(self.opened, connection);
         self.opened
     }
 
@@ -159,37 +185,44 @@ impl Port {
     pub fn close(&mut self, id: u64) {
         self.connections.remove(&id);
         self.waiters.close(id);
+        for ticket in self.queries.close(id) {
+            let bytes = self.pending.remove(ticket.0).bytes;
+            self.pending_units -= self.units(bytes);
+        }
     }
 
-    /// How far an open connection is.
-    pub fn stage(&self, id: u64) -> &Stage {
-        &self.connections[&id].stage
+    /// How far a connection is, and whether to read from it. `None`: it has ended.
+    pub fn stage(&self, id: u64) -> Option<(&Stage, bool)> {
+        self.connections.get(&id).map(|it| (&it.stage, !it.is_paused))
     }
 
-    /// Whether to read from an open connection.
-    pub fn wants_input(&self, id: u64) -> bool {
-        self.connections[&id].wants_input()
+    /// The bytes to write to a connection. The next call confirms that they are written.
+    pub fn take_output(&mut self, now: Time, id: u64, host: &mut impl Host) -> Bytes {
+        let Some(connection) = self.connections.get_mut(&id) else { return Bytes::new() };
+        connection.output.confirm();
+        self.read_on(now, id, host);
+        self.share_budget(now, host);
+        self.deliver_to(now, id, host);
+        self.connections.get_mut(&id).map(|it| it.output.take()).unwrap_or_default()
     }
 
-    /// The bytes to write to an open connection. The next call confirms that they are written.
-    pub fn take_output(&mut self, now: Time, id: u64, host: &mut impl Host) -> Vec<u8> {
-        let Some(connection) = self.connections.get_mut(&id) else { return Vec::new() };
-        let was_full = !connection.wants_input();
-        connection.writing_bytes = connection.output.len();
-        let output = std::mem::take(&mut connection.output);
-        if was_full && connection.wants_input() {
+    /// Continues with the input of a connection that has room again.
+    fn read_on(&mut self, now: Time, id: u64, host: &mut impl Host) {
+        if self.connections.get(&id).is_some_and(|it| it.is_paused && it.has_room(&self.budget)) {
             host.wake(id);
             self.received(now, id, &[], host);
         }
-        self.deliver_to(now, id, host);
-        output
     }
 
     /// Bytes have arrived on a connection.
     pub fn received(&mut self, now: Time, id: u64, bytes: &[u8], host: &mut impl Host) {
         self.connections.entry(id).and_modify(|it| it.input.extend_from_slice(bytes));
         let bytes_max = self.request_bytes_max();
-        while let Some(connection) = self.connections.get_mut(&id).filter(|it| it.wants_input()) {
+        while let Some(connection) = self.connections.get_mut(&id) {
+            connection.is_paused = !connection.has_room(&self.budget);
+            if connection.is_paused {
+                return;
+            }
             if connection.stage == Stage::Greeting {
                 let Some(hello) = Frame::take(&mut connection.input, wire::hello(0).len()) else {
                     return;
@@ -217,27 +250,37 @@ impl Port {
         host: &mut impl Host,
     ) {
         let pending = &mut self.pending[ticket.0];
-        let too_large = |what| format!("its {what} has more than {} bytes", wire::RESULT_BYTES_MAX);
-        let fitting = |result: Bytes| (result.len() <= wire::RESULT_BYTES_MAX).then_some(result);
+        let from = pending.from.filter(|(id, _)| self.connections.contains_key(id));
         let result = match (std::mem::replace(&mut pending.next, Next::Reply), answer) {
             (Next::Reply, answer) => answer.map_err(command_error).and_then(|reply| {
-                fitting(reply).ok_or_else(|| CallError::ReplyLost(too_large("reply")))
+                too_large("reply", &reply).map_or(Ok(reply), |why| Err(CallError::ReplyLost(why)))
             }),
+            // After an error, the next tick tries again.
+            (Next::EndAnnouncing, _) => {
+                self.is_announcing = false;
+                Ok(Bytes::new())
+            }
+            (Next::RunQueries, _) => {
+                self.queries.is_catching_up = false;
+                host.wake_queries();
+                Ok(Bytes::new())
+            }
             (_, Err(error)) => Err(read_error(error)),
-            (Next::Query(query), Ok(_)) => host.answer(query).and_then(|answer| {
-                fitting(answer).ok_or_else(|| CallError::Invalid(too_large("answer")))
-            }),
+            (Next::Query(query), Ok(_)) => {
+                let Some((id, _)) = from else { return self.finish(now, ticket, None, host) };
+                self.queries.add(id, ticket, query);
+                return host.wake_queries();
+            }
             (Next::Position, Ok(_)) => Ok(delivered(&host.cursor(&[], None).take())),
-            (Next::Wait(after, topic), Ok(_)) => {
-                let from = pending.from.filter(|(id, _)| self.connections.contains_key(id));
-                let cursor = host.cursor(&topic, Some(after));
-                match from.filter(|from| self.waiters.add(now, *from, cursor, topic.len())) {
-                    Some((id, _)) => {
-                        self.finish(now, ticket, None, host);
-                        return self.deliver_to(now, id, host);
-                    }
-                    None => Err(CallError::Busy),
+            (Next::Wait(after, mark, topic), Ok(_)) => {
+                self.finish(now, ticket, None, host);
+                let Some(from) = from else { return };
+                let mut cursor = host.cursor(&topic, Some(after));
+                cursor.require_mark(mark);
+                for (id, number) in self.waiters.add(now, from, cursor, topic.len()) {
+                    self.send(id, number, failed(&CallError::Busy), host);
                 }
+                return self.deliver_to(now, from.0, host);
             }
             (Next::Propose(command), Ok(_)) => {
                 let until = pending.deadline.min(now.after(micros(AGREEMENT_WAIT)));
@@ -256,16 +299,58 @@ impl Port {
 
     fn deliver_to(&mut self, now: Time, id: u64, host: &mut impl Host) {
         let Some(connection) = self.connections.get_mut(&id) else { return };
-        while connection.output.len() < EVENT_OUTPUT_BYTES
-            && let Some((number, delivery)) = self.waiters.take(now, id)
-        {
-            connection.send(id, number, &delivered(&delivery), host);
+        while !connection.output.is_long() && self.waiters.has_due(id) {
+            if self.budget.is_half_full() {
+                let is_new = !std::mem::replace(&mut connection.is_starved, true);
+                return self.starved.extend(is_new.then_some(id));
+            }
+            if let Some((number, delivery)) = self.waiters.take(now, id) {
+                connection.send(id, number, delivered(&delivery), host);
+            }
         }
     }
 
-    /// Ends old waiters, retries the commands that came early, announces the address of this member, and
-    /// tells the connections those of all members.
+    /// Gives the room in the budget to the queries and the events that wait for it, in turns.
+    fn share_budget(&mut self, now: Time, host: &mut impl Host) {
+        if !self.budget.is_half_full() && self.queries.is_waiting() {
+            self.queries.may_run = true;
+            host.wake_queries();
+        }
+        while !self.budget.is_half_full()
+            && let Some(id) = self.starved.pop_front()
+        {
+            self.connections.entry(id).and_modify(|it| it.is_starved = false);
+            self.deliver_to(now, id, host);
+        }
+    }
+
+    /// Ends the connections that keep the budget from others. Their clients ask again for the replies.
+    fn reclaim_budget(&mut self, now: Time, host: &mut impl Host) {
+        let others_wait = !self.starved.is_empty() || self.queries.is_waiting();
+        let is_full = self.budget.is_full();
+        let is_wanted = is_full || others_wait && self.budget.is_half_full();
+        let mut ended = Vec::new();
+        for (id, it) in &mut self.connections {
+            let is_idle = it.output.bytes() == 0 && it.window.is_empty();
+            it.held_up_ticks = if is_idle { 0 } else { it.held_up_ticks };
+            it.held_up_ticks += u32::from(is_full && it.output.is_long());
+            let is_stalled = it.output.stalled_us(now) >= STALL_US;
+            if is_stalled && is_wanted || it.held_up_ticks >= HELD_UP_TICKS_MAX {
+                ended.push(*id);
+            }
+        }
+        for id in ended {
+            self.close(id);
+            host.hang_up(id);
+        }
+        self.share_budget(now, host);
+    }
+
+    /// Ends old waiters and queries, retries the commands that came early, announces the address of this
+    /// member, and tells the connections those of all members.
     pub fn tick(&mut self, now: Time, host: &mut impl Host) {
+        self.reclaim_budget(now, host);
+        self.tick_queries(now, host);
         self.deliver(now, host);
         for early in std::mem::take(&mut self.early) {
             self.propose_when_agreed(now, early, host);
@@ -280,7 +365,7 @@ impl Port {
             if host.announced(id).as_ref() != Some(&own) {
                 self.is_announcing = true;
                 let deadline = now.after(micros(ANNOUNCE_WAIT));
-                let pending = Pending { from: None, bytes: 0, deadline, next: Next::Reply };
+                let pending = Pending { from: None, bytes: 0, deadline, next: Next::EndAnnouncing };
                 let ticket = Ticket(self.pending.insert(pending));
                 host.request(ticket, Some(Entry::Announce(own).encode()), deadline);
             }
@@ -290,7 +375,7 @@ impl Port {
             self.addresses = addresses;
             let welcome = self.welcome(host);
             let served = self.connections.iter_mut().filter(|(_, it)| it.stage == Stage::Serving);
-            served.for_each(|(id, it)| it.send(*id, WELCOME, &welcome, host));
+            served.for_each(|(id, it)| it.send(*id, WELCOME, welcome.clone(), host));
         }
     }
 
@@ -318,7 +403,7 @@ impl Port {
                 let welcome = self.welcome(host);
                 let connection = self.connections.get_mut(&id).expect("it has sent a hello");
                 connection.stage = Stage::Serving;
-                return connection.send(id, WELCOME, &welcome, host);
+                return connection.send(id, WELCOME, welcome, host);
             }
         };
         self.refuse(id, WELCOME, refusal, host);
@@ -337,6 +422,7 @@ impl Port {
             request_bytes_max: self.request_bytes_max(),
             session_timeout: self.limits.session_timeout,
             opens_plain: true,
+            checks_marks: true,
         };
         succeeded(&welcome, &mut Vec::new()).expect("it has numbers and texts")
     }
@@ -344,7 +430,7 @@ impl Port {
     /// Sends an error, and ends the connection.
     fn refuse(&mut self, id: u64, number: u32, error: CallError, host: &mut impl Host) {
         let connection = self.connections.get_mut(&id).expect("it has sent a frame");
-        connection.send(id, number, &failed(&error), host);
+        connection.send(id, number, failed(&error), host);
         connection.stage = Stage::Refused(error);
     }
 
@@ -353,7 +439,7 @@ impl Port {
         let units = self.units(body.len());
         let connection = self.connections.get_mut(&id).expect("it has sent a frame");
         match planned {
-            Err(error) => connection.send(id, number, &failed(&error), host),
+            Err(error) => connection.send(id, number, failed(&error), host),
             Ok((entry, next, wait)) => {
                 let (bytes, deadline) = (body.len(), now.after(micros(wait.min(WAIT_MAX))));
                 connection.window.add(bytes);
@@ -379,7 +465,7 @@ impl Port {
         Ok(match request {
             Request::Query(_) => (None, Next::Query(value), wait),
             Request::Position => (None, Next::Position, wait),
-            Request::Wait(after, _) => (None, Next::Wait(after, value), wait),
+            Request::Wait(after, mark, _) => (None, Next::Wait(after, mark, value), wait),
             Request::Call(origin, _) => {
                 let command = host.admit(value, origin)?;
                 match command.entry(host.agreed()) {
@@ -429,39 +515,41 @@ impl Port {
         host: &mut impl Host,
     ) {
         let Pending { from, bytes, .. } = self.pending.remove(ticket.0);
-        let Some((id, number)) = from else {
-            // After an error, the next tick tries again.
-            self.is_announcing = false;
-            return;
-        };
+        let Some((id, number)) = from else { return };
         self.pending_units -= self.units(bytes);
         if let Some(connection) = self.connections.get_mut(&id) {
             let result = result.map(|result| result.unwrap_or_else(|error| failed(&error)));
-            let was_full = !connection.wants_input();
             connection.window.remove(bytes, result.as_ref().map_or(0, Bytes::len));
             if let Some(result) = result {
-                connection.send(id, number, &result, host);
+                connection.send(id, number, result, host);
             }
-            if was_full && connection.wants_input() {
-                host.wake(id);
-                self.received(now, id, &[], host);
-            }
+            self.read_on(now, id, host);
         }
+    }
+
+    fn send(&mut self, id: u64, number: u32, result: Bytes, host: &mut impl Host) {
+        self.connections.entry(id).and_modify(|it| it.send(id, number, result, host));
     }
 }
 
 impl Connection {
-    fn wants_input(&self) -> bool {
+    fn has_room(&self, budget: &Budget) -> bool {
         !matches!(self.stage, Stage::Refused(_))
-            && self.window.has_room(self.output.len() + self.writing_bytes)
+            && self.window.has_room(self.output.bytes())
+            && !(self.output.is_long() && budget.is_half_full())
     }
 
-    fn send(&mut self, id: u64, number: u32, result: &[u8], host: &mut impl Host) {
-        if self.output.is_empty() {
+    fn send(&mut self, id: u64, number: u32, result: Bytes, host: &mut impl Host) {
+        if self.output.bytes() == 0 {
             host.wake(id);
         }
-        Frame::put(&mut self.output, number, |out| out.put_slice(result));
+        self.output.push(number, result);
     }
+}
+
+fn too_large(what: &str, result: &Bytes) -> Option<String> {
+    let bytes_max = wire::RESULT_BYTES_MAX;
+    (result.len() > bytes_max).then(|| format!("its {what} has more than {bytes_max} bytes"))
 }
 
 fn delivered(delivery: &Delivery) -> Bytes {

@@ -1,0 +1,73 @@
+//! The clients of a [`LocalCluster`], which reach its members through pipes in memory.
+
+use super::client::Client;
+use super::connection::{Opened, Opening};
+use super::options::ClientPort;
+use super::service::Service;
+use crate::cluster_id::ClusterId;
+use crate::handle::Handle;
+use crate::local::LocalCluster;
+use driftless_node::machine::StateMachine;
+use driftless_node::raft::NodeId;
+use driftless_typed::{App, CallError, Typed};
+use parking_lot::Mutex;
+use std::any::Any;
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::Arc;
+use tokio::runtime;
+
+const CLUSTER: ClusterId = ClusterId(0);
+const PIPE_BYTES: usize = 256 << 10;
+
+/// The ports of the members that were started. The address of a port is the ID of its member.
+pub(crate) type LocalPorts<M> = Arc<Mutex<BTreeMap<NodeId, LocalPort<M>>>>;
+
+pub(crate) struct LocalPort<M: StateMachine> {
+    pub(crate) handle: Handle<M>,
+    pub(crate) command_bytes_max: usize,
+    /// The [`Service`], which starts when a client dials this member.
+    pub(crate) service: Option<Arc<dyn Any + Send + Sync>>,
+}
+
+impl<A: App> LocalCluster<Typed<A>> {
+    /// A client of this cluster, which needs no sockets. Like any [`Client`], it fails over when its
+    /// member stops. It reaches every member that runs, also one whose links are [cut](Self::cut).
+    pub async fn client(&self) -> Result<Client<A>, CallError> {
+        let (ports, runtime, mut turn) = (self.ports.clone(), self.runtime.clone(), 0);
+        let dial = move |address: &str| -> Opening {
+            let mut ports = ports.lock();
+            ports.retain(|_, port| port.handle.watch_status().has_changed().is_ok());
+            // Any address that is no ID stands for the members in turn.
+            turn += 1;
+            let any = ports.keys().nth(turn % ports.len().max(1)).copied();
+            let id = address.parse().map(NodeId).ok().or(any);
+            let port = id.and_then(|id| Some(connect(id, ports.get_mut(&id)?, &runtime)));
+            let opened = port.unwrap_or_else(|| Err(io::Error::other("the member does not run")));
+            Box::pin(std::future::ready(opened))
+        };
+        Client::through(CLUSTER, vec!["local".into()], Box::new(dial)).await
+    }
+}
+
+fn connect<A: App>(
+    id: NodeId,
+    port: &mut LocalPort<Typed<A>>,
+    runtime: &runtime::Handle,
+) -> Opened {
+    let service = port.service.get_or_insert_with(|| {
+        let limits = ClientPort::new("").limits(CLUSTER, port.command_bytes_max);
+        let service = Service::new(port.handle.clone(), limits, move |_| id.0.to_string());
+        let (running, handle) = (service.clone(), port.handle.clone());
+        runtime.spawn(async move {
+            tokio::select! { () = running.run() => {}, _ = handle.ended() => {} }
+        });
+        service
+    });
+    let service = service.clone().downcast::<Service<A>>().expect("it was started above");
+    let ((near, far), handle) = (tokio::io::duplex(PIPE_BYTES), port.handle.clone());
+    runtime.spawn(async move {
+        tokio::select! { _ = service.converse(far) => {}, _ = handle.ended() => {} }
+    });
+    Ok(Box::new(near))
+}

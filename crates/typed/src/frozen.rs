@@ -1,0 +1,115 @@
+//! The state at one position of the log, for a snapshot or a comparison (ADR 10).
+//!
+//! The consensus thread only notes the request. The state is *captured* by the thread that needs it
+//! first: the reader of the snapshot, or the thread that applies the next batch. Only this step delays
+//! commands.
+
+use crate::app::App;
+use crate::encoding::{Summary, summarize};
+use crate::panics::catching;
+use crate::replica::{Replica, unstorable};
+use crate::state::State;
+use bytes::Bytes;
+use driftless_machine::Snapshot;
+use parking_lot::Mutex;
+use std::io;
+use std::sync::Arc;
+
+/// Makes a frozen copy.
+pub(crate) type MakeCopy<A> = fn(&Replica<A>) -> Replica<A>;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Purpose {
+    Snapshot,
+    Comparison,
+}
+
+/// The request for the current state.
+pub(crate) struct Freeze<A: App> {
+    state: Arc<State<A>>,
+    purpose: Purpose,
+    stage: Mutex<Stage<A>>,
+}
+
+enum Stage<A: App> {
+    Requested(Option<MakeCopy<A>>),
+    Copied(Box<Replica<A>>),
+    Encoded(Result<(Bytes, Summary), String>),
+    Read,
+}
+
+impl<A: App> Freeze<A> {
+    pub(crate) fn new(
+        state: Arc<State<A>>,
+        purpose: Purpose,
+        copy: Option<MakeCopy<A>>,
+    ) -> Arc<Self> {
+        Arc::new(Self { state, purpose, stage: Mutex::new(Stage::Requested(copy)) })
+    }
+
+    pub(crate) fn into_snapshot(self: Arc<Self>) -> Box<dyn Snapshot> {
+        Box::new(Frozen { freeze: Some(self), unread: Ok(Bytes::new()) })
+    }
+
+    /// When this returns, the state may change.
+    pub(crate) fn capture(&self) {
+        let mut stage = self.stage.lock();
+        let Stage::Requested(copy) = *stage else { return };
+        let captured = self.state.read(|replica| {
+            catching(|| match copy {
+                Some(copy) => Stage::Copied(Box::new(copy(replica))),
+                None => Stage::Encoded(self.encode(replica)),
+            })
+        });
+        let captured = captured.unwrap_or_else(|error| Err(error.to_string()));
+        *stage = captured.unwrap_or_else(|why| Stage::Encoded(Err(why)));
+    }
+
+    fn encode(&self, replica: &Replica<A>) -> Result<(Bytes, Summary), String> {
+        let expected_bytes = self.state.facts.lock().bytes;
+        let (content, summary) = match self.purpose {
+            Purpose::Snapshot => replica.encode(expected_bytes)?,
+            Purpose::Comparison => {
+                let summary = summarize(&replica.compared())?;
+                (summary.fingerprint.to_le_bytes().to_vec().into(), summary)
+            }
+        };
+        self.state.facts.lock().bytes = summary.bytes;
+        Ok((content, summary))
+    }
+
+    /// A snapshot is decoded before it replaces entries of the log.
+    fn content(&self) -> Result<Bytes, String> {
+        self.capture();
+        let stage = std::mem::replace(&mut *self.stage.lock(), Stage::Read);
+        let content = catching(|| {
+            let (content, summary) = match stage {
+                Stage::Copied(copy) => self.encode(&copy)?,
+                Stage::Encoded(encoded) => encoded?,
+                Stage::Requested(_) | Stage::Read => unreachable!("it is captured, and read once"),
+            };
+            if self.purpose == Purpose::Snapshot {
+                Replica::<A>::decode_again(&content, summary)?;
+            }
+            Ok(content)
+        });
+        content.and_then(|it| it).map_err(|why: String| unstorable::<A>(&why))
+    }
+}
+
+struct Frozen<A: App> {
+    /// `None` after the first read.
+    freeze: Option<Arc<Freeze<A>>>,
+    unread: Result<Bytes, String>,
+}
+
+impl<A: App> Snapshot for Frozen<A> {
+    fn read_chunk(&mut self, bytes_max: usize, out: &mut Vec<u8>) -> io::Result<()> {
+        if let Some(freeze) = self.freeze.take() {
+            self.unread = freeze.content();
+        }
+        let unread = self.unread.as_mut().map_err(|why| io::Error::other(why.clone()))?;
+        out.extend_from_slice(&unread.split_to(bytes_max.min(unread.len())));
+        Ok(())
+    }
+}
