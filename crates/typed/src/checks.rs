@@ -51,8 +51,10 @@ impl<A: App> Checks<A> {
         }
         if is_due {
             // A state that cannot be stored is reported with each attempt at a snapshot.
-            let snapshot = catching(|| replica.encode(0)).and_then(|it| it).unwrap_or_default().0;
-            self.copy = catching(|| Replica::decode(&snapshot)).and_then(|it| it).ok();
+            let encoded = catching(|| replica.encode(0)).and_then(|it| it);
+            let (snapshot, summary) = encoded.unwrap_or_default();
+            let decode = || catching(|| Replica::decode_again(&snapshot, summary)).ok()?.ok();
+            self.copy = (!snapshot.is_empty()).then(decode).flatten();
             self.commands_left = snapshot.len() / BYTES_PER_COMMAND;
         }
         Ok(())

@@ -62,5 +62,5 @@ pub mod internal {
     pub use crate::remote::port::{Budget, Host, Limits, Port, Stage, TICK_INTERVAL, Ticket};
     pub use crate::remote::wire;
     pub use crate::replica::Step;
-    pub use crate::state::explain;
+    pub use crate::state::{explain, is_answering};
 }

@@ -70,9 +70,8 @@ impl<A: App> Typed<A> {
         A: Queries,
     {
         let mut machine = Self::new();
-        machine.reader.answer_query = Some(|reader, query| {
-            let query = decode_request(query)?;
-            let answer = reader.read(|app| app.query_at(query, reader.time()))?;
+        machine.reader.answer_query = Some(|app, query, time| {
+            let answer = app.query_at(decode_request(query)?, time);
             succeeded(&answer, &mut Vec::new())
                 .map_err(|why| CallError::Refused(format!("the answer cannot be encoded: {why}")))
         });
@@ -123,7 +122,7 @@ impl<A: App> Typed<A> {
         replica: &mut Replica<A>,
         commands: &[Bytes],
     ) -> Result<Vec<Bytes>, Failure> {
-        let (tick, began) = (self.tick.take(), Stopwatch::start());
+        let (tick, began) = (self.tick.take(), Stopwatch::now());
         let is_checked = self.checks.is_some() || self.inspect.is_some();
         let mut output = Output::new(commands.len(), is_checked);
         (output.feed, output.inspect) = (Some(&*self.reader.state.feed), self.inspect.as_deref());
@@ -272,7 +271,7 @@ impl<A: App> StateMachine for Typed<A> {
         })?;
         let (steps, stamp) = (replica.steps, replica.agenda.stamp());
         self.checks.iter_mut().for_each(|checks| **checks = Checks::new());
-        self.note_state(&replica, Stopwatch::start(), true);
+        self.note_state(&replica, Stopwatch::now(), true);
         state.facts.lock().bytes = bytes.len();
         // The old state is freed without the lock.
         let _old = std::mem::replace(&mut *state.replica.write(), Ok(replica));

@@ -200,7 +200,7 @@ impl<A: App> Replica<A> {
         let Some(sum) = &mut output.hash else { return Ok(reply) };
         let hash = fingerprint(&reply).unwrap_or(0);
         let emitted = events.iter().map(|it| (&it.topic, it.content.as_ref().map(|it| it.1)));
-        *sum = fingerprint(&(*sum, hash, Vec::from_iter(emitted)))?;
+        *sum = fingerprint(&(*sum, hash, emitted.collect::<Vec<_>>()))?;
         if let Some(inspect) = output.inspect {
             let check_encodings = &|| {
                 encode_checked(&reply, &mut Vec::new())

@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-pub(crate) type AnswerQuery<A> = fn(&Reader<A>, &[u8]) -> Result<Bytes, CallError>;
+pub(crate) type AnswerQuery<A> = fn(&A, &[u8], AgreedTime) -> Result<Bytes, CallError>;
 
 /// Reads the state of a [`Typed`](crate::Typed) machine from any thread.
 pub struct Reader<A: App> {
@@ -43,22 +43,11 @@ pub(crate) struct Facts {
     /// The time of the last tick, and since when this member has it.
     pub(crate) time: Option<(AgreedTime, Stopwatch)>,
     pub(crate) failure: Option<String>,
+    pub(crate) is_answering: bool,
 }
 
 #[expect(clippy::disallowed_types, reason = "only queries and metrics use it, never `apply`")]
-#[derive(Clone, Copy)]
-pub(crate) struct Stopwatch(std::time::Instant);
-
-impl Stopwatch {
-    #[expect(clippy::disallowed_types, reason = "see the type")]
-    pub(crate) fn start() -> Self {
-        Self(std::time::Instant::now())
-    }
-
-    pub(crate) fn elapsed(self) -> Duration {
-        self.0.elapsed()
-    }
-}
+pub(crate) type Stopwatch = std::time::Instant;
 
 thread_local!(static IS_READING: Cell<bool> = const { Cell::new(false) });
 
@@ -82,6 +71,11 @@ impl<A: App> State<A> {
 
 fn failed(why: &str, may_be_done: bool) -> CallError {
     unavailable(format!("the state machine of this member has failed: {why}"), may_be_done)
+}
+
+/// Whether a query has the state, and does not wait for its lock.
+pub fn is_answering<A: App>(reader: &Reader<A>) -> bool {
+    reader.state.facts.lock().is_answering
 }
 
 /// Replaces the error of a call with its cause, if the state machine has failed.
@@ -110,7 +104,12 @@ impl<A: App> Reader<A> {
     pub fn answer(&self, query: &[u8]) -> Result<Bytes, CallError> {
         let why = "the member answers no queries: start it with `Typed::with_queries`";
         let answer = self.answer_query.ok_or_else(|| CallError::Refused(why.into()))?;
-        refusing_panics(|| answer(self, query))
+        let answer = self.read(|app| {
+            self.state.facts.lock().is_answering = true;
+            refusing_panics(|| answer(app, query, self.time()))
+        });
+        self.state.facts.lock().is_answering = false;
+        answer?
     }
 
     /// The number of calls of [`App::apply`] that have led to the state.

@@ -82,13 +82,15 @@ impl<M: StateMachine> Builder<M> {
         self.set(move |options| options.apply_bytes_max = bytes)
     }
 
-    /// Takes a snapshot after this number of entries at the latest, 1,000,000 by default.
+    /// Takes a snapshot after this number of entries, 1,000,000 by default. A
+    /// [large state](StateMachine::snapshot_bytes) gets fewer snapshots.
     #[must_use]
     pub fn snapshot_every_entries(self, entries: u64) -> Self {
         self.set(move |options| options.snapshot_every_entries = entries)
     }
 
-    /// Takes a snapshot after entries of this total size at the latest, 256 MiB by default.
+    /// Takes a snapshot after entries of this total size, 256 MiB by default. A
+    /// [large state](StateMachine::snapshot_bytes) gets fewer snapshots.
     #[must_use]
     pub fn snapshot_every_bytes(self, bytes: u64) -> Self {
         self.set(move |options| options.snapshot_every_bytes = bytes)

@@ -504,7 +504,7 @@ impl<H: Host, M: StateMachine> Consensus<H, M> {
 
 /// Lets all ready tasks run first, so that a burst becomes one batch. (tokio's `yield_now`
 /// would also make a system call each time.)
-async fn yield_to_other_tasks() {
+pub(crate) async fn yield_to_other_tasks() {
     let mut has_yielded = false;
     poll_fn(|context| {
         if has_yielded {

@@ -1,6 +1,7 @@
 //! The socket and the timer of a client. A [`Caller`] decides what is done with them.
 
 use super::background;
+use super::relay::{self, Relaying, Reply};
 use crate::cluster_id::ClusterId;
 use crate::links::configure_socket;
 use crate::net::address;
@@ -32,7 +33,6 @@ pub(super) type Opened = io::Result<Box<dyn Stream>>;
 pub(super) type Opening = Pin<Box<dyn Future<Output = Opened> + Send>>;
 /// Opens a connection to an address.
 pub(super) type Dial = Box<dyn FnMut(&str) -> Opening + Send>;
-type Reply = oneshot::Sender<Result<Bytes, CallError>>;
 
 /// The task of one client. Dropping this value ends it.
 pub(super) struct CallerTask {
@@ -57,6 +57,7 @@ impl CallerTask {
             dial,
             orders: received,
             replies: HashMap::new(),
+            relaying: None,
             socket: None,
             buffer: vec![0; READ_BYTES],
             began: Instant::now(),
@@ -76,7 +77,12 @@ impl CallerTask {
         let mut unfinished = CancelOnDrop(self, Some(key));
         let result = result.await;
         unfinished.1 = None;
-        result.unwrap_or_else(|_| Err(unavailable("the task of the client has failed", true)))
+        let (result, relay) =
+            result.map_err(|_| unavailable("the task of the client has failed", true))?;
+        if let Some(relay) = relay {
+            relay.pass_on().await;
+        }
+        result
     }
 }
 
@@ -93,6 +99,7 @@ struct Driver {
     dial: Dial,
     orders: mpsc::UnboundedReceiver<Order>,
     replies: HashMap<u64, Reply>,
+    relaying: Option<Relaying>,
     /// With the number that the caller has for it.
     socket: Option<(u64, Socket)>,
     buffer: Vec<u8>,
@@ -120,6 +127,10 @@ impl Driver {
     fn poll(&mut self, context: &mut Context<'_>, mut timer: Pin<&mut Sleep>) -> Poll<()> {
         let mut orders = Vec::new();
         loop {
+            if let Some(relaying) = &mut self.relaying {
+                ready!(relaying.as_mut().poll(context));
+                self.relaying = None;
+            }
             let received = self.orders.poll_recv_many(context, &mut orders, ORDERS_MAX);
             if received == Poll::Ready(0) {
                 return Poll::Ready(());
@@ -139,11 +150,12 @@ impl Driver {
             }
             // Results that wait in the socket come before the timers that would give them up.
             let read = self.poll_socket(context, now, Self::poll_read);
-            for Done { key, result, .. } in self.caller.advance(now) {
-                self.replies.remove(&key).map(|reply| reply.send(result));
-            }
+            let done = self.caller.advance(now).into_iter();
+            let with_reply = |it: Done| Some((self.replies.remove(&it.key)?, it.result));
+            self.relaying = relay::deliver(done.filter_map(with_reply).collect());
             let written = self.poll_socket(context, now, Self::poll_write);
-            if received.is_pending() && read.is_pending() && written.is_pending() {
+            let is_idle = received.is_pending() && read.is_pending() && written.is_pending();
+            if is_idle && self.relaying.is_none() {
                 let Some(at) = self.caller.deadline() else { return Poll::Pending };
                 let at = (self.began + Duration::from_micros(at.0)).into();
                 // A timer that is too early only costs a turn.

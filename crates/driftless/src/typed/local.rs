@@ -9,6 +9,7 @@ use crate::handle::Handle;
 use crate::local::LocalCluster;
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::NodeId;
+use driftless_typed::internal::{explain, unavailable};
 use driftless_typed::{App, CallError, Typed};
 use parking_lot::Mutex;
 use std::any::Any;
@@ -37,13 +38,12 @@ impl<A: App> LocalCluster<Typed<A>> {
         let (ports, runtime, mut turn) = (self.ports.clone(), self.runtime.clone(), 0);
         let dial = move |address: &str| -> Opening {
             let mut ports = ports.lock();
-            ports.retain(|_, port| port.handle.watch_status().has_changed().is_ok());
             // Any address that is no ID stands for the members in turn.
             turn += 1;
             let any = ports.keys().nth(turn % ports.len().max(1)).copied();
             let id = address.parse().map(NodeId).ok().or(any);
             let port = id.and_then(|id| Some(connect(id, ports.get_mut(&id)?, &runtime)));
-            let opened = port.unwrap_or_else(|| Err(io::Error::other("the member does not run")));
+            let opened = port.unwrap_or_else(|| Err(io::Error::other("there is no such member")));
             Box::pin(std::future::ready(opened))
         };
         Client::through(CLUSTER, vec!["local".into()], Box::new(dial)).await
@@ -55,6 +55,10 @@ fn connect<A: App>(
     port: &mut LocalPort<Typed<A>>,
     runtime: &runtime::Handle,
 ) -> Opened {
+    if port.handle.watch_status().has_changed().is_err() {
+        let why = explain(port.handle.reader(), unavailable("the member does not run", false));
+        return Err(io::Error::other(why));
+    }
     let service = port.service.get_or_insert_with(|| {
         let limits = ClientPort::new("").limits(CLUSTER, port.command_bytes_max);
         let service = Service::new(port.handle.clone(), limits, move |_| id.0.to_string());

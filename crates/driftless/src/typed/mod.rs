@@ -9,5 +9,6 @@ mod listener;
 pub(crate) mod local;
 pub(crate) mod options;
 pub(crate) mod port;
+mod relay;
 mod service;
 pub(crate) mod subscription;

@@ -67,7 +67,7 @@ impl PortPlan {
             security.reload_changed_files().map_err(StartError::System)?;
         }
         if let Some(address) = options.advertised.clone()
-            && !matches!(Vec::from_iter(address::parse(&address))[..], [it] if it.is_complete())
+            && !matches!(address::parse(&address).collect::<Vec<_>>()[..], [it] if it.is_complete())
         {
             let error = io::Error::other("advertise one address, as host:port or as a URL");
             return Err(StartError::ListenForClients { address, error });

@@ -9,7 +9,7 @@ use driftless_node::Members;
 use driftless_node::codec::Versions;
 use driftless_node::raft::{NodeId, Time};
 use driftless_typed::internal::{Admitted, ClientAddress, Cursor, Origin, admit, unavailable};
-use driftless_typed::internal::{Host, Limits, Port, Stage, TICK_INTERVAL, Ticket};
+use driftless_typed::internal::{Host, Limits, Port, Stage, TICK_INTERVAL, Ticket, is_answering};
 use driftless_typed::{App, CallError, Typed};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -287,6 +287,10 @@ impl<A: App> Host for Member<'_, A> {
 
     fn wake_queries(&mut self) {
         self.has_queries = true;
+    }
+
+    fn is_answering(&self) -> bool {
+        is_answering(self.service.handle.reader())
     }
 
     fn hang_up(&mut self, connection: u64) {

@@ -125,6 +125,10 @@ impl<M: StateMachine> Host for SimHost<'_, M> {
         self.has_queries = true;
     }
 
+    fn is_answering(&self) -> bool {
+        true
+    }
+
     fn hang_up(&mut self, connection: u64) {
         self.ended.push(connection);
     }

@@ -124,8 +124,16 @@ async fn a_query_runs_once_although_it_outlasts_the_silence_that_a_client_tolera
     let members = Members::new(1);
     let _member = start(&members);
     let client = connect(&members.clients[0]).await;
-    assert_eq!(ask(&client, "long", 2, 2_500).join_all().await, [true; 2]);
-    assert_eq!(runs("long"), 2);
+    assert_eq!(ask(&client, "long", 1, 2_500).join_all().await, [true]);
+    // The third one begins shortly before its client would give up.
+    let mut asking = Vec::new();
+    for _ in 0..3 {
+        asking.push(ask(&connect(&members.clients[0]).await, "long", 1, 700));
+    }
+    for answers in asking {
+        assert_eq!(answers.join_all().await, [true]);
+    }
+    assert_eq!(runs("long"), 4);
 }
 
 fn body(request: Request<'_>) -> Vec<u8> {
@@ -159,12 +167,27 @@ async fn a_client_that_stops_reading_holds_up_no_command_for_long() {
     };
     let call = |sequence| Request::Call(Origin { session, sequence, done_below: 0 }, &command);
     let frames = (1..=40).flat_map(|number| frame(number, &body(call(number.into()))));
-    socket.write_all(&Vec::from_iter(frames)).await.unwrap();
+    socket.write_all(&frames.collect::<Vec<_>>()).await.unwrap();
     until("all are applied", async || handle.reader().read(|it| it.commands) == Ok(41)).await;
     connect(&members.clients[0]).await.call(Order::Reply(0)).await.unwrap();
     let mut rest = Vec::new();
     let _ = tokio::time::timeout(PATIENCE, socket.read_to_end(&mut rest)).await;
     assert!(rest.len() < 128 << 20, "the member has closed the connection");
+}
+
+#[tokio::test]
+async fn a_call_that_is_not_polled_keeps_no_reply_from_the_others() {
+    let cluster = LocalCluster::start(1, |_| Typed::<Library>::new()).unwrap();
+    let client = cluster.client().await.unwrap().with_timeout(PATIENCE);
+    for _ in 0..20 {
+        let mut calls = [(); 8].map(|()| Box::pin(client.call(Order::Reply(0))));
+        let context = &mut std::task::Context::from_waker(std::task::Waker::noop());
+        let mut pending: Vec<_> = calls.iter_mut().collect();
+        pending.retain_mut(|call| call.as_mut().poll(context).is_pending());
+        for call in pending {
+            tokio::time::timeout(PATIENCE, call).await.unwrap().unwrap();
+        }
+    }
 }
 
 #[tokio::test]

@@ -38,7 +38,7 @@ const ANNOUNCE_WAIT: Duration = Duration::from_secs(5);
 const PENDING_UNIT_BYTES: usize = 4 << 10;
 /// While others wait for the budget, a connection ends if its client reads nothing for this long.
 const STALL_US: u64 = 1_000_000;
-/// A connection ends if commands have waited for so many ticks while it had much to read.
+/// A connection ends if others have waited for so many ticks while it had much to read.
 const HELD_UP_TICKS_MAX: u32 = 30;
 
 /// The member of a port.
@@ -63,6 +63,8 @@ pub trait Host {
     fn wake(&mut self, connection: u64);
     /// [`Port::next_query`] may have a query.
     fn wake_queries(&mut self);
+    /// Whether a query has the state, and does not wait for its lock.
+    fn is_answering(&self) -> bool;
     /// The port has ended a connection.
     fn hang_up(&mut self, connection: u64);
 }
@@ -115,7 +117,7 @@ struct Connection {
     /// Whether it is not read, until it has room again.
     is_paused: bool,
     is_starved: bool,
-    /// The ticks at which it had a part in a full budget, since it was last idle.
+    /// The ticks at which others have waited for its part of the budget, since it was last idle.
     held_up_ticks: u32,
 }
 
@@ -333,7 +335,8 @@ impl Port {
         for (id, it) in &mut self.connections {
             let is_idle = it.output.bytes() == 0 && it.window.is_empty();
             it.held_up_ticks = if is_idle { 0 } else { it.held_up_ticks };
-            it.held_up_ticks += u32::from(is_full && it.output.is_long());
+            let holds_up = is_full && it.output.is_long() || is_wanted && it.output.is_excessive();
+            it.held_up_ticks += u32::from(holds_up);
             let is_stalled = it.output.stalled_us(now) >= STALL_US;
             if is_stalled && is_wanted || it.held_up_ticks >= HELD_UP_TICKS_MAX {
                 ended.push(*id);

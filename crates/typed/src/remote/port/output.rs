@@ -85,6 +85,11 @@ impl Output {
         self.bytes > self.budget.piece_bytes()
     }
 
+    /// Whether it has more than a window of expected results, 16 MiB in a real member.
+    pub(super) fn is_excessive(&self) -> bool {
+        self.bytes > self.budget.bytes_max / 8
+    }
+
     /// For how long the client has not read. Call it regularly.
     pub(super) fn stalled_us(&mut self, now: Time) -> u64 {
         self.progress_at.take_if(|_| self.bytes == 0);

@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 const TURN_US: u64 = 10_000;
 /// The longest wait for these commands.
 const CATCH_UP_US: u64 = 1_500_000;
-/// The client of a query that runs for longer gets signs of life. The others should try another member.
+/// While a query runs for longer, the clients of the waiting ones should try another member.
 const LONG_US: u64 = 1_000_000;
 
 #[derive(Default)]
@@ -119,7 +119,10 @@ impl Port {
     /// the answer asks again.
     pub(super) fn tick_queries(&mut self, now: Time, host: &mut impl Host) {
         let long = self.queries.running.filter(|(_, _, began)| now.since(*began) >= LONG_US);
-        if let Some((_, id, _)) = long
+        // A client expects a result by the deadline, and then needs a sign of life.
+        if let Some((ticket, id, _)) = self.queries.running
+            && (long.is_some() || self.pending[ticket.0].deadline <= now)
+            && host.is_answering()
             && self.connections.get(&id).is_some_and(|it| it.output.bytes() == 0)
         {
             self.send(id, WELCOME, self.welcome(host), host);
