@@ -1,7 +1,7 @@
 //! Three processes of one implementation. A member prints its status for each line of its input,
 //! and exits at the end of the input. So it also exits if this program is killed.
 
-use crate::{Implementation, Result, Settings, on_bytes, on_openraft, on_typed};
+use crate::{Implementation, Result, Settings, on_bytes, on_frozen, on_openraft, on_typed};
 use driftless::{Running, machine::StateMachine};
 use driftless_harness::{Process, reserve_address};
 use openraft::async_runtime::WatchReceiver;
@@ -61,11 +61,11 @@ impl Cluster {
         self.members.iter_mut().map(ask).collect()
     }
 
-    /// The most memory that any member has had, in MiB.
-    pub fn memory_max(&self) -> Result<u64> {
+    /// The largest value of any member, in MiB: `VmHWM:` is the peak memory, and `VmRSS:` the current.
+    pub fn memory_max(&self, field: &str) -> Result<u64> {
         let peak = |member: &Process| -> Result<u64> {
             let status = std::fs::read_to_string(format!("/proc/{}/status", member.pid()))?;
-            let (_, rest) = status.split_once("VmHWM:").ok_or("a member has exited")?;
+            let (_, rest) = status.split_once(field).ok_or("a member has exited")?;
             Ok(rest.split_whitespace().next().unwrap_or_default().parse::<u64>()? >> 10)
         };
         self.members.iter().try_fold(0, |most, member| Ok(most.max(peak(member)?)))
@@ -105,6 +105,7 @@ pub fn run_member(arguments: &[String]) -> Result<()> {
     runtime.enable_all().build()?.block_on(async {
         match service {
             Implementation::Typed => report_driftless(on_typed::start(settings)?).await,
+            Implementation::Frozen => report_driftless(on_frozen::start(settings)?).await,
             Implementation::Bytes => report_driftless(on_bytes::start(settings).await?).await,
             Implementation::Openraft => report_openraft(on_openraft::start(settings).await?).await,
         }

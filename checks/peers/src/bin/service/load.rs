@@ -42,7 +42,9 @@ impl Load {
         let runtime = runtime::Builder::new_current_thread().enable_all().build()?;
         let client = runtime.block_on(async {
             Result::<_>::Ok(match service {
-                Implementation::Typed => Client::Typed(on_typed::connect(addresses).await?),
+                Implementation::Typed | Implementation::Frozen => {
+                    Client::Typed(on_typed::connect(addresses).await?)
+                }
                 Implementation::Bytes => Client::Bytes(Connection::new(addresses)),
                 Implementation::Openraft => Client::Openraft(Connection::new(addresses)),
             })

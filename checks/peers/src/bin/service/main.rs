@@ -12,11 +12,13 @@ mod cluster;
 mod layered_map;
 mod load;
 mod on_bytes;
+mod on_frozen;
 mod on_openraft;
 mod on_typed;
 mod wire;
 
 use cluster::Cluster;
+use driftless::{Builder, machine::StateMachine};
 use load::Load;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -30,6 +32,11 @@ const ROUNDS: usize = 3;
 const FEW_OBJECTS: usize = 10_240;
 /// The longest wait is measured until each member has completed this many snapshots.
 const SNAPSHOTS: usize = 3;
+/// The time after the load in which the last snapshots end.
+const SETTLING: Duration = Duration::from_secs(5);
+/// Members that take no snapshots compare their states instead, at this interval.
+const NO_SNAPSHOTS: u64 = u64::MAX;
+const COMPARE_EVERY: Duration = Duration::from_secs(2);
 
 /// The settings of a member of any implementation.
 struct Settings {
@@ -41,19 +48,35 @@ struct Settings {
     snapshot_every: u64,
 }
 
+impl Settings {
+    fn with_intervals<M: StateMachine>(&self, builder: Builder<M>) -> Builder<M> {
+        let builder = builder.snapshot_every_entries(self.snapshot_every);
+        if self.snapshot_every == NO_SNAPSHOTS {
+            return builder.snapshot_every_bytes(u64::MAX).compare_every(COMPARE_EVERY);
+        }
+        builder
+    }
+}
+
 #[derive(Clone, Copy)]
 enum Implementation {
     Typed,
+    Frozen,
     Bytes,
     Openraft,
 }
 
 impl Implementation {
-    const ALL: [Self; 3] = [Self::Typed, Self::Bytes, Self::Openraft];
+    const ALL: [Self; 4] = [Self::Typed, Self::Frozen, Self::Bytes, Self::Openraft];
+
+    fn is_typed(self) -> bool {
+        matches!(self, Self::Typed | Self::Frozen)
+    }
 
     fn name(self) -> &'static str {
         match self {
             Self::Typed => "typed",
+            Self::Frozen => "frozen",
             Self::Bytes => "bytes",
             Self::Openraft => "openraft",
         }
@@ -63,7 +86,7 @@ impl Implementation {
     fn lines_of_code(self) -> usize {
         let (wire, map) = (include_str!("wire.rs"), include_str!("layered_map.rs"));
         let files: &[&str] = match self {
-            Self::Typed => &[include_str!("on_typed.rs")],
+            Self::Typed | Self::Frozen => &[include_str!("on_typed.rs")],
             Self::Bytes => &[include_str!("on_bytes.rs"), wire, map],
             Self::Openraft => &[
                 include_str!("on_openraft/mod.rs"),
@@ -88,10 +111,12 @@ struct Comparison {
 /// The results of one implementation.
 #[derive(Default)]
 struct Column {
-    /// For each of `CALLERS`, the commands per second of each round.
-    rates: [Vec<f64>; CALLERS.len()],
-    wait_max: Duration,
-    memory_max_mib: u64,
+    /// For each of `CALLERS`, the commands per second. Each list has a value for each round.
+    rates: [Vec<u64>; CALLERS.len()],
+    snapshot_wait_ms: Vec<u64>,
+    comparison_wait_ms: Vec<u64>,
+    peak_mib: Vec<u64>,
+    settled_mib: Vec<u64>,
     /// The terms that began under load.
     elections: u64,
 }
@@ -111,9 +136,14 @@ fn main() -> Result<()> {
             comparison.measure_throughput(*service, column)?;
         }
     }
-    for (service, column) in &mut columns {
-        eprintln!("{}: longest wait", service.name());
-        comparison.measure_wait(*service, column)?;
+    for round in 1..=ROUNDS {
+        for (service, column) in &mut columns {
+            eprintln!("{}: longest waits, round {round} of {ROUNDS}", service.name());
+            comparison.measure_snapshots(*service, column)?;
+            if service.is_typed() {
+                comparison.measure_comparisons(*service, column)?;
+            }
+        }
     }
     print_table(&columns, comparison.objects);
     Ok(())
@@ -131,18 +161,20 @@ impl Comparison {
     }
 
     fn measure_throughput(&self, service: Implementation, column: &mut Column) -> Result<()> {
-        column.elections += self.with_cluster(service, FEW_OBJECTS, |_, load| {
+        column.elections += self.with_cluster(service, FEW_OBJECTS, true, |_, load| {
             for (callers, rates) in CALLERS.into_iter().zip(&mut column.rates) {
                 let begun = Instant::now();
-                rates.push(load.run(callers, || Ok(begun.elapsed() >= self.length))?.per_second);
+                let measured = load.run(callers, || Ok(begun.elapsed() >= self.length))?;
+                eprintln!("  {callers}: {:.0} commands per second", measured.per_second);
+                rates.push(measured.per_second as u64);
             }
             Ok(())
         })?;
         Ok(())
     }
 
-    fn measure_wait(&self, service: Implementation, column: &mut Column) -> Result<()> {
-        column.elections += self.with_cluster(service, self.objects, |cluster, load| {
+    fn measure_snapshots(&self, service: Implementation, column: &mut Column) -> Result<()> {
+        column.elections += self.with_cluster(service, self.objects, true, |cluster, load| {
             let begun = Instant::now();
             // For each member, the snapshot from before this run and those since.
             let mut seen = vec![BTreeSet::new(); 3];
@@ -157,8 +189,20 @@ impl Comparison {
             })?;
             let (rate, length) = (measured.per_second, begun.elapsed());
             eprintln!("  {rate:.0} commands per second for {length:.1?}, snapshots at {seen:?}");
-            column.wait_max = measured.wait_max;
-            column.memory_max_mib = cluster.memory_max()?;
+            column.snapshot_wait_ms.push(measured.wait_max.as_millis() as u64);
+            std::thread::sleep(SETTLING);
+            column.peak_mib.push(cluster.memory_max("VmHWM:")?);
+            column.settled_mib.push(cluster.memory_max("VmRSS:")?);
+            Ok(())
+        })?;
+        Ok(())
+    }
+
+    fn measure_comparisons(&self, service: Implementation, column: &mut Column) -> Result<()> {
+        column.elections += self.with_cluster(service, self.objects, false, |_, load| {
+            let begun = Instant::now();
+            let measured = load.run(64, || Ok(begun.elapsed() >= 4 * COMPARE_EVERY))?;
+            column.comparison_wait_ms.push(measured.wait_max.as_millis() as u64);
             Ok(())
         })?;
         Ok(())
@@ -169,16 +213,18 @@ impl Comparison {
         &self,
         service: Implementation,
         objects: usize,
+        takes_snapshots: bool,
         measure: impl FnOnce(&mut Cluster, &Load) -> Result<()>,
     ) -> Result<u64> {
-        let mut cluster = Cluster::start(service, &self.directory, self.objects as u64 / 10)?;
+        let every = if takes_snapshots { self.objects as u64 / 10 } else { NO_SNAPSHOTS };
+        let mut cluster = Cluster::start(service, &self.directory, every)?;
         let load = Load::connect(service, cluster.wait_for_leader()?, objects)?;
         let term = cluster.term()?;
         load.fill()?;
         measure(&mut cluster, &load)?;
         let (elections, repeated) = (cluster.term()? - term, load.repeated());
         // The client in `wire` repeats its commands when the leader changes.
-        if repeated > 0 && (elections == 0 || matches!(service, Implementation::Typed)) {
+        if repeated > 0 && (elections == 0 || service.is_typed()) {
             return Err(format!("{repeated} commands were applied twice").into());
         }
         Ok(elections)
@@ -196,18 +242,24 @@ fn print_table(columns: &[(Implementation, Column)], objects: usize) {
     row("lines of code", &|service, _| service.lines_of_code().to_string());
     for (index, callers) in CALLERS.into_iter().enumerate() {
         let noun = if callers == 1 { "caller" } else { "callers" };
-        row(&format!("commands per second, {} {noun}", grouped(callers)), &|_, column| {
-            let mut rates: Vec<_> = column.rates[index].iter().map(|rate| *rate as usize).collect();
-            rates.sort_unstable();
-            let [lowest, median, highest] = [0, ROUNDS / 2, ROUNDS - 1].map(|i| grouped(rates[i]));
-            format!("{median} ({lowest} to {highest})")
-        });
+        let title = format!("commands per second, {} {noun}", grouped(callers));
+        row(&title, &|_, column| spread(&column.rates[index]));
     }
-    row(&format!("longest wait, snapshots of {} objects", grouped(objects)), &|_, column| {
-        format!("{} ms", column.wait_max.as_millis())
-    });
-    row("peak memory of a member with them", &|_, column| format!("{} MiB", column.memory_max_mib));
+    let title = format!("longest wait in ms, snapshots of {} objects", grouped(objects));
+    row(&title, &|_, column| spread(&column.snapshot_wait_ms));
+    row("longest wait in ms, comparisons of them", &|_, it| spread(&it.comparison_wait_ms));
+    row("MiB of a member between these snapshots", &|_, column| spread(&column.settled_mib));
+    row("MiB of a member at its peak", &|_, column| spread(&column.peak_mib));
     row("elections under load", &|_, column| column.elections.to_string());
+}
+
+/// The median and the range.
+fn spread(values: &[u64]) -> String {
+    let mut values = values.to_vec();
+    values.sort_unstable();
+    let Some(last) = values.len().checked_sub(1) else { return "none".into() };
+    let [lowest, median, highest] = [0, last / 2, last].map(|i| grouped(values[i] as usize));
+    format!("{median} ({lowest} to {highest})")
 }
 
 /// The number with commas between the thousands.

@@ -1,7 +1,7 @@
 //! The service as an `App`.
 
 use crate::{Result, Settings};
-use driftless::{App, Builder, Client, Context, NodeId, NodeOptions, Running, Typed};
+use driftless::{App, Builder, Client, Context, NodeId, Running, Typed};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -25,10 +25,8 @@ impl App for Map {
 
 pub fn start(settings: Settings) -> Result<Running<Typed<Map>>> {
     let id = NodeId(settings.id);
-    let mut options = NodeOptions::new(id);
-    options.snapshot_every_entries = settings.snapshot_every;
-    let builder = Builder::new(id, "map", settings.directory, Typed::new()).options(options);
-    let builder = builder.members(settings.peers.into_values());
+    let builder = Builder::new(id, "map", &settings.directory, Typed::new());
+    let builder = settings.with_intervals(builder).members(settings.peers.into_values());
     Ok(builder.listen_for_clients(settings.client_address).start()?)
 }
 
