@@ -201,6 +201,14 @@ impl Cursor {
         if delivery.events == Some(Vec::new()) { Poll::Pending } else { Poll::Ready(delivery) }
     }
 
+    /// About the size of the next delivery.
+    pub(crate) fn unread_bytes(&self) -> usize {
+        let mut stored = self.feed.0.lock();
+        let (events, after) = (&stored.topic(&self.topic).events, self.after.unwrap_or(u64::MAX));
+        let unread = events.range(events.partition_point(|(step, _)| *step <= after)..);
+        unread.take(DELIVERY_BYTES / EVENT_BYTES).map(|(_, event)| event.len()).sum()
+    }
+
     /// Returns the next delivery without waiting. The delivery may have no events.
     pub(crate) fn take(&mut self) -> Delivery {
         self.read(None)

@@ -36,9 +36,10 @@ impl<A: App> LocalCluster<Typed<A>> {
     /// member stops. It reaches every member that runs, also one whose links are [cut](Self::cut).
     pub async fn client(&self) -> Result<Client<A>, CallError> {
         let (ports, runtime, mut turn) = (self.ports.clone(), self.runtime.clone(), 0);
+        let ids = ports.lock().keys().map(|id| id.0.to_string()).collect();
         let dial = move |address: &str| -> Opening {
             let mut ports = ports.lock();
-            // Any address that is no ID stands for the members in turn.
+            // The address `any` finds the members that join later: it stands for all of them in turn.
             turn += 1;
             let any = ports.keys().nth(turn % ports.len().max(1)).copied();
             let id = address.parse().map(NodeId).ok().or(any);
@@ -46,7 +47,7 @@ impl<A: App> LocalCluster<Typed<A>> {
             let opened = port.unwrap_or_else(|| Err(io::Error::other("there is no such member")));
             Box::pin(std::future::ready(opened))
         };
-        Client::through(CLUSTER, vec!["local".into()], Box::new(dial)).await
+        Client::through(CLUSTER, [ids, vec!["any".into()]].concat(), Box::new(dial)).await
     }
 }
 

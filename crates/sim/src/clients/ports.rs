@@ -3,8 +3,8 @@
 //! A connection carries bytes in order, in pieces of any size. While faults occur, it may break, or
 //! fall silent without either side being told.
 //!
-//! In some runs, the ports have a small budget, and one client is greedy: its queries run long and have
-//! large answers. It reads slowly, or freezes and keeps its connection open for ever.
+//! In some runs, the ports have a small budget, and some clients are greedy: their queries run long and have
+//! large answers. They read slowly, or freeze and keep their connections open for ever.
 
 use crate::clients::remote_app::RemoteApp;
 use crate::cluster::Cluster;
@@ -28,11 +28,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::task::Wake;
 
-/// The index of the greedy client.
-pub(super) const GREEDY: usize = 0;
-const SMALL_BUDGET_BYTES: usize = 64 << 10;
-/// The size of the answers of the greedy client.
-const ANSWER_BYTES: usize = 40 << 10;
+/// The number of greedy clients, which have the first indexes.
+pub(super) const GREEDY: usize = 2;
+const SMALL_BUDGET_BYTES: usize = 16 << 10;
+/// The size of the answers of greedy clients.
+const ANSWER_BYTES: usize = 48 << 10;
 /// Beyond the budget, a port may hold one answer, and the small results of the requests in progress.
 const HELD_BYTES_MAX: usize = SMALL_BUDGET_BYTES + ANSWER_BYTES + (24 << 10);
 
@@ -42,7 +42,7 @@ pub(super) struct Ports<'a, M: StateMachine> {
     /// Decides about the connections and about the calls of the clients.
     pub(super) random: Random,
     limits: Limits,
-    pub(super) has_greedy_client: bool,
+    pub(super) has_greedy_clients: bool,
     /// Whether the application has large replies, for which [`HELD_BYTES_MAX`] does not hold.
     has_large_replies: bool,
     open: BTreeMap<Process, SimPort>,
@@ -138,7 +138,7 @@ impl<M: StateMachine> Host for SimHost<'_, M> {
 type Work = (Vec<(u64, Vec<u8>)>, Vec<(u64, PortEvent)>);
 
 impl SimPort {
-    /// Writes to the connections, and begins a query. `greed` decides how the greedy client behaves.
+    /// Writes to the connections, and begins a query. `greed` decides how greedy clients behave.
     fn work<M: StateMachine>(
         &mut self,
         now: Time,
@@ -164,7 +164,7 @@ impl SimPort {
                 continue;
             }
             let pipe = self.connections[&id];
-            match greed.as_mut().filter(|_| pipe.client == GREEDY).map(|it| it.below(400)) {
+            match greed.as_mut().filter(|_| pipe.client < GREEDY).map(|it| it.below(1_000)) {
                 Some(0) => _ = (self.writing.insert(id), self.deaf.insert(pipe.number)),
                 Some(delay_ms @ 1..20) => {
                     self.writing.insert(id);
@@ -188,8 +188,8 @@ impl SimPort {
 
 impl<'a, M: StateMachine> Ports<'a, M> {
     pub(super) fn new(app: Box<dyn RemoteApp<M> + 'a>, mut random: Random, limits: Limits) -> Self {
-        let (has_greedy_client, has_large_replies) = (random.chance(1, 3), false);
-        Self { app, random, limits, has_greedy_client, has_large_replies, open: BTreeMap::new() }
+        let (has_greedy_clients, has_large_replies) = (random.chance(1, 3), false);
+        Self { app, random, limits, has_greedy_clients, has_large_replies, open: BTreeMap::new() }
     }
 }
 
@@ -198,7 +198,7 @@ impl<M: StateMachine> Ports<'_, M> {
     pub(super) fn open_port(&mut self, cluster: &mut Cluster<'_, M>, process: Process) {
         let (connections, tickets, has_events, writing, deaf, runs_query) = Default::default();
         let budget =
-            Budget::new(if self.has_greedy_client { SMALL_BUDGET_BYTES } else { Budget::BYTES });
+            Budget::new(if self.has_greedy_clients { SMALL_BUDGET_BYTES } else { Budget::BYTES });
         let waker = Arc::<HasEvents>::clone(&has_events).into();
         let port = Port::new(self.limits, budget.clone(), waker);
         let port =
@@ -283,7 +283,7 @@ impl<M: StateMachine> Ports<'_, M> {
                 }
             }
         }
-        let may_be_greedy = self.has_greedy_client && cluster.phase == Phase::Faults;
+        let may_be_greedy = self.has_greedy_clients && cluster.phase == Phase::Faults;
         let (outputs, later) = sim.work(now, &mut host, may_be_greedy.then_some(&mut self.random));
         let (requests, ended) = (host.requests, host.ended);
         for (id, output) in outputs.into_iter().chain(ended.iter().map(|id| (*id, Vec::new()))) {

@@ -167,7 +167,7 @@ impl<M: StateMachine> RemoteClients<'_, M> {
             old.waits.into_values().for_each(|position| client.wait(now, position));
         }
         let Self {
-            ports: Ports { app, random, has_greedy_client, .. },
+            ports: Ports { app, random, has_greedy_clients, .. },
             clients,
             ids,
             acknowledged,
@@ -195,7 +195,7 @@ impl<M: StateMachine> RemoteClients<'_, M> {
             let timeout_us = *random.pick(&TIMEOUTS_US).expect("there are several");
             client.submit(now, wish, timeout_us, *acknowledged);
         }
-        if *has_greedy_client && index == GREEDY && cluster.phase == Phase::Faults {
+        if *has_greedy_clients && index < GREEDY && cluster.phase == Phase::Faults {
             for _ in 0..random.below(6) {
                 client.submit(now, Wish::Query("1".into()), TIMEOUTS_US[3], *acknowledged);
             }

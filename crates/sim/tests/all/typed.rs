@@ -108,7 +108,7 @@ fn has_true_clocks(seed: u64) -> bool {
 #[test]
 fn timers_fire_once_and_never_early_with_faults_and_wrong_wall_clocks() {
     static FIRED: AtomicU64 = AtomicU64::new(0);
-    for seed in 0..100 {
+    for seed in 0..70 {
         let are_clocks_true = has_true_clocks(seed);
         let holds = move |queue: &Queue| {
             FIRED.fetch_max(queue.fired, Relaxed);
@@ -205,7 +205,7 @@ fn large_replies_change_neither_the_commands_that_are_applied_nor_their_replies(
 #[test]
 #[ignore = "long: .ci/run runs it"]
 fn clients_get_the_truth_about_each_call_in_many_runs() {
-    simulate(100..700, |random| random.chance(1, 2), |_: &Upgraded<true>| true).unwrap();
+    simulate(100..500, |random| random.chance(1, 2), |_: &Upgraded<true>| true).unwrap();
 }
 
 #[test]

@@ -16,7 +16,7 @@ pub(super) struct Window {
     /// The most requests since there was none.
     peak: usize,
     growth: usize,
-    expected_result_bytes: usize,
+    pub(super) expected_result_bytes: usize,
 }
 
 impl Window {

@@ -1,6 +1,7 @@
 //! The typed state machine through the byte interface, without a cluster.
 #![allow(clippy::unwrap_used, reason = "what fails here fails the test")]
 
+mod budget;
 mod formats;
 mod snapshots;
 mod support;

@@ -6,6 +6,7 @@
 
 mod output;
 mod queries;
+mod sharing;
 mod waiters;
 
 pub use output::Budget;
@@ -36,10 +37,6 @@ const WAIT_MAX: Duration = Duration::from_secs(60);
 const ANNOUNCE_WAIT: Duration = Duration::from_secs(5);
 /// A request counts once towards the limit for each part of this size.
 const PENDING_UNIT_BYTES: usize = 4 << 10;
-/// While others wait for the budget, a connection ends if its client reads nothing for this long.
-const STALL_US: u64 = 1_000_000;
-/// A connection ends if others have waited for so many ticks while it had much to read.
-const HELD_UP_TICKS_MAX: u32 = 30;
 
 /// The member of a port.
 pub trait Host {
@@ -290,63 +287,6 @@ impl Port {
             }
         };
         self.finish(now, ticket, Some(result), host);
-    }
-
-    /// Answers the waiters that have events, or whose time is over.
-    pub fn deliver(&mut self, now: Time, host: &mut impl Host) {
-        for id in self.waiters.collect(now) {
-            self.deliver_to(now, id, host);
-        }
-    }
-
-    fn deliver_to(&mut self, now: Time, id: u64, host: &mut impl Host) {
-        let Some(connection) = self.connections.get_mut(&id) else { return };
-        while !connection.output.is_long() && self.waiters.has_due(id) {
-            if self.budget.is_half_full() {
-                let is_new = !std::mem::replace(&mut connection.is_starved, true);
-                return self.starved.extend(is_new.then_some(id));
-            }
-            if let Some((number, delivery)) = self.waiters.take(now, id) {
-                connection.send(id, number, delivered(&delivery), host);
-            }
-        }
-    }
-
-    /// Gives the room in the budget to the queries and the events that wait for it, in turns.
-    fn share_budget(&mut self, now: Time, host: &mut impl Host) {
-        if !self.budget.is_half_full() && self.queries.is_waiting() {
-            self.queries.may_run = true;
-            host.wake_queries();
-        }
-        while !self.budget.is_half_full()
-            && let Some(id) = self.starved.pop_front()
-        {
-            self.connections.entry(id).and_modify(|it| it.is_starved = false);
-            self.deliver_to(now, id, host);
-        }
-    }
-
-    /// Ends the connections that keep the budget from others. Their clients ask again for the replies.
-    fn reclaim_budget(&mut self, now: Time, host: &mut impl Host) {
-        let others_wait = !self.starved.is_empty() || self.queries.is_waiting();
-        let is_full = self.budget.is_full();
-        let is_wanted = is_full || others_wait && self.budget.is_half_full();
-        let mut ended = Vec::new();
-        for (id, it) in &mut self.connections {
-            let is_idle = it.output.bytes() == 0 && it.window.is_empty();
-            it.held_up_ticks = if is_idle { 0 } else { it.held_up_ticks };
-            let holds_up = is_full && it.output.is_long() || is_wanted && it.output.is_excessive();
-            it.held_up_ticks += u32::from(holds_up);
-            let is_stalled = it.output.stalled_us(now) >= STALL_US;
-            if is_stalled && is_wanted || it.held_up_ticks >= HELD_UP_TICKS_MAX {
-                ended.push(*id);
-            }
-        }
-        for id in ended {
-            self.close(id);
-            host.hang_up(id);
-        }
-        self.share_budget(now, host);
     }
 
     /// Ends old waiters and queries, retries the commands that came early, announces the address of this

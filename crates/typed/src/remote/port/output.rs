@@ -1,7 +1,7 @@
 //! The results that a member has not sent yet, and their budget.
 //!
 //! The size of a result is known only when it exists, so each producer waits before it begins. Queries and
-//! events wait while half of the budget is used. The member applies no command while all of it is used.
+//! events wait while half of the budget is used, or three quarters if they are small. The member applies no command while all of it is used.
 
 use crate::remote::wire::Frame;
 use bytes::Bytes;
@@ -50,6 +50,12 @@ impl Budget {
         self.used() >= self.bytes_max / 2
     }
 
+    /// Whether to produce an answer or an event of about this size now.
+    pub(super) fn has_room_for(&self, bytes: usize) -> bool {
+        let quarters = if bytes <= self.piece_bytes() / 4 { 3 } else { 2 };
+        self.used() < self.bytes_max / 4 * quarters
+    }
+
     /// Output is written in pieces of this size, 256 KiB in a real member.
     fn piece_bytes(&self) -> usize {
         (self.bytes_max / 512).max(64)
@@ -85,9 +91,10 @@ impl Output {
         self.bytes > self.budget.piece_bytes()
     }
 
-    /// Whether it has more than a window of expected results, 16 MiB in a real member.
+    /// Whether it has more than a window of expected results, 16 MiB in a real member, besides the largest.
     pub(super) fn is_excessive(&self) -> bool {
-        self.bytes > self.budget.bytes_max / 8
+        self.bytes - self.parts.iter().map(Bytes::len).max().unwrap_or(0)
+            > self.budget.bytes_max / 8
     }
 
     /// For how long the client has not read. Call it regularly.

@@ -3,7 +3,7 @@
 //! The connection whose queries have run for the shortest time is next. Commands wait while a query runs,
 //! so the member applies those that were committed meanwhile before it runs further queries.
 
-use super::{Host, Next, Pending, Port, Ticket, WELCOME, too_large};
+use super::{Connection, Host, Next, Pending, Port, Ticket, WELCOME, too_large};
 use crate::error::{CallError, unavailable};
 use bytes::Bytes;
 use driftless_node::raft::Time;
@@ -27,8 +27,8 @@ pub(super) struct Queries {
     running: Option<(Ticket, u64, Time)>,
     turn_us: u64,
     pub(super) is_catching_up: bool,
-    /// The budget has had room since the last query began. Events may have taken that room first.
-    pub(super) may_run: bool,
+    /// The budget has had room since the last query ended. Events may have taken that room first.
+    may_run: bool,
 }
 
 #[derive(Default)]
@@ -40,6 +40,10 @@ struct Lane {
 impl Queries {
     pub(super) fn is_waiting(&self) -> bool {
         !self.order.is_empty()
+    }
+
+    pub(super) fn note_room(&mut self) {
+        self.may_run = self.running.is_none();
     }
 
     pub(super) fn add(&mut self, id: u64, ticket: Ticket, query: Bytes) {
@@ -70,13 +74,14 @@ impl Port {
     pub fn next_query(&mut self, now: Time, host: &mut impl Host) -> Option<Bytes> {
         loop {
             let queries = &mut self.queries;
-            if queries.running.is_some()
-                || queries.is_catching_up
-                || self.budget.is_half_full() && !queries.may_run
-            {
+            if queries.running.is_some() || queries.is_catching_up {
                 return None;
             }
-            let can_send = |(_, id): &&(u64, u64)| !self.connections[id].output.is_long();
+            let can_send = |(_, id): &&(u64, u64)| {
+                let Connection { output, window, .. } = &self.connections[id];
+                !output.is_long()
+                    && (queries.may_run || self.budget.has_room_for(window.expected_result_bytes))
+            };
             let &(used_us, id) = queries.order.iter().find(can_send)?;
             if queries.turn_us >= TURN_US {
                 (queries.turn_us, queries.is_catching_up) = (0, true);

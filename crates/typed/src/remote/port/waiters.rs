@@ -91,8 +91,10 @@ impl Waiters {
         displaced
     }
 
-    pub(super) fn has_due(&self, connection: u64) -> bool {
-        self.due.contains_key(&connection)
+    /// The size of the events of the first due waiter of a connection, if there is one.
+    pub(super) fn due_bytes(&self, connection: u64) -> Option<usize> {
+        let waiter = self.all.get(&(connection, *self.due.get(&connection)?.front()?));
+        Some(waiter.map_or(0, |it| it.cursor.unread_bytes()))
     }
 
     /// Makes the waiters due that were woken or have expired. Returns their connections.
@@ -108,23 +110,18 @@ impl Waiters {
         keys.into_iter().map(|(connection, _)| connection).collect()
     }
 
-    /// Ends the next waiter of a connection that has a delivery.
+    /// Ends the first due waiter of a connection, if it has a delivery.
     pub(super) fn take(&mut self, now: Time, connection: u64) -> Option<(u32, Delivery)> {
-        while let Some(number) = self.due.get_mut(&connection)?.pop_front() {
-            let key = (connection, number);
-            let Some(Waiter { cursor, until, .. }) = self.all.get_mut(&key) else { continue };
-            let polled = if *until <= now {
-                Poll::Ready(cursor.take())
-            } else {
-                cursor.poll(&Arc::new(KeyWaker(key, self.signal.clone())).into())
-            };
-            if let Poll::Ready(delivery) = polled {
-                self.remove(key);
-                return Some((number, delivery));
-            }
-        }
-        self.due.remove(&connection);
-        None
+        let key = (connection, self.due.get_mut(&connection)?.pop_front()?);
+        let Waiter { cursor, until, .. } = self.all.get_mut(&key)?;
+        let polled = if *until <= now {
+            Poll::Ready(cursor.take())
+        } else {
+            cursor.poll(&Arc::new(KeyWaker(key, self.signal.clone())).into())
+        };
+        let Poll::Ready(delivery) = polled else { return None };
+        self.remove(key);
+        Some((key.1, delivery))
     }
 
     /// A connection has ended.
@@ -166,7 +163,7 @@ mod tests {
         assert_eq!(add((2, 1), b"a", WAITERS_MAX - 10), []);
         assert_eq!(add((2, 2), b"a", 1), [(2, 2)], "the largest share does not grow");
         assert_eq!(add((1, 1), b"b", 1), [(2, 0)], "a smaller one grows at its cost");
-        assert_eq!([1, 2].map(|connection| waiters.take(Time(0), connection)), [None, None]);
+        assert!([1, 1, 2, 2].iter().all(|connection| waiters.take(Time(0), *connection).is_none()));
 
         let content = Ok(("event".into(), 0));
         feed.push(Emitted { step: 1, topic: "a".into(), content });
@@ -179,6 +176,8 @@ mod tests {
         assert_eq!(waiters.collect(Time(WAIT_US)), [1].into());
         let delivery = Delivery { through: 1, events: Some(Vec::new()), mark: 0 };
         assert_eq!([(); 2].map(|()| waiters.take(Time(WAIT_US), 1)), [Some((1, delivery)), None]);
-        assert!(waiters.units == 0 && waiters.expiries.is_empty() && waiters.due.is_empty());
+        assert!(
+            waiters.units == 0 && waiters.expiries.is_empty() && waiters.due_bytes(1).is_none()
+        );
     }
 }
