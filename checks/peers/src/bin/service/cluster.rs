@@ -17,6 +17,7 @@ pub struct Status {
     pub term: u64,
     pub leader: u64,
     pub snapshot_index: u64,
+    pub state_bytes: u64,
 }
 
 pub struct Cluster {
@@ -78,7 +79,9 @@ impl Cluster {
 
 fn ask(member: &mut Process) -> Result<Status> {
     match member.ask("").split_whitespace().map(str::parse).collect::<Result<Vec<_>, _>>()?[..] {
-        [term, leader, snapshot_index] => Ok(Status { term, leader, snapshot_index }),
+        [term, leader, snapshot_index, state_bytes] => {
+            Ok(Status { term, leader, snapshot_index, state_bytes })
+        }
         _ => Err("the status of a member is incomplete".into()),
     }
 }
@@ -115,11 +118,13 @@ pub fn run_member(arguments: &[String]) -> Result<()> {
 async fn report_driftless<M: StateMachine>(member: Running<M>) -> Result<()> {
     let handle = member.handle();
     report(move || {
-        let status = handle.status();
+        let (status, metrics) = (handle.status(), M::metrics(handle.reader()));
+        let state_bytes = metrics.iter().find(|(name, ..)| *name == "driftless_state_bytes");
         Status {
             term: status.term.0,
             leader: status.leader.map_or(0, |leader| leader.0),
             snapshot_index: status.snapshot.map_or(0, |snapshot| snapshot.index.0),
+            state_bytes: state_bytes.map_or(0, |(.., bytes)| *bytes as u64),
         }
     });
     Ok(member.wait().await?)
@@ -134,6 +139,7 @@ async fn report_openraft(member: on_openraft::Raft) -> Result<()> {
             term: metrics.current_term,
             leader: metrics.current_leader.unwrap_or(0),
             snapshot_index: metrics.snapshot.map_or(0, |snapshot| snapshot.index),
+            state_bytes: 0,
         }
     });
     std::future::pending().await
@@ -142,8 +148,8 @@ async fn report_openraft(member: on_openraft::Raft) -> Result<()> {
 fn report(status: impl Fn() -> Status + Send + 'static) {
     let reporter = std::thread::spawn(move || {
         for _ in std::io::stdin().lines() {
-            let Status { term, leader, snapshot_index } = status();
-            println!("{term} {leader} {snapshot_index}");
+            let Status { term, leader, snapshot_index, state_bytes } = status();
+            println!("{term} {leader} {snapshot_index} {state_bytes}");
         }
     });
     std::thread::spawn(move || std::process::exit(reporter.join().is_err().into()));

@@ -36,7 +36,9 @@ const SNAPSHOTS: usize = 3;
 const SETTLING: Duration = Duration::from_secs(5);
 /// Members that take no snapshots compare their states instead, at this interval.
 const NO_SNAPSHOTS: u64 = u64::MAX;
-const COMPARE_EVERY: Duration = Duration::from_secs(2);
+const COMPARE_EVERY: Duration = Duration::from_secs(20);
+/// The size of a key and its value in the encoding of a typed state.
+const OBJECT_BYTES: u64 = 51;
 
 /// The settings of a member of any implementation.
 struct Settings {
@@ -199,9 +201,17 @@ impl Comparison {
     }
 
     fn measure_comparisons(&self, service: Implementation, column: &mut Column) -> Result<()> {
-        column.elections += self.with_cluster(service, self.objects, false, |_, load| {
-            let begun = Instant::now();
-            let measured = load.run(64, || Ok(begun.elapsed() >= 4 * COMPARE_EVERY))?;
+        column.elections += self.with_cluster(service, self.objects, false, |cluster, load| {
+            let (begun, full) = (Instant::now(), self.objects as u64 * OBJECT_BYTES);
+            // A member learns the size of its state from a comparison. Its commands then continue.
+            let mut has_compared = false;
+            let measured = load.run(64, || {
+                if begun.elapsed() > Duration::from_secs(120) {
+                    return Err("no comparison in two minutes".into());
+                }
+                let all_have = cluster.statuses()?.iter().all(|it| it.state_bytes >= full);
+                Ok(std::mem::replace(&mut has_compared, all_have))
+            })?;
             column.comparison_wait_ms.push(measured.wait_max.as_millis() as u64);
             Ok(())
         })?;
