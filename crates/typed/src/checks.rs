@@ -8,8 +8,8 @@ use crate::replica::{Output, Replica};
 use bytes::Bytes;
 use driftless_machine::{Failure, Tick};
 
-/// The states are compared and the copy is decoded anew after one command for each part of this size,
-/// so that a large state does not make a test slow.
+/// A state of N times this size is compared and decoded again every N commands, so that a large state
+/// does not make a test slow.
 const BYTES_PER_COMMAND: usize = 4 << 10;
 
 pub(crate) struct Checks<A: App> {

@@ -1,4 +1,4 @@
-//! The one copy of the state that a member has, and its readers (ADR 10).
+//! A member's state, and its readers (ADR 10).
 
 use crate::agenda::AgreedTime;
 use crate::app::App;

@@ -177,7 +177,7 @@ impl PeerIdentities {
         self.waiting(in_force).collect()
     }
 
-    /// The same as [`lost`](Self::lost), without forgetting the members that no longer wait.
+    /// The members that wait to be re-admitted, with their incarnations.
     pub(crate) fn waiting(&self, in_force: &Membership) -> impl Iterator<Item = (NodeId, u64)> {
         self.lost.iter().map(|(id, incarnation)| (*id, *incarnation)).filter(|(id, incarnation)| {
             in_force.contains(*id) && in_force.readmitted.get(id) != Some(incarnation)
