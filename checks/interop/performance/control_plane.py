@@ -1,33 +1,77 @@
-"""The table `kubernetes`: the workload of a control plane, with more and more nodes, and its chart."""
+"""One run of `driftless bench kubernetes` on a new cluster, and what the members show meanwhile."""
 
 import json
 import math
 import subprocess
 import sys
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import Any
 
-from cluster import Cluster, Server
+from cluster import CALL_ERRORS, Cluster, Server, wait_for
 from places import machine
 
-LATENCY_MAX_MS = 100
+# Figures by the headings of their columns.
+Run = dict[str, float]
+
+WARMUP_SECONDS = 5
+LOAD_SECONDS_MAX = 300
+# The time that a server gets for its backlog after the measured interval.
+BACKLOG_SECONDS_MAX = 30
+FAILOVER_SECONDS, KILL_AFTER_SECONDS = 15, 3
 
 
-class Run(NamedTuple):
-    server: str
-    nodes: int
-    report: Any
-    snapshots: float
-    memory_mib: float
+def steady(server: Server, nodes: int, seconds: int) -> Run:
+    """A run with two compactions. Without a report of the generator, the only figure is one error."""
+    options = f"--seconds={seconds}", f"--compaction-interval={seconds / 2}"
+    with cluster_with_tls(server) as cluster:
+        try:
+            with generator(cluster, nodes, *options) as process:
+                end = time.monotonic() + seconds
+                snapshots_before, leaders_before = snapshots(cluster), leaders_seen(cluster)
+                time.sleep(max(0, end - time.monotonic()))
+                fewest = min(after - before for after, before in zip(snapshots(cluster), snapshots_before, strict=True))
+                memory, leaders = resident_mib(cluster), leaders_seen(cluster)
+                report = finish(cluster, process)
+        except RuntimeError as error:
+            print(f"warning: {server.name}, {nodes} nodes: {error}", file=sys.stderr)
+            return {"errors": 1}
+    ended_members = len(cluster.pids) - len(memory)
+    return {
+        "writes per second": report["writes_per_second"],
+        "median write, ms": report["writes"]["p50_us"] / 1000,
+        "99% of writes, ms": report["writes"]["p99_us"] / 1000,
+        "of events, ms": report["events"]["p99_us"] / 1000,
+        "of pages, ms": report["pages"]["p99_us"] / 1000,
+        "longest pause, ms": report["longest_pause_us"] / 1000,
+        "errors": report["errors"] + report["missing_events"] + report["wrong_answers"] + ended_members,
+        "failed share": report["failed_writes"] / max(1, report["writes"]["operations"]),
+        "compactions": report["compactions"],
+        "snapshots": fewest,
+        "changes of leader": max((leaders[i] - leaders_before[i] for i in leaders if i in leaders_before), default=0),
+        "CPU time per write, µs": report["server_cpu_us_per_write"],
+        "in the busiest thread, µs": report["busiest_thread_cpu_us_per_write"],
+        "in the generator, µs": report["generator_cpu_us_per_write"],
+        "memory, MiB": max(memory, default=0),
+    }
 
-    def p99_ms(self, *kinds: str) -> float:
-        return float(max(self.report[kind]["p99_us"] for kind in kinds or ("writes", "events")) / 1000)
 
-    def holds(self) -> bool:
-        faults = sum(self.report[field] for field in ("errors", "missing_events", "wrong_answers"))
-        return self.p99_ms() < LATENCY_MAX_MS and not faults
+def failover(server: Server, nodes: int) -> Run:
+    """A run in which the leader gets SIGKILL, and is not restarted."""
+    with cluster_with_tls(server) as cluster, generator(cluster, nodes, f"--seconds={FAILOVER_SECONDS}") as process:
+        time.sleep(KILL_AFTER_SECONDS)
+        cluster.kill(cluster.leader())
+        time.sleep(FAILOVER_SECONDS - KILL_AFTER_SECONDS)
+        report = finish(cluster, process)
+    return {
+        "longest pause, ms": report["longest_pause_us"] / 1000,
+        "failed writes": report["failed_writes"],
+        "slowest event, ms": report["events"]["max_us"] / 1000,
+        "missing events": report["missing_events"],
+        "wrong answers": report["wrong_answers"],
+    }
 
 
 @contextmanager
@@ -45,93 +89,68 @@ def cluster_with_tls(server: Server) -> Iterator[Cluster]:
             yield cluster
 
 
-def bench(cluster: Cluster, nodes: int, *options: str) -> Any:
-    """The command also prints a report if it fails because events are missing."""
-    command = [
+def command(cluster: Cluster, nodes: int, *options: str) -> list[str]:
+    return [
         *(cluster.clients[0], "bench", "kubernetes", f"--nodes={nodes}", "--json", "--keep-keys", *options),
         *(f"--cacert={cluster.tls}.crt", f"--cert={cluster.tls}.crt", f"--key={cluster.tls}.key"),
         *("--endpoints=" + ",".join(cluster.tls_endpoints), "--pids=" + ",".join(map(str, cluster.pids))),
     ]
-    output = subprocess.run(command, stdout=subprocess.PIPE, check=False).stdout
-    if not output:
-        raise RuntimeError(f"{cluster.server.name}: the workload of {nodes} nodes could not run")
-    return json.loads(output)
 
 
-def measure(server: Server, nodes: int, seconds: int) -> Run:
-    with cluster_with_tls(server) as cluster:
-        report = bench(cluster, nodes, f"--seconds={seconds}", "--warmup=5", f"--compaction-interval={seconds / 2}")
-        memory = max(cluster.proc(i, "status", "VmRSS") for i in range(3)) / 1024
-        return Run(server.name, nodes, report, snapshots_since(cluster, seconds), memory)
+@contextmanager
+def generator(cluster: Cluster, nodes: int, *options: str) -> Iterator[subprocess.Popen[bytes]]:
+    """Starts the workload, and yields when its measured interval begins."""
+    # The generator first writes a lease and ten pods for each node, in transactions of 100 keys.
+    loaded_revision = 1 + math.ceil(nodes / 100) + math.ceil(nodes / 10)
+
+    def is_loaded() -> bool:
+        time.sleep(0.1)
+        if process.poll() is not None:
+            raise RuntimeError("the generator could not load the objects")
+        return any(int(cluster.status(i)["header"]["revision"]) >= loaded_revision for i in range(3))
+
+    words = command(cluster, nodes, f"--warmup={WARMUP_SECONDS}", *options)
+    with subprocess.Popen(words, stdout=subprocess.PIPE) as process:
+        try:
+            wait_for("the objects to be loaded", is_loaded, LOAD_SECONDS_MAX)
+            time.sleep(WARMUP_SECONDS)
+            yield process
+        finally:
+            process.kill()
 
 
-def snapshots_since(cluster: Cluster, seconds: int) -> int:
-    """The snapshots that the first member has logged in the last seconds."""
-    since = cluster.hosts[0].run("date", "-u", f"--date=-{seconds} seconds", "+%FT%T")
-    lines = Path(f"{cluster.hosts[0].folder}/m0.log").read_text().splitlines()
-    saved = [line for line in lines if "saved a snapshot" in line or "saved snapshot" in line]
-    return sum((json.loads(line)["ts"] if line.startswith("{") else line) >= since for line in saved)
+def finish(cluster: Cluster, process: subprocess.Popen[bytes]) -> Any:
+    """Returns the report. The generator also prints one if it fails because events are missing."""
+    with suppress(subprocess.TimeoutExpired):
+        process.wait(BACKLOG_SECONDS_MAX)
+    # The generator waits for as long as a watcher makes progress. This ends the wait, and the backlog counts as errors.
+    for i in range(3):
+        cluster.kill(i)
+    try:
+        return json.loads(process.communicate(timeout=BACKLOG_SECONDS_MAX)[0])
+    except (subprocess.TimeoutExpired, json.JSONDecodeError):
+        raise RuntimeError("the generator printed no report") from None
 
 
-def print_table(servers: Sequence[Server], sizes: Sequence[int], seconds: int, chart: str) -> None:
-    """A server gets no larger size after the first one that it does not hold."""
-    headings = (
-        "nodes | server | writes per second | 99% of writes, ms | of events, ms | of pages, ms | errors | "
-        "compactions | snapshots | CPU time per write, µs | in the busiest thread, µs | memory, MiB"
-    )
-    print(f"\nkubernetes:\n\n| {headings} |\n|--:|---|" + "--:|" * 10)
-    runs: list[Run] = []
-    for nodes in sizes:
-        for server in servers:
-            if not all(run.holds() for run in runs if run.server == server.name):
-                continue
-            print(f"kubernetes, {nodes} nodes: {server.name}", file=sys.stderr)
-            runs.append(run := measure(server, nodes, seconds))
-            figures = [
-                run.report["writes_per_second"],
-                *(run.p99_ms(kind) for kind in ("writes", "events", "pages")),
-                sum(run.report[field] for field in ("errors", "missing_events", "wrong_answers")),
-                *(run.report["compactions"], run.snapshots, run.report["server_cpu_us_per_write"]),
-                *(run.report["busiest_thread_cpu_us_per_write"], run.memory_mib),
-            ]
-            print(f"| {nodes:,} | {server.name} |", *(f"{figure:,.0f} |" for figure in figures), flush=True)
-    print()
-    for server in servers:
-        most = max((run.nodes for run in runs if run.server == server.name and run.holds()), default=0)
-        print(f"{server.name}: 99% of writes and events take under {LATENCY_MAX_MS} ms up to {most:,} nodes")
-    if chart:
-        Path(chart).write_text(draw([(run.server, run.nodes, run.p99_ms()) for run in runs]))
+def snapshots(cluster: Cluster) -> list[int]:
+    """The number of snapshots that each member has completed, from its server log."""
+    logs = (Path(f"{host.folder}/m{i}.log").read_text() for i, host in enumerate(cluster.hosts))
+    return [log.count("saved a snapshot") + log.count("saved snapshot") for log in logs]
 
 
-def draw(points: Sequence[tuple[str, int, float]]) -> str:
-    """An SVG of the latency by the number of nodes, for each server. Both axes are logarithmic."""
-    sizes = sorted({nodes for _, nodes, _ in points})
-    decades = max(3, math.ceil(math.log10(max(ms for _, _, ms in points))))
+def leaders_seen(cluster: Cluster) -> dict[int, float]:
+    """The changes of leader, for each member that answers."""
+    seen = {}
+    for i in range(3):
+        with suppress(*CALL_ERRORS):
+            seen[i] = cluster.metric(i, "etcd_server_leader_changes_seen_total")
+    return seen
 
-    def x(nodes: float) -> int:
-        return round(100 + 400 * math.log(nodes / sizes[0]) / (math.log(sizes[-1] / sizes[0]) or 1))
 
-    def y(ms: float) -> int:
-        return round(230 - 180 * math.log10(max(ms, 1)) / decades)
-
-    def text(left: int, top: int, words: str, anchor: str = "middle", colour: str = "#333") -> str:
-        return f'<text x="{left}" y="{top}" text-anchor="{anchor}" fill="{colour}">{words}</text>'
-
-    parts = [
-        '<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 560 280" font-family="sans-serif" font-size="13">',
-        '<rect width="560" height="280" fill="#fff"/>',
-        text(280, 24, "99th percentile of writes and watch events, generated Kubernetes workload"),
-        text(300, 270, "nodes"),
-        *(text(x(nodes), 250, f"{nodes:,}") for nodes in sizes),
-    ]
-    for ms in (10**power for power in range(decades + 1)):
-        style = 'stroke="#333" stroke-dasharray="4"' if ms == LATENCY_MAX_MS else 'stroke="#ddd"'
-        parts += [f'<path d="M80 {y(ms)}H540" {style}/>', text(74, y(ms) + 4, f"{ms:,} ms", "end")]
-    names = dict.fromkeys(server for server, _, _ in points)
-    for name, colour in zip(names, ["#b45309", "#1d4ed8", "#15803d", "#7e22ce"], strict=False):
-        line = [(x(nodes), y(ms)) for server, nodes, ms in points if server == name]
-        path = " ".join(f"{left},{top}" for left, top in line)
-        parts.append(f'<polyline points="{path}" fill="none" stroke="{colour}" stroke-width="2"/>')
-        parts += [f'<circle cx="{left}" cy="{top}" r="4" fill="{colour}"/>' for left, top in line]
-        parts.append(text(line[-1][0] - 8, line[-1][1] - 8, name, "end", colour))
-    return "\n".join([*parts, "</svg>", ""])
+def resident_mib(cluster: Cluster) -> list[float]:
+    """The memory of each member that still runs."""
+    sizes = []
+    for i in range(3):
+        with suppress(subprocess.CalledProcessError, ValueError):
+            sizes.append(cluster.proc(i, "status", "VmRSS") / 1024)
+    return sizes

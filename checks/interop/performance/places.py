@@ -86,6 +86,8 @@ def machine(ssh: str | None = None) -> Iterator[Host]:
         yield Host(address, folder, ssh=ssh)
     finally:
         host.run("rm", "-rf", "--", folder)
+        # Otherwise the disk discards the freed blocks during the next run.
+        host.run("sync", "--file-system", data)
 
 
 @contextmanager

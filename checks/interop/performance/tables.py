@@ -6,15 +6,17 @@ import signal
 import subprocess
 import sys
 import time
-from collections.abc import Callable, Generator
+from collections.abc import Callable
 from contextlib import ExitStack, closing
 from functools import partial
 from pathlib import Path
-from statistics import median
 from typing import NamedTuple
 
 import control_plane
+import etcd_benchmark
+import sizes
 from cluster import Cluster, Server, wait_for
+from figures import Figure, Figures, print_figures
 from places import NARROW_BYTES_PER_SECOND, Network, machine, own_device
 
 
@@ -28,13 +30,22 @@ def parse_positive(name: str, text: str) -> int:
     return int(text)
 
 
+def parse_sizes(name: str, default: str, servers: list[Server]) -> sizes.Sizes:
+    """Each word is a number of nodes for all servers, or SERVER:NODES for one."""
+    chosen: dict[int, list[str]] = {}
+    names = [server.name for server in servers]
+    for word in (os.environ.get(name, "").strip() or default).split():
+        only, _, nodes = word.rpartition(":")
+        if only and only not in names:
+            sys.exit(f"{name}: there is no server {only}; choose from: {' '.join(names)}")
+        chosen.setdefault(parse_positive(name, nodes), []).extend([only] if only else names)
+    return {nodes: [server for server in servers if server.name in chosen[nodes]] for nodes in chosen}
+
+
 HOSTS = [host for host in os.environ.get("HOSTS", "").split(",") if host]
 ETCD = os.environ.get("ETCD") or "etcd"
 REPETITIONS = positive("REPETITIONS", 3)
 KEYS = positive("KEYS", 100_000)
-NODES = sorted(
-    parse_positive("NODES", word) for word in (os.environ.get("NODES") or "2500 5000 10000 25000 50000 100000").split()
-)
 RUN = [f"--keyspace={KEYS}", f"--seconds={os.environ.get('DURATION') or 2}", "--warmup=0.5"]
 # Reads come first, so that all servers have the same data for them.
 WORKS = os.environ.get("WORKS") or "get:1 get:64 get:256 get-serializable:256 mixed:256 put:1 put:64 put:256"
@@ -60,18 +71,6 @@ SLOW_DISK = (
 )
 
 
-class Figure(NamedTuple):
-    """One measurement. `combine` makes a cell of all measurements of a server that have the same label."""
-
-    label: str
-    value: float
-    limit: float | None = None
-    combine: Callable[[list[float]], float] = median
-
-
-Figures = Generator[Figure, None, None]
-
-
 def requests(server: Server, stack: ExitStack) -> Figures:
     hosts = [stack.enter_context(machine(ssh)) for ssh in HOSTS] or [stack.enter_context(machine())] * 3
     cluster = stack.enter_context(Cluster(server, hosts).running())
@@ -81,14 +80,13 @@ def requests(server: Server, stack: ExitStack) -> Figures:
     results = [cluster.bench(work.split(":")[0], int(work.split(":")[1]), *RUN) for work in WORKS.split()]
     for result in sorted(results, key=lambda result: (list(WORKLOADS).index(result["workload"]), result["clients"])):
         work = f"{WORKLOADS[result['workload']]} | {result['clients']}"
-        limit = {"put": round_trip + sync, "get": round_trip}.get(result["workload"])
-        yield Figure(f"{work} | requests per second", result["operations_per_second"])
-        yield Figure(f"{work} | median latency, µs", result["p50_us"], limit)
-        yield Figure(
-            f"{work} | CPU time{' of the leader' if HOSTS else ''} per request, µs",
-            result["server_cpu_us_per_operation"],
-        )
-    yield Figure("all keys written |  | memory of the leader, MiB", memory)
+        yield Figure(work, result["operations_per_second"], group="requests per second")
+        yield Figure(work, result["p50_us"], group="median latency, µs")
+        cpu = f"CPU time{' of the leader' if HOSTS else ''} per request, µs"
+        yield Figure(work, result["server_cpu_us_per_operation"], group=cpu)
+    yield Figure("With all keys written, the memory of the leader is", round(memory), unit="MiB")
+    yield Figure("A round trip and a sync, the limit of a put, took", round(round_trip + sync), unit="µs")
+    yield Figure("A round trip, the limit of a linearizable get, took", round(round_trip), unit="µs")
 
 
 def slow_disk(server: Server, stack: ExitStack) -> Figures:
@@ -96,9 +94,8 @@ def slow_disk(server: Server, stack: ExitStack) -> Figures:
     cluster = stack.enter_context(Cluster(server, hosts, wrapper=SLOW_DISK.split()).running())
     limit = sum(cluster.limits_us()) / 1000
     for clients in (1, 16, 64, 256):
-        yield Figure(
-            f"put | {clients} | median latency, ms", cluster.bench("put", clients, *RUN)["p50_us"] / 1000, limit
-        )
+        latency = cluster.bench("put", clients, *RUN)["p50_us"] / 1000
+        yield Figure(str(clients), latency, limit, group="median latency of a put, ms")
 
 
 def distant(server: Server, stack: ExitStack) -> Figures:
@@ -149,13 +146,16 @@ def loss(server: Server, stack: ExitStack) -> Figures:
     for _ in range(10):
         term = int(cluster.status(0)["raftTerm"])
         pause = pause_after_loss(cluster, network)
-        yield Figure("median pause, s", pause, limit)
-        yield Figure("longest pause, s", pause, limit, max)
-        yield Figure("trials with a pause of more than 2 s", pause > 2, combine=sum)
+        yield Figure("after loss | median pause, s", pause, limit)
+        yield Figure("after loss | longest pause, s", pause, limit, max)
+        yield Figure(
+            f"after loss | trials with a pause of more than 2 s, of {10 * REPETITIONS}", pause > 2, combine=sum
+        )
         # Every trial starts with three members that work.
         for i in range(3):
             wait_for("a put", partial(cluster.http, i, "/v3/kv/put", {"key": "a2V5"}))
-        yield Figure("trials with an election", int(cluster.status(0)["raftTerm"]) > term, combine=sum)
+        has_elected = int(cluster.status(0)["raftTerm"]) > term
+        yield Figure(f"after loss | trials with an election, of {10 * REPETITIONS}", has_elected, combine=sum)
         cluster.lead_from_first()
 
 
@@ -202,8 +202,8 @@ def written(server: Server, stack: ExitStack) -> Figures:
     # The first cycle ends at a snapshot of the whole store, where the measured one begins.
     cycle(64)
     before, puts, after = counters(), cycle(16), counters()
-    yield Figure("bytes per put, at the device", (after[0] - before[0]) / puts, 1000)
-    yield Figure("bytes per put, in `/proc/PID/io`", (after[1] - before[1]) / puts, 1000)
+    yield Figure("at the device", (after[0] - before[0]) / puts, 1000)
+    yield Figure("in `/proc/PID/io`", (after[1] - before[1]) / puts, 1000)
     print(f"{puts} puts, with a store of {cluster.status(0)['dbSizeInUse']} bytes", file=sys.stderr)
 
 
@@ -215,7 +215,7 @@ def takeover(server: Server, stack: ExitStack) -> Figures:
             cluster.load(keys, 4_000)
             print(f"etcd's database has {cluster.status(0)['dbSize']} bytes", file=sys.stderr)
             cluster.server = server
-            yield Figure(f"{size} | time until both have acknowledged a put, s", replace_two(cluster))
+            yield Figure(size, replace_two(cluster), group="pause, s")
 
 
 def replace_two(cluster: Cluster) -> float:
@@ -240,18 +240,19 @@ def growth(server: Server, stack: ExitStack) -> Figures:
     client = f"{host.folder}/growth"
     host.run("go", "-C", str(Path(__file__).parents[1] / "go"), "build", "-o", client, "./growth")
     for work, smaller in GROWTH.items():
-        steps = []
-        for size in (smaller, 10 * smaller):
+        for group, size in (("at N", smaller), ("at 10 N", 10 * smaller)):
             with Cluster(server, [host]).running() as cluster:
                 lines = host.run(client, work, str(size), cluster.endpoints[0], str(cluster.pids[0])).splitlines()
-            steps.append([Figure(f"{line.partition(' ')[2]} | {size:,}", float(line.split()[0])) for line in lines])
-        for pair in zip(*steps, strict=True):
-            yield from pair
+            for seconds, step in (line.split(" ", 1) for line in lines):
+                yield Figure(f"{step} | {smaller:,}", float(seconds), group=group)
 
 
 def restart(server: Server, stack: ExitStack) -> Figures:
     cluster = stack.enter_context(control_plane.cluster_with_tls(server))
-    control_plane.bench(cluster, 100_000, "--seconds=10ms", "--warmup=1ms", "--compaction-interval=0")
+    options = "--seconds=10ms", "--warmup=1ms", "--compaction-interval=0"
+    # An overloaded server fails the command after the objects are loaded, but there is a report then.
+    if not subprocess.run(control_plane.command(cluster, 100_000, *options), stdout=subprocess.PIPE).stdout:
+        raise RuntimeError(f"{server.name}: the objects could not be loaded")
     follower = (cluster.leader() + 1) % 3
     get = partial(cluster.http, follower, "/v3/kv/range", {"key": "a2V5"})
     wait_for("the follower", get)
@@ -261,7 +262,7 @@ def restart(server: Server, stack: ExitStack) -> Figures:
         start = time.monotonic()
         cluster.start(follower)
         wait_for("a get at the follower", get)
-        yield Figure("a killed follower answers a linearizable get again, s", time.monotonic() - start)
+        yield Figure("A killed follower answers a linearizable get again after", time.monotonic() - start, unit="s")
 
 
 class Table(NamedTuple):
@@ -269,50 +270,42 @@ class Table(NamedTuple):
     heading: str
     needs: str = "true"  # A shell command that fails if the table cannot be measured.
     repetitions: int = REPETITIONS
+    ratio: str = "{} ÷ etcd"  # The heading of that column, if the table has it.
 
 
 NAMESPACES = "unshare --net ip tuntap add mode tun"
 TABLES = {
-    "requests": Table(requests, "work | clients | figure"),
-    "slow-disk": Table(slow_disk, "work | clients | figure", f"{SLOW_DISK} true"),
+    "requests": Table(requests, "work | clients", ratio="ratio"),
+    "etcd-benchmark": Table(
+        partial(etcd_benchmark.measure, float(os.environ.get("DURATION") or 3)),
+        "work | clients",
+        "go version",
+        ratio="ratio",
+    ),
+    "slow-disk": Table(slow_disk, "clients", f"{SLOW_DISK} true"),
     "distant": Table(distant, "work | figure", NAMESPACES),
-    "loss": Table(loss, "figure", NAMESPACES),
-    "written": Table(written, "figure", "mkfs.ext4 -V && losetup --find", repetitions=1),
-    "takeover": Table(takeover, "etcd's database | figure", repetitions=1),
-    "growth": Table(growth, "CPU time, s | N", "go version", repetitions=1),
-    "restart": Table(restart, "figure", "openssl version", repetitions=1),
+    "loss": Table(loss, "work | figure", NAMESPACES),
+    "written": Table(written, "bytes per put", "mkfs.ext4 -V && losetup --find", repetitions=1),
+    "takeover": Table(takeover, "etcd's database", repetitions=1, ratio=""),
+    "growth": Table(growth, "CPU time, s | N", "go version", repetitions=1, ratio=""),
+    "restart": Table(restart, "", "openssl version", repetitions=1),
 }
-NEEDS = {**{name: table.needs for name, table in TABLES.items()}, "kubernetes": "openssl version"}
-
-
-def cell(value: float) -> str:
-    return f"{value:,.0f}" if value >= 100 or isinstance(value, int) else f"{value:.{1 if value >= 1 else 2}f}"
+NEEDS = {name: table.needs for name, table in TABLES.items()} | dict.fromkeys(
+    ("kubernetes", "failover"), "openssl version"
+)
 
 
 def print_table(name: str, servers: list[Server]) -> None:
     table = TABLES[name]
-    rows: dict[str, list[list[Figure]]] = {}
+    measured: list[list[Figure]] = [[] for _ in servers]
     for repetition in range(table.repetitions):
-        for column, server in enumerate(servers):
+        for server, own in zip(servers, measured, strict=True):
             print(f"{name}, repetition {repetition + 1}: {server.name}", file=sys.stderr)
             with ExitStack() as stack, closing(table.measure(server, stack)) as figures:
-                for figure in figures:
-                    rows.setdefault(figure.label, [[] for _ in servers])[column].append(figure)
-    print(f"\n{name}:\n\n| {table.heading} |", *(f"{s.name} |" for s in servers), f"{servers[1].name} ÷ etcd | limit |")
-    print(
-        "|"
-        + "".join("--:|" if word in ("clients", "N") else "---|" for word in table.heading.split(" | "))
-        + "--:|" * (len(servers) + 2)
-    )
-    for label, columns in rows.items():
-        values = [figures[0].combine([figure.value for figure in figures]) for figures in columns]
-        limits = [figure.limit for figures in columns for figure in figures if figure.limit]
-        cells = [
-            *map(cell, values),
-            f"{values[1] / values[0]:.2f}" if columns[0][0].combine is not sum and values[0] else "",
-            cell(median(limits)) if limits else "",
-        ]
-        print(f"| {label} | {' | '.join(cells)} |", flush=True)
+                own += figures
+    print(f"\n{name}:\n")
+    print_figures(table.heading, table.ratio.format(servers[1].name), [server.name for server in servers], measured)
+    sys.stdout.flush()
 
 
 def main() -> None:
@@ -333,6 +326,8 @@ def main() -> None:
             sys.exit(f"WORKS: {work!r} is not WORKLOAD:CLIENTS; the workloads are: {' '.join(WORKLOADS)}")
     if HOSTS and (len(HOSTS) != 3 or len(set(HOSTS)) != 3):
         sys.exit(f"HOSTS: {','.join(HOSTS)} are not three different machines")
+    nodes = parse_sizes("NODES", "2500 5000 10000 25000 50000 100000", servers)
+    failover_nodes = parse_sizes("FAILOVER_NODES", "2500", servers)
     has_skipped = False
     for name in chosen or NEEDS:
         failed, output = subprocess.getstatusoutput(NEEDS[name])
@@ -344,7 +339,9 @@ def main() -> None:
             print(f"SKIPPED: {name}: {output}", file=sys.stderr)
             has_skipped = True
         elif name == "kubernetes":
-            control_plane.print_table(servers, NODES, positive("WINDOW", 120), os.environ.get("CHART", ""))
+            sizes.print_kubernetes(nodes, REPETITIONS, positive("WINDOW", 120))
+        elif name == "failover":
+            sizes.print_failover(failover_nodes, REPETITIONS)
         else:
             print_table(name, servers)
     sys.exit(1 if chosen and has_skipped else 0)
