@@ -1,0 +1,93 @@
+"""Checks that the README's first table and its chart have the figures of docs/operators/performance.md.
+
+With `--write`, regenerates both from that page.
+"""
+
+import argparse
+import re
+import sys
+from collections.abc import Callable
+from pathlib import Path
+
+import chart
+import markdown
+from sizes import LATENCIES, LATENCY_MAX_MS, holds, is_served, largest, nodes_of
+
+ROOT = Path(__file__).resolve().parents[3]
+PAGE, README, CHART = "docs/operators/performance.md", "README.md", "docs/images/kubernetes.svg"
+
+
+def row(label: str, best: Callable[[list[float]], float], figure: Callable[[str], float], unit: str = "") -> str:
+    """The better figure is bold."""
+    values = [figure("etcd"), figure("Driftless")]
+    cells = [f"{value:,.0f}{unit}" for value in values]
+    if cells[0] != cells[1]:
+        cells[values.index(best(values))] = f"**{best(values):,.0f}{unit}**"
+    return markdown.row([label, *cells]) + "\n"
+
+
+def rows(page: str) -> list[str]:
+    sizes = markdown.find_table(page, LATENCIES[0])
+    failovers = {(it["server"], nodes_of(it)): it for it in markdown.find_table(page, "slowest event, ms")}
+    requests = {(it["work"], it["clients"]): it for it in markdown.find_table(page, "CPU time per request, µs: etcd")}
+    nodes = min(nodes for _, nodes in failovers)
+
+    def pause(server: str) -> float:
+        return markdown.numbers(failovers[server, nodes]["longest pause, ms"])[0]
+
+    def rate(work: str) -> Callable[[str], float]:
+        return lambda server: markdown.numbers(requests[work, "256"][f"requests per second: {server}"])[0]
+
+    def memory(server: str) -> float:
+        found = re.search(rf"With all keys written, .*?([\d,.]+) MiB (of memory )?with {server}", page)
+        if not found:
+            raise LookupError(f"there is no line 'With all keys written, … MiB with {server}'")
+        return markdown.numbers(found[1])[0]
+
+    within = f"nodes of a generated Kubernetes workload, with 99% of writes and events under {LATENCY_MAX_MS} ms"
+    return [
+        row(within, max, lambda server: largest(sizes, server, holds)),
+        row("nodes of that workload, without an error", max, lambda server: largest(sizes, server, is_served)),
+        row(f"pause of writes after the leader is killed, {nodes:,} nodes", min, pause, " ms"),
+        row("puts per second, 256 clients", max, rate("put")),
+        row("linearizable gets per second, 256 clients", max, rate("linearizable get")),
+        row("memory of the leader, 100,000 keys", min, memory, " MiB"),
+    ]
+
+
+def generate(page: str, readme: str) -> dict[str, str]:
+    sizes = markdown.find_table(page, LATENCIES[0])
+    description = (
+        f"The latency of a generated Kubernetes workload is under {LATENCY_MAX_MS} ms "
+        f"at {largest(sizes, 'etcd', holds):,} nodes with etcd, "
+        f"and at {largest(sizes, 'Driftless', holds):,} with Driftless"
+    )
+    for pattern, text in (
+        (r"(\| Driftless \|\n\|---\|--:\|--:\|\n)(?:\|.*\n)+", "".join(rows(page))),
+        (rf'(<img src="{CHART}"[^>]* alt=")[^"]*', description),
+    ):
+        readme, count = re.subn(pattern, rf"\g<1>{text}", readme, count=1)
+        if not count:
+            sys.exit(f"{README}: nothing matches {pattern}")
+    return {README: readme, CHART: chart.draw(sizes)}
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--write", action="store_true")
+    should_write = parser.parse_args().write
+    try:
+        files = generate((ROOT / PAGE).read_text(), (ROOT / README).read_text())
+    except KeyError as error:
+        sys.exit(f"{PAGE}: a table lacks the row or column {error}")
+    except LookupError as error:
+        sys.exit(f"{PAGE}: {error}")
+    stale = [name for name, text in files.items() if (ROOT / name).read_text() != text]
+    if stale and not should_write:
+        sys.exit(f"{' and '.join(stale)}: the figures differ from {PAGE}; run `python3 -B {sys.argv[0]} --write`")
+    for name in stale:
+        (ROOT / name).write_text(files[name])
+
+
+if __name__ == "__main__":
+    main()
