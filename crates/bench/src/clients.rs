@@ -108,7 +108,7 @@ impl Client {
             results.borrow_mut().count(sent_at, answer);
             if let Some(error) = error.filter(|_| !is_finishing.get()) {
                 sleep(PAUSE_AFTER_ERROR).await;
-                self.connection.reconnect(error).await;
+                self.connection.log_in_again(error).await;
             }
         }
         Ok(())

@@ -13,8 +13,10 @@ use http::uri::Scheme;
 use http::{HeaderMap, HeaderValue, Request, Uri, header};
 use prost::Message;
 use std::cell::RefCell;
+use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::time::Duration;
+use tokio::sync::Mutex;
 use tokio::time::timeout;
 use tonic::{Code, Status};
 
@@ -29,12 +31,15 @@ pub(super) const RANGE: &str = "/etcdserverpb.KV/Range";
 /// Large enough for every reply of a benchmark.
 const WINDOW_BYTES: u32 = 16 << 20;
 
-/// One TCP connection to a member. If it breaks, calls fail until [`Self::reconnect`] has
-/// reconnected. It is used by one thread.
+/// One TCP connection to a member. If it breaks, the calls in progress fail, and later ones connect
+/// again. It is used by one thread.
 pub(super) struct Connection {
-    endpoint: Endpoint,
+    /// The member that is connected, and then those to which the connection fails over.
+    endpoints: RefCell<VecDeque<Endpoint>>,
     connector: Connector,
     requests: RefCell<SendRequest<Bytes>>,
+    /// Held by the call that connects again.
+    connecting: Mutex<()>,
     token: RefCell<Option<HeaderValue>>,
 }
 
@@ -46,26 +51,49 @@ impl Connection {
         let unreachable = |reason| BenchError::Unreachable { endpoint: endpoint.clone(), reason };
         let requests = open(endpoint, connector, REQUEST_TIMEOUT).await.map_err(unreachable)?;
         let token = token(endpoint, connector, REQUEST_TIMEOUT).await.map_err(unreachable)?;
-        let (requests, token) = (RefCell::new(requests), RefCell::new(token));
-        Ok(Self { endpoint: endpoint.clone(), connector: connector.clone(), requests, token })
+        Ok(Self {
+            endpoints: RefCell::new([endpoint.clone()].into()),
+            connector: connector.clone(),
+            requests: RefCell::new(requests),
+            connecting: Mutex::new(()),
+            token: RefCell::new(token),
+        })
     }
 
-    /// After `error`, reconnects if the connection is broken, and replaces a token that was refused.
-    pub(super) async fn reconnect(&self, error: Code) {
-        let within = REQUEST_TIMEOUT;
+    /// If the connection breaks, it tries these members in turn.
+    pub(super) fn fail_over_to(&self, others: impl Iterator<Item = Endpoint>) {
+        self.endpoints.borrow_mut().extend(others);
+    }
+
+    /// After `error`, replaces a token that was refused.
+    pub(super) async fn log_in_again(&self, error: Code) {
+        let endpoint = self.endpoints.borrow()[0].clone();
         // A token from before a change of the users is an invalid argument.
         if matches!(error, Code::Unauthenticated | Code::InvalidArgument)
-            && let Ok(token) = token(&self.endpoint, &self.connector, within).await
+            && let Ok(token) = token(&endpoint, &self.connector, REQUEST_TIMEOUT).await
         {
             self.token.replace(token);
         }
+    }
+
+    /// The connection, unless it is broken.
+    async fn ready(&self) -> Option<SendRequest<Bytes>> {
         let mut requests = self.requests.borrow().clone();
-        if poll_fn(|context| requests.poll_ready(context)).await.is_ok() {
-            return;
+        poll_fn(|context| requests.poll_ready(context)).await.ok().map(|()| requests)
+    }
+
+    /// Replaces the broken connection with one to the next member, unless another call has done so.
+    async fn reconnect(&self) -> Result<SendRequest<Bytes>, Status> {
+        let _connecting = self.connecting.lock().await;
+        if let Some(requests) = self.ready().await {
+            return Ok(requests);
         }
-        if let Ok(requests) = open(&self.endpoint, &self.connector, within).await {
-            self.requests.replace(requests);
-        }
+        self.endpoints.borrow_mut().rotate_left(1);
+        let endpoint = self.endpoints.borrow()[0].clone();
+        let opened = open(&endpoint, &self.connector, REQUEST_TIMEOUT).await;
+        let requests = opened.map_err(Status::unavailable)?;
+        self.requests.replace(requests.clone());
+        Ok(requests)
     }
 
     /// Calls the unary method at `path`.
@@ -92,11 +120,16 @@ impl Connection {
         message: &impl Message,
         is_last: bool,
     ) -> Result<Responses, Status> {
-        let mut requests = self.requests.borrow().clone();
-        poll_fn(|context| requests.poll_ready(context)).await.map_err(broken)?;
-        let uses_tls = self.connector.uses_tls(&self.endpoint);
-        let scheme = if uses_tls { Scheme::HTTPS } else { Scheme::HTTP };
-        let uri = Uri::builder().scheme(scheme).authority(self.endpoint.as_str());
+        let mut requests = match self.ready().await {
+            Some(requests) => requests,
+            None => Box::pin(self.reconnect()).await?,
+        };
+        let uri = {
+            let endpoint = &self.endpoints.borrow()[0];
+            let uses_tls = self.connector.uses_tls(endpoint);
+            let scheme = if uses_tls { Scheme::HTTPS } else { Scheme::HTTP };
+            Uri::builder().scheme(scheme).authority(endpoint.as_str())
+        };
         let mut request = Request::post(uri.path_and_query(path).build().map_err(internal)?)
             .header(header::CONTENT_TYPE, "application/grpc")
             .header(header::TE, "trailers")

@@ -26,6 +26,12 @@ impl CpuTimes {
         let used = self.0.iter().zip(&before.0);
         used.map(|((pid, now), (_, then))| (*pid, now.saturating_sub(*then))).collect()
     }
+
+    /// The total CPU time since these values, of the processes that still exist.
+    pub(crate) fn used_by_survivors(&self) -> Duration {
+        let used = |&(pid, then)| Some(Self::read(&[pid]).ok()?.0[0].1.saturating_sub(then));
+        self.0.iter().filter_map(used).sum()
+    }
 }
 
 /// The CPU time that each thread of some processes has used, by its ID.

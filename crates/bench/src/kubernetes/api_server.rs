@@ -1,11 +1,10 @@
 //! The requests of one API server. They have the form of those of kube-apiserver 1.34.
 
 use super::objects::Resource;
-use crate::BenchError;
 use crate::connection::Connection;
+use crate::{BenchError, Load};
 use bytes::Bytes;
 use driftless_api::{self as pb, request_op::Request, response_op::Response};
-use driftless_client::{Connector, Endpoint};
 use std::time::Duration;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
@@ -33,13 +32,16 @@ struct EventLease {
 }
 
 impl ApiServer {
-    pub(super) async fn connect(
-        endpoint: &Endpoint,
-        connector: &Connector,
-    ) -> Result<Self, BenchError> {
+    /// Connects to the endpoint with this number, modulo their count. It fails over to the next ones.
+    pub(super) async fn connect(load: &Load, number: usize) -> Result<Self, BenchError> {
+        let Load { endpoints, connector, .. } = load;
         let mut connections = Vec::new();
         for _ in Resource::ALL {
-            connections.push(Connection::open(endpoint, connector).await?);
+            let connection =
+                Connection::open(&endpoints[number % endpoints.len()], connector).await?;
+            let others = endpoints.iter().cycle().skip(number + 1).take(endpoints.len() - 1);
+            connection.fail_over_to(others.cloned());
+            connections.push(connection);
         }
         Ok(Self { connections, leases: Mutex::default() })
     }

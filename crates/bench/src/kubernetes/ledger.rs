@@ -19,6 +19,10 @@ pub struct Outcome {
     pub events_us: Histogram<u64>,
     /// The latencies of the pages of lists.
     pub pages_us: Histogram<u64>,
+    /// The number of writes that have failed.
+    pub failed_writes: u64,
+    /// The longest time in which no write was acknowledged.
+    pub longest_pause: Duration,
     /// The number of compactions.
     pub compactions: u64,
     /// How often each error occurred, including in the warm-up.
@@ -30,6 +34,8 @@ pub struct Outcome {
     pub wrong_answers: u64,
     /// The CPU time of all processes in `Load::pids`, and of their busiest thread.
     pub cpu: Option<(Duration, Duration)>,
+    /// The CPU time of this process.
+    pub generator_cpu: Duration,
 }
 
 pub(super) struct Ledger {
@@ -37,6 +43,8 @@ pub(super) struct Ledger {
     measured: Range<Instant>,
     /// The writes whose acknowledgement or events are missing, by revision.
     open: BTreeMap<i64, Write>,
+    /// When the last write was acknowledged, within the measurement.
+    acknowledged: Instant,
     outcome: Outcome,
 }
 
@@ -53,13 +61,16 @@ impl Ledger {
             writes_us: new_histogram(),
             events_us: new_histogram(),
             pages_us: new_histogram(),
+            failed_writes: 0,
+            longest_pause: Duration::ZERO,
             compactions: 0,
             errors: BTreeMap::new(),
             missing_events: 0,
             wrong_answers: 0,
             cpu: None,
+            generator_cpu: Duration::ZERO,
         };
-        Self { measured, open: BTreeMap::new(), outcome }
+        Self { acknowledged: measured.start, measured, open: BTreeMap::new(), outcome }
     }
 
     pub(super) fn writes(&self) -> u64 {
@@ -70,11 +81,21 @@ impl Ledger {
         if self.measured.contains(&due) {
             let took_us = if result.is_ok() { micros(due, now) } else { LATENCY_US_MAX };
             self.outcome.writes_us.saturating_record(took_us);
+            self.outcome.failed_writes += u64::from(result.is_err());
         }
         match result {
-            Ok(revision) => self.update(*revision, |write| write.due = Some(due)),
+            Ok(revision) => {
+                self.end_pause(now);
+                self.update(*revision, |write| write.due = Some(due));
+            }
             Err(status) => self.failed(status),
         }
+    }
+
+    fn end_pause(&mut self, now: Instant) {
+        let now = now.clamp(self.measured.start, self.measured.end);
+        let pause = now - std::mem::replace(&mut self.acknowledged, now);
+        self.outcome.longest_pause = self.outcome.longest_pause.max(pause);
     }
 
     /// A watcher of `server` has received an event. `seen` is the revision of its last one.
@@ -133,6 +154,7 @@ impl Ledger {
 
     /// A missing event counts as a minute.
     pub(super) fn close(mut self) -> Outcome {
+        self.end_pause(self.measured.end);
         let missing_events = self.missing_events();
         (0..missing_events).for_each(|_| self.outcome.events_us.saturating_record(LATENCY_US_MAX));
         Outcome { missing_events, ..self.outcome }

@@ -79,8 +79,8 @@ async fn measure(
 ) -> Result<Outcome, BenchError> {
     CpuTimes::read(&load.pids)?;
     let mut servers = Vec::new();
-    for endpoint in load.endpoints.iter().cycle().take(API_SERVERS) {
-        servers.push(ApiServer::connect(endpoint, &load.connector).await?);
+    for number in 0..API_SERVERS {
+        servers.push(ApiServer::connect(load, number).await?);
     }
     let objects = Objects::new(&load.key_prefix, plane.nodes as usize);
     let ledger = RefCell::new(Ledger::new(Instant::now()..Instant::now()));
@@ -103,6 +103,7 @@ async fn measure(
     let mut schedule = Schedule { start, nodes: plane.nodes, leases: 0, pods: 0 };
     schedule.send_until(begin, &world, tasks).await;
     let (cpu, threads) = (CpuTimes::read(&load.pids)?, ThreadTimes::read(&load.pids));
+    let own_cpu = CpuTimes::read(&[std::process::id()]).unwrap_or_default();
     while Instant::now() < end {
         schedule
             .send_until(end.min(Instant::now() + Duration::from_millis(200)), &world, tasks)
@@ -110,7 +111,7 @@ async fn measure(
         let answered = world.ledger.borrow().writes();
         on_progress(Stage::Measuring { elapsed: begin.elapsed(), answered });
     }
-    let cpu = CpuTimes::read(&load.pids)?.since(&cpu).iter().map(|(_, used)| *used).sum();
+    let (cpu, generator_cpu) = (cpu.used_by_survivors(), own_cpu.used_by_survivors());
     let busiest_thread = ThreadTimes::read(&load.pids).busiest_since(&threads);
     // This thread may have fallen behind. The requests that were due count nevertheless.
     schedule.send_until(end, &world, tasks).await;
@@ -128,7 +129,7 @@ async fn measure(
     for server in &world.servers {
         server.revoke_leases().await;
     }
-    Ok(Outcome { cpu: busiest_thread.map(|busiest| (cpu, busiest)), ..outcome })
+    Ok(Outcome { cpu: busiest_thread.map(|busiest| (cpu, busiest)), generator_cpu, ..outcome })
 }
 
 /// Writes the lease of each node, and its pods.

@@ -160,7 +160,7 @@ impl World {
             Err(status) => {
                 self.servers[server % API_SERVERS]
                     .connection(resource)
-                    .reconnect(status.code())
+                    .log_in_again(status.code())
                     .await;
             }
         }

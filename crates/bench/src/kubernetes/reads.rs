@@ -30,7 +30,7 @@ impl World {
                 seen = self.revision.get();
             }
             sleep(PAUSE_AFTER_ERROR).await;
-            connection.reconnect(error.code()).await;
+            connection.log_in_again(error.code()).await;
         }
     }
 

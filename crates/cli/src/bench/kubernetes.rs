@@ -53,6 +53,7 @@ pub(super) fn print_report(
     let cpu_us = outcome
         .cpu
         .map(|(all, thread)| [all, thread].map(|it| it.as_micros() as f64 / writes.max(1.0)));
+    let generator_us = outcome.generator_cpu.as_micros() as f64 / writes.max(1.0);
     if json {
         let mut object = json!({
             "workload": "kubernetes",
@@ -62,6 +63,9 @@ pub(super) fn print_report(
             "writes": latencies_json(writes_us),
             "events": latencies_json(events_us),
             "pages": latencies_json(pages_us),
+            "failed_writes": outcome.failed_writes,
+            "longest_pause_us": outcome.longest_pause.as_micros() as u64,
+            "generator_cpu_us_per_write": generator_us,
             "compactions": outcome.compactions,
             "errors": outcome.errors.values().sum::<u64>(),
             "missing_events": missing_events,
@@ -76,6 +80,7 @@ pub(super) fn print_report(
         let mut table = Table::without_headings();
         let mut row = |name: &str, value: String| table.row([name.to_owned(), value]);
         row("rate", format!("{:.0} writes/s", writes / seconds));
+        row("longest pause", format!("{} ms", outcome.longest_pause.as_millis()));
         row("compactions", outcome.compactions.to_string());
         row(
             "watches",
@@ -87,6 +92,7 @@ pub(super) fn print_report(
                 format!("{all:.1} µs per write, {thread:.1} µs in the busiest thread"),
             );
         }
+        row("generator CPU", format!("{generator_us:.1} µs per write"));
         for (error, count) in &outcome.errors {
             row("FAILED", format!("{count} times: {error}"));
         }

@@ -66,3 +66,27 @@ fn the_kubernetes_workload_checks_its_events_and_spares_other_keys() {
         assert!(failed(&client.run(wrong), 2).contains("--nodes"));
     }
 }
+
+#[test]
+fn the_api_servers_of_the_kubernetes_workload_fail_over() {
+    let mut cluster = Cluster::of_three();
+    let bench = ["bench", "kubernetes", "--nodes=400", "--seconds=4", "--warmup=1ms", "--json"];
+    let mut running =
+        cluster.client().spawn(&[&bench[..], &["--keep-keys", "--timeout=1m"]].concat());
+    // The first event is written after all keys are loaded.
+    let keys = ["get", "--prefix", "bench/", "--count"];
+    eventually("it measures", || {
+        (cluster.exec(&keys).trim().parse::<u64>().unwrap() > 4_400).then_some(())
+    });
+    cluster.kill(&cluster.leader());
+    assert!(running.ended().success(), "{:?}", running.output);
+    let lines = running.output.iter().skip_while(|line| !line.starts_with('{'));
+    let text: String = lines.cloned().collect();
+    let mut values = serde_json::Deserializer::from_str(&text).into_iter::<serde_json::Value>();
+    let report = values.next().unwrap().unwrap();
+    assert_eq!(report["missing_events"], 0, "{report}");
+    assert!(
+        report["errors"].as_u64().unwrap() >= 3,
+        "the watches of an API server broke: {report}"
+    );
+}
