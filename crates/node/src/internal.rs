@@ -1,3 +1,4 @@
 //! The items for the other packages of Driftless. They may change in any version.
 
 pub use crate::node::member_changes::{Readmission, readmissions};
+pub use crate::node::snapshot_turns::is_saving_snapshot;

@@ -20,6 +20,8 @@
 //! - **Networks** are partitioned, break connections and lose packets. From
 //!   [`Plan::FIRST_DISTANT_SEED`] on, the members are far apart.
 //! - **State machines** are blocked for seconds, in the seeds from 900,000,000 to 999,999,999.
+//! - **Snapshots** take so long that the members take turns, in the seeds from 800,000,000 to
+//!   899,999,999.
 //! - **Clocks** jump and drift.
 //! - **Disks** are slow, stalled, full, corrupted, wiped or restored from an old copy. They fail to
 //!   sync, or lose a write.

@@ -37,9 +37,7 @@ impl Node {
         }
         if self.is_witness() {
             self.compact_as_witness(actions);
-        } else if self.snapshots.due(&self.options, self.storage.space.is_low())
-            && self.knows_members()
-        {
+        } else if self.may_save_snapshot() && self.knows_members() {
             self.snapshots.begin_saving();
             let last = self.applier.applied();
             let membership = self.raft.log_terms().membership_at(last.index).clone();

@@ -43,6 +43,7 @@ impl Node {
                 actions.push(self.storage.append(
                     moment.now,
                     &persist,
+                    self.raft.last().index,
                     self.applier.applied().index,
                 ));
             }

@@ -102,14 +102,20 @@ impl Node {
         }
     }
 
-    /// Tells the Raft algorithm when the disk stalls and when it responds again.
+    /// Tells the Raft algorithm when the disk stalls and when it responds again. A leader keeps its
+    /// role while the disks of its followers are no better.
     pub(super) fn check_disk_stall(&mut self, moment: Moment, actions: &mut Vec<Action>) {
-        if let Some(input) = self.storage.stalls.disk(moment.now) {
-            let is_stalled = input == Input::DiskStalled;
+        if let Some(is_stalled) = self.storage.stalls.update(moment.now) {
             actions.push(Action::Report(Report::Disk { is_stalled }));
-            if self.could_lead() {
-                self.step(moment, input, actions);
-            }
+            self.allow_leading(moment, actions);
+        }
+        let (raft, members) = (&self.raft, self.raft.membership());
+        let is_stored = |index| {
+            let mut heirs = raft.followers().filter(|(id, _)| members.may_lead(*id));
+            raft.role() != Role::Leader || heirs.any(|(_, it)| it.match_index() >= index)
+        };
+        if self.storage.stalls.gives_up(moment.now, is_stored) && self.could_lead() {
+            self.step(moment, Input::DiskStalled, actions);
         }
     }
 }

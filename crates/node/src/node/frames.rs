@@ -7,6 +7,7 @@ use crate::node::Node;
 use crate::peers::LinkChange;
 use crate::peers::dialling::MembershipView;
 use crate::port::{Action, FrameFault, LinkId, SnapshotChunk};
+use crate::snapshots::turns::Claim;
 use crate::snapshots::{ChunkAck, ChunkSender};
 use bytes::Bytes;
 use driftless_codec::frame::{ForwardRefusal, Setup};
@@ -122,6 +123,9 @@ impl Node {
             PeerFrame::ChangeAnswer { request, answer } => {
                 if let Some(probe) = ApplyProbe::of(request, answer) {
                     return self.on_apply_probe(moment, peer, probe, actions);
+                }
+                if let Some(claim) = Claim::of(request, answer) {
+                    return self.turns.received(moment.now, peer, claim);
                 }
                 let applied = self.applier.applied().index;
                 actions.extend(self.changes.on_reply(moment.now, applied, request, answer));

@@ -17,6 +17,7 @@ mod log_repair;
 pub(crate) mod machine_port;
 pub(crate) mod member_changes;
 mod slow_apply;
+pub(crate) mod snapshot_turns;
 mod snapshots;
 mod steps;
 mod waits;
@@ -41,6 +42,7 @@ use crate::replication::Replication;
 use crate::requests::{Requests, refuse, refuse_all};
 use crate::retry::HOUSEKEEPING_US;
 use crate::snapshots::Snapshots;
+use crate::snapshots::turns::Turns;
 use crate::storage::Storage;
 use crate::storage::log_repair::can_be_repaired;
 use crate::timekeeper::Timekeeper;
@@ -70,6 +72,7 @@ pub struct Node {
     changes: Changes,
     applier: Applier,
     snapshots: Snapshots,
+    turns: Turns,
     comparer: Comparer,
     timekeeper: Timekeeper,
     elections: Elections,
@@ -170,6 +173,7 @@ impl Node {
             changes: Changes::new(moment.random.rotate_left(48), committed_at_start),
             applier: Applier::new(applied, sessions, applied_members),
             snapshots,
+            turns: Turns::new(&options.raft),
             comparer: Comparer::default(),
             timekeeper: Timekeeper::default(),
             elections: Elections::default(),
@@ -287,6 +291,7 @@ impl Node {
             }
             self.serve_reads(actions);
         }
+        self.take_turns(moment.now, actions);
         self.watch_apply(moment, actions);
         let idle = self.requests.is_idle()
             && self.changes.is_idle()
@@ -300,6 +305,7 @@ impl Node {
             && !self.yields_while_blocked
             && !self.storage.space.is_yielding()
             && self.snapshots.is_idle()
+            && self.turns.is_idle()
             && (self.requests.proposals.session().is_some() || self.is_witness());
         if idle {
             self.lifecycle.housekeeping_at = None;

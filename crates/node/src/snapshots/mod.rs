@@ -1,6 +1,7 @@
 //! Snapshots: when they are taken, and the state of their transfers (Figure 13, chunk by chunk).
 
 pub(crate) mod snapshot_port;
+pub(crate) mod turns;
 mod window;
 
 use crate::port::{NodeOptions, SnapshotChunk};
@@ -22,6 +23,8 @@ const LOW_SPACE_FACTOR: u64 = 16;
 /// `SMALL_STATE_BYTES`.
 const AMPLIFICATION_MAX: u64 = 2;
 const SMALL_STATE_BYTES: u64 = 16 << 20;
+/// A snapshot is postponed until this many times the usual entries are applied, at most.
+const POSTPONED_MAX: u64 = 2;
 /// The bytes that an entry counts besides its payload. They limit the entries that a restart
 /// applies.
 const ENTRY_BYTES: u64 = 128;
@@ -223,38 +226,53 @@ impl Snapshots {
         self.demanded > Index(0) && !self.covers(self.demanded)
     }
 
-    /// Whether to take a snapshot now.
+    /// Whether to take a snapshot, at once or in this member's turn.
     pub(crate) fn due(&self, options: &NodeOptions, low_space: bool) -> bool {
+        // Wait longer during a transfer, which reads the current snapshot. A new one would delay
+        // the transfer, or make it start again.
+        let intervals = if self.sending.is_empty() { 1 } else { POSTPONED_MAX };
+        let enough = self.are_intervals_over(options, intervals, 1) && self.is_in_proportion(1);
+        !self.saving && !self.is_paused() && (enough || self.is_needed(low_space))
+    }
+
+    /// Whether a snapshot that is due can wait for this member's turn.
+    pub(crate) fn can_wait(&self, options: &NodeOptions, low_space: bool) -> bool {
+        let is_overdue = self.are_intervals_over(options, POSTPONED_MAX, 1)
+            && self.is_in_proportion(POSTPONED_MAX);
+        !is_overdue && !self.is_needed(low_space)
+    }
+
+    pub(crate) fn is_large(&self) -> bool {
+        self.state_bytes > SMALL_STATE_BYTES
+    }
+
+    /// Whether the disk, a follower or the application needs a snapshot.
+    fn is_needed(&self, low_space: bool) -> bool {
         // On a full disk, deletions free space in the state machine. Only a snapshot frees it on
         // disk.
         let may_shrink = self.entries_since > 0 && (low_space || self.is_wanted_by_log);
-        let may = !self.saving && !self.is_paused();
-        let enough = may_shrink || (self.is_interval_over(options, 1) && self.is_in_proportion());
-        may && (enough || self.newest_is_lost || self.wanted || self.is_demanded())
+        may_shrink || self.newest_is_lost || self.wanted || self.is_demanded()
     }
 
-    /// Whether the entries since the last snapshot justify writing the whole state. A failed snapshot has
-    /// reset their counts.
-    fn is_in_proportion(&self) -> bool {
+    /// Whether the entries since the last snapshot justify writing the whole state this many `times`. A
+    /// failed snapshot has reset their counts.
+    fn is_in_proportion(&self, times: u64) -> bool {
         let log_bytes =
             self.bytes_since.saturating_add(self.entries_since.saturating_mul(ENTRY_BYTES));
         let state_bytes = self.state_bytes.saturating_sub(SMALL_STATE_BYTES);
-        self.failures > 0 || log_bytes >= state_bytes / AMPLIFICATION_MAX
+        self.failures > 0 || log_bytes / times >= state_bytes / AMPLIFICATION_MAX
     }
 
     /// Whether a witness should compact its log now, which costs a record.
     pub(crate) fn due_as_witness(&self, options: &NodeOptions, low_space: bool) -> bool {
-        self.is_interval_over(options, if low_space { LOW_SPACE_FACTOR } else { 1 })
+        self.are_intervals_over(options, 1, if low_space { LOW_SPACE_FACTOR } else { 1 })
     }
 
     /// Whether enough entries were applied since the last snapshot: the configured number or
-    /// size, divided by `part`.
-    fn is_interval_over(&self, options: &NodeOptions, part: u64) -> bool {
-        // Wait longer during a transfer, which reads the current snapshot. A new one would delay
-        // the transfer, or make it start again.
-        let factor = if self.sending.is_empty() { 1 } else { 2 };
+    /// size, multiplied by `intervals` and divided by `part`.
+    fn are_intervals_over(&self, options: &NodeOptions, intervals: u64, part: u64) -> bool {
         let is_reached =
-            |since: u64, every: u64| since.saturating_mul(part) >= every.saturating_mul(factor);
+            |since: u64, every: u64| since.saturating_mul(part) >= every.saturating_mul(intervals);
         is_reached(self.bytes_since, options.snapshot_every_bytes)
             || is_reached(self.entries_since, options.snapshot_every_entries)
     }

@@ -54,10 +54,17 @@ impl Storage {
         }
     }
 
-    /// Returns the job that makes `persist` durable. `applied` is the last applied index.
-    pub(crate) fn append(&mut self, now: Time, persist: &Persist, applied: Index) -> Action {
+    /// Returns the job that makes `persist` durable. The log then ends at `last`, and is applied up to
+    /// `applied`.
+    pub(crate) fn append(
+        &mut self,
+        now: Time,
+        persist: &Persist,
+        last: Index,
+        applied: Index,
+    ) -> Action {
         let ticket = persist.ticket;
-        self.stalls.submitted(ticket, now);
+        self.stalls.submitted(ticket, now, last);
         let record = self.payloads.record(persist, applied);
         self.space.begin_append(ticket, &record);
         Action::Log(LogJob::Append { ticket, record })

@@ -1,7 +1,7 @@
 //! Detects from the times of events whether the disk has stalled, and whether the process was
 //! paused.
 
-use driftless_raft::{Input, Ticket, Time};
+use driftless_raft::{Index, Ticket, Time};
 use std::collections::VecDeque;
 
 #[cfg(test)]
@@ -10,6 +10,12 @@ mod tests;
 /// The disk has stalled if it does not respond within an election timeout divided by this number.
 /// A leader then has time to hand over before the others miss its heartbeats.
 const STALLED_AFTER: u64 = 2;
+/// A follower keeps up if it has stored the entries that are older than an election timeout divided
+/// by this number. A stalled leader looks for such a follower at the same interval.
+const KEEPS_UP_WITHIN: u64 = 4;
+/// After this many election timeouts, a stalled leader gives up in any case. Its followers may be
+/// behind only because they need entries from its disk.
+const STALLED_TIMEOUTS_MAX: u64 = 5;
 /// The process was paused if a deadline is handled too late by more than an election timeout
 /// divided by this number.
 const PAUSED_AFTER: u64 = 4;
@@ -17,12 +23,30 @@ const PAUSED_AFTER: u64 = 4;
 #[derive(Debug)]
 pub(crate) struct StallDetector {
     election_timeout_us: u64,
-    /// Records that were handed to the log and are not durable yet, and when.
-    pending: VecDeque<(Ticket, Time)>,
+    /// The records that were handed to the log and are not durable yet.
+    pending: VecDeque<Pending>,
     is_stalled: bool,
+    /// Set while the disk stalls and this member has not given up the right to lead.
+    review: Option<Review>,
     last_event: Option<Time>,
     /// When the process continued after a pause.
     resumed_at: Option<Time>,
+}
+
+#[derive(Debug)]
+struct Pending {
+    ticket: Ticket,
+    submitted: Time,
+    /// The last entry of the log at that time.
+    last: Index,
+}
+
+/// The next decision whether a stalled member gives up.
+#[derive(Debug)]
+struct Review {
+    at: Time,
+    /// Whether no follower kept up at the previous one.
+    was_common: bool,
 }
 
 impl StallDetector {
@@ -31,41 +55,66 @@ impl StallDetector {
             election_timeout_us,
             pending: VecDeque::new(),
             is_stalled: false,
+            review: None,
             last_event: None,
             resumed_at: None,
         }
     }
 
-    /// A record was handed to the log.
-    pub(crate) fn submitted(&mut self, ticket: Ticket, now: Time) {
-        self.pending.push_back((ticket, now));
+    /// A record was handed to the log, whose last entry is then `last`.
+    pub(crate) fn submitted(&mut self, ticket: Ticket, now: Time, last: Index) {
+        self.pending.push_back(Pending { ticket, submitted: now, last });
     }
 
     /// The record with this ticket is durable, and all records before it.
     pub(crate) fn completed(&mut self, ticket: Ticket) {
-        while self.pending.front().is_some_and(|(submitted, _)| *submitted <= ticket) {
+        while self.pending.front().is_some_and(|oldest| oldest.ticket <= ticket) {
             self.pending.pop_front();
         }
     }
 
-    /// When the disk counts as stalled, if it does not respond before.
+    /// When the disk counts as stalled if it does not respond before, or when to review a stall.
     pub(crate) fn deadline(&self) -> Option<Time> {
-        let (_, submitted) = self.pending.front().filter(|_| !self.is_stalled)?;
-        Some(submitted.after(self.election_timeout_us / STALLED_AFTER))
+        if self.is_stalled {
+            return self.review.as_ref().map(|review| review.at);
+        }
+        Some(self.pending.front()?.submitted.after(self.election_timeout_us / STALLED_AFTER))
     }
 
     pub(crate) fn is_stalled(&self) -> bool {
         self.is_stalled
     }
 
-    /// Returns the input for the algorithm if the disk has stalled or recovered since the last
-    /// call.
-    pub(crate) fn disk(&mut self, now: Time) -> Option<Input> {
-        let after = self.election_timeout_us / STALLED_AFTER;
-        let is_stalled = self.pending.front().is_some_and(|(_, at)| now.since(*at) >= after);
-        let has_changed = std::mem::replace(&mut self.is_stalled, is_stalled) != is_stalled;
-        let input = if is_stalled { Input::DiskStalled } else { Input::DiskRecovered };
-        has_changed.then_some(input)
+    fn has_waited(&self, now: Time, for_us: u64) -> bool {
+        self.pending.front().is_some_and(|oldest| now.since(oldest.submitted) >= for_us)
+    }
+
+    /// Returns whether the disk is stalled, if that has changed since the last call.
+    pub(crate) fn update(&mut self, now: Time) -> Option<bool> {
+        let is_stalled = self.has_waited(now, self.election_timeout_us / STALLED_AFTER);
+        if std::mem::replace(&mut self.is_stalled, is_stalled) == is_stalled {
+            return None;
+        }
+        self.review = is_stalled.then_some(Review { at: now, was_common: false });
+        Some(is_stalled)
+    }
+
+    /// Returns true once in a stall, when another member should lead. `is_stored` says whether such a
+    /// member has an entry.
+    ///
+    /// If all disks stall, an election only adds to the pause. At the end of such a stall, one disk is
+    /// the first to respond. So a follower must then keep up in two reviews.
+    pub(crate) fn gives_up(&mut self, now: Time, is_stored: impl FnOnce(Index) -> bool) -> bool {
+        let Some(review) = self.review.take_if(|review| review.at <= now) else { return false };
+        let within_us = self.election_timeout_us / KEEPS_UP_WITHIN;
+        let older = self.pending.iter().take_while(|it| now.since(it.submitted) >= within_us);
+        let keeps_up = older.last().is_none_or(|newest| is_stored(newest.last));
+        let gives_up = keeps_up && !review.was_common
+            || self.has_waited(now, STALLED_TIMEOUTS_MAX * self.election_timeout_us);
+        if !gives_up {
+            self.review = Some(Review { at: now.after(within_us.max(1)), was_common: !keeps_up });
+        }
+        gives_up
     }
 
     /// Whether the process was paused before the event at `now`. `deadline` returns when the node

@@ -4,7 +4,7 @@ use crate::cluster::member::SnapshotWork;
 use crate::cluster::{Cluster, JobOutcome};
 use crate::engine::event::{SimEvent, ToNode};
 use crate::engine::network::Process;
-use crate::plan::Sabotage;
+use crate::plan::{Sabotage, slow_snapshots};
 use crate::property::{Breach, Property, ensure};
 use crate::random::hash_bytes;
 use crate::report::Situation;
@@ -119,7 +119,11 @@ impl<M: StateMachine> Cluster<'_, M> {
         let running = self.running(process);
         if !running.snapshot_busy && !running.snapshot_queue.is_empty() {
             running.snapshot_busy = true;
-            let takes_us = self.disk_us(process.member);
+            let saves = matches!(running.snapshot_queue.front(), Some(SnapshotWork::Save { .. }));
+            let mut takes_us = self.disk_us(process.member);
+            if saves {
+                takes_us += slow_snapshots::delay_us(&self.plan, self.now, &mut self.random);
+            }
             self.after(takes_us, SimEvent::Node(process, ToNode::SnapshotWork));
         }
     }

@@ -8,6 +8,7 @@ pub(crate) mod distance;
 mod draw;
 mod fault;
 pub(crate) mod slow_applies;
+pub(crate) mod slow_snapshots;
 pub(crate) mod witnesses;
 
 pub use fault::{Fault, PlannedFault, RequestedChange, Sabotage, Target};

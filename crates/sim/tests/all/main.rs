@@ -6,6 +6,7 @@ mod joining;
 mod mutations;
 mod simulations;
 mod slow_applies;
+mod snapshot_turns;
 mod support;
 mod typed;
 mod witnesses;

@@ -5,19 +5,36 @@ use super::*;
 #[test]
 fn a_disk_is_stalled_until_it_responds() {
     let mut detector = StallDetector::new(1_000);
-    assert_eq!((detector.deadline(), detector.disk(Time(10_000))), (None, None));
-    detector.submitted(Ticket(1), Time(10_000));
-    detector.submitted(Ticket(2), Time(10_400));
+    assert_eq!((detector.deadline(), detector.update(Time(10_000))), (None, None));
+    detector.submitted(Ticket(1), Time(10_000), Index(1));
+    detector.submitted(Ticket(2), Time(10_400), Index(2));
     assert_eq!(detector.deadline(), Some(Time(10_500)));
-    assert_eq!(detector.disk(Time(10_499)), None);
-    assert_eq!(detector.disk(Time(10_500)), Some(Input::DiskStalled));
-    assert_eq!((detector.deadline(), detector.disk(Time(10_600))), (None, None), "reported once");
+    assert_eq!(detector.update(Time(10_499)), None);
+    assert_eq!(detector.update(Time(10_500)), Some(true));
+    assert!(detector.gives_up(Time(10_500), |index| index == Index(1)));
+    assert_eq!((detector.deadline(), detector.update(Time(10_600))), (None, None), "reported once");
+    assert!(!detector.gives_up(Time(10_600), |_| true));
     detector.completed(Ticket(1));
-    let recovered = Some(Input::DiskRecovered);
-    assert_eq!(detector.disk(Time(10_700)), recovered, "the second record is not late yet");
+    assert_eq!(detector.update(Time(10_700)), Some(false), "the second record is not late yet");
     assert_eq!(detector.deadline(), Some(Time(10_900)));
     detector.completed(Ticket(2));
-    assert_eq!((detector.deadline(), detector.disk(Time(20_000))), (None, None));
+    assert_eq!((detector.deadline(), detector.update(Time(20_000))), (None, None));
+}
+
+#[test]
+fn a_leader_gives_up_only_for_a_follower_that_keeps_up_or_after_a_long_time() {
+    // The leader appends an entry every 100 µs. Returns when it gives up.
+    let gives_up_at = |stored: &dyn Fn(u64) -> u64| {
+        let mut detector = StallDetector::new(1_000);
+        (0..100).map(|n| n * 100).find(|&now| {
+            detector.submitted(Ticket(now), Time(now), Index(now));
+            detector.update(Time(now));
+            detector.gives_up(Time(now), |index| index.0 <= stored(now))
+        })
+    };
+    assert_eq!(gives_up_at(&|now| now), Some(500));
+    assert_eq!(gives_up_at(&|_| 100), Some(5_000), "the follower has stalled a moment later");
+    assert_eq!(gives_up_at(&|now| if now < 1_000 { 0 } else { now }), Some(1_400));
 }
 
 #[test]

@@ -1,0 +1,53 @@
+//! Delays a snapshot while other voters save theirs. `snapshots/turns.rs` decides for how long.
+
+use crate::node::Node;
+use crate::port::Action;
+use crate::snapshots::turns::{Claim, places};
+use driftless_raft::{Index, Time};
+
+impl Node {
+    /// Whether to begin a snapshot now.
+    pub(super) fn may_save_snapshot(&self) -> bool {
+        let is_low = self.storage.space.is_low();
+        self.snapshots.due(&self.options, is_low)
+            && (self.turns.is_granted()
+                || !self.takes_turns()
+                || !self.snapshots.can_wait(&self.options, is_low))
+    }
+
+    /// A turn is not worth its delay for a quick snapshot, or if no quorum gains from it.
+    fn takes_turns(&self) -> bool {
+        let voters = &self.raft.membership().voters;
+        (self.snapshots.is_large() || self.turns.was_slow())
+            && places(voters) > 0
+            && voters.contains(&self.raft.id())
+    }
+
+    /// Tells the voters whether this member waits or saves, and begins its snapshot in its turn.
+    pub(super) fn take_turns(&mut self, now: Time, actions: &mut Vec<Action>) {
+        let claim = if self.snapshots.is_saving() {
+            Claim::Saving
+        } else if self.takes_turns() && self.snapshots.due(&self.options, false) {
+            Claim::Waiting(self.snapshots.newest().map_or(Index(0), |newest| newest.last.index))
+        } else {
+            Claim::None
+        };
+        let has_waited = self.turns.is_waiting();
+        let is_granted = self.turns.update(now, claim, &self.raft.membership().voters);
+        if let Some(claim) = self.turns.take_announcement(now, self.takes_turns()) {
+            let (me, frame) = (self.raft.id(), claim.frame());
+            for &voter in self.raft.membership().voters.iter().filter(|id| **id != me) {
+                self.peers.send(voter, &frame, actions);
+            }
+        }
+        // A change of members can end the wait without a turn.
+        if is_granted || has_waited && claim == Claim::None {
+            self.advance_state_machine(actions);
+        }
+    }
+}
+
+/// Whether the member is saving a snapshot.
+pub fn is_saving_snapshot(node: &Node) -> bool {
+    node.snapshots.is_saving()
+}

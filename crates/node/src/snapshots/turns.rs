@@ -1,0 +1,154 @@
+//! Decides when it is this member's turn to save a snapshot.
+//!
+//! All members apply the same entries, so their snapshots become due together, and would slow down
+//! every quorum. So each voter tells the others while it waits or saves. It begins when a quorum
+//! remains without it and without the voters that are ahead of it. No leader is needed, and a member
+//! that is silent delays no other. Only latency depends on this: the snapshots may overlap.
+
+use driftless_codec::PeerFrame;
+use driftless_raft::{ChangeRefusal, Config, Index, NodeId, NodeSet, Time};
+use std::collections::BTreeMap;
+
+/// A member waits for at most this time.
+const WAIT_US_MAX: u64 = 300_000_000;
+/// A member repeats its claim this many times within an election timeout. Without that, it expires.
+const REPEATS: u64 = 4;
+
+/// The place of a member in the queue. Lower claims are ahead, and then lower member IDs.
+///
+/// Like an [`ApplyProbe`](crate::membership::slow_apply::ApplyProbe), it is sent as a `ChangeAnswer`
+/// with a reserved request number.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Claim {
+    Saving,
+    /// The member waits, and its newest snapshot ends with this entry.
+    Waiting(Index),
+    None,
+}
+
+impl Claim {
+    const SAVING: u64 = u64::from_le_bytes(*b"snapsave");
+    const WAITING: u64 = u64::from_le_bytes(*b"snapwait");
+    const NONE: u64 = u64::from_le_bytes(*b"snapnone");
+
+    pub(crate) fn frame(self) -> PeerFrame {
+        let (request, index) = match self {
+            Self::Saving => (Self::SAVING, Index(0)),
+            Self::Waiting(newest) => (Self::WAITING, newest),
+            Self::None => (Self::NONE, Index(0)),
+        };
+        PeerFrame::ChangeAnswer { request, answer: Ok(index) }
+    }
+
+    /// The claim in the fields of a `ChangeAnswer`, if there is one.
+    pub(crate) fn of(request: u64, answer: Result<Index, ChangeRefusal>) -> Option<Self> {
+        match request {
+            Self::SAVING => Some(Self::Saving),
+            Self::WAITING => answer.ok().map(Self::Waiting),
+            Self::NONE => Some(Self::None),
+            _ => None,
+        }
+    }
+}
+
+/// The claims of this member and of its peers.
+#[derive(Debug)]
+pub(crate) struct Turns {
+    me: NodeId,
+    heartbeat_interval_us: u64,
+    election_timeout_us: u64,
+    own: Claim,
+    /// When this member made its claim, and when it repeats it.
+    since: Time,
+    repeat_at: Time,
+    /// Whether this member may begin the snapshot for which it waits.
+    is_granted: bool,
+    /// Whether its last snapshot took longer than the agreement on a turn.
+    was_slow: bool,
+    /// Whether the peers know of the claim.
+    is_announced: bool,
+    /// The claims of the peers, and when they expire.
+    peers: BTreeMap<NodeId, (Claim, Time)>,
+}
+
+/// How many voters may save at the same time. If this is 0, every snapshot slows down the quorum.
+pub(crate) fn places(voters: &NodeSet) -> usize {
+    voters.len().saturating_sub(1) / 2
+}
+
+impl Turns {
+    pub(crate) fn new(config: &Config) -> Self {
+        Self {
+            me: config.id,
+            heartbeat_interval_us: config.heartbeat_interval_us,
+            election_timeout_us: config.election_timeout_us,
+            own: Claim::None,
+            since: Time(0),
+            repeat_at: Time(0),
+            is_granted: false,
+            was_slow: false,
+            is_announced: false,
+            peers: BTreeMap::new(),
+        }
+    }
+
+    pub(crate) fn is_idle(&self) -> bool {
+        self.own == Claim::None
+    }
+
+    pub(crate) fn is_waiting(&self) -> bool {
+        matches!(self.own, Claim::Waiting(_))
+    }
+
+    pub(crate) fn is_granted(&self) -> bool {
+        self.is_granted
+    }
+
+    pub(crate) fn was_slow(&self) -> bool {
+        self.was_slow
+    }
+
+    pub(crate) fn received(&mut self, now: Time, peer: NodeId, claim: Claim) {
+        self.peers.retain(|_, (_, until)| now < *until);
+        self.peers.insert(peer, (claim, now.after(self.election_timeout_us)));
+    }
+
+    /// Sets the state of this member. Returns whether its turn begins now.
+    pub(crate) fn update(&mut self, now: Time, own: Claim, voters: &NodeSet) -> bool {
+        let lasted_us = now.since(self.since);
+        if own != self.own {
+            if self.own == Claim::Saving {
+                self.was_slow = lasted_us > self.heartbeat_interval_us;
+            }
+            (self.own, self.since, self.repeat_at, self.is_granted) = (own, now, now, false);
+            return false;
+        }
+        // A peer that has begun to wait at the same time needs a moment to say so.
+        if !self.is_waiting() || self.is_granted || lasted_us < self.heartbeat_interval_us {
+            return false;
+        }
+        let ahead = self.peers.iter().filter(|&(&id, &(claim, until))| {
+            now < until && voters.contains(&id) && (claim, id) < (own, self.me)
+        });
+        self.is_granted = ahead.count() < places(voters) || lasted_us >= WAIT_US_MAX;
+        if self.is_granted {
+            self.repeat_at = now;
+        }
+        self.is_granted
+    }
+
+    /// The claim to send to the voters now. A member that takes no turns makes none.
+    pub(crate) fn take_announcement(&mut self, now: Time, takes_turns: bool) -> Option<Claim> {
+        let claim = match self.own {
+            _ if !takes_turns => Claim::None,
+            _ if self.is_granted => Claim::Saving,
+            own => own,
+        };
+        if now < self.repeat_at || claim == Claim::None && !self.is_announced {
+            return None;
+        }
+        self.is_announced = claim != Claim::None;
+        self.repeat_at = now.after(self.election_timeout_us / REPEATS);
+        Some(claim)
+    }
+}
