@@ -84,14 +84,43 @@ impl<D: Disk> Log<D> {
         while self.segments.front().is_some_and(|oldest| oldest.id < first_needed) {
             released.extend(self.segments.pop_front());
         }
-        self.retire(released).or_else(|error| {
-            // Segments that were not recycled now are recycled when the log is next opened.
+        let retired = self.retire(released);
+        self.check_recycling(retired)
+    }
+
+    fn check_recycling(&mut self, result: io::Result<()>) -> Result<(), AppendError> {
+        result.or_else(|error| {
+            // Segments that were not recycled now are removed when the log is next opened.
             if is_full(&error) {
                 return Ok(());
             }
             self.poisoned = true;
             Err(AppendError::Io(error))
         })
+    }
+
+    /// Removes the surplus segments if others may need their space. Otherwise, makes one of them ready
+    /// if none is.
+    pub(crate) fn use_surplus(&mut self) -> Result<(), AppendError> {
+        if self.surplus.is_empty() {
+            return Ok(());
+        }
+        let result = if !self.has_plenty_of_space() {
+            self.remove_surplus()
+        } else if self.ready.is_empty() {
+            self.surplus.pop().map_or(Ok(()), |segment| self.activate(segment))
+        } else {
+            Ok(())
+        };
+        self.check_recycling(result)
+    }
+
+    fn remove_surplus(&mut self) -> io::Result<()> {
+        while let Some(Segment { id, file, .. }) = self.surplus.pop() {
+            drop(file);
+            self.disk.remove(&free_name(id))?;
+        }
+        Ok(())
     }
 
     /// Recycles segments that are no longer part of the log.
@@ -102,31 +131,36 @@ impl<D: Disk> Log<D> {
             self.disk.rename(&segment_name(segment.id), &free_name(segment.id))?;
         }
         self.disk.sync_directory("")?;
-        for Segment { id, file, len } in released {
-            self.reuse(&free_name(id), file, len)?;
+        // The entries between two snapshots did not need these.
+        self.remove_surplus()?;
+        for segment in released {
+            self.reuse(segment)?;
         }
         self.disk.sync_directory("")
     }
 
-    /// Makes the file `name` the next segment. Removes it if enough segments are ready, or if
-    /// its length is no longer the usual one.
-    fn reuse(&mut self, name: &str, file: D::File, len: u64) -> io::Result<()> {
+    /// Makes a released file the next segment, or keeps it as surplus if enough segments are ready.
+    /// Removes it if its space is needed, or if its length is no longer the usual one.
+    fn reuse(&mut self, segment: Segment<D::File>) -> io::Result<()> {
         // On a disk that is nearly full, the next snapshot needs the space more.
         let enough = if self.low_space() { 1 } else { self.options.ready_segments_max };
-        let usual = self.next_len()..=self.options.segment_len();
-        let wanted = self.ready.len() < enough && usual.contains(&len);
-        if !wanted {
-            drop(file);
-            return self.disk.remove(name);
+        let is_usual = (self.next_len()..=self.options.segment_len()).contains(&segment.len);
+        if is_usual && self.ready.len() < enough {
+            self.activate(segment)
+        } else if is_usual && enough > 0 && self.has_plenty_of_space() {
+            self.surplus.push(segment);
+            Ok(())
+        } else {
+            drop(segment.file);
+            self.disk.remove(&free_name(segment.id))
         }
-        let segment = segment::activate(
-            &self.disk,
-            self.identity.incarnation,
-            name,
-            file,
-            len,
-            self.next_segment,
-        )?;
+    }
+
+    /// Gives a released file the next ID.
+    fn activate(&mut self, Segment { id, file, len }: Segment<D::File>) -> io::Result<()> {
+        let (incarnation, name) = (self.identity.incarnation, free_name(id));
+        let segment =
+            segment::activate(&self.disk, incarnation, &name, file, len, self.next_segment)?;
         // Sync after each rename. If a later name were durable without this one, opening the
         // log would treat the segments before the gap as recycled.
         if !on(Mutation::RecycledNamesNotSynced) {

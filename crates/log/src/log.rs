@@ -36,6 +36,8 @@ pub struct Log<D: Disk> {
     pub(crate) segments: VecDeque<Segment<D::File>>,
     /// Prepared segments: durable under their names, without records.
     pub(crate) ready: VecDeque<Segment<D::File>>,
+    /// Further released segments, under their names `free-…`. They are reused instead of new files.
+    pub(crate) surplus: Vec<Segment<D::File>>,
     pub(crate) filling: Option<Filling<D::File>>,
     pub(crate) known_snapshot: KnownSnapshot,
     pub(crate) next_segment: u64,

@@ -93,6 +93,7 @@ impl<D: Disk> Log<D> {
         if self.poisoned {
             return Err(AppendError::Poisoned);
         }
+        self.use_surplus()?;
         if self.claimed_bytes() >= bytes {
             return Ok(true);
         }
@@ -135,6 +136,7 @@ impl<D: Disk> Log<D> {
         if self.poisoned {
             return Err(AppendError::Poisoned);
         }
+        self.use_surplus()?;
         let len = self.filling.as_ref().map_or_else(|| self.next_len(), |filling| filling.len);
         if !self.ready.is_empty() || self.disk_may_take() < len {
             return Ok(false);
@@ -149,6 +151,7 @@ impl<D: Disk> Log<D> {
     /// Prepares the next segment while the active one is filled. It is ready when three
     /// quarters of the active one are used.
     pub(crate) fn fill_ahead(&mut self) -> Result<(), AppendError> {
+        self.use_surplus()?;
         if !self.ready.is_empty() {
             return Ok(());
         }
@@ -163,6 +166,13 @@ impl<D: Disk> Log<D> {
                 return Ok(());
             }
         }
+    }
+
+    /// Whether the disk has space for the next snapshot and for many segments.
+    pub(crate) fn has_plenty_of_space(&self) -> bool {
+        let for_segments = SEGMENTS_AHEAD.saturating_mul(self.options.segment_len());
+        let margin = self.options.low_space_bytes.saturating_mul(TIGHT);
+        self.disk_may_take() >= for_segments.saturating_add(margin)
     }
 
     /// Disk space that new segments may use now.

@@ -109,3 +109,47 @@ fn a_busy_log_uses_few_files() {
     drop(log);
     assert_eq!(open(&disk).groups[0].trail.base(), Position::new(1, 2_000));
 }
+
+/// Appends entries for 20 segments from `*next` on, and compacts the log. Returns whether the files
+/// have grown meanwhile.
+fn cycle(disk: &MemoryDisk, log: &mut Log<MemoryDisk>, next: &mut u64) -> bool {
+    let used_before = disk.used_bytes();
+    for index in *next..*next + 80 {
+        log.append(&[record(1, index..=index, 3_000)]).unwrap();
+    }
+    *next += 80;
+    let has_grown = disk.used_bytes() > used_before;
+    let snapshot = SnapshotMeta { last: Position::new(1, *next - 1), membership: members() };
+    log.compact(GROUP, &snapshot, Index(*next - 1)).unwrap();
+    has_grown
+}
+
+#[test]
+fn the_segments_between_two_snapshots_are_reused_until_their_space_is_needed() {
+    let (disk, mut next) = (MemoryDisk::new(), 1);
+    let mut log = create(&disk);
+    let has_grown: Vec<bool> = (0..3).map(|_| cycle(&disk, &mut log, &mut next)).collect();
+    assert_eq!((has_grown[0], has_grown[2]), (true, false));
+
+    let with_surplus = disk.used_bytes();
+    disk.limit_bytes(Some(with_surplus));
+    log.prepare_spare().unwrap();
+    assert!(disk.used_bytes() < with_surplus / 3, "{} of {with_surplus}", disk.used_bytes());
+    assert!(!log.low_space());
+}
+
+#[test]
+fn a_power_failure_while_surplus_segments_are_reused_loses_no_records() {
+    for operations in 0..120 {
+        let (disk, mut first) = (MemoryDisk::new(), 1);
+        let mut log = create(&disk);
+        cycle(&disk, &mut log, &mut first);
+        let appended =
+            |log: &mut Log<_>, index| log.append(&[record(1, index..=index, 3_000)]).is_ok();
+        disk.power_cut_after(operations);
+        let stored = (first..first + 60).take_while(|index| appended(&mut log, *index));
+        let acknowledged = stored.last().unwrap_or(first - 1);
+        disk.crash(operations);
+        assert!(open(&disk).groups[0].trail.last().index >= Index(acknowledged), "{operations}");
+    }
+}
