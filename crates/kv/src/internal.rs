@@ -1,7 +1,8 @@
 //! Items for our other crates. They may change in any version.
 
 use crate::lease::Lessor;
-use crate::{RangeRequest, RangeResponse, ReadError, Reader, TxnRequest, TxnResponse};
+use crate::{Event, KeyValue, RangeRequest, RangeResponse, ReadError, Reader};
+use crate::{TxnRequest, TxnResponse, Unloaded};
 
 /// Like [`Reader::range`], but calls `proceed` between the steps, without the lock. Returns `None` if
 /// `proceed` returns `false`, which it must do from then on.
@@ -20,6 +21,20 @@ pub fn txn_while(
     proceed: &mut dyn FnMut() -> bool,
 ) -> Option<Result<TxnResponse, ReadError>> {
     reader.txn_while(txn, proceed)
+}
+
+/// Whether [`Reader::sweep`] has segments to release, possibly after [`Reader::transfer_values`].
+pub fn is_evacuating(reader: &Reader) -> bool {
+    reader.is_evacuating()
+}
+
+/// Like [`Reader::prev_kvs_unloaded`], but takes no further event once it has copied `bytes_max`.
+pub fn prev_kvs_within<'a>(
+    reader: &Reader,
+    events: impl IntoIterator<Item = &'a Event>,
+    bytes_max: usize,
+) -> Unloaded<Vec<Option<KeyValue>>> {
+    reader.prev_kvs_within(events, bytes_max)
 }
 
 /// See `Lessor::needs_barrier`.

@@ -397,8 +397,16 @@ impl Reader {
         &self,
         events: impl IntoIterator<Item = &'a Event>,
     ) -> Unloaded<Vec<Option<KeyValue>>> {
-        let mut copier = Copier::default();
-        let mut copy = |event: &Event| {
+        self.prev_kvs_within(events, usize::MAX)
+    }
+
+    /// See [`crate::internal::prev_kvs_within`].
+    pub(crate) fn prev_kvs_within<'a>(
+        &self,
+        events: impl IntoIterator<Item = &'a Event>,
+        bytes_max: usize,
+    ) -> Unloaded<Vec<Option<KeyValue>>> {
+        let copy = |event: &Event, copier: &mut Copier| {
             let state = self.shared.state.read();
             let before = event.kv.mod_revision - 1;
             if before < state.compact_revision.max(1) || before > state.revision {
@@ -407,7 +415,13 @@ impl Reader {
             let record = state.get(&event.kv.key, At::Revision(before));
             record.inspect(|record| copier.push(record, true)).is_some()
         };
-        let found: Vec<bool> = events.into_iter().map(|it| !it.is_create() && copy(it)).collect();
+        let (mut copier, mut found) = (Copier::default(), Vec::new());
+        for event in events {
+            found.push(!event.is_create() && copy(event, &mut copier));
+            if copier.bytes() >= bytes_max {
+                break;
+            }
+        }
         Unloaded::new(copier, |kvs| {
             let mut kvs = kvs.into_iter();
             found.into_iter().map(|is_found| if is_found { kvs.next() } else { None }).collect()

@@ -9,7 +9,7 @@
 use crate::cost::BYTES_PER_KEY;
 use crate::reply::{ApplyError, CompactionResponse};
 use crate::store::StoreState;
-use crate::store::arena::Kind;
+use crate::store::arena::{Cursor, Kind};
 use crate::store::index::Packing;
 use crate::store::record::Record;
 use crate::store::value::ValueBuffer;
@@ -46,30 +46,48 @@ impl StoreState {
     pub(crate) fn sweep(&mut self, records: usize, pinned: Pinned) -> bool {
         let horizon = self.compact_revision.min(pinned.oldest_revision);
         let mut budget = records;
-        let mut cursor = self.versioned.arena.clamp(self.sweep.cursor);
-        let mut key = std::mem::take(&mut self.sweep.key);
-        while budget > 0
-            && let Some((_, record, next)) = self.versioned.arena.log_record(cursor)
-            && record.main < horizon
-        {
-            budget -= 1;
-            key.clear();
-            key.extend_from_slice(record.key);
-            // Only a key's first version and its deletion change the counts.
-            if record.version <= 1 {
-                self.index.forget_counts(&key, horizon);
-            }
-            self.trim(&key, horizon);
-            cursor = next;
-        }
-        self.sweep.key = key;
-        self.sweep.cursor = cursor;
+        let from = self.versioned.arena.clamp(self.sweep.cursor);
+        let cursor = self.trim_records(from, horizon, horizon, &mut budget);
+        // The records of the horizon replace versions too, but must be checked again later.
+        let edge =
+            self.trim_records(cursor.max(self.sweep.edge), horizon + 1, horizon, &mut budget);
+        (self.sweep.cursor, self.sweep.edge) = (cursor, edge);
         self.versioned.arena.settle(horizon, cursor);
         while budget > 0 && !pinned.has_locations && self.evacuate(&mut budget) {}
         while budget > 0 && self.pack() {
             budget -= 1;
         }
         budget == 0
+    }
+
+    /// Trims the keys of the records from `cursor` until a revision. Returns the position after them.
+    fn trim_records(
+        &mut self,
+        mut cursor: Cursor,
+        until: i64,
+        horizon: i64,
+        budget: &mut usize,
+    ) -> Cursor {
+        let mut key = std::mem::take(&mut self.sweep.key);
+        while *budget > 0
+            && let Some((location, record, next)) = self.versioned.arena.log_record(cursor)
+            && record.main < until
+        {
+            *budget -= 1;
+            key.clear();
+            key.extend_from_slice(record.key);
+            // Only a key's first version and its deletion change the counts.
+            if record.version <= 1 {
+                self.index.forget_counts(&key, horizon);
+            }
+            // A first version replaces nothing. An obsolete one was removed with all before it.
+            if record.version != 1 && !self.versioned.arena.is_obsolete(location) {
+                self.trim(&key, horizon);
+            }
+            cursor = next;
+        }
+        self.sweep.key = key;
+        cursor
     }
 
     /// Releases the memory of one unused list of versions.
@@ -109,11 +127,15 @@ impl StoreState {
         let mut key = std::mem::take(&mut self.sweep.key);
         let mut bytes = ValueBuffer::default();
         while *budget > 0 && !self.versioned.arena.is_garbage(segment) {
-            let arena = &mut self.versioned.arena;
+            let arena = &self.versioned.arena;
             let (location, record, next) =
                 arena.record_at(segment, offset).expect("the segment has more readable records");
-            *budget = budget.saturating_sub(1 + record.payload_bytes() / BYTES_PER_KEY);
             offset = next;
+            if self.versioned.arena.is_obsolete(location) {
+                *budget -= 1;
+                continue;
+            }
+            *budget = budget.saturating_sub(1 + record.payload_bytes() / BYTES_PER_KEY);
             let order = (record.main, record.sub);
             key.clear();
             key.extend_from_slice(record.key);

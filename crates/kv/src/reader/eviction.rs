@@ -12,15 +12,10 @@ impl Reader {
     pub fn transfer_values(&self) -> bool {
         let shared = self.shared();
         let Some(eviction) = shared.eviction.get() else { return false };
-        let (transfer, has_sparse) = {
-            let arena = &shared.state.read().versioned.arena;
-            (arena.next_transfer(eviction.resident_bytes_max), arena.has_sparse())
-        };
+        let limit = eviction.resident_bytes_max;
+        let transfer = shared.state.read().versioned.arena.next_transfer(limit);
         let moved = transfer.as_ref().and_then(|transfer| transfer.execute(&*eviction.storage));
-        let Some((transfer, moved)) = transfer.zip(moved) else {
-            // No more values are read back until the waiting segments are evacuated.
-            return has_sparse && self.evacuate();
-        };
+        let Some((transfer, moved)) = transfer.zip(moved) else { return false };
         self.complete_transfer(transfer, moved);
         true
     }
@@ -52,9 +47,9 @@ impl Reader {
         }
     }
 
-    /// Returns whether it has made progress.
-    fn evacuate(&self) -> bool {
-        self.sweep() || !self.shared().state.read().versioned.arena.has_sparse()
+    /// See [`crate::internal::is_evacuating`].
+    pub(crate) fn is_evacuating(&self) -> bool {
+        self.shared().state.read().versioned.arena.has_sparse()
     }
 
     /// The size of the values that are in memory, in bytes.

@@ -21,6 +21,8 @@ use std::sync::Arc;
 
 /// Each head is followed by the offset of its value, in this many bytes.
 const VALUE_OFFSET_BYTES: usize = size_of::<u32>();
+/// This bit in the last of those bytes is set once the index does not refer to the record any more.
+const OBSOLETE: u8 = 0x80;
 
 /// Bits of a [`Location`] for the offset in the segment.
 const OFFSET_BITS: u32 = 20;
@@ -90,7 +92,7 @@ struct Segment {
 }
 
 /// A position in the log. Valid as long as the records after it are pinned.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Cursor {
     /// Sequence number of the segment.
     sequence: u64,
@@ -194,7 +196,9 @@ impl Arena {
     fn record_and_head_bytes(&self, location: Location) -> (Record<'_>, usize) {
         let segment = self.segment(location.segment());
         Record::decode_head(&segment.heads[location.offset()..], |rest, length| {
-            Some(segment.values.get(u32::from_le_bytes(*rest.first_chunk()?) as usize, length))
+            let mut offset: [u8; VALUE_OFFSET_BYTES] = *rest.first_chunk()?;
+            offset[VALUE_OFFSET_BYTES - 1] &= !OBSOLETE;
+            Some(segment.values.get(u32::from_le_bytes(offset) as usize, length))
         })
         .expect("all records in memory are valid")
     }
@@ -343,9 +347,17 @@ impl Arena {
     pub(crate) fn mark_obsolete(&mut self, location: Location) {
         let (record, head_bytes) = self.record_and_head_bytes(location);
         let size = head_bytes + record.value.map_or(0, Value::len);
-        self.segment_mut(location.segment()).live -= size;
+        let segment = self.segment_mut(location.segment());
+        segment.heads[location.offset() + head_bytes + VALUE_OFFSET_BYTES - 1] |= OBSOLETE;
+        segment.live -= size;
         self.live -= size;
         self.evacuate_if_sparse(location.segment());
+    }
+
+    /// Whether a record was marked as obsolete. This costs less than a search of the index.
+    pub(crate) fn is_obsolete(&self, location: Location) -> bool {
+        let end = location.offset() + self.record_and_head_bytes(location).1 + VALUE_OFFSET_BYTES;
+        self.segment(location.segment()).heads[end - 1] & OBSOLETE != 0
     }
 
     /// Selects a segment for evacuation if this releases at least half of its size.

@@ -66,6 +66,8 @@ pub(crate) struct StoreState {
 pub(crate) struct Sweep {
     /// The first record that has not been checked.
     pub(crate) cursor: arena::Cursor,
+    /// The first record of the compacted revision itself that has not been checked.
+    pub(crate) edge: arena::Cursor,
     /// The settled segment whose records are being moved, and the next record.
     pub(crate) evacuating: Option<(u32, usize)>,
     /// A reused buffer for keys.

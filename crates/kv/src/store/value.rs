@@ -82,6 +82,7 @@ pub(crate) struct ValueBuffer {
 }
 
 /// An evicted value, and its offset in the buffer.
+#[derive(Clone)]
 struct Missing {
     stored: Arc<dyn StoredValues>,
     range: Range<usize>,
@@ -112,7 +113,9 @@ impl ValueBuffer {
 
     /// Reads the evicted values, and returns the complete content.
     pub(crate) fn load(&mut self) -> &mut Vec<u8> {
-        self.load_with(|stored, range| Some(stored.read(range)));
+        if self.missing.len() == 1 || !self.load_if_cached() {
+            self.load_with(|stored, range| Some(stored.read(range)));
+        }
         &mut self.bytes
     }
 
@@ -130,15 +133,21 @@ impl ValueBuffer {
             Arc::ptr_eq(&one.stored, &next.stored)
                 && next.range.start <= one.range.end + GAP_BYTES_MAX
         };
+        // A read that would wait makes the kernel fetch its value. So the others are tried too, and
+        // the disk works on all of them at once.
+        let mut left = Vec::new();
         for run in self.missing.chunk_by(are_neighbours) {
             let (from, until) = (run[0].range.start, run[run.len() - 1].range.end);
-            let Some(bytes) = read(&*run[0].stored, from..until) else { return false };
+            let Some(bytes) = read(&*run[0].stored, from..until) else {
+                left.extend_from_slice(run);
+                continue;
+            };
             for Missing { range, to, .. } in run {
                 let value = &bytes[range.start - from..range.end - from];
                 self.bytes[*to..*to + value.len()].copy_from_slice(value);
             }
         }
-        self.missing.clear();
-        true
+        self.missing = left;
+        self.missing.is_empty()
     }
 }

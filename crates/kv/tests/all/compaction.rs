@@ -111,3 +111,24 @@ fn compaction_waits_for_an_open_snapshot() {
     let free = store.reader().size();
     assert!(free.total_bytes < pinned.total_bytes / 4, "{free:?} of {pinned:?}");
 }
+
+/// An operator frees space in this way: deletes keys, and compacts at the current revision.
+#[test]
+fn values_that_the_compacted_revision_has_replaced_are_freed_also_after_an_earlier_compaction() {
+    for has_earlier_compaction in [false, true] {
+        let mut store = Store::with_segment_bytes(1024);
+        for n in 0..1_000 {
+            do_put(&mut store, &format!("key{n}"), &"v".repeat(500));
+        }
+        let (full, last) = (store.reader().size(), do_put(&mut store, "other", ""));
+        if has_earlier_compaction {
+            do_compact(&mut store, last).unwrap();
+            idle(&mut store);
+        }
+        do_delete(&mut store, "key", "kez");
+        do_compact(&mut store, last + 1).unwrap();
+        idle(&mut store);
+        let left = store.reader().size();
+        assert!(left.total_bytes < full.total_bytes / 4, "{left:?} of {full:?}");
+    }
+}

@@ -201,6 +201,37 @@ async fn prev_kv_is_the_previous_version() {
     assert_eq!(previous, [None, Some(("1".into(), 2)), Some(("2".into(), 3)), None]);
 }
 
+/// The previous versions of many revisions are read together, in parts of a limited size.
+#[tokio::test]
+async fn each_event_of_a_large_batch_has_its_own_previous_version() {
+    let server = start().await;
+    let watch = |start_revision| WatchCreateRequest {
+        prev_kv: true,
+        start_revision,
+        ..watch_request("a", "c")
+    };
+    let mut current = server.watch().await;
+    create(&mut current, watch(0)).await;
+    // The events of `c` have a watcher, but need no previous version.
+    let mut plain = server.watch().await;
+    create(&mut plain, watch_request("b", "d")).await;
+    let value = |n: usize| n.to_string().repeat([1, 1, 30_000, 1, 500][n % 5]);
+    let puts: Vec<_> = (0..120).map(|n| put_command(["a", "b", "c"][n % 3], &value(n))).collect();
+    server.backend.apply_now(&puts);
+    let mut lagging = server.watch().await;
+    create(&mut lagging, watch(2)).await;
+    for mut stream in [current, lagging] {
+        let mut events = Vec::new();
+        while events.len() < 80 {
+            events.extend(stream.next().await.events);
+        }
+        for (n, event) in (0..120_usize).filter(|n| n % 3 != 2).zip(events) {
+            let expected = n.checked_sub(3).map(|before| value(before).into());
+            assert!(event.prev_kv.map(|kv| kv.value) == expected, "put {n}");
+        }
+    }
+}
+
 #[tokio::test]
 async fn revisions_are_delivered_complete_and_in_order() {
     let server = start().await;

@@ -54,7 +54,7 @@ impl Arena {
 
     /// Whether a segment waits for its evacuation.
     pub(crate) fn has_sparse(&self) -> bool {
-        !self.sparse.is_empty()
+        !self.sparse.is_empty() || !self.sparse_evicted.is_empty()
     }
 
     /// The next transfer, if one is needed. Evacuations come first, because they release space.

@@ -1,4 +1,4 @@
-//! Loads what a batch of puts will read into the cache of the processor.
+//! Loads what a batch of writes will read into the cache of the processor.
 //!
 //! A lookup waits for two cache misses in a row: the leaf, and the head of the record.
 //! Here, each of these steps is done for all keys before the next, so that their misses overlap.

@@ -15,6 +15,7 @@ use crate::version::{ETCD_CLUSTER_VERSION, ETCD_VERSION};
 use bytes::Bytes;
 use driftless_api as pb;
 use driftless_kv::StateHash;
+use driftless_kv::internal::is_evacuating;
 use parking_lot::Mutex;
 use standby::STANDBY_NOTE;
 use std::collections::BTreeMap;
@@ -28,6 +29,8 @@ const WITNESS_NOTE: &str = "driftless: this member is a witness: it votes and st
 /// How often to look for memory to release, and the pause between two steps.
 const RECLAIM_INTERVAL: Duration = Duration::from_secs(1);
 const RECLAIM_PAUSE: Duration = Duration::from_millis(2);
+/// Each step holds the lock of the store, so writes get this much more time before the next one.
+const RECLAIM_PAUSE_FOR_WRITES: Duration = Duration::from_millis(50);
 
 /// The maximum number of clients, and of prefixes, in a [`pb::LoadResponse`].
 const LOAD_ROWS: usize = 10;
@@ -109,10 +112,15 @@ impl<B: Backend> Maintenance<B> {
     /// Background work: releases the memory of compacted revisions. Writes do this too, but a store that
     /// has reached its quota accepts none.
     pub(crate) async fn reclaim_compacted(&self) {
+        let reader = self.member.backend().reader();
         loop {
             self.watches.release_history();
-            while self.member.backend().reader().sweep() {
+            while reader.sweep() || is_evacuating(reader) {
+                let revision = reader.revision();
                 sleep(RECLAIM_PAUSE).await;
+                if reader.revision() != revision {
+                    sleep(RECLAIM_PAUSE_FOR_WRITES).await;
+                }
             }
             sleep(RECLAIM_INTERVAL).await;
         }
@@ -125,7 +133,9 @@ impl<B: Backend> Maintenance<B> {
         self.watches.release_history();
         let until = call.deadline.into_std();
         off_thread(move || {
-            while Instant::now() < until && (reader.sweep() || reader.transfer_values()) {
+            while Instant::now() < until
+                && (reader.sweep() || reader.transfer_values() || is_evacuating(&reader))
+            {
                 std::thread::yield_now();
             }
         })

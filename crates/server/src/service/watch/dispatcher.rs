@@ -3,12 +3,14 @@
 
 use super::event::SharedRevision;
 use super::hub::{Hub, HubShared, Match};
+use super::previous::PreviousVersions;
 use crate::backend::Backend;
 use crate::metrics::Metrics;
 use crate::service::budget::Holder;
 use crate::service::call::load;
 use crate::status::Status;
-use driftless_kv::{Events, Unloaded};
+use driftless_kv::{Event, Events, RevisionEvents, Unloaded};
+use std::ops::Range;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 use tokio::sync::Notify;
@@ -50,10 +52,19 @@ async fn run(hub: Weak<HubShared>, new_entries: Arc<Notify>) {
 
 struct Dispatcher<'a> {
     hub: &'a HubShared,
-    /// The matches of the current revision. Reused for its memory.
+    /// The matches of the current group of revisions. Reused for its memory.
     matches: &'a mut Vec<Match>,
     /// When the other tasks last had their turn.
     since: Instant,
+}
+
+/// A revision that has watchers.
+struct Found<'a> {
+    revision: &'a RevisionEvents,
+    /// Its part of [`Dispatcher::matches`].
+    matches: Range<usize>,
+    /// The numbers of the events whose previous versions are wanted.
+    with_previous: Vec<usize>,
 }
 
 impl Dispatcher<'_> {
@@ -82,28 +93,57 @@ impl Dispatcher<'_> {
     }
 
     async fn dispatch(&mut self, events: Unloaded<Events>) -> Result<(), Status> {
-        let HubShared { reader, metrics, state, bytes, .. } = self.hub;
+        let events = load(events).await?;
+        let mut revisions = events.revisions.iter();
         let mut turn_left = DELIVERIES_PER_TURN;
-        for revision in &load(events).await?.revisions {
-            let with_previous = state.lock().find(revision, self.matches);
-            if self.matches.is_empty() {
-                continue;
+        while revisions.len() > 0 {
+            let (mut group, mut wanted) = (Vec::new(), Vec::new());
+            self.matches.clear();
+            while self.matches.len() < DELIVERIES_PER_TURN
+                && let Some(revision) = revisions.next()
+            {
+                let from = self.matches.len();
+                let with_previous = self.hub.state.lock().find(revision, self.matches);
+                wanted.extend(with_previous.iter().map(|n| &revision.events[*n]));
+                if self.matches.len() > from {
+                    group.push(Found {
+                        revision,
+                        matches: from..self.matches.len(),
+                        with_previous,
+                    });
+                }
             }
-            let shared = SharedRevision::read(revision, &with_previous, reader, bytes).await?;
-            let mut rest = &self.matches[..];
+            self.deliver(group, wanted, &mut turn_left).await?;
+        }
+        Ok(())
+    }
+
+    /// `wanted` has the events of `group` that need their previous versions.
+    async fn deliver(
+        &mut self,
+        group: Vec<Found<'_>>,
+        wanted: Vec<&Event>,
+        turn_left: &mut usize,
+    ) -> Result<(), Status> {
+        let HubShared { reader, metrics, state, bytes, .. } = self.hub;
+        let mut previous = PreviousVersions::new(reader, wanted);
+        for Found { revision, matches, with_previous } in group {
+            let shared =
+                SharedRevision::read(revision, &with_previous, &mut previous, bytes).await?;
+            let mut rest = &self.matches[matches];
             while !rest.is_empty() {
                 {
                     let mut state = state.lock();
                     let before = rest.len();
-                    rest = state.deliver(&shared, rest, turn_left, metrics);
-                    turn_left = turn_left.saturating_sub(before - rest.len());
+                    rest = state.deliver(&shared, rest, *turn_left, metrics);
+                    *turn_left = turn_left.saturating_sub(before - rest.len());
                     if rest.is_empty() {
                         state.undelivered = Some(revision.revision + 1);
                     }
-                    if turn_left > 0 {
+                    if *turn_left > 0 {
                         continue;
                     }
-                    turn_left = DELIVERIES_PER_TURN;
+                    *turn_left = DELIVERIES_PER_TURN;
                     state.wakes.send();
                 }
                 if self.since.elapsed() >= DISPATCH_TIME_MAX {

@@ -1,12 +1,12 @@
 //! Watch events. Each is encoded once and shared by all watchers.
 
+use super::previous::PreviousVersions;
 use super::shared_bytes::SharedBytes;
 use crate::convert;
-use crate::service::call::load;
 use crate::status::Status;
 use bytes::{BufMut, Bytes, BytesMut};
 use driftless_api as pb;
-use driftless_kv::{Event, EventKind, KeyValue, Reader, RevisionEvents};
+use driftless_kv::{Event, EventKind, KeyValue, RevisionEvents};
 use prost::Message;
 use std::sync::{Arc, OnceLock};
 
@@ -68,11 +68,11 @@ pub(super) struct SharedRevision {
 }
 
 impl SharedRevision {
-    /// Reads the previous versions of the events with the numbers `with_previous`.
+    /// Takes the next of `previous` for each of the events with the numbers `with_previous`.
     pub(super) async fn read(
         revision: &RevisionEvents,
         with_previous: &[usize],
-        reader: &Reader,
+        previous: &mut PreviousVersions<'_>,
         bytes: &Arc<SharedBytes>,
     ) -> Result<Self, Status> {
         let events = revision.events.iter().map(|event| SharedEvent {
@@ -83,11 +83,8 @@ impl SharedRevision {
             with_previous: OnceLock::new(),
         });
         let mut events: Vec<SharedEvent> = events.collect();
-        if !with_previous.is_empty() {
-            let read = reader.prev_kvs_unloaded(with_previous.iter().map(|n| &revision.events[*n]));
-            for (n, previous) in with_previous.iter().zip(load(read).await?) {
-                events[*n].previous = previous;
-            }
+        for &n in with_previous {
+            events[n].previous = previous.next().await?;
         }
         Ok(Self { revision: revision.revision, events })
     }

@@ -353,10 +353,10 @@ impl Subscriptions {
         self.undelivered.unwrap_or_else(|| self.follower.next_revision())
     }
 
-    /// Replaces `matches` with those of `revision`, ordered by watcher. Returns the numbers of the events
+    /// Adds those of `revision` to `matches`, ordered by watcher. Returns the numbers of the events
     /// whose previous versions are wanted.
     pub(super) fn find(&self, revision: &RevisionEvents, matches: &mut Vec<Match>) -> Vec<usize> {
-        matches.clear();
+        let from = matches.len();
         let mut with_previous = Vec::new();
         for (event, found) in revision.events.iter().enumerate() {
             let mut wants_previous = false;
@@ -366,7 +366,7 @@ impl Subscriptions {
             });
             with_previous.extend(wants_previous.then_some(event));
         }
-        matches.sort_unstable();
+        matches[from..].sort_unstable();
         with_previous
     }
 

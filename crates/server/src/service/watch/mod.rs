@@ -9,6 +9,7 @@ mod event;
 mod hub;
 mod index;
 mod output;
+mod previous;
 mod shared_bytes;
 mod stream;
 mod wakes;

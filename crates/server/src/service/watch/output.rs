@@ -89,6 +89,8 @@ impl Output {
     ) -> Result<(), Status> {
         put_prefix(&mut self.buffer, response_bytes(response, events));
         response.encode(&mut self.buffer).expect("BytesMut grows");
+        let sizes = events.iter().map(Bytes::len);
+        let mut to_copy: usize = sizes.filter(|size| *size < SHARED_BYTES_MIN).sum();
         for event in events {
             let is_shared = event.len() >= SHARED_BYTES_MIN;
             if !self.buffer.is_empty() && (is_shared || self.buffer.len() >= BUFFER_BYTES) {
@@ -98,7 +100,11 @@ impl Output {
             if is_shared {
                 self.send_piece(event.clone()).await?;
             } else {
+                if self.buffer.len() + event.len() > self.buffer.capacity() {
+                    self.buffer.reserve(to_copy.min(BUFFER_BYTES + SHARED_BYTES_MIN));
+                }
                 self.buffer.extend_from_slice(event);
+                to_copy -= event.len();
             }
         }
         if self.buffer.is_empty() {

@@ -4,6 +4,7 @@ use super::{BATCH_BYTES, Batch, WatchStream, Watcher};
 use crate::backend::Backend;
 use crate::service::call::load;
 use crate::service::watch::event::SharedRevision;
+use crate::service::watch::previous::PreviousVersions;
 use crate::status::Status;
 use driftless_api as pb;
 use std::time::{Duration, Instant};
@@ -41,7 +42,10 @@ impl<B: Backend> WatchStream<'_, B> {
             }
         };
         let (mut next, mut batch) = (events.next_revision, Batch::default());
-        for revision in events.revisions {
+        let all = events.revisions.iter().flat_map(|revision| &revision.events);
+        let wanted = all.filter(|event| *prev_kv && filters.accept(event.kind));
+        let mut previous = PreviousVersions::new(reader, wanted.collect());
+        for revision in &events.revisions {
             // The store has not counted the previous values.
             if batch.bytes >= 2 * BATCH_BYTES {
                 next = revision.revision;
@@ -51,7 +55,8 @@ impl<B: Backend> WatchStream<'_, B> {
             let accepted: Vec<usize> = (0..revision.events.len()).filter(is_accepted).collect();
             let with_previous = if *prev_kv { &accepted[..] } else { &[] };
             let shared =
-                SharedRevision::read(&revision, with_previous, reader, self.hub.bytes()).await?;
+                SharedRevision::read(revision, with_previous, &mut previous, self.hub.bytes())
+                    .await?;
             for n in accepted {
                 batch.push(shared.events[n].field(*prev_kv).clone());
             }
