@@ -40,6 +40,7 @@ pub struct MemoryFile {
     state: Arc<Mutex<DiskState>>,
     id: FileId,
     boot: u64,
+    _open: Arc<()>,
 }
 
 impl MemoryDisk {
@@ -89,14 +90,24 @@ impl Disk for MemoryDisk {
         let mut state = self.lock();
         state.begin_operation()?;
         let id = *state.live.get(name).ok_or(io::ErrorKind::NotFound)?;
-        Ok(MemoryFile { state: Arc::clone(&self.state), id, boot: state.boot })
+        Ok(MemoryFile {
+            state: Arc::clone(&self.state),
+            id,
+            boot: state.boot,
+            _open: state.open(id),
+        })
     }
 
     fn create(&self, name: &str) -> io::Result<MemoryFile> {
         let mut state = self.lock();
         state.begin_operation()?;
         let id = state.create(name)?;
-        Ok(MemoryFile { state: Arc::clone(&self.state), id, boot: state.boot })
+        Ok(MemoryFile {
+            state: Arc::clone(&self.state),
+            id,
+            boot: state.boot,
+            _open: state.open(id),
+        })
     }
 
     fn list(&self, directory: &str) -> io::Result<Vec<String>> {

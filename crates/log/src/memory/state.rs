@@ -3,6 +3,7 @@
 use super::faults::{Counters, Faults};
 use std::collections::BTreeMap;
 use std::io;
+use std::sync::{Arc, Weak};
 
 pub(super) type FileId = u64;
 
@@ -15,6 +16,10 @@ pub(super) struct DiskState {
     /// Changes of names since their directory was synced.
     pub(super) pending: Vec<NameChange>,
     pub(super) files: BTreeMap<FileId, FileState>,
+    /// Files without a name that are still open. They stay readable, but take no space.
+    unlinked: BTreeMap<FileId, FileState>,
+    /// The open files.
+    handles: BTreeMap<FileId, Weak<()>>,
     pub(super) next_file: FileId,
     /// The number of power failures.
     pub(super) boot: u64,
@@ -92,7 +97,15 @@ impl DiskState {
     }
 
     pub(super) fn file(&mut self, id: FileId) -> io::Result<&mut FileState> {
-        self.files.get_mut(&id).ok_or_else(|| io::Error::other("the file is gone"))
+        let file = self.files.get_mut(&id).or_else(|| self.unlinked.get_mut(&id));
+        file.ok_or_else(|| io::Error::other("the file is gone"))
+    }
+
+    /// The file counts as open until the result is dropped.
+    pub(super) fn open(&mut self, id: FileId) -> Arc<()> {
+        let handle = self.handles.get(&id).and_then(Weak::upgrade).unwrap_or_default();
+        self.handles.insert(id, Arc::downgrade(&handle));
+        handle
     }
 
     pub(super) fn used_bytes(&self) -> u64 {
@@ -142,8 +155,7 @@ impl DiskState {
         self.forget_unreachable();
     }
 
-    /// Removes files that cannot be reached by any name. (Open files without a name are not
-    /// supported.)
+    /// Removes files that cannot be reached by any name, unless they are open.
     pub(super) fn forget_unreachable(&mut self) {
         let reachable = |id: &FileId| {
             self.live.values().any(|file| file == id)
@@ -156,9 +168,9 @@ impl DiskState {
                 })
         };
         let gone: Vec<FileId> = self.files.keys().filter(|id| !reachable(id)).copied().collect();
-        for id in gone {
-            self.files.remove(&id);
-        }
+        self.unlinked.extend(gone.iter().filter_map(|id| self.files.remove_entry(id)));
+        self.handles.retain(|_, handle| handle.strong_count() > 0);
+        self.unlinked.retain(|id, _| self.handles.contains_key(id));
     }
 
     pub(super) fn sync_directory(&mut self, wanted: &str) -> io::Result<()> {
