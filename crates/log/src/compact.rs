@@ -105,14 +105,21 @@ impl<D: Disk> Log<D> {
         if self.surplus.is_empty() {
             return Ok(());
         }
-        let result = if !self.has_plenty_of_space() {
-            self.remove_surplus()
-        } else if self.ready.is_empty() {
-            self.surplus.pop().map_or(Ok(()), |segment| self.activate(segment))
-        } else {
-            Ok(())
-        };
-        self.check_recycling(result)
+        if !self.has_plenty_of_space() {
+            return self.release_surplus();
+        }
+        let next = if self.ready.is_empty() { self.surplus.pop() } else { None };
+        let activated = next.map_or(Ok(()), |segment| self.activate(segment));
+        self.check_recycling(activated)
+    }
+
+    /// Returns the space of the surplus segments to the file system.
+    pub(crate) fn release_surplus(&mut self) -> Result<(), AppendError> {
+        if self.surplus.is_empty() {
+            return Ok(());
+        }
+        let removed = self.remove_surplus().and_then(|()| self.disk.sync_directory(""));
+        self.check_recycling(removed)
     }
 
     fn remove_surplus(&mut self) -> io::Result<()> {

@@ -164,6 +164,9 @@ impl<D: Disk> Log<D> {
         if written.is_err() {
             // Remove a group whose creation failed.
             self.groups.retain(|_, group| group.base().is_some());
+            if matches!(written, Err(AppendError::Full { .. })) {
+                self.release_surplus()?;
+            }
             return written;
         }
         self.synced_through = self.sequence;

@@ -20,8 +20,8 @@ pub struct Options {
     /// With less space for entries than this, [`Log::low_space`](crate::Log::low_space)
     /// returns true.
     pub low_space_bytes: u64,
-    /// How many recycled segments are made ready at once. Unless this is 0, others are kept until the
-    /// next compaction, as long as the disk has plenty of space.
+    /// How many recycled segments are made ready at once. Unless this is 0, others are kept for later,
+    /// as long as the disk has plenty of space.
     pub ready_segments_max: usize,
     /// A random number drawn by the process. It distinguishes this start from those of a copy
     /// of the directory that was started equally often.

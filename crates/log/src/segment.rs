@@ -2,7 +2,7 @@
 //!
 //! Each use of a segment file has its own ID, in the name and in the header. The IDs of all
 //! segments are consecutive. A file whose records are no longer needed is recycled under the
-//! next ID (it is named `free-…` in between). Its old records are invalid under the new ID.
+//! next ID (it is named `free-…` until then). Its old records are invalid under the new ID.
 
 use crate::disk::{Disk, DiskFile};
 use crate::error::{Damage, OpenError};

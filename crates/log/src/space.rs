@@ -168,11 +168,13 @@ impl<D: Disk> Log<D> {
         }
     }
 
-    /// Whether the disk has space for the next snapshot and for many segments.
+    /// Whether the disk has space for many segments, for the next snapshot, and for two further copies of
+    /// the state: a state machine may keep its own files there.
     pub(crate) fn has_plenty_of_space(&self) -> bool {
         let for_segments = SEGMENTS_AHEAD.saturating_mul(self.options.segment_len());
         let margin = self.options.low_space_bytes.saturating_mul(TIGHT);
-        self.disk_may_take() >= for_segments.saturating_add(margin)
+        let for_state = 2 * self.newest_snapshot_bytes();
+        self.disk_may_take() >= for_segments.saturating_add(margin).saturating_add(for_state)
     }
 
     /// Disk space that new segments may use now.

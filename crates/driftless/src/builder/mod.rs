@@ -349,7 +349,7 @@ impl<M: StateMachine> Builder<M> {
             return Err(StartError::MemberAddress { address });
         }
         self.options.check().map_err(StartError::Node)?;
-        let log_options = self.log_options.take().unwrap_or_else(|| log_options(&self.options));
+        let log_options = self.log_options.take().unwrap_or_default();
         check_log_options(&log_options)
             .map_err(|error| StartError::Node(driftless_node::StartError::Setting(error)))?;
         let node_id = self.node_id;
@@ -471,12 +471,4 @@ impl<M: StateMachine> Builder<M> {
 /// the permissions of its users.
 pub fn without_admin_socket<M>(builder: Builder<M>) -> Builder<M> {
     Builder { has_admin_socket: false, ..builder }
-}
-
-/// After a snapshot, the log releases all segments that it covers at once. They are kept for
-/// the next entries, because creating new ones would write each byte twice.
-fn log_options(options: &NodeOptions) -> LogOptions {
-    let log = LogOptions::default();
-    let covered = options.snapshot_every_bytes.div_ceil(log.segment_bytes).clamp(1, 7) as usize;
-    LogOptions { ready_segments_max: log.ready_segments_max.max(covered + 1), ..log }
 }

@@ -288,7 +288,9 @@ fn a_missing_file_is_detected() {
     let log = SmallLog::new(3, 60, 8 << 10, true);
     let end = verify(&log.disk).end.unwrap().file;
     let mut refused = 0;
-    for name in log.disk.names().iter().filter(|name| **name <= end && *name != REACHED) {
+    let is_needed =
+        |name: &&String| **name <= end && *name != REACHED && !name.starts_with("free-");
+    for name in log.disk.names().iter().filter(is_needed) {
         let disk = log.disk.fork();
         disk.remove(name).unwrap();
         assert_eq!(log.result(&disk), OpenResult::Refused, "{name}");

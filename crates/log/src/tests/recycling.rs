@@ -153,3 +153,16 @@ fn a_power_failure_while_surplus_segments_are_reused_loses_no_records() {
         assert!(open(&disk).groups[0].trail.last().index >= Index(acknowledged), "{operations}");
     }
 }
+
+/// On a copy-on-write file system, even a write into an existing segment can fail.
+#[test]
+fn a_write_that_finds_the_disk_full_releases_the_surplus() {
+    let (disk, mut next) = (MemoryDisk::new(), 1);
+    let mut log = create(&disk);
+    cycle(&disk, &mut log, &mut next);
+    let with_surplus = disk.used_bytes();
+    disk.fail_next_write(std::io::ErrorKind::StorageFull, 0);
+    assert!(log.append(&[record(1, next..=next, 100)]).is_err());
+    assert!(disk.used_bytes() < with_surplus / 3, "{} of {with_surplus}", disk.used_bytes());
+    log.append(&[record(1, next..=next, 100)]).unwrap();
+}
