@@ -90,7 +90,8 @@ pub(crate) fn replay(
         if alarms.is_corrupt() {
             return Err(BackupError::Corrupt);
         }
-        while store.reader().transfer_values() {}
+        let reader = store.reader();
+        while reader.sweep() | reader.transfer_values() {}
     }
     Ok(())
 }

@@ -23,7 +23,7 @@ pub fn txn_while(
     reader.txn_while(txn, proceed)
 }
 
-/// Whether [`Reader::sweep`] has segments to release, possibly after [`Reader::transfer_values`].
+/// Whether [`Reader::sweep`] can release segments, possibly after [`Reader::transfer_values`].
 pub fn is_evacuating(reader: &Reader) -> bool {
     reader.is_evacuating()
 }

@@ -108,8 +108,11 @@ impl Shared {
     /// The versions that are being read. To be called under the write lock.
     fn pinned(&self) -> Pinned {
         let oldest_revision = self.pins.lock().keys().next().copied().unwrap_or(i64::MAX);
-        let has_locations = self.location_pins.load(Ordering::Acquire) > 0;
-        Pinned { oldest_revision, has_locations }
+        Pinned { oldest_revision, has_locations: self.has_location_pins() }
+    }
+
+    pub(crate) fn has_location_pins(&self) -> bool {
+        self.location_pins.load(Ordering::Acquire) > 0
     }
 
     /// Prevents the versions that are readable from `revision` on from being removed.

@@ -10,7 +10,8 @@ pub trait ValueStorage: Send + Sync {
     fn write(&self, values: &[u8]) -> Option<Arc<dyn StoredValues>>;
 
     /// Asks the host to call [`transfer_values`](crate::Reader::transfer_values) on another
-    /// thread. Must not block.
+    /// thread. Must not block. Values that were read back stay in memory until commands or
+    /// [`sweep`](crate::Reader::sweep) have moved them.
     fn request_transfer(&self);
 
     /// Asks the host to call [`load_values`](crate::Reader::load_values) on another thread soon.

@@ -108,7 +108,8 @@ impl StoppedMember {
     /// Applies the next entries.
     pub fn apply(&mut self, entries: &[Entry]) -> Result<(), StoppedError> {
         self.replay.apply(entries, &mut self.store).map_err(damaged)?;
-        while self.store.reader().transfer_values() {}
+        let reader = self.store.reader();
+        while reader.sweep() | reader.transfer_values() {}
         Ok(())
     }
 

@@ -3,7 +3,7 @@
 //! Compaction sets `compact_revision`, and older revisions can no longer be read. Versions
 //! that became unreadable are removed in small steps with later commands. The steps follow the
 //! log of records: a version that is obsolete at the compacted revision was replaced by a
-//! record before that revision. So the work depends on the number of compacted revisions, not
+//! record up to that revision. So the work depends on the number of compacted revisions, not
 //! on the number of keys.
 
 use crate::cost::BYTES_PER_KEY;

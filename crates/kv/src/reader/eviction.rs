@@ -49,7 +49,8 @@ impl Reader {
 
     /// See [`crate::internal::is_evacuating`].
     pub(crate) fn is_evacuating(&self) -> bool {
-        self.shared().state.read().versioned.arena.has_sparse()
+        let shared = self.shared();
+        !shared.has_location_pins() && shared.state.read().versioned.arena.has_sparse()
     }
 
     /// The size of the values that are in memory, in bytes.

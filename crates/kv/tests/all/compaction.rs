@@ -2,6 +2,7 @@
 
 use crate::random::Random;
 use crate::support::{do_compact, do_delete, do_put, snapshot};
+use driftless_kv::internal::is_evacuating;
 use driftless_kv::{RangeRequest, Store};
 use driftless_machine::StateMachine;
 
@@ -131,4 +132,21 @@ fn values_that_the_compacted_revision_has_replaced_are_freed_also_after_an_earli
         let left = store.reader().size();
         assert!(left.total_bytes < full.total_bytes / 4, "{left:?} of {full:?}");
     }
+}
+
+/// The server calls `sweep` for as long as the store is evacuating.
+#[test]
+fn a_store_is_not_evacuating_while_a_backup_prevents_that() {
+    let mut store = Store::with_segment_bytes(1024);
+    let revisions = (0..500).map(|_| do_put(&mut store, "key", "a value of some length"));
+    let last = revisions.last().unwrap();
+    do_compact(&mut store, last).unwrap();
+    let reader = store.reader();
+    let (backup, before) = (reader.history(), reader.size().total_bytes);
+    while reader.sweep() {}
+    assert!(!is_evacuating(&reader));
+    drop(backup);
+    assert!(is_evacuating(&reader));
+    while reader.sweep() {}
+    assert!(!is_evacuating(&reader) && reader.size().total_bytes < before / 4);
 }

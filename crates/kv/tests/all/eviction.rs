@@ -136,7 +136,7 @@ fn a_compaction_releases_the_storage_without_reads_by_the_writer() {
     do_compact(&mut store, reader.revision()).unwrap();
     while reader.sweep() {}
     assert_eq!(disk.reads.load(Relaxed), 0);
-    transfer_all(&store);
+    while reader.sweep() | reader.transfer_values() {}
     let bytes = disk.bytes.load(Relaxed) + reader.resident_value_bytes() as usize;
     assert!((100_000..110_000).contains(&bytes), "{bytes} bytes");
     assert_complete(&store);

@@ -10,6 +10,7 @@ mod system;
 mod tests;
 
 use driftless::machine::StateMachine;
+use driftless_kv::internal::is_evacuating;
 use driftless_kv::{Reader, Store, StoredValues, ValueStorage};
 use extent::Extent;
 use free_space::FreeSpace;
@@ -29,6 +30,8 @@ use std::time::{Duration, Instant};
 const KEEP_FREE_BYTES: u64 = 1 << 30;
 /// The interval of attempts after a failed write, and of checks of an idle file.
 const IDLE_INTERVAL: Duration = Duration::from_secs(1);
+/// The interval of attempts while compacted values are released.
+const EVACUATION_INTERVAL: Duration = Duration::from_millis(2);
 /// The kernel would write hundreds of megabytes at once, and delay the syncs of the log. So about a
 /// MiB is written back in each interval, after a delay that keeps this out of a restart.
 const WRITE_BACK_BYTES: u64 = 768 << 10;
@@ -117,8 +120,9 @@ impl ValueFile {
                 continue;
             }
             if self.has_failed.load(Relaxed) {
-                // Every write of a client requests another attempt.
-                thread::sleep(IDLE_INTERVAL);
+                // Every write of a client requests another attempt. A compaction frees space.
+                let frees_space = is_evacuating(reader);
+                thread::sleep(if frees_space { EVACUATION_INTERVAL } else { IDLE_INTERVAL });
             } else {
                 let is_idle = self.dirty.lock().is_empty() && self.load_requested.lock().is_none();
                 thread::park_timeout(if is_idle { IDLE_INTERVAL } else { WRITE_BACK_INTERVAL });

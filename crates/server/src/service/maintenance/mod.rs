@@ -109,8 +109,8 @@ impl<B: Backend> Maintenance<B> {
         }
     }
 
-    /// Background work: releases the memory of compacted revisions. Writes do this too, but a store that
-    /// has reached its quota accepts none.
+    /// Background work: releases the memory of compacted revisions. Writes do this too, but they may be
+    /// rare, and a store that has reached its quota accepts none.
     pub(crate) async fn reclaim_compacted(&self) {
         let reader = self.member.backend().reader();
         loop {
