@@ -174,8 +174,8 @@ pub enum PeerFrame {
         /// of the new members is reachable.
         forced: bool,
     },
-    /// The result of a membership change. With one of two reserved request numbers, it carries the
-    /// question whether a voter has applied an entry, or the confirmation.
+    /// The result of a membership change. With a reserved request number, it carries the question
+    /// whether a voter has applied an entry, the confirmation, or a claim to a turn for a snapshot.
     ChangeAnswer {
         /// The request.
         request: u64,

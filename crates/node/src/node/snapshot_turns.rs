@@ -27,7 +27,10 @@ impl Node {
     pub(super) fn take_turns(&mut self, now: Time, actions: &mut Vec<Action>) {
         let claim = if self.snapshots.is_saving() {
             Claim::Saving
-        } else if self.takes_turns() && self.snapshots.due(&self.options, false) {
+        } else if self.takes_turns()
+            && self.snapshots.due(&self.options, false)
+            && !self.storage.repair.lacks_snapshot()
+        {
             Claim::Waiting(self.snapshots.newest().map_or(Index(0), |newest| newest.last.index))
         } else {
             Claim::None

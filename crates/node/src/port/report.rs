@@ -308,7 +308,7 @@ impl fmt::Display for Report {
                 busy_us / 1000
             ),
             Self::Disk { is_stalled: true } => f.write_str(
-                "the disk does not respond: this member cannot lead until it does; check the disk",
+                "the disk does not respond: this member avoids leading until it does; check the disk",
             ),
             Self::Disk { is_stalled: false } => f.write_str("the disk responds again"),
             Self::Members(membership) => {

@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 mod tests;
 
 /// The disk has stalled if it does not respond within an election timeout divided by this number.
-/// A leader then has time to hand over before the others miss its heartbeats.
+/// A leader then has time to hand over, if that helps, before the others miss its heartbeats.
 const STALLED_AFTER: u64 = 2;
 /// A follower keeps up if it has stored the entries that are older than an election timeout divided
 /// by this number. A stalled leader looks for such a follower at the same interval.

@@ -13,6 +13,6 @@ pub(crate) fn delay_us(plan: &Plan, now_us: u64, random: &mut Random) -> u64 {
     if !SEEDS.contains(&plan.seed) {
         return 0;
     }
-    let delay_us = random.between(plan.heartbeat_interval_us, 600 * MILLI) + 1;
+    let delay_us = 2 * plan.heartbeat_interval_us + random.below(400 * MILLI);
     delay_us.min(plan.active_us.saturating_sub(now_us))
 }

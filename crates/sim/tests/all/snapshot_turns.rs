@@ -51,10 +51,11 @@ struct Begin {
 struct Timeline {
     until_us: u64,
     saving: BTreeSet<NodeId>,
-    /// The applied index of each member when its last snapshot began.
+    /// The applied index of each member at its last step, and when its last snapshot began.
+    applied: BTreeMap<NodeId, u64>,
     began: BTreeMap<NodeId, u64>,
     snapshots: Vec<Begin>,
-    /// The most entries that a member has applied since its last snapshot began, without saving.
+    /// The most entries since its last snapshot after which a member has not begun the next one.
     entries_max: u64,
     /// When each term with a leader began.
     terms: BTreeMap<Term, u64>,
@@ -70,10 +71,13 @@ impl Observer for Timeline {
         }
         let applied = status.applied_index.0;
         let has_saved = self.began.contains_key(&id);
-        let entries = applied - self.began.get(&id).unwrap_or(&0);
+        let entries = applied.saturating_sub(*self.began.get(&id).unwrap_or(&0));
+        let has_applied = self.applied.insert(id, applied) != Some(applied);
         if !is_saving_snapshot(node) {
             self.saving.remove(&id);
-            self.entries_max = self.entries_max.max(entries);
+            if has_applied {
+                self.entries_max = self.entries_max.max(entries);
+            }
         } else if self.saving.insert(id) {
             self.snapshots
                 .extend(has_saved.then_some(Begin { entries, others: self.saving.len() - 1 }));
@@ -99,11 +103,7 @@ fn a_quorum_is_free_of_snapshots_unless_the_log_has_doubled() {
         let clients = [1, 2, 4, 12][seed as usize % 4];
         let timeline =
             run(Plan { snapshot_every_entries: EVERY, clients, ..healthy(seed, members) });
-        assert!(
-            timeline.entries_max < 2 * EVERY + clients,
-            "seed {seed}: {}",
-            timeline.entries_max
-        );
+        assert!(timeline.entries_max < 2 * EVERY, "seed {seed}: {}", timeline.entries_max);
         for Begin { entries, others } in timeline.snapshots {
             let has_free_quorum = (others as u64) < (members - 1) / 2;
             assert!(
