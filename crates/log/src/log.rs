@@ -38,6 +38,8 @@ pub struct Log<D: Disk> {
     pub(crate) ready: VecDeque<Segment<D::File>>,
     /// Further released segments, under their names `free-…`. They are reused instead of new files.
     pub(crate) surplus: Vec<Segment<D::File>>,
+    /// The sequence number at the last call of [`Log::prepare_spare`].
+    pub(crate) idle_at: u64,
     pub(crate) filling: Option<Filling<D::File>>,
     pub(crate) known_snapshot: KnownSnapshot,
     pub(crate) next_segment: u64,

@@ -21,7 +21,7 @@ pub struct Options {
     /// returns true.
     pub low_space_bytes: u64,
     /// How many recycled segments are made ready at once. Unless this is 0, others are kept for later,
-    /// as long as the disk has plenty of space.
+    /// as long as the log is busy and the disk has plenty of space.
     pub ready_segments_max: usize,
     /// A random number drawn by the process. It distinguishes this start from those of a copy
     /// of the directory that was started equally often.

@@ -132,11 +132,16 @@ impl<D: Disk> Log<D> {
 
     /// Does a limited part of the work for a spare segment. Returns true if there is more to
     /// do. To be called when nothing else is waiting; a busy log prepares segments by itself.
+    ///
+    /// If nothing was written since the previous call, it removes the segments that were kept for reuse.
     pub fn prepare_spare(&mut self) -> Result<bool, AppendError> {
         if self.poisoned {
             return Err(AppendError::Poisoned);
         }
         self.use_surplus()?;
+        if std::mem::replace(&mut self.idle_at, self.sequence) == self.sequence {
+            self.release_surplus()?;
+        }
         let len = self.filling.as_ref().map_or_else(|| self.next_len(), |filling| filling.len);
         if !self.ready.is_empty() || self.disk_may_take() < len {
             return Ok(false);

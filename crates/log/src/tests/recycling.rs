@@ -154,6 +154,18 @@ fn a_power_failure_while_surplus_segments_are_reused_loses_no_records() {
     }
 }
 
+#[test]
+fn a_log_that_stays_idle_releases_the_surplus() {
+    let (disk, mut next) = (MemoryDisk::new(), 1);
+    let mut log = create(&disk);
+    cycle(&disk, &mut log, &mut next);
+    let with_surplus = disk.used_bytes();
+    log.prepare_spare().unwrap();
+    assert_eq!(disk.used_bytes(), with_surplus);
+    log.prepare_spare().unwrap();
+    assert!(disk.used_bytes() < with_surplus / 3, "{} of {with_surplus}", disk.used_bytes());
+}
+
 /// On a copy-on-write file system, even a write into an existing segment can fail.
 #[test]
 fn a_write_that_finds_the_disk_full_releases_the_surplus() {
