@@ -305,11 +305,19 @@ impl Operator {
                 // from its log.
                 let leaves = changes.contains(&Change::Remove(process.member))
                     && !cluster.committed.contains(process.member);
+                // A snapshot can bring a re-admission together with the later removal of its member.
+                let was_done = |change: &Change| {
+                    matches!(change, Change::Readmit { id, incarnation }
+                        if members.removed.contains(id)
+                            && cluster.committed.readmitted.get(id) == Some(incarnation))
+                };
                 ensure!(
                     leaves
                         || changes.is_empty()
                         || !members.joint
-                            && changes.iter().all(|change| is_done(*change, &members)),
+                            && changes
+                                .iter()
+                                .all(|change| is_done(*change, &members) || was_done(change)),
                     ChangeIsDone,
                     "member {} reports {changes:?} as done, but its members are {members:?}",
                     process.member
