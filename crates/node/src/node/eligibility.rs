@@ -103,16 +103,17 @@ impl Node {
     }
 
     /// Tells the Raft algorithm when the disk stalls and when it responds again. A leader keeps its
-    /// role while the disks of its followers are no better.
+    /// role unless a quorum of followers keeps up.
     pub(super) fn check_disk_stall(&mut self, moment: Moment, actions: &mut Vec<Action>) {
         if let Some(is_stalled) = self.storage.stalls.update(moment.now) {
             actions.push(Action::Report(Report::Disk { is_stalled }));
             self.allow_leading(moment, actions);
         }
         let (raft, members) = (&self.raft, self.raft.membership());
+        // Without the disk of this member, the others need a quorum of their own to elect a leader.
         let is_stored = |index| {
-            let mut heirs = raft.followers().filter(|(id, _)| members.may_lead(*id));
-            raft.role() != Role::Leader || heirs.any(|(_, it)| it.match_index() >= index)
+            let has = |id| raft.followers().any(|(of, it)| of == id && it.match_index() >= index);
+            raft.role() != Role::Leader || members.is_quorum(has)
         };
         if self.storage.stalls.gives_up(moment.now, is_stored) && self.could_lead() {
             self.step(moment, Input::DiskStalled, actions);

@@ -11,7 +11,7 @@ mod tests;
 /// A leader then has time to hand over, if that helps, before the others miss its heartbeats.
 const STALLED_AFTER: u64 = 2;
 /// A follower keeps up if it has stored the entries that are older than an election timeout divided
-/// by this number. A stalled leader looks for such a follower at the same interval.
+/// by this number. A stalled leader checks its followers at the same interval.
 const KEEPS_UP_WITHIN: u64 = 4;
 /// After this many election timeouts, a stalled leader gives up in any case. Its followers may be
 /// behind only because they need entries from its disk.
@@ -45,7 +45,7 @@ struct Pending {
 #[derive(Debug)]
 struct Review {
     at: Time,
-    /// Whether no follower kept up at the previous one.
+    /// Whether the followers did not keep up at the previous one.
     was_common: bool,
 }
 
@@ -99,11 +99,11 @@ impl StallDetector {
         Some(is_stalled)
     }
 
-    /// Returns true once in a stall, when another member should lead. `is_stored` says whether such a
-    /// member has an entry.
+    /// Returns true once in a stall, when another member should lead. `is_stored` says whether
+    /// enough other members have an entry.
     ///
     /// If all disks stall, an election only adds to the pause. At the end of such a stall, one disk is
-    /// the first to respond. So a follower must then keep up in two reviews.
+    /// the first to respond. So the followers must then keep up in two reviews.
     pub(crate) fn gives_up(&mut self, now: Time, is_stored: impl FnOnce(Index) -> bool) -> bool {
         let Some(review) = self.review.take_if(|review| review.at <= now) else { return false };
         let within_us = self.election_timeout_us / KEEPS_UP_WITHIN;

@@ -123,7 +123,7 @@ fn simulations_with_slow_snapshots_succeed() {
 }
 
 #[test]
-fn a_leader_with_a_stalled_disk_hands_over_only_to_a_member_whose_disk_works() {
+fn a_leader_with_a_stalled_disk_hands_over_only_if_a_quorum_of_others_works() {
     for seed in 0..12 {
         let (at_us, for_us) = (5 * SECOND, 700 * MILLI + seed * 200 * MILLI);
         let elections = |targets: &[Target]| {
@@ -143,6 +143,8 @@ fn a_leader_with_a_stalled_disk_hands_over_only_to_a_member_whose_disk_works() {
             run(plan).terms.into_values().filter(|began_us| *began_us > at_us).count()
         };
         assert_eq!(elections(&[Target::Leader(1)]), 1, "seed {seed}");
+        // Whichever two members these are, the third one cannot be elected.
+        assert_eq!(elections(&[1, 2].map(Target::Member)), 0, "seed {seed}");
         assert_eq!(elections(&[1, 2, 3].map(Target::Member)), 0, "seed {seed}");
     }
 }
