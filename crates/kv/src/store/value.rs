@@ -113,9 +113,7 @@ impl ValueBuffer {
 
     /// Reads the evicted values, and returns the complete content.
     pub(crate) fn load(&mut self) -> &mut Vec<u8> {
-        if self.missing.len() == 1 || !self.load_if_cached() {
-            self.load_with(|stored, range| Some(stored.read(range)));
-        }
+        self.load_with(|stored, range| Some(stored.read(range)));
         &mut self.bytes
     }
 
