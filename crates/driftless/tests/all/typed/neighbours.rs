@@ -227,7 +227,10 @@ async fn a_read_within_a_read_passes_a_waiting_command() {
     has_begun.recv().unwrap();
     let caller = member.clone();
     let call = tokio::spawn(async move { caller.call(Order::Reply(0)).await });
-    until("the command waits", async || member.metrics().long_batches > batches).await;
+    // An earlier batch that waits for the read keeps this one from beginning.
+    let is_queued = |it: driftless::Status| it.commit_index.0 > it.applied_index.0 + 1;
+    let waits = async || member.metrics().long_batches > batches || is_queued(member.status());
+    until("the command waits", waits).await;
     resume.send(()).unwrap();
     assert_eq!(call.await.unwrap(), Ok(Bytes::new()));
     assert_eq!(reading.join().unwrap(), Ok(true));
