@@ -339,7 +339,7 @@ def main() -> None:
             print(f"SKIPPED: {name}: {output}", file=sys.stderr)
             has_skipped = True
         elif name == "kubernetes":
-            sizes.print_kubernetes(nodes, REPETITIONS, positive("WINDOW", 120))
+            sizes.print_kubernetes(nodes, REPETITIONS, positive("WINDOW", 180))
         elif name == "failover":
             sizes.print_failover(failover_nodes, REPETITIONS)
         else:
