@@ -161,19 +161,23 @@ pub(crate) fn range_events(
     bytes_max: usize,
 ) -> Result<CopiedEvents, Compacted> {
     check_compacted(state, from_revision)?;
-    let mut entries = Vec::new();
-    state.index.visit_written(&state.versioned, key, end, from_revision, |some| {
-        entries.extend_from_slice(some);
-        if entries.len() > STEP_RECORDS {
-            ControlFlow::Break(())
-        } else {
-            ControlFlow::Continue(())
-        }
+    let visit = |visitor: &mut dyn FnMut(&[Entry]) -> ControlFlow<()>| {
+        state.index.visit_written(&state.versioned, key, end, from_revision, visitor);
+    };
+    let mut keys = 0;
+    visit(&mut |entries| {
+        keys += entries.len();
+        if keys > STEP_RECORDS { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     });
     let mut events = CopiedEvents::none(from_revision.max(state.revision + 1));
     for (read, record) in log_from(state, from_revision).enumerate() {
-        if read >= entries.len() && events.last_revision() != Some(record.main) {
-            if entries.len() <= STEP_RECORDS {
+        if read >= keys && events.last_revision() != Some(record.main) {
+            if keys <= STEP_RECORDS {
+                let mut entries = Vec::with_capacity(keys);
+                visit(&mut |some| {
+                    entries.extend_from_slice(some);
+                    ControlFlow::Continue(())
+                });
                 events.add_versions(state, &entries, record.main, bytes_max);
                 break;
             }
