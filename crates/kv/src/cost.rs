@@ -1,7 +1,9 @@
 //! Estimates whether commands take long, before they are executed. The estimate only selects the
 //! thread that executes them, so it may differ between members.
 
-use crate::command::{Command, CompareTarget, PutRequest, RangeRequest, RequestOp, TxnRequest};
+use crate::command::{
+    Command, CompareResult, CompareTarget, PutRequest, RangeRequest, RequestOp, TxnRequest,
+};
 use crate::key_value::RangeEnd;
 use crate::lease::LeaseCommand;
 use crate::range::Scan;
@@ -59,11 +61,17 @@ impl<'a> Budget<'a> {
         Self { state, left: KEYS_MAX, all_puts: 0, largest_put: 0 }
     }
 
-    pub(crate) fn command(&mut self, command: &Command) -> Option<()> {
+    /// For a transaction, `compared` is the entry of the key of its first condition.
+    pub(crate) fn command(&mut self, command: &Command, compared: Option<Entry>) -> Option<()> {
         match command {
             Command::Put(put) => self.put(put),
             Command::DeleteRange(delete) => {
                 self.keys(&delete.key, &delete.range_end, delete.prev_kv.then_some(At::Latest))
+            }
+            Command::Txn(txn) if self.swaps(txn, compared) => {
+                // It fails only after an earlier write of this batch, whose value is in memory.
+                self.spend(1 + self.largest_put)?;
+                self.operations(&txn.success)
             }
             Command::Txn(txn) => self.txn(txn),
             Command::Lease(LeaseCommand::Revoke { id }) => {
@@ -93,13 +101,12 @@ impl<'a> Budget<'a> {
             let values = matches!(compare.target, CompareTarget::Value(_)).then_some(At::Latest);
             self.keys(&compare.key, &compare.range_end, values)?;
         }
-        let mut failure = &txn.failure[..];
-        if self.swaps(txn) {
-            // It fails only after an earlier write of this batch, whose value is in memory.
-            self.spend(self.largest_put)?;
-            failure = &[];
-        }
-        txn.success.iter().chain(failure).try_for_each(|op| match op {
+        self.operations(&txn.success)?;
+        self.operations(&txn.failure)
+    }
+
+    fn operations(&mut self, operations: &[RequestOp]) -> Option<()> {
+        operations.iter().try_for_each(|op| match op {
             RequestOp::Put(put) => self.put(put),
             RequestOp::DeleteRange(delete) => {
                 self.keys(&delete.key, &delete.range_end, delete.prev_kv.then_some(At::Latest))
@@ -111,14 +118,16 @@ impl<'a> Budget<'a> {
 
     /// Whether this is a compare-and-swap that succeeds now, and otherwise gets its key: each update of
     /// Kubernetes. To count that get would read the old value, which may be evicted.
-    fn swaps(&self, txn: &TxnRequest) -> bool {
+    fn swaps(&self, txn: &TxnRequest, compared: Option<Entry>) -> bool {
         let ([compare], [RequestOp::Range(get)]) = (&txn.compare[..], &txn.failure[..]) else {
             return false;
         };
-        matches!(compare.target, CompareTarget::ModRevision(_))
+        let live = compared.filter(|entry| !entry.is_deleted());
+        let revision = live.map_or(0, |entry| self.state.versioned.revision(entry));
+        compare.target == CompareTarget::ModRevision(revision)
+            && compare.result == CompareResult::Equal
             && (get.key == compare.key && get.revision == 0)
             && (get.range_end.is_empty() && compare.range_end.is_empty())
-            && self.state.holds(compare)
     }
 
     fn range(&mut self, range: &RangeRequest) -> Option<()> {

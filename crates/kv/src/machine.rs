@@ -136,16 +136,18 @@ impl Store {
         }
         let commands: Vec<Decoded> = commands.iter().map(Command::decode_with_caller).collect();
         let state = self.shared.state.try_write_for(LOCK_TIMEOUT)?;
-        let keys = commands.iter().filter_map(|command| match command {
+        let keys = commands.iter().map(|command| match command {
             Ok((Command::Put(put), _)) => Some(&put.key[..]),
             Ok((Command::Txn(txn), _)) => txn.compare.first().map(|compare| &compare.key[..]),
             _ => None,
         });
-        if commands.len() > 1 {
-            state.index.prefetch(&state.versioned, keys);
-        }
+        let entries = state.index.get_all(&state.versioned, &keys.collect::<Vec<_>>());
         let mut budget = Budget::new(&state);
-        commands.iter().flatten().try_for_each(|(command, _)| budget.command(command))?;
+        for (command, entry) in commands.iter().zip(entries) {
+            if let Ok((command, _)) = command {
+                budget.command(command, entry)?;
+            }
+        }
         Some(self.apply_locked(state, commands.into_iter(), Pace::Short))
     }
 

@@ -85,7 +85,7 @@ impl StoreState {
     }
 
     /// Whether a condition is true for all keys in its range.
-    pub(crate) fn holds(&self, compare: &Compare) -> bool {
+    fn holds(&self, compare: &Compare) -> bool {
         let mut empty = true;
         let mut holds = true;
         let end = RangeEnd::from_range_end(&compare.range_end);

@@ -4,7 +4,9 @@ use crate::eviction::{evicting, transfer_all};
 use crate::support::{apply, apply_all, delete, do_put, put, range, then};
 use bytes::Bytes;
 use driftless_kv::lease::LeaseCommand;
-use driftless_kv::{Command, PutRequest, RequestOp, Store};
+use driftless_kv::{
+    Command, Compare, CompareResult, CompareTarget, PutRequest, RequestOp, Store, TxnRequest,
+};
 use driftless_machine::{AppliedPosition, Batch, StateMachine};
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -62,5 +64,36 @@ fn a_batch_does_not_wait_for_the_disk() {
         disk.is_uncached.store(is_uncached, Relaxed);
         let write = Command::Put(PutRequest { prev_kv, ..put("k", "v") });
         assert_eq!(accepts(&mut store, &[write]), !(prev_kv && is_uncached));
+    }
+}
+
+/// An update of Kubernetes.
+fn swap(key: &str, mod_revision: i64) -> Command {
+    let compare = Compare {
+        result: CompareResult::Equal,
+        target: CompareTarget::ModRevision(mod_revision),
+        key: key.to_owned().into(),
+        range_end: Bytes::new(),
+    };
+    Command::Txn(TxnRequest {
+        compare: vec![compare],
+        success: vec![RequestOp::Put(put(key, "v"))],
+        failure: vec![RequestOp::Range(range(key, ""))],
+    })
+}
+
+#[test]
+fn only_a_swap_that_fails_needs_the_old_value() {
+    for failing in [None, Some(0), Some(17), Some(39)] {
+        let (mut store, disk) = evicting(96, 0);
+        let mut batch = vec![Command::DeleteRange(delete("none", "")), swap("new", 0)];
+        for n in 0..40 {
+            let revision = do_put(&mut store, &format!("k{n}"), &"an evicted value".repeat(6));
+            batch.push(swap(&format!("k{n}"), revision - i64::from(failing == Some(n))));
+        }
+        do_put(&mut store, "last", &"it closes the segment".repeat(6));
+        transfer_all(&store);
+        disk.is_uncached.store(true, Relaxed);
+        assert_eq!(accepts(&mut store, &batch), failing.is_none(), "{failing:?}");
     }
 }

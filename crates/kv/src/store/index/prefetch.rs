@@ -1,9 +1,9 @@
-//! Loads what a batch of writes will read into the cache of the processor.
+//! Finds the keys of a batch of writes, and thereby loads them into the cache of the processor.
 //!
 //! A lookup waits for two cache misses in a row: the leaf, and the head of the record.
 //! Here, each of these steps is done for all keys before the next, so that their misses overlap.
 
-use super::{Entry, Index, Versioned, hash};
+use super::{Entry, Index, Leaf, Versioned, hash};
 use std::hint::black_box;
 
 /// The number of keys whose misses overlap. Processors track about as many.
@@ -11,36 +11,36 @@ const GROUP_KEYS: usize = 16;
 const CACHE_LINE_BYTES: usize = 64;
 
 impl Index {
-    /// Prefetches the newest versions of these keys. It reads no values.
-    pub(crate) fn prefetch<'k>(
+    /// The result of [`Self::get`] for each key, and `None` for each gap. It reads no values.
+    pub(crate) fn get_all(
         &self,
         versioned: &Versioned,
-        mut keys: impl Iterator<Item = &'k [u8]>,
-    ) {
-        loop {
-            let mut leaves: [(&[Entry], u64); GROUP_KEYS] = [(&[], 0); GROUP_KEYS];
-            let mut count = 0;
-            for key in keys.by_ref().take(GROUP_KEYS) {
-                leaves[count] = (&self.leaf_of(key).entries, hash(key));
-                count += 1;
+        keys: &[Option<&[u8]>],
+    ) -> Vec<Option<Entry>> {
+        let mut entries = Vec::with_capacity(keys.len());
+        for group in keys.chunks(GROUP_KEYS) {
+            let mut leaves = [None; GROUP_KEYS];
+            for (leaf, key) in leaves.iter_mut().zip(group) {
+                *leaf = key.map(|key| (self.leaf_of(key), key));
             }
-            if count > 1 {
-                prefetch_group(versioned, &leaves[..count]);
-            }
-            if count < GROUP_KEYS {
-                return;
-            }
+            prefetch_group(versioned, &leaves);
+            entries.extend(leaves[..group.len()].iter().map(|found| {
+                let (leaf, key) = (*found)?;
+                leaf.find(versioned, key).map(|at| leaf.entries[at])
+            }));
         }
+        entries
     }
 }
 
-/// `leaves` has the leaf and the hash of each key. An entry with the same hash is rarely another key's.
-fn prefetch_group(versioned: &Versioned, leaves: &[(&[Entry], u64)]) {
-    touch(leaves.iter().map(|(leaf, _)| *leaf), Entry::hash);
+/// `leaves` has each key with its leaf. An entry with the same hash is rarely another key's.
+fn prefetch_group(versioned: &Versioned, leaves: &[Option<(&Leaf, &[u8])>]) {
+    touch(leaves.iter().flatten().map(|(leaf, _)| &leaf.entries[..]), Entry::hash);
 
     let mut entries = [None; GROUP_KEYS];
-    for (found, (leaf, hash)) in entries.iter_mut().zip(leaves) {
-        *found = leaf.iter().find(|entry| entry.hash() == *hash);
+    for (found, (leaf, key)) in entries.iter_mut().zip(leaves.iter().flatten()) {
+        let hash = hash(key);
+        *found = leaf.entries.iter().find(|entry| entry.hash() == hash);
     }
     versioned.prefetch(entries.into_iter().flatten());
 }

@@ -108,7 +108,7 @@ impl Versioned {
     }
 
     /// The revision of that version.
-    pub(super) fn revision(&self, entry: Entry) -> i64 {
+    pub(crate) fn revision(&self, entry: Entry) -> i64 {
         self.arena.record(self.newest(entry)).main
     }
 
