@@ -1,7 +1,7 @@
-//! Whether this member can lead. It cannot while its disk stalls more than others, while its state machine loads a
-//! snapshot for too long, or while its log is being repaired. It also cannot for some time after it
-//! has given up leadership because disks are full, because its state differs, or because its state
-//! machine does not finish a batch.
+//! Whether this member can lead. It cannot while its disk stalls more than others, while its state
+//! machine loads a snapshot for too long, or while its log is being repaired. It also cannot for some
+//! time after it has given up leadership because disks are full, because its state differs, or because
+//! its state machine does not finish a batch.
 
 use crate::node::Node;
 use crate::port::{Action, Report};

@@ -152,3 +152,28 @@ impl Turns {
         Some(claim)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SECOND_US: u64 = 1_000_000;
+
+    /// After how many seconds a member has its turn, if a peer says that it saves until `saves_until`.
+    fn wait_seconds(saves_until: u64) -> Option<u64> {
+        let voters = NodeSet::from_iter([1, 2, 3].map(NodeId));
+        let mut turns = Turns::new(&Config::new(NodeId(1)));
+        (0..1_000).find(|&second| {
+            let now = Time(second * SECOND_US);
+            if second <= saves_until {
+                turns.received(now, NodeId(2), Claim::Saving);
+            }
+            turns.update(now, Claim::Waiting(Index(0)), &voters)
+        })
+    }
+
+    #[test]
+    fn a_peer_delays_a_turn_until_it_is_silent_and_for_five_minutes_at_most() {
+        assert_eq!([10, u64::MAX].map(wait_seconds), [Some(11), Some(300)]);
+    }
+}
