@@ -41,9 +41,14 @@ FAILOVER: dict[str, Column] = dict.fromkeys(
 )
 
 
-def print_kubernetes(sizes: Sizes, repetitions: int, seconds: int) -> None:
+def window_seconds(nodes: int) -> int:
+    """The time in which three members of Driftless save a snapshot in turn. It grows with the store."""
+    return max(120, 60 + 60 * nodes // 25_000)
+
+
+def print_kubernetes(sizes: Sizes, repetitions: int, seconds: int | None) -> None:
     def measure(server: Server, nodes: int) -> Run:
-        run = control_plane.steady(server, nodes, seconds)
+        run = control_plane.steady(server, nodes, seconds or window_seconds(nodes))
         for figure, what in (("compactions", "no compaction"), ("snapshots", "a member without a snapshot")):
             if run.get(figure) == 0:
                 print(f"WARNING: {server.name}, {nodes} nodes: the run had {what}; raise WINDOW", file=sys.stderr)

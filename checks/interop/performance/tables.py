@@ -46,6 +46,7 @@ HOSTS = [host for host in os.environ.get("HOSTS", "").split(",") if host]
 ETCD = os.environ.get("ETCD") or "etcd"
 REPETITIONS = positive("REPETITIONS", 3)
 KEYS = positive("KEYS", 100_000)
+WINDOW = positive("WINDOW", 0) if os.environ.get("WINDOW", "").strip() else None
 RUN = [f"--keyspace={KEYS}", f"--seconds={os.environ.get('DURATION') or 2}", "--warmup=0.5"]
 # Reads come first, so that all servers have the same data for them.
 WORKS = os.environ.get("WORKS") or "get:1 get:64 get:256 get-serializable:256 mixed:256 put:1 put:64 put:256"
@@ -339,7 +340,7 @@ def main() -> None:
             print(f"SKIPPED: {name}: {output}", file=sys.stderr)
             has_skipped = True
         elif name == "kubernetes":
-            sizes.print_kubernetes(nodes, REPETITIONS, positive("WINDOW", 180))
+            sizes.print_kubernetes(nodes, REPETITIONS, WINDOW)
         elif name == "failover":
             sizes.print_failover(failover_nodes, REPETITIONS)
         else:
