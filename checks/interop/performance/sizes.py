@@ -42,7 +42,7 @@ FAILOVER: dict[str, Column] = dict.fromkeys(
 
 
 def window_seconds(nodes: int) -> int:
-    """The time in which three members of Driftless save a snapshot in turn. It grows with the store."""
+    """Long enough for three members to save a snapshot in turn, unless the cores are saturated."""
     return max(120, 60 + 60 * nodes // 25_000)
 
 
