@@ -124,6 +124,8 @@ mod display;
 pub mod effect;
 mod former_names;
 pub mod input;
+#[doc(hidden)]
+pub mod internal;
 pub mod log_terms;
 pub mod membership;
 pub mod message;

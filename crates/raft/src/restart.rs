@@ -138,6 +138,7 @@ impl Raft {
             prior_promise_us: 0,
             peers_without_promise: BTreeSet::new(),
             unreachable: BTreeSet::new(),
+            connected: None,
             zones: BTreeMap::new(),
             lease_promise,
             config,

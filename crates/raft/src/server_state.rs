@@ -31,6 +31,8 @@ pub(crate) struct ServerState {
     /// Peers whose connection was lost, or that stopped sending heartbeats as the leader, and
     /// from which no message has arrived since (`witnesses.rs`).
     pub(crate) unreachable: BTreeSet<NodeId>,
+    /// The peers that the host can send to, if it reports them (`quiesce.rs`).
+    pub(crate) connected: Option<BTreeSet<NodeId>>,
     /// The zones that the peers have reported. `None` for a peer that lost its disk.
     pub(crate) zones: BTreeMap<NodeId, Option<Zone>>,
 }

@@ -31,7 +31,7 @@ impl Leader {
             && server.outbox.durable_index() == last
             && !server.log_terms.membership().is_joint()
             && !server.disk_stalled
-            && self.is_idle(last);
+            && self.is_idle(server, last);
         if !is_idle || self.quiescence.last != last {
             self.quiescence = Quiescence { last, ..Quiescence::new(now) };
             return false;
@@ -52,18 +52,29 @@ impl Leader {
 
     /// Whether all followers are up to date and have answered the last heartbeat, and no read or
     /// transfer is in progress.
-    fn is_idle(&self, last: Index) -> bool {
+    ///
+    /// A host of many groups reports its connections, and checks them itself. Followers without a
+    /// connection then do not count, if the others are a quorum: one failed machine would keep all of
+    /// its groups awake. No answers are needed either, because the heartbeats of thousands of groups
+    /// would delay those answers forever.
+    fn is_idle(&self, server: &ServerState, last: Index) -> bool {
         let Some(&(beat, _)) = self.heartbeats.back() else { return false };
+        let is_absent = |id: NodeId| {
+            id != server.config.id && server.connected.as_ref().is_some_and(|it| !it.contains(&id))
+        };
+        let needs_answers = server.connected.is_none();
         // (Reads open rounds between two heartbeats.)
         self.round == beat
             && self.reads.is_empty()
             && self.transfer.is_none()
-            && self.followers.iter().all(|(_, progress)| {
-                matches!(progress.flow, Flow::Replicate(_))
-                    && progress.match_index == last
-                    && progress.commit_sent == last
-                    && progress.round_heard >= beat
+            && self.followers.iter().all(|(id, progress)| {
+                is_absent(id)
+                    || matches!(progress.flow, Flow::Replicate(_))
+                        && progress.match_index == last
+                        && progress.commit_sent == last
+                        && (progress.round_heard >= beat || !needs_answers)
             })
+            && server.log_terms.membership().is_quorum(|id| !is_absent(id))
     }
 }
 

@@ -46,7 +46,10 @@ impl Leader {
                 continue;
             }
             progress.round_sent = round;
-            progress.commit_sent = leader_commit;
+            // An append commits only the entries that it has or follows.
+            if free.is_some() || progress.next_index > last {
+                progress.commit_sent = leader_commit;
+            }
             // While a snapshot is being sent, the logs are only known to match at their start.
             let prev_log = match progress.flow {
                 Flow::Snapshot(_) => Position::ZERO,
