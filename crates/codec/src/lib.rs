@@ -15,6 +15,9 @@ pub mod frame;
 mod frame_encoding;
 mod frame_parts;
 mod hello;
+mod host_frame;
+#[doc(hidden)]
+pub mod internal;
 mod leader_requests;
 mod lookup;
 pub mod membership;

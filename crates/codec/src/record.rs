@@ -112,7 +112,19 @@ pub fn head_len(content: &Content<'_>) -> usize {
 /// contiguous, their terms must not decrease, and the record must not exceed
 /// [`RECORD_BYTES_MAX`].
 pub fn encode(out: &mut Vec<u8>, salt: Salt, stamp: &Stamp, content: &Content<'_>) -> u32 {
+    encode_with_notes(out, salt, stamp, content, &[])
+}
+
+/// Only a mark can have `notes`.
+pub(crate) fn encode_with_notes(
+    out: &mut Vec<u8>,
+    salt: Salt,
+    stamp: &Stamp,
+    content: &Content<'_>,
+    notes: &[u8],
+) -> u32 {
     let (head_len, body_len) = lengths(content);
+    let head_len = head_len + notes.len();
     let total = (head_len + body_len).next_multiple_of(RECORD_ALIGNMENT);
     assert!(total <= RECORD_BYTES_MAX, "a record of {total} bytes exceeds the limit");
     out.reserve(total);
@@ -131,6 +143,7 @@ pub fn encode(out: &mut Vec<u8>, salt: Salt, stamp: &Stamp, content: &Content<'_
             fixed[44] = KIND_MARK;
             put_u64(&mut fixed, 48, *first_segment);
             out.extend_from_slice(&fixed);
+            out.extend_from_slice(notes);
         }
         Content::State(state) => {
             fixed[44] = KIND_STATE;

@@ -1,0 +1,83 @@
+//! The frames between two hosts of many groups. They have the header of all [frames](crate::frame).
+
+use crate::frame::{FRAME_VERSION, FrameError};
+use crate::frame_parts::{HEADER_BYTES, Parts};
+use crate::wire::Reader;
+use bytes::{BufMut, Bytes};
+use driftless_raft::{GroupId, Index};
+
+const HELLO: u8 = 1;
+const LOOKUP: u8 = 11;
+const HEARTBEAT: u8 = 128;
+const CLOSE: u8 = 129;
+
+/// A frame, as far as a host needs to know it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum HostFrame {
+    /// The sender's process runs.
+    Heartbeat(HostHeartbeat),
+    /// Closes the channel of a group.
+    Close(GroupId),
+    /// A hello for the member of a group, which opens a channel.
+    Hello(GroupId),
+    /// A request for the addresses of the hosts.
+    Lookup,
+    /// Any other frame for the member of a group. The member verifies it.
+    Other(GroupId),
+}
+
+/// The state of a host, which it sends on each of its connections.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct HostHeartbeat {
+    /// Whether the sender has begun to start its members.
+    pub is_serving: bool,
+    /// The last entry of the directory that the sender has carried out.
+    pub directory_index: Index,
+    /// The number of bytes that the sender has received on this connection.
+    pub received_bytes: u64,
+}
+
+impl HostHeartbeat {
+    /// Encodes the frame.
+    pub fn encode(self) -> Vec<Bytes> {
+        let mut parts = Parts::new(17);
+        parts.open.put_u8(self.is_serving.into());
+        parts.open.put_u64_le(self.directory_index.0);
+        parts.open.put_u64_le(self.received_bytes);
+        parts.finish(HEARTBEAT, GroupId(0))
+    }
+}
+
+impl HostFrame {
+    /// Encodes [`HostFrame::Close`].
+    pub fn close(group: GroupId) -> Vec<Bytes> {
+        Parts::new(0).finish(CLOSE, group)
+    }
+
+    /// Decodes a complete frame. Later versions may append fields.
+    pub fn decode(frame: &Bytes) -> Result<Self, FrameError> {
+        let header = frame.first_chunk::<HEADER_BYTES>().ok_or(FrameError::Length(frame.len()))?;
+        let group = GroupId(u64::from_le_bytes(*header.last_chunk().expect("it has 20 bytes")));
+        match header[9] {
+            HELLO => return Ok(Self::Hello(group)),
+            LOOKUP => return Ok(Self::Lookup),
+            HEARTBEAT | CLOSE => {}
+            _ => return Ok(Self::Other(group)),
+        }
+        if header[4..8] != crc32c::crc32c(&frame[8..]).to_le_bytes() {
+            return Err(FrameError::Checksum);
+        }
+        if header[8] != FRAME_VERSION {
+            return Err(FrameError::Version(header[8]));
+        }
+        if header[9] == CLOSE {
+            return Ok(Self::Close(group));
+        }
+        let mut reader = Reader::new(frame.slice(HEADER_BYTES..));
+        Ok(Self::Heartbeat(HostHeartbeat {
+            is_serving: reader.bool("whether the host serves")?,
+            directory_index: Index(reader.u64("the index of the directory")?),
+            received_bytes: reader.u64("the bytes received")?,
+        }))
+    }
+}

@@ -1,0 +1,16 @@
+//! The items for the other packages of Driftless. They may change in any version.
+
+pub use crate::host_frame::{HostFrame, HostHeartbeat};
+
+use crate::record::{Content, Salt, Stamp, encode_with_notes};
+
+/// Appends a mark to `out` that has `notes` as its tables, and returns its checksum.
+pub fn encode_notes(
+    out: &mut Vec<u8>,
+    salt: Salt,
+    stamp: &Stamp,
+    first_segment: u64,
+    notes: &[u8],
+) -> u32 {
+    encode_with_notes(out, salt, stamp, &Content::Mark { first_segment }, notes)
+}
