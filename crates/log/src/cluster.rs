@@ -52,8 +52,8 @@ impl ClusterFile {
     }
 }
 
-/// Collects the addresses in the log while it is opened. All groups of a directory have the
-/// same members, so only the first group is read.
+/// Collects the addresses in the log while it is opened. Only the group with the highest ID is read:
+/// the only group of a member, or the directory of a host.
 #[derive(Debug)]
 pub(crate) struct ClusterScan {
     known: KnownCluster,
@@ -73,8 +73,11 @@ impl ClusterScan {
 
     /// Adds the next record of the log.
     pub(crate) fn record(&mut self, state: &StateHead<'_>, body: &[u8]) {
-        if *self.group.get_or_insert(state.group) != state.group {
+        if self.group > Some(state.group) {
             return;
+        }
+        if self.group < Some(state.group) {
+            *self = Self { group: Some(state.group), ..Self::new(std::mem::take(&mut self.known)) };
         }
         if let Some((last, members)) = &state.snapshot
             && last.index == Index(0)

@@ -6,6 +6,7 @@ use crate::error::{AppendError, OpenError, is_full};
 use crate::log::{Item, Log};
 use crate::mirrored_file;
 use crate::mutation::{Mutation, on};
+use crate::notes::Notes;
 use crate::scan::segment_ids;
 use crate::segment::{self, FILLING, Segment, free_name, segment_name};
 use driftless_codec::Entries;
@@ -28,22 +29,24 @@ impl<D: Disk> Log<D> {
         snapshot: &SnapshotMeta,
         through: Index,
     ) -> Result<(), AppendError> {
-        let held = self.groups.get(&group).expect("the group exists");
-        let base = held.base().map_or(Index(0), |base| base.last.index);
-        if snapshot.last.index > base {
-            let record = Record {
-                group,
-                hard_state: held.hard_state,
-                truncate_from: None,
-                snapshot: Some(Box::new(snapshot.clone())),
-                entries: Entries::NONE,
-            };
+        if let Some(record) = self.record_of_base(group, snapshot) {
             self.append_items(&[Item::Record(&record)])?;
         }
-        let held = self.groups.get_mut(&group).expect("the group exists");
-        let base = held.base().map_or(Index(0), |base| base.last.index);
-        held.release(through.min(base));
+        self.groups.get_mut(&group).expect("the group exists").release(through);
         self.recycle()
+    }
+
+    /// The record that makes `snapshot` the base of `group`, unless the base is as new.
+    pub(crate) fn record_of_base(&self, group: GroupId, snapshot: &SnapshotMeta) -> Option<Record> {
+        let held = self.groups.get(&group).expect("the group exists");
+        let base = held.base().map_or(Index(0), |base| base.last.index);
+        (snapshot.last.index > base).then(|| Record {
+            group,
+            hard_state: held.hard_state,
+            truncate_from: None,
+            snapshot: Some(Box::new(snapshot.clone())),
+            entries: Entries::NONE,
+        })
     }
 
     /// The size of the segments that hold records, in bytes.
@@ -52,7 +55,7 @@ impl<D: Disk> Log<D> {
     }
 
     /// Recycles all segments older than the oldest one that a group needs.
-    fn recycle(&mut self) -> Result<(), AppendError> {
+    pub(crate) fn recycle(&mut self) -> Result<(), AppendError> {
         let active = self.active().id;
         let needed = self.groups.values().filter_map(crate::group::Group::oldest_segment).min();
         let first_needed = needed.unwrap_or(active).min(active);
@@ -74,7 +77,13 @@ impl<D: Disk> Log<D> {
             })
             .collect();
         let mut items: Vec<Item<'_>> = carried.iter().map(Item::Record).collect();
-        items.push(Item::Mark);
+        let mut notes = Notes::default();
+        for (id, group) in &self.groups {
+            if let Some((note, _)) = group.note.as_ref().filter(|(_, at)| *at < first_needed) {
+                notes.set(*id, note);
+            }
+        }
+        items.push(if notes.0.is_empty() { Item::Mark } else { Item::Notes(&notes.0) });
         let before = std::mem::replace(&mut self.first_segment, first_needed);
         if let Err(error) = self.append_items(&items) {
             self.first_segment = before;

@@ -7,6 +7,7 @@ use driftless_raft::{
     GroupId, HardState, Index, LogTerms, Membership, MembershipEntry, Position, TermRange,
 };
 use std::collections::VecDeque;
+use std::sync::OnceLock;
 
 /// The location of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -14,6 +15,7 @@ pub(crate) struct Place {
     pub(crate) segment: u64,
     pub(crate) offset: u64,
     pub(crate) head_len: u32,
+    pub(crate) body_len: u32,
 }
 
 /// A record, and the range of its entries that are still valid.
@@ -38,6 +40,8 @@ pub(crate) struct RecordContent<R> {
 struct Base {
     meta: SnapshotMeta,
     segment: u64,
+    /// The size of the snapshot, so that its file is opened only once.
+    bytes: OnceLock<u64>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -57,6 +61,12 @@ pub(crate) struct Group {
     damaged: Vec<Position>,
     /// The state of the group after the records of the current call.
     draft: Draft,
+    /// The newest note, and its segment.
+    pub(crate) note: Option<(Box<[u8]>, u64)>,
+    /// The node does not read the entries up to here.
+    released: Index,
+    /// The size of the record that has last rewritten the entries since the base.
+    pub(crate) rewritten_bytes: u64,
 }
 
 /// See [`Group::draft_record`].
@@ -97,6 +107,29 @@ impl Group {
     /// The oldest segment that holds an entry of this group.
     pub(crate) fn oldest_segment(&self) -> Option<u64> {
         self.entry_ranges.front().map(|range| range.place.segment)
+    }
+
+    /// The last entry in `segment`, which must be the oldest segment of the log.
+    pub(crate) fn last_in_segment(&self, segment: u64) -> Option<Index> {
+        let count = self.entry_ranges.partition_point(|range| range.place.segment == segment);
+        Some(self.entry_ranges.get(count.checked_sub(1)?)?.last)
+    }
+
+    /// Whether the payloads of its records have at most this size.
+    pub(crate) fn has_at_most(&self, bytes_max: u64) -> bool {
+        let mut sizes = self.entry_ranges.iter().map(|range| u64::from(range.place.body_len));
+        sizes.try_fold(bytes_max, u64::checked_sub).is_some()
+    }
+
+    /// Whether the node may still read entries that the snapshot covers.
+    pub(crate) fn retains_entries(&self) -> bool {
+        self.first().max(self.released.next()) <= self.base_index()
+    }
+
+    /// The size of the newest snapshot, which `measure` finds out. 0 if there is none.
+    pub(crate) fn snapshot_bytes(&self, measure: impl FnOnce(Position) -> u64) -> u64 {
+        let base = self.base.as_ref().filter(|base| base.meta.last > Position::ZERO);
+        base.map_or(0, |base| *base.bytes.get_or_init(|| measure(base.meta.last)))
     }
 
     /// Whether the newest hard state or base is in a segment before `segment`.
@@ -166,7 +199,12 @@ impl Group {
                 self.memberships.clear();
                 self.damaged.clear();
             }
-            self.base = Some(Base { meta, segment: change.place.segment });
+            let same = self.base.take().filter(|base| base.meta.last == meta.last);
+            if change.truncate_from.is_some() || same.is_none() {
+                self.rewritten_bytes = change.place.body_len.into();
+            }
+            let bytes = same.map(|base| base.bytes).unwrap_or_default();
+            self.base = Some(Base { meta, segment: change.place.segment, bytes });
         }
         for run in change.runs {
             match self.entry_ranges.back_mut() {
@@ -205,8 +243,10 @@ impl Group {
         self.damaged.retain(|position| position.index < from);
     }
 
-    /// Removes records whose entries are all at or before `through`.
+    /// Removes records whose entries are all at or before `through` and the base.
     pub(crate) fn release(&mut self, through: Index) {
+        let through = through.min(self.base_index());
+        self.released = self.released.max(through);
         while self.entry_ranges.front().is_some_and(|range| range.last <= through) {
             self.entry_ranges.pop_front();
         }
@@ -215,6 +255,11 @@ impl Group {
         self.runs.drain(..gone);
         let base = self.base_index();
         self.memberships.retain(|entry| entry.index > base);
+    }
+
+    /// The node does not read the entries that the snapshot covers.
+    pub(crate) fn forget_retained(&mut self) {
+        self.released = self.base_index();
     }
 
     pub(crate) fn note_damage(&mut self, position: Position) {

@@ -8,18 +8,22 @@ use crate::error::{AppendError, is_full};
 use crate::group::{Group, Place, RecordContent};
 use crate::mirrored_file;
 use crate::mutation::{Mutation, on};
+use crate::notes;
 use crate::options::{Options, PAGE, whole_pages};
 use crate::reached::{REACHED, Reached};
 use crate::segment::{Filling, Segment};
+use crate::space::Totals;
+use driftless_codec::internal::encode_notes;
 use driftless_codec::record::{
-    self, Content, MARK_BYTES, RECORD_BYTES_MAX, Salt, Stamp, State, encode, encoded_len,
+    self, Content, MARK_BYTES, RECORD_ALIGNMENT, RECORD_BYTES_MAX, Salt, Stamp, State, encode,
+    encoded_len,
 };
 use driftless_codec::{Entries, Entry};
-use driftless_raft::{GroupId, NodeId, Position, TermRange};
+use driftless_raft::{GroupId, NodeId, TermRange};
 use std::borrow::Borrow;
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
-use std::sync::Mutex;
+use std::sync::OnceLock;
 
 /// The durable log of a node. `docs/contributors/log-format.md` describes the files.
 pub struct Log<D: Disk> {
@@ -41,7 +45,9 @@ pub struct Log<D: Disk> {
     /// The sequence number at the last call of [`Log::prepare_spare`].
     pub(crate) idle_at: u64,
     pub(crate) filling: Option<Filling<D::File>>,
-    pub(crate) known_snapshot: KnownSnapshot,
+    pub(crate) totals: OnceLock<Totals>,
+    /// The size of the newest snapshots of all groups.
+    pub(crate) snapshots_bytes: OnceLock<u64>,
     pub(crate) next_segment: u64,
     pub(crate) first_segment: u64,
     /// The content of the active segment, from `page_start` to the end of the log.
@@ -65,15 +71,12 @@ pub struct Log<D: Disk> {
     pub(crate) places: Vec<Place>,
 }
 
-/// The size of a group's newest snapshot, so that its file is opened only once. The mutex keeps
-/// [`Log`] `Sync`.
-#[derive(Debug, Default)]
-pub(crate) struct KnownSnapshot(pub(crate) Mutex<Option<(GroupId, Position, u64)>>);
-
 /// An item that [`Log::append_items`] writes.
 #[derive(Clone, Copy)]
 pub(crate) enum Item<'a> {
     Mark,
+    /// A mark with encoded notes.
+    Notes(&'a [u8]),
     Record(&'a Record),
 }
 
@@ -231,7 +234,7 @@ impl<D: Disk> Log<D> {
 
     fn needed(&self, items: &[Item<'_>]) -> u64 {
         let mark = if self.mark_due { MARK_BYTES as u64 } else { 0 };
-        mark + items.iter().map(|item| encoded_len(&self.content(*item)) as u64).sum::<u64>()
+        mark + items.iter().map(|item| self.length(*item) as u64).sum::<u64>()
     }
 
     /// Finds space for every record of the call, and creates segments if necessary, before the
@@ -242,7 +245,7 @@ impl<D: Disk> Log<D> {
         let mut position = self.position();
         let mut len = self.active().len;
         for item in mark.into_iter().chain(items) {
-            let bytes = encoded_len(&self.content(*item));
+            let bytes = self.length(*item);
             if bytes > RECORD_BYTES_MAX {
                 return Err(AppendError::TooLarge { bytes });
             }
@@ -294,7 +297,7 @@ impl<D: Disk> Log<D> {
     fn put(&mut self, item: Item<'_>) -> io::Result<()> {
         // This repeats the condition of `make_room`.
         let content = self.content(item);
-        let bytes = encoded_len(&content) as u64;
+        let bytes = self.length(item) as u64;
         while {
             let reserve = if self.ready.is_empty() { self.space_to_leave(item) } else { 0 };
             self.position() + bytes + reserve > self.active().len
@@ -317,8 +320,14 @@ impl<D: Disk> Log<D> {
             previous: self.previous,
         };
         let head_len = record::head_len(&content) as u32;
-        self.places.push(Place { segment: stamp.segment, offset, head_len });
-        self.previous = encode(&mut self.buffer, self.salt, &stamp, &content);
+        let body_len = bytes as u32 - head_len;
+        self.places.push(Place { segment: stamp.segment, offset, head_len, body_len });
+        self.previous = match item {
+            Item::Notes(notes) => {
+                encode_notes(&mut self.buffer, self.salt, &stamp, self.first_segment, notes)
+            }
+            _ => encode(&mut self.buffer, self.salt, &stamp, &content),
+        };
         self.sequence = sequence;
         self.unwritten = true;
         if matches!(item, Item::Mark) {
@@ -327,9 +336,16 @@ impl<D: Disk> Log<D> {
         Ok(())
     }
 
+    fn length(&self, item: Item<'_>) -> usize {
+        match item {
+            Item::Notes(notes) => (MARK_BYTES + notes.len()).next_multiple_of(RECORD_ALIGNMENT),
+            _ => encoded_len(&self.content(item)),
+        }
+    }
+
     fn content<'a>(&self, item: Item<'a>) -> Content<'a> {
         match item {
-            Item::Mark => Content::Mark { first_segment: self.first_segment },
+            Item::Mark | Item::Notes(_) => Content::Mark { first_segment: self.first_segment },
             Item::Record(record) => Content::State(State {
                 group: record.group,
                 truncate_from: record.truncate_from,
@@ -368,7 +384,21 @@ impl<D: Disk> Log<D> {
     /// Updates the groups in memory after a successful write.
     fn apply_items(&mut self, items: &[Item<'_>]) {
         for (item, place) in items.iter().zip(&self.places) {
-            let Item::Record(record) = item else { continue };
+            let record = match item {
+                Item::Mark => continue,
+                Item::Notes(notes) => {
+                    notes::apply(&mut self.groups, notes, place.segment).expect("they are valid");
+                    (self.totals, self.snapshots_bytes) = Default::default();
+                    continue;
+                }
+                Item::Record(record) => record,
+            };
+            if record.snapshot.is_some() {
+                self.snapshots_bytes.take();
+            }
+            if self.totals.get().is_some_and(|totals| totals.change_with(record)) {
+                self.totals.take();
+            }
             let group = self.groups.get_mut(&record.group).expect("`draft` has created the group");
             let follows = group.apply(RecordContent {
                 truncate_from: record.truncate_from,

@@ -7,8 +7,9 @@ use crate::disk::DiskFile;
 use crate::error::{AppendError, Damage, OpenError};
 use crate::group::{Group, Place, RecordContent};
 use crate::identity::{self, IDENTITY, PEERS};
-use crate::log::{Item, KnownSnapshot, Log, creation_record};
+use crate::log::{Item, Log, creation_record};
 use crate::mirrored_file;
+use crate::notes;
 use crate::options::{Options, PAGE};
 use crate::reached::{self, REACHED, Reached};
 use crate::scan::{End, Found, scan, segment_ids};
@@ -20,6 +21,7 @@ use driftless_codec::{BootstrapId, EntryKind};
 use driftless_raft::{GroupId, Membership, MembershipEntry};
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
+use std::sync::OnceLock;
 
 /// An open log and its content.
 pub struct Opened<D: Disk> {
@@ -74,7 +76,8 @@ impl<D: Disk> Log<D> {
             surplus: Vec::new(),
             idle_at: 0,
             filling: None,
-            known_snapshot: KnownSnapshot::default(),
+            totals: OnceLock::new(),
+            snapshots_bytes: OnceLock::new(),
             next_segment: 2,
             first_segment: 1,
             buffer: Vec::new(),
@@ -170,7 +173,8 @@ impl<D: Disk> Log<D> {
             surplus: Vec::new(),
             idle_at: 0,
             filling: None,
-            known_snapshot: KnownSnapshot::default(),
+            totals: OnceLock::new(),
+            snapshots_bytes: OnceLock::new(),
             next_segment,
             first_segment,
             buffer,
@@ -187,6 +191,8 @@ impl<D: Disk> Log<D> {
         };
         log.active().file.drop_cache(page_start);
         log.ready.iter().for_each(|segment| segment.file.drop_cache(0));
+        // A node begins at its snapshot.
+        log.groups.values_mut().for_each(Group::forget_retained);
         log.remove_leftovers()?;
         log.idle().map_err(opening)?;
         log.note_end();
@@ -326,7 +332,14 @@ pub(crate) fn load<D: Disk>(
         }
         unconfirmed.push_back((sequence, (found.segment, found.offset)));
         match &found.head.content {
-            HeadContent::Mark { first_segment: first } => first_segment = Some(*first),
+            HeadContent::Mark { first_segment: first } => {
+                first_segment = Some(*first);
+                notes::apply(&mut groups, found.tables, found.segment).ok_or_else(|| Damage {
+                    file: segment_name(found.segment),
+                    offset: found.offset,
+                    what: "the notes of a mark are invalid",
+                })?;
+            }
             HeadContent::State(state) => {
                 entries += state.entry_count() as u64;
                 replay(groups.entry(state.group).or_default(), found)?;
@@ -365,6 +378,7 @@ fn replay(group: &mut Group, found: &Found<'_>) -> Result<(), Damage> {
         segment: found.segment,
         offset: found.offset,
         head_len: found.head.head_len as u32,
+        body_len: found.head.body_len as u32,
     };
     let snapshot =
         state.snapshot.clone().map(|(last, membership)| SnapshotMeta { last, membership });

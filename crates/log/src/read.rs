@@ -92,7 +92,7 @@ impl<D: Disk> Log<D> {
         range: &EntryRange,
         look: impl FnOnce(&StateHead<'_>, u64) -> Result<T, ReadError>,
     ) -> Result<T, ReadError> {
-        let Place { segment: id, offset, head_len } = range.place;
+        let Place { segment: id, offset, head_len, .. } = range.place;
         let segment = &self.segments[self.segment_at(id)];
         let mut head_bytes = vec![0; head_len as usize];
         segment.file.read_at(&mut head_bytes, offset)?;

@@ -20,6 +20,8 @@ pub(crate) struct Found<'a> {
     pub(crate) segment: u64,
     pub(crate) offset: u64,
     pub(crate) head: &'a Head<'a>,
+    /// The head after its fixed part.
+    pub(crate) tables: &'a [u8],
     /// The payloads. If one of them is damaged although the record is reported, a later record
     /// confirms that it was durable.
     pub(crate) body: &'a [u8],
@@ -59,7 +61,7 @@ pub(crate) fn scan<F: DiskFile>(
         // Follow the chain through this segment.
         let broken = loop {
             match next_in_chain(part.record_at(segment, offset)?, salt, segment.id, chain) {
-                Next::Record { head, body, body_verifies } => {
+                Next::Record { head, tables, body, body_verifies } => {
                     if !body_verifies {
                         let known = match proof {
                             Some(proof) => proof,
@@ -69,8 +71,14 @@ pub(crate) fn scan<F: DiskFile>(
                             break Some("a payload is damaged");
                         }
                     }
-                    let found =
-                        Found { segment: segment.id, offset, head: &head, body, body_verifies };
+                    let found = Found {
+                        segment: segment.id,
+                        offset,
+                        head: &head,
+                        tables,
+                        body,
+                        body_verifies,
+                    };
                     visit(&found)?;
                     chain = Some((head.stamp.sequence, head.checksum));
                     offset += head.total_len() as u64;
@@ -178,7 +186,7 @@ impl Part {
 
 #[expect(clippy::large_enum_variant, reason = "made and taken apart in one place, per record")]
 enum Next<'a> {
-    Record { head: Head<'a>, body: &'a [u8], body_verifies: bool },
+    Record { head: Head<'a>, tables: &'a [u8], body: &'a [u8], body_verifies: bool },
     None(Option<&'static str>),
 }
 
@@ -207,7 +215,7 @@ fn next_in_chain(rest: &[u8], salt: Salt, segment: u64, chain: Option<(u64, u32)
             .entries()
             .all(|entry| entry.verifies(&body[entry.offset..entry.offset + entry.length])),
     };
-    Next::Record { head, body, body_verifies }
+    Next::Record { tables: &rest[HEAD_BYTES_MIN..head.head_len], head, body, body_verifies }
 }
 
 fn continuation<F: DiskFile>(

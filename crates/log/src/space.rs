@@ -5,19 +5,18 @@
 //! snapshot, it can never shrink again. The size of that snapshot is estimated: the size of
 //! the newest one, and the bytes appended since.
 
-use crate::api::Room;
+use crate::api::{Record, Room};
 use crate::disk::{Disk, DiskFile};
 use crate::error::{AppendError, is_full};
-use crate::group::Group;
+use crate::group::{Group, Place};
 use crate::log::Log;
 use crate::mutation::{Mutation, on};
 use crate::options::{PAGE, whole_pages};
 use crate::segment::{self, Filling};
 use crate::snapshot::{DIRECTORY, FileName};
 use driftless_codec::record::RECORD_BYTES_MAX;
-use driftless_raft::{GroupId, Position};
+use driftless_raft::GroupId;
 use std::io;
-use std::sync::PoisonError;
 
 /// If the disk has no space for this many more segments of the usual length, new segments are
 /// shorter: the active segment is never released, and must not fill the disk.
@@ -37,6 +36,22 @@ struct DiskSpace {
     next_snapshot_fits: bool,
     /// Bytes appended since the newest snapshot.
     since_snapshot: u64,
+}
+
+/// Sums over all groups. They are kept, because every append needs them and few records change them.
+#[derive(Debug)]
+pub(crate) struct Totals {
+    /// The oldest record with entries that no snapshot covers.
+    first_since_snapshot: Option<Place>,
+    pub(crate) rewritten_bytes: u64,
+}
+
+impl Totals {
+    pub(crate) fn change_with(&self, record: &Record) -> bool {
+        record.snapshot.is_some()
+            || record.truncate_from.is_some()
+            || self.first_since_snapshot.is_none() && !record.entries.is_empty()
+    }
 }
 
 impl<D: Disk> Log<D> {
@@ -227,16 +242,23 @@ impl<D: Disk> Log<D> {
         }
     }
 
-    /// Bytes appended since the newest snapshots.
-    fn bytes_since_snapshot(&self) -> u64 {
+    pub(crate) fn totals(&self) -> &Totals {
         let first_since = |group: &Group| {
             let base = group.base()?.last.index;
             group.entry_ranges_from(base.next()).next().map(|range| range.place)
         };
-        let places = self.groups.values().filter_map(first_since);
-        let Some(from) = places.min_by_key(|place| (place.segment, place.offset)) else {
-            return 0;
-        };
+        self.totals.get_or_init(|| {
+            let places = self.groups.values().filter_map(first_since);
+            Totals {
+                first_since_snapshot: places.min_by_key(|place| (place.segment, place.offset)),
+                rewritten_bytes: self.groups.values().map(|group| group.rewritten_bytes).sum(),
+            }
+        })
+    }
+
+    /// Bytes appended since the newest snapshots.
+    fn bytes_since_snapshot(&self) -> u64 {
+        let Some(from) = self.totals().first_since_snapshot else { return 0 };
         let active = self.active().id;
         let since = self.segments.iter().rev().take_while(|segment| segment.id >= from.segment);
         let bytes = since.map(|segment| {
@@ -247,19 +269,13 @@ impl<D: Disk> Log<D> {
     }
 
     /// The total size of the newest snapshots. A witness has none.
-    fn newest_snapshot_bytes(&self) -> u64 {
-        let mut known = self.known_snapshot.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let newest = self.newest_snapshots().map(|(group, last)| {
-            if let Some((of, at, bytes)) = *known
-                && (of, at) == (group, last)
-            {
-                return bytes;
-            }
-            let bytes = self.snapshot_bytes(FileName { group, last, is_part: false });
-            *known = Some((group, last, bytes));
-            bytes
-        });
-        newest.sum()
+    pub(crate) fn newest_snapshot_bytes(&self) -> u64 {
+        let bytes = |(&group, held): (&GroupId, &Group)| {
+            held.snapshot_bytes(|last| {
+                self.snapshot_bytes(FileName { group, last, is_part: false })
+            })
+        };
+        *self.snapshots_bytes.get_or_init(|| self.groups.iter().map(bytes).sum())
     }
 
     /// The size of snapshot files that will soon be removed or become the newest: older ones,
@@ -268,14 +284,10 @@ impl<D: Disk> Log<D> {
         let names = self.disk.list(DIRECTORY).unwrap_or_default();
         let files = names.iter().filter_map(|name| FileName::parse(name));
         let is_newest = |file: &FileName| {
-            !file.is_part && self.newest_snapshots().any(|newest| newest == (file.group, file.last))
+            let base = self.groups.get(&file.group).and_then(Group::base);
+            !file.is_part && base.is_some_and(|base| base.last == file.last)
         };
         files.filter(|file| !is_newest(file)).map(|file| self.snapshot_bytes(file)).sum()
-    }
-
-    fn newest_snapshots(&self) -> impl Iterator<Item = (GroupId, Position)> {
-        let bases = self.groups.iter().filter_map(|(id, group)| Some((*id, group.base()?.last)));
-        bases.filter(|(_, last)| *last > Position::ZERO)
     }
 
     fn snapshot_bytes(&self, file: FileName) -> u64 {

@@ -22,7 +22,7 @@ pub(crate) const DIRECTORY: &str = "snapshots";
 /// The snapshots of all groups of a node.
 #[derive(Clone, Debug)]
 pub struct SnapshotStore<D> {
-    disk: D,
+    pub(crate) disk: D,
 }
 
 /// Why a snapshot was not read or written.
