@@ -16,7 +16,7 @@ use crate::apply::applied_members::AppliedMembers;
 use crate::apply::tally::{ComparisonEntry, Tally};
 use crate::port::{Action, Report};
 use driftless_machine::StateMachine;
-use driftless_raft::{Index, NodeId, Time};
+use driftless_raft::{Index, Moment, NodeId, Time};
 use job::JobResult;
 use std::collections::BTreeSet;
 
@@ -63,6 +63,8 @@ pub(crate) struct Comparer {
     verdict: Comparison,
     /// Whether the tally may have changed since `verdict` was derived from it.
     is_outdated: bool,
+    /// Whether a comparison is due only after commands, so that an idle group does not wake.
+    follows_commands: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -92,6 +94,18 @@ impl Comparer {
     /// Sets the interval between comparisons. `None`: the state machine offers nothing to compare.
     pub(crate) fn set_interval(&mut self, interval_us: Option<u64>) {
         self.interval_us = interval_us;
+    }
+
+    /// Asks for no comparison, until [`Comparer::commands_applied`] is called.
+    pub(crate) fn follow_commands(&mut self) {
+        (self.follows_commands, self.due_at) = (true, Time(u64::MAX));
+    }
+
+    /// Makes a comparison due after one to two intervals, so that many groups do not compare at once.
+    pub(crate) fn commands_applied(&mut self, moment: Moment) {
+        if let Some(interval_us) = self.interval_us.filter(|_| self.due_at == Time(u64::MAX)) {
+            self.due_at = moment.now.after(interval_us).after(moment.random % interval_us.max(1));
+        }
     }
 
     pub(crate) fn is_enabled(&self) -> bool {
@@ -151,7 +165,8 @@ impl Comparer {
                 self.stage =
                     if job.is_some() { ComparisonStage::Digesting } else { ComparisonStage::Idle };
                 (self.joined, self.frozen_at) = (Some(applied), now);
-                self.due_at = now.after(self.interval_us.unwrap_or(u64::MAX));
+                let interval_us = self.interval_us.filter(|_| !self.follows_commands);
+                self.due_at = now.after(interval_us.unwrap_or(u64::MAX));
                 job
             }
         }

@@ -121,7 +121,7 @@ impl Node {
         if is_out_of_space {
             self.refuse_for_full_disk(actions);
         }
-        if self.storage.payloads.unapplied_bytes() > self.options.pending_bytes_max {
+        if self.storage.payloads.unapplied_bytes() > self.pending_bytes_max() {
             self.yield_while_loading(moment, actions);
             self.refuse_forwarded(ForwardRefusal::Busy, actions);
             return false;
@@ -203,7 +203,7 @@ impl Node {
         if let Some(job) = unfitting.and_then(|bytes| self.storage.space.request_claim(bytes)) {
             actions.push(Action::Log(job));
         }
-        if self.requests.forwarded.bytes() > self.options.pending_bytes_max {
+        if self.requests.forwarded.bytes() > self.pending_bytes_max() {
             self.refuse_forwarded(ForwardRefusal::Busy, actions);
         }
     }

@@ -42,7 +42,8 @@ impl Node {
     /// example while it loads a snapshot. The entries are read from the log when they are applied.
     fn evict_unapplied(&mut self) {
         let leads = self.raft.role() == Role::Leader;
-        if !leads && self.storage.payloads.unapplied_bytes() > self.options.cache_bytes_max {
+        if !leads && self.storage.payloads.unapplied_bytes() > self.storage.payloads.cache.bytes_max
+        {
             let durable = self.raft.durable_index();
             self.storage.payloads.mark_applied(durable);
             self.storage.payloads.evict(durable);

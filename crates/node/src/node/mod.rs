@@ -16,6 +16,7 @@ mod log_events;
 mod log_repair;
 pub(crate) mod machine_port;
 pub(crate) mod member_changes;
+pub(crate) mod shared;
 mod slow_apply;
 pub(crate) mod snapshot_turns;
 mod snapshots;
@@ -82,6 +83,11 @@ pub struct Node {
     slow_apply: SlowApply,
     /// Whether this member does not lead, because it has handed over during the current batch.
     yields_while_blocked: bool,
+    /// If this member shares its process with other groups: its limit for waiting entries, in bytes.
+    pending_share: Option<usize>,
+    /// Whether that host was paused since the last event. It skips the deadlines of a node that waits
+    /// for a quorum, so a missed deadline proves no pause.
+    host_was_paused: Option<bool>,
 }
 
 impl NodeOptions {
@@ -181,6 +187,8 @@ impl Node {
             yields_while_loading: false,
             slow_apply: SlowApply::new(options.raft.election_timeout_us),
             yields_while_blocked: false,
+            pending_share: None,
+            host_was_paused: None,
             options,
             raft,
         })
@@ -205,7 +213,11 @@ impl Node {
         let (raft, stalls, housekeeping) =
             (&self.raft, &mut self.storage.stalls, self.lifecycle.housekeeping_at);
         let of_raft = || raft.deadline().filter(|_| !is_repairing);
-        let deadline = || of_raft().into_iter().chain(housekeeping).min();
+        let of_host = self.host_was_paused.as_mut().map(std::mem::take);
+        let deadline = || match of_host {
+            Some(was_paused) => was_paused.then_some(Time(0)),
+            None => of_raft().into_iter().chain(housekeeping).min(),
+        };
         if self.lifecycle.has_started() && stalls.was_paused(moment.now, deadline) {
             self.slow_apply.resumed(moment.now);
             self.step(moment, Input::Paused, actions);
@@ -310,7 +322,10 @@ impl Node {
         if idle {
             self.lifecycle.housekeeping_at = None;
         } else if self.lifecycle.housekeeping_at.is_none() {
-            self.lifecycle.housekeeping_at = Some(moment.now.after(HOUSEKEEPING_US));
+            // Thousands of groups may wait at once, and must not occupy their host with these checks.
+            let of_host = self.pending_share.map(|_| self.options.raft.election_timeout_us / 4);
+            let after_us = HOUSEKEEPING_US.max(of_host.unwrap_or(0));
+            self.lifecycle.housekeeping_at = Some(moment.now.after(after_us));
         }
     }
 

@@ -21,13 +21,16 @@ pub(crate) struct PeerIdentities {
     unpersisted: BTreeMap<NodeId, KnownPeer>,
     /// Members that returned with another disk, and its incarnation.
     lost: BTreeMap<NodeId, u64>,
+    /// Peers with a replaced disk that were accepted because they were no members, and its incarnation.
+    tolerated: BTreeMap<NodeId, u64>,
 }
 
 impl PeerIdentities {
     pub(crate) fn new(mut known: BTreeMap<NodeId, KnownPeer>) -> Self {
         known.retain(|_, known| *known != KnownPeer::default());
         let persisted = known.clone();
-        Self { known, persisted, unpersisted: BTreeMap::new(), lost: BTreeMap::new() }
+        let (unpersisted, lost, tolerated) = Default::default();
+        Self { known, persisted, unpersisted, lost, tolerated }
     }
 
     /// Returns why a peer with this data directory must be refused, if it must.
@@ -132,11 +135,25 @@ impl PeerIdentities {
         let now =
             KnownPeer { incarnation, boots, nonce, boot_digest: boot_history.0[0], acknowledged };
         self.lost.remove(&id);
+        self.tolerated.remove(&id);
+        self.tolerated
+            .extend((disk.origin == DiskOrigin::Replacement).then_some((id, incarnation)));
         if self.known.insert(id, now) == Some(now) {
             return None;
         }
         self.unpersisted.insert(id, now);
         Some(now)
+    }
+
+    /// Takes the tolerated peers that turn out to be members. Their links must be closed, because only a
+    /// refusal leads to their re-admission.
+    pub(crate) fn take_untolerated(&mut self, in_force: &Membership) -> Vec<NodeId> {
+        let waits = |(id, disk): &(&NodeId, &u64)| {
+            in_force.contains(**id) && in_force.readmitted.get(id) != Some(disk)
+        };
+        let members: Vec<NodeId> = self.tolerated.iter().filter(waits).map(|(id, _)| *id).collect();
+        self.tolerated.retain(|id, _| !members.contains(id));
+        members
     }
 
     /// `id` belongs to another cluster. The identity of its disk is forgotten, because a member

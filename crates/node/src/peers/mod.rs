@@ -183,7 +183,8 @@ impl Peers {
         };
         let callers = self.stages.values().filter_map(caller).collect();
         let known = &self.cluster.known;
-        let gone = self.dialling.update(now, grace_us, view, known, &callers, actions);
+        let mut gone = self.dialling.update(now, grace_us, view, known, &callers, actions);
+        gone.extend(self.identities.take_untolerated(view.in_force));
         let links_with = |peer| [self.inbound.get(&peer), self.outbound.get(&peer)];
         let mut to_close: Vec<LinkId> =
             gone.into_iter().flat_map(links_with).flatten().copied().collect();
@@ -235,6 +236,14 @@ impl Peers {
     pub(crate) fn sender(&self, link: LinkId) -> Option<NodeId> {
         match self.stages.get(&link) {
             Some(LinkStage::Inbound { peer }) => Some(*peer),
+            _ => None,
+        }
+    }
+
+    /// The peer to which this member writes on this link, once the handshake is complete.
+    pub(crate) fn receiver(&self, link: LinkId) -> Option<NodeId> {
+        match self.stages.get(&link) {
+            Some(LinkStage::Outbound { peer }) => Some(*peer),
             _ => None,
         }
     }

@@ -207,6 +207,11 @@ impl Proposals {
         self.paused_until.is_none_or(|until| until <= now)
     }
 
+    /// The size of the unanswered commands.
+    pub(crate) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
     pub(crate) fn is_idle(&self) -> bool {
         self.pending.is_empty()
     }

@@ -23,7 +23,7 @@ pub(crate) struct EntryCache {
     /// The first and last index of the newest block, which is requested most often.
     newest: (Index, Index),
     bytes: usize,
-    bytes_max: usize,
+    pub(crate) bytes_max: usize,
     /// The size of the entries after `applied`, which are the proposals in progress.
     unapplied_bytes: usize,
     applied: Index,
@@ -229,6 +229,16 @@ impl EntryCache {
         self.clear();
         self.unapplied_bytes = 0;
         self.applied = applied;
+    }
+
+    /// The size of the entries that are applied, and only kept for followers.
+    pub(crate) fn applied_bytes(&self) -> usize {
+        self.bytes - self.unapplied_bytes
+    }
+
+    /// Returns the memory of evicted blocks.
+    pub(crate) fn shrink(&mut self) {
+        self.blocks.shrink_to_fit();
     }
 
     pub(crate) fn unapplied_bytes(&self) -> usize {

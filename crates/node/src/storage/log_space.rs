@@ -150,9 +150,7 @@ impl LogSpace {
 
     /// A record was handed to the log.
     pub(super) fn begin_append(&mut self, ticket: Ticket, record: &Record) {
-        let entries = &record.entries;
-        let bytes =
-            RECORD_BYTES + entries.payload_bytes() as u64 + entries.len() as u64 * ENTRY_BYTES;
+        let bytes = record_bytes(record);
         self.in_flight.push_back((ticket, bytes));
         self.in_flight_bytes += bytes;
     }
@@ -178,6 +176,11 @@ impl LogSpace {
             // The rest is for entries that are already on their way.
             self.reclaim_bytes = (space.claimed_bytes / 2).min(RECLAIM_BYTES_MAX);
         }
+    }
+
+    /// Other groups use the log too, so only `bytes` of the claimed space are left.
+    pub(crate) fn set_unused(&mut self, bytes: u64) {
+        self.reported.claimed_bytes = bytes + self.in_flight_bytes;
     }
 
     /// Entries of `bytes` do not fit. Returns the request for more space, if one must be sent.
@@ -296,6 +299,12 @@ impl LogSpace {
         (self.full_leader_since, self.blocked_since) = (None, None);
         self.yielded_at.take_if(|at| now.since(*at) >= pause_us).is_some()
     }
+}
+
+/// The maximum size of `record` on disk.
+pub fn record_bytes(record: &Record) -> u64 {
+    let entries = &record.entries;
+    RECORD_BYTES + entries.payload_bytes() as u64 + entries.len() as u64 * ENTRY_BYTES
 }
 
 /// The maximum size on disk of an entry with a payload of this length.

@@ -89,6 +89,14 @@ impl Storage {
         Action::Log(LogJob::Read { id: self.last_read, first, last, bytes_max })
     }
 
+    /// The peer for which the read with this number was requested, if it is for one.
+    pub(crate) fn receiver_of(&self, id: u64) -> Option<NodeId> {
+        match self.reads.get(&id)? {
+            ReadPurpose::Send(Permission { to, .. }) | ReadPurpose::Repair { to } => Some(*to),
+            ReadPurpose::Apply { .. } => None,
+        }
+    }
+
     /// A read is done. Returns its purpose.
     pub(crate) fn end_read(&mut self, id: u64) -> Option<ReadPurpose> {
         self.reads.remove(&id)

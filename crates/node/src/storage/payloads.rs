@@ -13,7 +13,7 @@ use driftless_raft::{GroupId, Index, Persist, Position, Source, TermRange};
 #[derive(Debug)]
 pub struct Payloads {
     group: GroupId,
-    cache: EntryCache,
+    pub(crate) cache: EntryCache,
     /// The entries of the current step: those of a proposal, or those of a received append.
     offered: Entries,
 }

@@ -1,0 +1,164 @@
+//! A node that shares its log, its connections and its memory with the nodes of other groups.
+
+use crate::node::Node;
+use crate::port::{Action, LinkId, StopReason};
+use driftless_raft::{Index, Membership, Moment, NodeId};
+use std::collections::BTreeSet;
+
+/// The operations that a host of many groups needs.
+pub trait SharedNode {
+    /// Makes an idle group cost nothing: it quiesces while members are down, and compares its states
+    /// only after commands. To be called before the first event.
+    fn begin_sharing(&mut self);
+
+    /// The process was paused since the last event of this node.
+    fn host_was_paused(&mut self);
+
+    /// The state machine has applied commands.
+    fn commands_applied(&mut self, moment: Moment);
+
+    /// Sets how much of the log's claimed space no group has used yet.
+    fn set_unused_space(&mut self, bytes: u64);
+
+    /// The memory in use.
+    fn memory(&self) -> Memory;
+
+    /// Sets the limits of the memory, and evicts entries from the cache accordingly.
+    fn limit_memory(&mut self, limit: Memory);
+
+    /// The peer at the other end of `link`, once the handshake is complete.
+    fn peer_on(&self, link: LinkId) -> Option<NodeId>;
+
+    /// The peer for which [`LogJob::Read`](crate::LogJob::Read) with this ID reads, if it is for one.
+    fn receiver_of_read(&self, id: u64) -> Option<NodeId>;
+
+    /// Whether requests wait for their answers.
+    fn has_requests(&self) -> bool;
+
+    /// Whether this member knows a leader, and has applied the log up to its own start.
+    fn is_current(&self) -> bool;
+
+    /// The applied membership, and the members that were removed.
+    fn applied_members(&self) -> (&Membership, &BTreeSet<NodeId>);
+
+    /// Works towards a log without the entries up to `through`. Returns false if no snapshot can
+    /// cover them now.
+    fn release_log(&mut self, moment: Moment, through: Index, actions: &mut Vec<Action>) -> bool;
+
+    /// Stops the node, and answers all waiting requests.
+    fn stop_for(&mut self, reason: Option<StopReason>, actions: &mut Vec<Action>);
+}
+
+/// Memory for entries, in bytes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Memory {
+    /// Commands and entries that are not applied yet.
+    pub pending: usize,
+    /// Applied entries that are kept for followers.
+    pub cached: usize,
+}
+
+impl Node {
+    /// The size of the entries that may wait at this leader.
+    pub(super) fn pending_bytes_max(&self) -> usize {
+        self.pending_share.unwrap_or(self.options.pending_bytes_max)
+    }
+
+    /// A link has opened or closed. A leader that has quiesced without a peer must now reach it.
+    pub(super) fn report_connected(&mut self, moment: Moment, actions: &mut Vec<Action>) {
+        if self.pending_share.is_some() {
+            let reached = self.peers.reached().keys().copied();
+            driftless_raft::internal::set_connected(&mut self.raft, reached);
+            self.end_quiescence(moment, actions);
+        }
+    }
+}
+
+impl SharedNode for Node {
+    fn begin_sharing(&mut self) {
+        self.pending_share = Some(self.options.pending_bytes_max);
+        self.host_was_paused = Some(false);
+        self.comparer.follow_commands();
+        driftless_raft::internal::set_connected(&mut self.raft, std::iter::empty());
+    }
+
+    fn host_was_paused(&mut self) {
+        self.host_was_paused = self.host_was_paused.map(|_| true);
+    }
+
+    fn commands_applied(&mut self, moment: Moment) {
+        self.comparer.commands_applied(moment);
+    }
+
+    fn set_unused_space(&mut self, bytes: u64) {
+        self.storage.space.set_unused(bytes);
+    }
+
+    fn memory(&self) -> Memory {
+        let (requests, cache) = (&self.requests, &self.storage.payloads.cache);
+        let waiting = requests.proposals.bytes() + requests.forwarded.bytes();
+        Memory { pending: waiting + cache.unapplied_bytes(), cached: cache.applied_bytes() }
+    }
+
+    fn limit_memory(&mut self, limit: Memory) {
+        self.pending_share = Some(limit.pending);
+        let through = self.applier.applied().index.min(self.raft.durable_index());
+        let cache = &mut self.storage.payloads.cache;
+        cache.bytes_max = limit.cached;
+        cache.evict(through);
+        if limit.cached == 0 {
+            cache.shrink();
+        }
+    }
+
+    fn peer_on(&self, link: LinkId) -> Option<NodeId> {
+        self.peers.sender(link).or_else(|| self.peers.receiver(link))
+    }
+
+    fn receiver_of_read(&self, id: u64) -> Option<NodeId> {
+        self.storage.receiver_of(id)
+    }
+
+    fn has_requests(&self) -> bool {
+        !self.requests.is_idle() || !self.changes.is_idle()
+    }
+
+    fn is_current(&self) -> bool {
+        let has_session = self.requests.proposals.session().is_some() || self.is_witness();
+        has_session && self.raft.leader().is_some()
+    }
+
+    fn applied_members(&self) -> (&Membership, &BTreeSet<NodeId>) {
+        (self.applier.members().membership(), self.applier.members().removed())
+    }
+
+    fn release_log(&mut self, moment: Moment, through: Index, actions: &mut Vec<Action>) -> bool {
+        if self.snapshots.is_saving() || self.snapshots.must_load() {
+            return true;
+        }
+        let covered = self.snapshots.to_send().map_or(Index(0), |newest| newest.last.index);
+        if covered >= through && self.raft.log_terms().base().index < through {
+            self.compact(moment, through, actions);
+            return true;
+        }
+        let can_save = covered < through
+            && self.applier.applied().index >= through
+            && !self.snapshots.is_paused()
+            && !self.slow_apply.is_slow(moment.now)
+            && !self.storage.repair.lacks_snapshot()
+            && !self.is_witness();
+        if can_save {
+            self.demand_snapshot(actions);
+        } else {
+            self.compact_covered(moment, actions);
+        }
+        can_save
+    }
+
+    fn stop_for(&mut self, reason: Option<StopReason>, actions: &mut Vec<Action>) {
+        if !self.lifecycle.has_stopped() {
+            actions.extend(reason.map(Action::Stop));
+            self.stop(actions);
+        }
+    }
+}
