@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, VecDeque};
 use std::mem::take;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::task::{Poll, Waker};
 
 /// The size of the stored events. The oldest ones are deleted beyond it.
@@ -23,6 +23,8 @@ const DELIVERY_BYTES: usize = if cfg!(test) { 600 } else { 256 << 10 };
 const EVENT_BYTES: usize = 256;
 /// The number of stored marks. A busy leader appends a tick in each millisecond, so they last four minutes.
 const MARKS_MAX: usize = 1 << 18;
+/// A quiet group keeps this many marks in any case, for the subscribers that have read all of its events.
+const MARKS_MIN: usize = 16;
 
 /// An event, as `apply` has emitted it.
 #[derive(Clone, Debug)]
@@ -67,6 +69,47 @@ struct Stored {
     cursors_opened: u64,
     /// The cursors to wake at the end of that batch.
     woken: Vec<Waker>,
+    /// The limit that this feed shares with those of other groups, if it does.
+    budget: Option<Arc<EventBudget>>,
+    /// The size of the events, and the number of marks, that the budget has not counted yet.
+    added: (usize, usize),
+}
+
+/// One limit for the events of all groups of a host. The oldest events are deleted, whichever group
+/// has them.
+pub struct EventBudget {
+    bytes_max: usize,
+    /// The batches, oldest first, and their total size.
+    batches: Mutex<(VecDeque<CountedBatch>, usize)>,
+}
+
+struct CountedBatch {
+    feed: Weak<Feed>,
+    last_step: u64,
+    marks: usize,
+    bytes: usize,
+}
+
+impl EventBudget {
+    /// The size of the budget in a real host.
+    pub const BYTES: usize = 2 * STORED_BYTES_MAX;
+
+    /// An unused budget.
+    pub fn new(bytes_max: usize) -> Arc<Self> {
+        Arc::new(Self { bytes_max, batches: Mutex::default() })
+    }
+
+    fn add(&self, batch: CountedBatch) {
+        let (batches, bytes) = &mut *self.batches.lock();
+        *bytes += batch.bytes;
+        batches.push_back(batch);
+        while *bytes > self.bytes_max
+            && let Some(oldest) = batches.pop_front()
+        {
+            *bytes -= oldest.bytes;
+            oldest.feed.upgrade().inspect(|feed| feed.0.lock().delete(&oldest));
+        }
+    }
 }
 
 #[derive(Default)]
@@ -92,6 +135,7 @@ impl Feed {
         stored.woken.extend(waiting.into_values());
         stored.order.push_back(name);
         stored.bytes += bytes;
+        stored.added.0 += bytes;
         while stored.bytes > STORED_BYTES_MAX {
             stored.delete_oldest();
         }
@@ -99,7 +143,8 @@ impl Feed {
 
     /// A tick follows this step.
     pub(crate) fn mark(&self, step: u64, stamp: u64) {
-        let marks = &mut self.0.lock().marks;
+        let Stored { marks, added, .. } = &mut *self.0.lock();
+        added.1 += 1;
         if marks.len() == MARKS_MAX {
             marks.pop_front();
         }
@@ -111,12 +156,21 @@ impl Feed {
     }
 
     /// A batch has ended with this step.
-    pub(crate) fn advance(&self, step: u64) {
+    pub(crate) fn advance(self: &Arc<Self>, step: u64) {
         let mut stored = self.0.lock();
         stored.through = step;
-        let woken = take(&mut stored.woken);
+        let (woken, (bytes, marks)) = (take(&mut stored.woken), take(&mut stored.added));
+        let budget = stored.budget.clone().filter(|_| bytes + marks > 0);
         drop(stored);
         woken.into_iter().for_each(Waker::wake);
+        if let Some(budget) = budget {
+            let bytes = bytes + marks * size_of::<(u64, u64)>() + size_of::<CountedBatch>();
+            budget.add(CountedBatch { feed: Arc::downgrade(self), last_step: step, marks, bytes });
+        }
+    }
+
+    pub(crate) fn share(&self, budget: Arc<EventBudget>) {
+        self.0.lock().budget = Some(budget);
     }
 
     /// The state was replaced by a snapshot after `step`. Snapshots contain no events.
@@ -157,6 +211,20 @@ impl Stored {
     fn topic(&mut self, name: &Bytes) -> &mut Topic {
         let lost_through = self.lost_through;
         self.topics.entry(name.clone()).or_insert(Topic { lost_through, ..Topic::default() })
+    }
+
+    fn delete(&mut self, batch: &CountedBatch) {
+        let oldest = |it: &Self| Some(it.topics.get(it.order.front()?)?.events.front()?.0);
+        while oldest(self).is_some_and(|step| step <= batch.last_step) {
+            self.delete_oldest();
+        }
+        self.marks.drain(..batch.marks.min(self.marks.len().saturating_sub(MARKS_MIN)));
+        if self.marks.len() < self.marks.capacity() / 4 {
+            self.marks.shrink_to(2 * self.marks.len());
+        }
+        if self.order.len() < self.order.capacity() / 4 {
+            self.order.shrink_to(2 * self.order.len());
+        }
     }
 
     fn delete_oldest(&mut self) {

@@ -4,7 +4,7 @@ use crate::agenda::AgreedTime;
 use crate::app::App;
 use crate::entry::ClientAddress;
 use crate::error::{CallError, unavailable};
-use crate::feed::{Cursor, Feed};
+use crate::feed::{Cursor, EventBudget, Feed};
 use crate::panics::refusing_panics;
 use crate::replica::Replica;
 use bytes::Bytes;
@@ -84,6 +84,11 @@ pub fn explain<A: App>(reader: &Reader<A>, error: CallError) -> CallError {
         (Some(why), CallError::Unavailable { may_be_done, .. }) => failed(why, may_be_done),
         (_, error) => error,
     }
+}
+
+/// Counts the events of this state machine in `budget`.
+pub fn share_events<A: App>(reader: &Reader<A>, budget: Arc<EventBudget>) {
+    reader.state.feed.share(budget);
 }
 
 impl<A: App> Reader<A> {

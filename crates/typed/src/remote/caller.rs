@@ -124,6 +124,13 @@ impl Caller {
         }
     }
 
+    /// Makes this the client of one group among many, which has a connection only while it needs one.
+    #[must_use]
+    pub fn of_group(mut self) -> Self {
+        self.link.closes_when_idle = true;
+        self
+    }
+
     /// Begins a call. Count the keys from 0.
     pub fn submit(&mut self, now: Time, key: u64, wish: Wish, deadline: Time) {
         self.insert(now, key, Some(wish), deadline);

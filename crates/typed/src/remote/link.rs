@@ -24,6 +24,8 @@ pub(super) const PAUSE_MAX_US: u64 = 200_000;
 const PROBE_US: u64 = 1_000_000;
 /// An idle client keeps a connection too, so that it learns of new members. It dials at most this often.
 const IDLE_PAUSE_US: u64 = 1_000_000;
+/// The client of a group closes its connection after this time without a request.
+const IDLE_MAX_US: u64 = 3_000_000;
 /// The key of a probe, which belongs to no call.
 const PROBE: u64 = u64::MAX / 2;
 const WELCOME_BYTES_MAX: usize = 1 << 20;
@@ -40,6 +42,8 @@ pub(super) struct Link {
     paused_until: Time,
     dialled_at: Option<Time>,
     wait_us: u64,
+    /// Whether an idle client has no connection, because it may be one of thousands in its process.
+    pub(super) closes_when_idle: bool,
 }
 
 struct Connection {
@@ -92,6 +96,7 @@ impl Link {
             paused_until: Time(0),
             dialled_at: None,
             wait_us: WAIT_US,
+            closes_when_idle: false,
         }
     }
 
@@ -122,15 +127,23 @@ impl Link {
     pub(super) fn deadline(&self, is_needed: bool) -> Option<Time> {
         let Some(it) = &self.connection else {
             let idle = self.dialled_at.map(|at| at.after(IDLE_PAUSE_US).max(self.paused_until));
-            return if is_needed { Some(self.paused_until) } else { idle };
+            return if is_needed {
+                Some(self.paused_until)
+            } else {
+                idle.filter(|_| !self.closes_when_idle)
+            };
         };
-        it.expiry().or((!it.attempts.is_empty()).then_some(it.probe_at))
+        let idle_until = self.closes_when_idle.then(|| it.probe_at.after(IDLE_MAX_US));
+        it.expiry().or(if it.attempts.is_empty() { idle_until } else { Some(it.probe_at) })
     }
 
     /// Probes a member, leaves a silent member, and dials the next member.
     pub(super) fn advance(&mut self, now: Time, is_needed: bool, outcomes: &mut Vec<Outcome>) {
         let is_due = self.connection.is_some() && self.deadline(false).is_some_and(|at| at <= now);
-        if is_due && self.connection.as_ref().is_some_and(|it| it.expiry().is_none()) {
+        let open = self.connection.as_ref().filter(|it| is_due && it.expiry().is_none());
+        if open.is_some_and(|it| it.attempts.is_empty()) {
+            self.connection = None;
+        } else if open.is_some() {
             self.send(now, PROBE, Request::Position, Time(u64::MAX));
         } else if is_due {
             let why = if self.welcome().is_some() { "no answer in time" } else { "it is silent" };
@@ -248,6 +261,9 @@ impl Link {
             let first = it.attempts.iter().filter_map(|(_, it)| it.query_deadline).min();
             let until = first.map(|deadline| deadline.min(now.after(WAIT_US + GRACE_US)));
             it.expires_at = it.expires_at.max(until.unwrap_or(it.expires_at));
+        } else if welcome.is_elsewhere {
+            self.route.redirect(&welcome);
+            return Err(unavailable("it does not serve the group", false));
         } else if self.route.accepts(&welcome) {
             it.welcome = Some(welcome);
         } else {

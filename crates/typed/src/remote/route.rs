@@ -88,6 +88,16 @@ impl Route {
         true
     }
 
+    /// The host at the last address has named the members. Those that have not failed are tried next.
+    pub(super) fn redirect(&mut self, welcome: &Welcome) {
+        for (_, address) in &welcome.members {
+            if self.errors.iter().all(|(failed, _)| host(failed) != host(address)) {
+                self.round.retain(|other| host(other) != host(address));
+                self.round.push_front(address.clone());
+            }
+        }
+    }
+
     pub(super) fn learn(&mut self, welcome: &Welcome) {
         // A member that has just started may not know any yet.
         if !welcome.members.is_empty() {

@@ -3,7 +3,8 @@
 //! A frame has its length, the number of a request, and a body. The first request is a hello. Answers
 //! come in any order, and their body is a result of the typed state machine.
 
-use crate::entry::Origin;
+use crate::entry::{Origin, failed, succeeded};
+use crate::error::CallError;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -15,7 +16,7 @@ pub(super) const REQUEST_HEADER_BYTES: usize = 5 + Origin::BYTES;
 /// The largest reply or answer.
 pub(super) const RESULT_BYTES_MAX: usize = 64 << 20;
 /// The number of a hello and of each [`Welcome`].
-pub(super) const WELCOME: u32 = u32::MAX;
+pub const WELCOME: u32 = u32::MAX;
 
 /// A hello begins with these bytes, which name the protocol and its version.
 const MAGIC: &[u8; 8] = b"DRIFTCL1";
@@ -52,6 +53,23 @@ pub(super) struct Welcome {
     /// Whether the member knows a [`Request::Wait`] with a mark.
     #[serde(default)]
     pub(super) checks_marks: bool,
+    /// Whether this is a host that does not serve the group, and only names the hosts that do.
+    #[serde(default)]
+    pub(super) is_elsewhere: bool,
+}
+
+/// A host's answer to a hello that no member gets: the members of the group on other hosts, or an error.
+/// `Ok(None)` only confirms the connection.
+pub fn answer_of_host(members: Result<Option<Vec<(u64, String)>>, CallError>) -> Vec<u8> {
+    let body = members.map_or_else(
+        |error| failed(&error),
+        |members| {
+            let (is_elsewhere, members) = (members.is_some(), members.unwrap_or_default());
+            let welcome = Welcome { members, is_elsewhere, ..Welcome::default() };
+            succeeded(&welcome, &mut Vec::new()).expect("it has numbers and texts")
+        },
+    );
+    [&Frame::header(WELCOME, body.len())[..], &body].concat()
 }
 
 /// A request after the hello.
@@ -123,7 +141,8 @@ impl<'a> Request<'a> {
 
 /// A received frame.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Frame {
+pub enum Frame {
+    /// The number and the body.
     Whole(u32, Bytes),
     /// Only the header was read, with this length.
     TooLarge(u32, usize),
@@ -131,7 +150,7 @@ pub(super) enum Frame {
 
 impl Frame {
     /// Takes the first frame from received bytes, once it is complete.
-    pub(super) fn take(input: &mut BytesMut, bytes_max: usize) -> Option<Self> {
+    pub fn take(input: &mut BytesMut, bytes_max: usize) -> Option<Self> {
         let mut header = input.get(..HEADER_BYTES)?;
         let (bytes, number) = (header.get_u32_le() as usize, header.get_u32_le());
         if bytes > bytes_max {
@@ -148,7 +167,7 @@ impl Frame {
     }
 
     /// Appends a frame, whose body `put` appends.
-    pub(super) fn put(out: &mut Vec<u8>, number: u32, put: impl FnOnce(&mut Vec<u8>)) {
+    pub fn put(out: &mut Vec<u8>, number: u32, put: impl FnOnce(&mut Vec<u8>)) {
         let body = out.len() + HEADER_BYTES;
         out.resize(body, 0);
         put(out);

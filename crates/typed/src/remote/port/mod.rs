@@ -366,6 +366,7 @@ impl Port {
             session_timeout: self.limits.session_timeout,
             opens_plain: true,
             checks_marks: true,
+            is_elsewhere: false,
         };
         succeeded(&welcome, &mut Vec::new()).expect("it has numbers and texts")
     }
