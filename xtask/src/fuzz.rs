@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// The programs in `checks/fuzz/src/bin`.
-const TARGETS: [&str; 11] = [
+const TARGETS: [&str; 12] = [
     "http2",
     "hpack",
     "grpc",
@@ -19,6 +19,7 @@ const TARGETS: [&str; 11] = [
     "etcd_database",
     "etcd_wal",
     "backup_log",
+    "host_directory",
     "typed",
     "typed_value",
     "redis",

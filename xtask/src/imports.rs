@@ -20,6 +20,7 @@ const DETERMINISTIC: &[&str] = &[
     "crates/takeover",
     "crates/checker",
     "crates/codec",
+    "crates/host",
     "crates/kv",
     "crates/log",
     "crates/machine",

@@ -56,7 +56,7 @@ Development commands of this workspace.
   cargo xtask paper --mutate [ID..] breaks every rule (or these), and checks that its test fails
   cargo xtask mutations [--write]   builds every mutation of the algorithm and the node, and checks
                                     that a test detects it; --write updates the catalogue of faults,
-                                    --node builds only those of xtask/node_mutations.toml
+                                    --node [NUMBERS] builds only those of xtask/node_mutations.toml
   cargo xtask readme                checks the first two commands of the README
   cargo xtask site --out DIR [--without-lesson]
                                     writes the manual and the lesson as a site; needs mdBook
@@ -124,7 +124,7 @@ fn run(words: &[&str]) -> Result<Option<Findings>, Failure> {
         ["paper", "--write"] => paper::write(&workspace)?,
         ["paper", "--mutate", only @ ..] => rule_mutations::run(&workspace, only)?,
         ["mutations"] => mutations::run(&workspace, false)?,
-        ["mutations", "--node"] => mutations::run_node(&workspace)?,
+        ["mutations", "--node", only @ ..] => mutations::run_node(&workspace, only)?,
         ["mutations", "--write"] => mutations::run(&workspace, true)?,
         ["readme"] => readme::check(&workspace)?,
         ["tidy"] => tidy::check(&workspace)?,

@@ -20,7 +20,7 @@ const DOCUMENT: &str = "docs/contributors/faults.md";
 /// The numbers of the mutations of the algorithm and the node. (30 and 32 to 34 concern the log,
 /// whose own tests detect them.)
 fn numbers() -> impl Iterator<Item = u64> {
-    (1..=29).chain([31]).chain(35..=38)
+    (1..=29).chain([31]).chain(35..=39)
 }
 
 /// How many mutations have the number 36.
@@ -193,7 +193,7 @@ pub(crate) fn run(workspace: &Workspace, write: bool) -> Result<Findings, Failur
                 .push(format!("a mutation was not detected: cargo test {}", arguments.join(" ")));
         }
     }
-    test_node_mutations(workspace, &mut rows, &mut findings)?;
+    test_node_mutations(workspace, &[], &mut rows, &mut findings)?;
     rows.sort_by_key(Row::order);
     println!("| no. | mutation | detected by | bounds | after | without the mutation |");
     for row in &rows {
@@ -212,10 +212,10 @@ pub(crate) fn run(workspace: &Workspace, write: bool) -> Result<Findings, Failur
     Ok(findings)
 }
 
-/// Tests only the mutations in `xtask/node_mutations.toml`.
-pub(crate) fn run_node(workspace: &Workspace) -> Result<Findings, Failure> {
+/// Tests only the mutations in `xtask/node_mutations.toml`: those with these numbers, or all.
+pub(crate) fn run_node(workspace: &Workspace, only: &[&str]) -> Result<Findings, Failure> {
     let (mut rows, mut findings) = (Vec::new(), check(workspace)?);
-    test_node_mutations(workspace, &mut rows, &mut findings)?;
+    test_node_mutations(workspace, only, &mut rows, &mut findings)?;
     for row in rows {
         println!("{}", row.text());
     }
@@ -244,11 +244,13 @@ fn tests(workspace: &Workspace, arguments: &[&str], rows: &mut Vec<Row>) -> Resu
 /// Tests the mutations in `xtask/node_mutations.toml`, one at a time, in a copy.
 fn test_node_mutations(
     workspace: &Workspace,
+    only: &[&str],
     rows: &mut Vec<Row>,
     findings: &mut Findings,
 ) -> Result<(), Failure> {
     let copy = Copy::new(workspace)?;
-    let all = read(workspace)?;
+    let mut all = read(workspace)?;
+    all.retain(|it| only.is_empty() || only.contains(&it.number.to_string().as_str()));
     // First without mutations, which needs only one build.
     let unmutated = all.iter().map(|mutation| copy.test(&mutation.named_test()));
     let unmutated = unmutated.collect::<Result<Vec<Verdict>, Failure>>()?;

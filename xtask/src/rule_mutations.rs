@@ -15,12 +15,13 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 /// The packages in the copy: those that cite rules, their dependencies, and the simulator.
-const COPIED: [&str; 7] = [
+const COPIED: [&str; 8] = [
     "crates/raft",
     "crates/codec",
     "crates/machine",
     "crates/log",
     "crates/node",
+    "crates/host",
     "crates/typed",
     SIMULATOR,
 ];

@@ -22,7 +22,9 @@ pub fn peer_frame(input: &[u8]) {
     frame[..4].copy_from_slice(&length.to_le_bytes());
     let checksum = crc32c::crc32c(&frame[8..]);
     frame[4..8].copy_from_slice(&checksum.to_le_bytes());
-    if let Ok((group, frame)) = PeerFrame::decode(&frame.into()) {
+    let frame = Bytes::from(frame);
+    let _ = driftless_codec::internal::HostFrame::decode(&frame);
+    if let Ok((group, frame)) = PeerFrame::decode(&frame) {
         let encoded: Bytes = frame.encode(group).concat().into();
         assert_eq!(PeerFrame::decode(&encoded), Ok((group, frame)));
     }
@@ -72,7 +74,7 @@ pub fn peer_frame_seeds() -> Vec<Vec<u8>> {
         round: driftless_codec::raft::Round(1),
         entries: entries(),
     };
-    let kinds = (0..40).map(|kind| {
+    let kinds = (0..40).chain([128, 129]).map(|kind| {
         let mut frame = vec![0; 150];
         (frame[8], frame[9]) = (1, kind);
         frame

@@ -76,6 +76,7 @@
 //!
 //! | folder | content |
 //! |---|---|
+//! | `hosts/` | A separate world for hosts of many groups, with its own clients, faults and final checks. |
 //! | `checks/` | The last phases of a run, and the checks of the final state. |
 //! | `faults/` | The injection of each fault, and its end. |
 //! | `operator/` | Membership changes, joins, new addresses, and the recovery from a lost quorum. |
@@ -99,6 +100,7 @@ mod engine;
 mod faults;
 mod former_names;
 pub mod history;
+mod hosts;
 mod invariants;
 pub mod linearizable;
 pub mod observer;
@@ -125,6 +127,12 @@ pub use report::{RunReport, Situation};
 pub use typed::{SimulationError, simulate};
 pub use workload::{Ask, Request, Workload};
 pub use world::{Outcome, World};
+
+/// The items for the other packages of Driftless. They may change in any version.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::hosts::{HostsOutcome, simulate_hosts};
+}
 
 #[doc(hidden)]
 #[deprecated(note = "renamed to `RunReport`")]

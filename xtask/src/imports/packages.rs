@@ -43,7 +43,19 @@ const LIBRARY: &[PackageRule] = &[
         name: "driftless",
         folder: "crates/driftless",
         what: "the interface for applications, and the threads, sockets, disk and clock of a node",
-        imports: &["driftless-node", "driftless-typed", "driftless-tls", "driftless-url"],
+        imports: &[
+            "driftless-node",
+            "driftless-host",
+            "driftless-typed",
+            "driftless-tls",
+            "driftless-url",
+        ],
+    },
+    PackageRule {
+        name: "driftless-host",
+        folder: "crates/host",
+        what: "the state that many groups in one process share; no I/O",
+        imports: &["driftless-node"],
     },
     PackageRule {
         name: "driftless-typed",
@@ -215,7 +227,7 @@ const SIMULATOR: &[PackageRule] = &[
         name: "driftless-sim",
         folder: "crates/sim",
         what: "a simulated cluster of the same nodes: virtual time, network, disks, faults",
-        imports: &["driftless-node", "driftless-typed"],
+        imports: &["driftless-node", "driftless-host", "driftless-typed"],
     },
     PackageRule {
         name: "driftless-workload",

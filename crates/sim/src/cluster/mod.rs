@@ -4,7 +4,7 @@
 //! it, and the [`System`](crate::system::System) delivers it.
 
 mod comparison;
-mod disk;
+pub(crate) mod disk;
 mod links;
 mod log_work;
 mod lost_disks;
@@ -13,7 +13,7 @@ pub(crate) mod member;
 mod observed;
 mod observing;
 mod process;
-mod start;
+pub(crate) mod start;
 pub(crate) mod step;
 
 use crate::cluster::member::{Running, SimMember};

@@ -237,7 +237,7 @@ fn draw_different_leases(raft: &mut Config, random: &mut Random) -> bool {
     true
 }
 
-fn options(id: NodeId, plan: &Plan) -> NodeOptions {
+pub(crate) fn options(id: NodeId, plan: &Plan) -> NodeOptions {
     NodeOptions {
         raft: Config {
             election_timeout_us: plan.election_timeout_us,

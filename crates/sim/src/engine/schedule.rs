@@ -6,49 +6,54 @@ use std::cmp::Ordering;
 use std::collections::BinaryHeap;
 
 /// The queue of events.
-#[derive(Default)]
-pub(crate) struct Schedule {
-    queue: BinaryHeap<Scheduled>,
+pub(crate) struct Schedule<E = SimEvent> {
+    queue: BinaryHeap<Scheduled<E>>,
     /// The number of events that were ever added. Events with the same time are processed in the
     /// order in which they were added.
     added: u64,
 }
 
-impl Schedule {
-    pub(crate) fn add(&mut self, at: WorldTime, what: SimEvent) {
+impl<E> Default for Schedule<E> {
+    fn default() -> Self {
+        Self { queue: BinaryHeap::new(), added: 0 }
+    }
+}
+
+impl<E> Schedule<E> {
+    pub(crate) fn add(&mut self, at: WorldTime, what: E) {
         self.added += 1;
         self.queue.push(Scheduled { at, number: self.added, what });
     }
 
     /// Takes the earliest event.
-    pub(crate) fn next(&mut self) -> Option<(WorldTime, SimEvent)> {
+    pub(crate) fn next(&mut self) -> Option<(WorldTime, E)> {
         self.queue.pop().map(|Scheduled { at, what, .. }| (at, what))
     }
 }
 
-struct Scheduled {
+struct Scheduled<E> {
     at: WorldTime,
     number: u64,
-    what: SimEvent,
+    what: E,
 }
 
-impl Ord for Scheduled {
+impl<E> Ord for Scheduled<E> {
     fn cmp(&self, other: &Self) -> Ordering {
         // The heap returns the greatest first; the earliest is needed.
         (other.at, other.number).cmp(&(self.at, self.number))
     }
 }
 
-impl PartialOrd for Scheduled {
+impl<E> PartialOrd for Scheduled<E> {
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         Some(self.cmp(other))
     }
 }
 
-impl PartialEq for Scheduled {
+impl<E> PartialEq for Scheduled<E> {
     fn eq(&self, other: &Self) -> bool {
         self.number == other.number
     }
 }
 
-impl Eq for Scheduled {}
+impl<E> Eq for Scheduled<E> {}

@@ -1,0 +1,10 @@
+//! The directory of groups.
+
+#![no_main]
+
+use driftless_fuzz::host;
+
+libfuzzer_sys::fuzz_target!(
+    init: driftless_fuzz::write_seeds(&host::directory_seeds()),
+    |input: &[u8]| host::directory(input)
+);

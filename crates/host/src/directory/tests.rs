@@ -1,0 +1,61 @@
+//! Random commands keep the promises of the directory, and survive its encodings.
+
+use super::{Command, Reply, State, host_of};
+use crate::shared::mix;
+use driftless_node::raft::{GroupId, NodeId};
+use std::collections::{BTreeMap, BTreeSet};
+
+fn command(random: u64) -> Command {
+    let (group, host) = (GroupId((random >> 8) % 6), NodeId(1 + (random >> 16) % 4));
+    let member = NodeId(host.0 + (random >> 24) % 3 * 1_000_000);
+    let hosts = (1..=4).filter(|id| random >> 32 >> id & 1 == 1).map(NodeId).collect();
+    match random % 32 {
+        0 => Command::Delete(group),
+        1..4 => Command::Register { host, incarnation: random >> 62, client_address: "a:1".into() },
+        4..10 => Command::Create(group, hosts),
+        10..16 => Command::Move(group, hosts),
+        16..20 => Command::Moved(group, (random >> 40) % 50),
+        20..26 => Command::Place(group, member),
+        _ => Command::Remove(group, member),
+    }
+}
+
+#[test]
+fn a_member_that_is_gone_never_returns_and_no_slot_is_used_twice() {
+    for seed in 0..50 {
+        let (mut state, mut members_by_slot) = (State::default(), BTreeMap::new());
+        let (mut placed, mut gone, mut deleted) =
+            (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
+        for step in 0..200 {
+            let command = command(mix(seed << 32 | step));
+            assert_eq!(Command::decode(&command.encode()), Ok(command.clone()));
+            if let (Ok(()), Command::Delete(group)) = (state.apply(command.clone()), command) {
+                deleted.insert(group);
+            }
+            let before = std::mem::take(&mut placed);
+            for (group, record) in state.groups() {
+                let hosts: BTreeSet<_> =
+                    record.placed.iter().map(|it| host_of(it.member)).collect();
+                assert_eq!(hosts.len(), record.placed.len());
+                for placement in &record.placed {
+                    let member = (group, placement.member);
+                    assert_eq!(*members_by_slot.entry(placement.slot).or_insert(member), member);
+                    placed.insert(member);
+                }
+            }
+            gone.extend(before.difference(&placed).copied());
+            assert!(placed.is_disjoint(&gone), "seed {seed}, step {step}");
+            assert!(deleted.iter().all(|group| state.group(*group) == Err(Reply::Deleted)));
+            assert_eq!(State::decode(state.encode().into()).ok().as_ref(), Some(&state));
+        }
+        assert!(!gone.is_empty());
+    }
+}
+
+#[test]
+fn a_snapshot_of_a_later_format_is_refused_as_newer() {
+    let mut snapshot = State::default().encode();
+    snapshot[0] += 1;
+    let error = State::decode(snapshot.into()).expect_err("the format is unknown");
+    assert!(matches!(error, super::RestoreError::NewerVersion { found: 2, known: 1 }));
+}

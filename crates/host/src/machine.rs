@@ -1,0 +1,91 @@
+//! A state machine without its type, because the groups of a host can have different ones.
+
+use crate::files::GroupDisk;
+use driftless_node::log::SnapshotMeta;
+use driftless_node::machine::{Durable, Snapshot, StateMachine};
+use driftless_node::raft::Moment;
+use driftless_node::{
+    Action, ApplyJob, ComparisonJob, Event, Node, SnapshotDone, SnapshotPort, apply_detached,
+};
+use std::any::Any;
+
+/// Applies a batch, and returns the state machine with the event for its node.
+pub(crate) type Applying = Box<dyn FnOnce() -> (Box<dyn Machine>, Event) + Send>;
+
+/// The uses of a [`StateMachine`]. [`erased`] returns one.
+pub trait Machine: Send {
+    /// See [`StateMachine::open`].
+    fn open(&mut self) -> Durable;
+
+    /// Tells a new node about the state machine, and returns its reader.
+    fn introduce(&mut self, node: &mut Node, compare_every_us: u64) -> Box<dyn Any + Send>;
+
+    /// See [`Node::observe_machine`].
+    fn observe(&self, node: &mut Node, actions: &mut Vec<Action>);
+
+    /// See [`Node::freeze_for_comparison`].
+    fn freeze_for_comparison(
+        &mut self,
+        node: &mut Node,
+        moment: Moment,
+        actions: &mut Vec<Action>,
+    ) -> Option<ComparisonJob>;
+
+    /// See [`StateMachine::snapshot`].
+    fn snapshot(&mut self) -> Box<dyn Snapshot>;
+
+    /// See [`apply_detached`].
+    fn apply(self: Box<Self>, node: &Node, job: ApplyJob) -> Applying;
+
+    /// See [`SnapshotPort::load`].
+    fn load(&mut self, port: &SnapshotPort<GroupDisk>, meta: &SnapshotMeta) -> SnapshotDone;
+}
+
+/// Erases the type of `machine`.
+pub fn erased<M: StateMachine>(machine: M) -> Box<dyn Machine> {
+    Box::new(Erased(machine))
+}
+
+struct Erased<M>(M);
+
+impl<M: StateMachine> Machine for Erased<M> {
+    fn open(&mut self) -> Durable {
+        self.0.open()
+    }
+
+    fn introduce(&mut self, node: &mut Node, compare_every_us: u64) -> Box<dyn Any + Send> {
+        node.set_machine_version(self.0.newest_version());
+        node.set_frees_space(M::frees_space);
+        node.compare_states(&mut self.0, compare_every_us);
+        Box::new(self.0.reader())
+    }
+
+    fn observe(&self, node: &mut Node, actions: &mut Vec<Action>) {
+        node.observe_machine(&self.0, actions);
+    }
+
+    fn freeze_for_comparison(
+        &mut self,
+        node: &mut Node,
+        moment: Moment,
+        actions: &mut Vec<Action>,
+    ) -> Option<ComparisonJob> {
+        node.freeze_for_comparison(moment, &mut self.0, actions)
+    }
+
+    fn snapshot(&mut self) -> Box<dyn Snapshot> {
+        self.0.snapshot()
+    }
+
+    fn apply(mut self: Box<Self>, node: &Node, job: ApplyJob) -> Applying {
+        let apply = apply_detached(node, job);
+        Box::new(move || {
+            let applied = apply(&mut self.0);
+            (self, applied)
+        })
+    }
+
+    fn load(&mut self, port: &SnapshotPort<GroupDisk>, meta: &SnapshotMeta) -> SnapshotDone {
+        port.load(meta, &mut self.0)
+    }
+}

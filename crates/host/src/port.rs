@@ -1,0 +1,107 @@
+//! The interface between a host and its environment.
+
+use crate::files::GroupDisk;
+use crate::job::{Job, JobDone};
+use crate::log_port::{LogReport, LogTask};
+use crate::machine::Machine;
+use bytes::Bytes;
+use driftless_node::machine::Snapshot;
+use driftless_node::raft::{GroupId, Index, NodeId};
+use driftless_node::{
+    Action, ClientRequest, Frame, LeaderReply, LinkId, NodeOptions, ReplyTo, SnapshotPort,
+    StopReason,
+};
+use std::any::Any;
+use std::sync::Arc;
+
+/// Creates the state machine for a member of a group. `None`: the program has none for the group.
+pub type Factory = Arc<dyn Fn(GroupId, NodeId) -> Option<Box<dyn Machine>> + Send + Sync>;
+
+type Throttle = dyn Fn(Box<dyn Snapshot>) -> Box<dyn Snapshot> + Send + Sync;
+
+/// The settings of a host.
+#[derive(Clone)]
+pub struct Settings {
+    /// The options of the directory's node, from which those of the other nodes follow. The limits of
+    /// the memory are those of all groups together.
+    pub options: NodeOptions,
+    /// Creates the state machines.
+    pub factory: Factory,
+    /// The time from a command to the next comparison of its group, at least.
+    pub compare_every_us: u64,
+    /// The address for clients; empty if there is none.
+    pub client_address: String,
+    /// Whether the host asks the others to add it.
+    pub adds_itself: bool,
+    /// How many groups may elect a leader or connect at once, unless requests wait for them.
+    pub waking_max: usize,
+    /// Wraps a frozen state before it is saved.
+    pub throttle: Arc<Throttle>,
+}
+
+/// An input of the host.
+pub enum HostEvent {
+    /// Another host has connected to this host.
+    Accepted(LinkId),
+    /// This host has connected to another host.
+    Connected(LinkId, NodeId),
+    /// A complete frame was received.
+    Frame(LinkId, Bytes),
+    /// A connection was closed, by either end.
+    Closed(LinkId),
+    /// The log has results.
+    Log(LogReport),
+    /// A job is done, after this many microseconds of work.
+    Done(JobDone, u64),
+    /// An input for the member of a group. It is ignored unless that member runs.
+    Member(GroupId, MemberEvent),
+}
+
+/// An input of one member.
+pub enum MemberEvent {
+    /// A request. Its token must be below 2^62.
+    Request(ClientRequest),
+    /// See [`Event::LeaderReply`](driftless_node::Event::LeaderReply).
+    LeaderReply(ReplyTo, LeaderReply),
+    /// Stop the member until the host restarts.
+    Stop,
+    /// Take a snapshot of all applied entries.
+    Snapshot,
+    /// Call this function in a job, while no other job uses the member's snapshots.
+    ReadSnapshots(ReadSnapshots),
+}
+
+/// See [`MemberEvent::ReadSnapshots`].
+pub(crate) type ReadSnapshots = Box<dyn FnOnce(&SnapshotPort<GroupDisk>) + Send>;
+
+/// An output of the host. Actions must be executed in order.
+pub enum HostAction {
+    /// Pass a task to [`LogPort::run`](crate::internal::LogPort::run).
+    Log(LogTask),
+    /// Run a job in its pool, in any order, and then send [`HostEvent::Done`].
+    Run(Job),
+    /// Write a frame to a connection.
+    Write(LinkId, Frame),
+    /// Close a connection, after all frames were written to it.
+    Close(LinkId),
+    /// Keep a connection to this host open, at this address.
+    Dial(NodeId, String),
+    /// Stop dialling this host.
+    HangUp(NodeId),
+    /// A member of this group has started. The value is the reader of its state machine.
+    Started(GroupId, Box<dyn Any + Send>),
+    /// A member of this group cannot start, for this reason.
+    NotStarted(GroupId, String),
+    /// An action of a member that concerns its application: an answer, a request to the leader, a
+    /// notification, a report or its stop.
+    Member(GroupId, Action),
+    /// A member has done work in this turn, so its status may have changed.
+    Worked(GroupId),
+    /// The member of this group is gone, with its data.
+    Erased(GroupId),
+    /// The host serves. It has carried out the directory up to the first index, and all connected hosts
+    /// have up to the second index.
+    Serving(Index, Index),
+    /// The whole host must stop.
+    Stop(StopReason),
+}

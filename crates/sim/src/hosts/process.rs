@@ -1,0 +1,502 @@
+//! The process of a host: its start, its turns, its log and its jobs.
+
+use super::faults::Repair;
+use super::machine::{Registers, State};
+use super::{Event, Stage, Step, World};
+use crate::cluster::disk::SimDisk;
+use crate::cluster::member::CLUSTER_ID;
+use crate::engine::clock::{Clock, WorldTime, wall_clock};
+use crate::engine::network::{ConnectionId, Process};
+use crate::plan::Plan;
+use crate::property::{Breach, Check, Property, ensure};
+use crate::random::Random;
+use driftless_host::internal::{
+    DIRECTORY, Files, HostAction, HostCore, HostEvent, LogPort, LogTask, NextRun, Pool, Settings,
+    Slot, Stored, erased,
+};
+use driftless_node::log::{Identity, Log, OpenError, Options};
+use driftless_node::raft::{GroupId, Membership, Moment, NodeId};
+use driftless_node::{Action, LinkId, LogDone, LogJob, Report, StartMode, StopReason};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex};
+
+/// A host, as far as it survives its processes.
+pub(super) struct SimHost {
+    pub(super) disk: SimDisk,
+    pub(super) clock: Clock,
+    pub(super) start_mode: StartMode,
+    pub(super) disk_slowness: u64,
+    pub(super) disk_stalled_until: WorldTime,
+    /// Whether its disk may have wrong or old data.
+    pub(super) is_damaged: bool,
+    /// Whether its disk is an old copy, whose content the oracle does not know.
+    pub(super) is_old_copy: bool,
+    pub(super) running: Option<Running>,
+    runs: u64,
+}
+
+pub(super) struct Running {
+    pub(super) process: Process,
+    pub(super) core: HostCore,
+    pub(super) log: LogPort,
+    pub(super) started_at: WorldTime,
+    pub(super) is_serving: bool,
+    /// The states of the members that run.
+    pub(super) states: BTreeMap<GroupId, Arc<Mutex<State>>>,
+    /// The events that wait while the process is paused.
+    pub(super) paused: Option<Vec<Step>>,
+    pub(super) links: BTreeMap<LinkId, ConnectionId>,
+    pub(super) dials: BTreeSet<NodeId>,
+    pub(super) timer_at: Option<WorldTime>,
+    tasks: Vec<LogTask>,
+    is_log_busy: bool,
+    is_flush_due: bool,
+    idle_at: WorldTime,
+}
+
+impl SimHost {
+    pub(super) fn new(id: NodeId, plan: &Plan, random: &mut Random) -> Self {
+        let rate_ppm = plan.clock_rates_ppm.get(id.0 as usize - 1).copied();
+        Self {
+            disk: SimDisk::new(false),
+            clock: Clock::new(random.below(1 << 40), rate_ppm.unwrap_or(1_000_000)),
+            start_mode: if id.0 > plan.members { StartMode::Join } else { StartMode::Bootstrap },
+            disk_slowness: 1,
+            disk_stalled_until: 0,
+            is_damaged: false,
+            is_old_copy: false,
+            running: None,
+            runs: 0,
+        }
+    }
+}
+
+impl World<'_> {
+    pub(super) fn running(&mut self, process: Process) -> Option<&mut Running> {
+        self.host(process.member).running.as_mut().filter(|it| it.process == process)
+    }
+
+    pub(super) fn start(&mut self, id: NodeId) -> Check {
+        if self.hosts[&id].running.is_some() {
+            return Ok(());
+        }
+        let settings = self.settings(id);
+        let failed_syncs = self.hosts[&id].disk.memory.counters().failed_syncs;
+        let (files, log, stored) = match self.open(id, &settings) {
+            Ok(opened) => opened,
+            Err(OpenError::Damaged(_)) if self.hosts[&id].is_damaged => {
+                return self.give_up_disk(id);
+            }
+            Err(error) => {
+                let disk = &self.hosts[&id].disk;
+                let is_full = matches!(&error, OpenError::Io(it) if it.kind() == std::io::ErrorKind::StorageFull);
+                let has_cause =
+                    disk.memory.is_off() || disk.memory.counters().failed_syncs > failed_syncs;
+                ensure!(is_full || has_cause, Starts, "host {id} cannot start: {error}");
+                disk.power_cut(self.random.draw());
+                self.after(100_000, Event::Repair(Repair::Start(id)));
+                return Ok(());
+            }
+        };
+        if !self.hosts[&id].is_old_copy {
+            match self.oracle.recovered(id, &stored) {
+                Err(_) if self.hosts[&id].is_damaged => return self.give_up_disk(id),
+                checked => checked?,
+            }
+        }
+        let (now, random) = (self.now, self.random.draw());
+        let host = self.host(id);
+        let core = match HostCore::new(
+            settings,
+            files,
+            stored,
+            Moment { now: host.clock.at(now), random },
+        ) {
+            Ok(core) => core,
+            Err(_) if host.is_damaged => return self.give_up_disk(id),
+            Err(error) => return Err(Breach(Property::Starts, format!("host {id}: {error}"))),
+        };
+        host.runs += 1;
+        let process = Process { member: id, run: host.runs };
+        self.oracle.started(DIRECTORY, core.node(DIRECTORY).expect("it has a directory").raft())?;
+        self.host(id).running = Some(Running {
+            process,
+            core,
+            log,
+            started_at: now,
+            is_serving: false,
+            states: BTreeMap::new(),
+            paused: None,
+            links: BTreeMap::new(),
+            dials: BTreeSet::new(),
+            timer_at: None,
+            tasks: Vec::new(),
+            is_log_busy: false,
+            is_flush_due: false,
+            idle_at: 0,
+        });
+        self.log(|| format!("host {id} starts"));
+        self.flush(process)
+    }
+
+    /// The operator replaces a disk with which the host does not start.
+    #[expect(clippy::unnecessary_wraps, reason = "it ends the start")]
+    fn give_up_disk(&mut self, id: NodeId) -> Check {
+        self.replace_disk(id);
+        Ok(())
+    }
+
+    fn open(
+        &mut self,
+        id: NodeId,
+        settings: &Settings,
+    ) -> Result<(Files, LogPort, Stored), OpenError> {
+        let SimHost { ref disk, start_mode, .. } = self.hosts[&id];
+        let files = Files::open(disk.clone())?;
+        let options = Options {
+            reserve_bytes: self.plan.segment_bytes / 2,
+            keep_free_bytes: if self.plan.seed.is_multiple_of(3) {
+                self.plan.segment_bytes / 2
+            } else {
+                0
+            },
+            drawn: self.random.draw(),
+            ..Options::small(self.plan.segment_bytes)
+        };
+        let mut opened = if Log::exists(disk)? {
+            Log::open(files.for_log(), None, options)?
+        } else {
+            let founders = (1..=self.plan.members).filter(|_| start_mode == StartMode::Bootstrap);
+            let initial = Membership::of(founders.map(NodeId));
+            // An error is a lost disk that the oracle knows of.
+            let _ = self.oracle.created((DIRECTORY, id), Slot::DIRECTORY, &initial);
+            let replacement = start_mode == StartMode::ReplaceDisk;
+            let identity =
+                Identity { replacement, ..Identity::new(CLUSTER_ID, id, self.random.draw()) };
+            Log::create(files.for_log(), &identity, &[(DIRECTORY, initial)], options)?
+        };
+        opened.log.persist_lease_promise(settings.options.raft.prior_promise_us())?;
+        let (log, stored) = LogPort::new(opened);
+        Ok((files, log, stored))
+    }
+
+    fn settings(&self, id: NodeId) -> Settings {
+        let mut options = crate::cluster::start::options(id, &self.plan);
+        (options.raft.pre_vote, options.raft.check_quorum, options.raft.commit_zones_min) =
+            (true, true, 1);
+        options.pending_bytes_max *= 4;
+        options.addresses = self.hosts.keys().map(|id| (*id, format!("host-{id}"))).collect();
+        let journal = self.oracle.journal.clone();
+        Settings {
+            options,
+            factory: Arc::new(move |group, _| Some(erased(Registers::new(group, journal.clone())))),
+            compare_every_us: 3_000_000,
+            client_address: String::new(),
+            adds_itself: self.hosts[&id].start_mode == StartMode::Join,
+            waking_max: self.waking_max(),
+            throttle: Arc::new(|frozen| frozen),
+        }
+    }
+
+    /// Ends the process of `id` now, if it runs.
+    pub(super) fn kill(&mut self, id: NodeId, loses_power: bool) {
+        let (operations, seed) = (self.random.below(10), self.random.draw());
+        let host = self.host(id);
+        let Some(mut running) = host.running.take() else { return };
+        if loses_power && !host.disk.memory.is_off() {
+            host.disk.memory.power_cut_after(operations);
+        }
+        if seed % 2 == 0 {
+            running.log.run(&mut running.tasks);
+        }
+        let process = running.process;
+        drop(running);
+        if loses_power || host.disk.memory.is_off() {
+            host.disk.power_cut(seed);
+        }
+        self.log(|| format!("host {id} ends"));
+        self.end_links(process, loses_power);
+        self.clients.process_ended(process);
+    }
+
+    pub(super) fn restart(&mut self, id: NodeId, loses_power: bool, after_us: u64) {
+        self.kill(id, loses_power);
+        self.after(after_us, Event::Repair(Repair::Start(id)));
+    }
+
+    pub(super) fn step(&mut self, process: Process, step: Step) -> Check {
+        let (id, now) = (process.member, self.now);
+        let SimHost { clock, disk_stalled_until, .. } = self.hosts[&id];
+        let Some(running) = self.running(process) else { return Ok(()) };
+        if let Some(waiting) = &mut running.paused {
+            waiting.push(step);
+            return Ok(());
+        }
+        let uses_disk = match &step {
+            Step::RunJob(job) => job.pool == Pool::Files,
+            step => matches!(step, Step::RunLog | Step::IdleLog),
+        };
+        if uses_disk && now < disk_stalled_until {
+            self.after(disk_stalled_until - now, Event::Process(process, step));
+            return Ok(());
+        }
+        let event = match step {
+            Step::Flush => return self.flush(process),
+            Step::Timer if running.timer_at.take_if(|at| *at <= now).is_some() => {
+                return self.flush(process);
+            }
+            Step::Timer => return Ok(()),
+            Step::Event(event) => self.clients.admit(&self.hosts[&id], event),
+            Step::RunJob(job) => Some(HostEvent::Done(job.run(), 100)),
+            Step::RunLog => Some(self.run_log(process)),
+            Step::IdleLog if running.is_log_busy || running.idle_at > now => None,
+            Step::IdleLog => {
+                let (report, has_more) = running.log.idle();
+                let again_us = if has_more { 1_000 } else { 300_000 };
+                running.idle_at = now + again_us;
+                self.after(again_us, Event::Process(process, Step::IdleLog));
+                report.map(HostEvent::Log)
+            }
+        };
+        if self.hosts[&id].disk.memory.is_off() {
+            self.count("a host lost power in the middle of its disk's work");
+            self.restart(id, true, 300_000);
+            return Ok(());
+        }
+        self.oracle.check_applied()?;
+        let (Some(event), delay_us) = (event, self.random.below(300)) else { return Ok(()) };
+        let running = self.running(process).expect("it runs");
+        running.core.handle(clock.at(now), event);
+        if !std::mem::replace(&mut running.is_flush_due, true) {
+            self.after(delay_us, Event::Process(process, Step::Flush));
+        }
+        Ok(())
+    }
+
+    fn run_log(&mut self, process: Process) -> HostEvent {
+        let (id, now, disk_us) = (process.member, self.now, self.disk_us(process.member));
+        let running = self.running(process).expect("it runs");
+        let used_bytes = running.log.used_bytes();
+        let (report, next) = running.log.run(&mut running.tasks);
+        let has_shrunk = running.log.used_bytes() < used_bytes;
+        (running.is_log_busy, running.idle_at) = (next != NextRun::Idle, now + 5_000);
+        let (delay_us, step) = match next {
+            NextRun::Now => (disk_us, Step::RunLog),
+            NextRun::Later => (disk_us + 10_000, Step::RunLog),
+            NextRun::Idle => (5_000, Step::IdleLog),
+        };
+        self.after(delay_us, Event::Process(process, step));
+        let mut members = BTreeSet::new();
+        for (slot, done) in &report.done {
+            if let LogDone::Appended { ticket, .. } = done {
+                self.oracle.written(id, *slot, *ticket);
+                members.insert(slot);
+            }
+        }
+        for (occurs, situation) in [
+            (members.len() > 1, "records of several groups shared a sync"),
+            (has_shrunk, "a segment was recycled"),
+            (next == NextRun::Later, "a task waited for disk space"),
+        ] {
+            occurs.then(|| self.count(situation));
+        }
+        HostEvent::Log(report)
+    }
+
+    fn disk_us(&mut self, id: NodeId) -> u64 {
+        let usual_us = self.plan.disk_us_max / if self.random.chance(4, 5) { 10 } else { 1 };
+        (20 + self.random.below(usual_us)) * self.hosts[&id].disk_slowness
+    }
+
+    pub(super) fn flush(&mut self, process: Process) -> Check {
+        let (id, now, clock) = (process.member, self.now, self.hosts[&process.member].clock);
+        let (mut actions, running) = (Vec::new(), self.running(process).expect("it runs"));
+        running.is_flush_due = false;
+        running.core.flush(clock.at(now), wall_clock(id, now), &mut actions);
+        let at = clock.when(running.core.deadline()).max(now + 1);
+        if running.timer_at.is_none_or(|earlier| at < earlier) {
+            running.timer_at = Some(at);
+            self.after(at - now, Event::Process(process, Step::Timer));
+        }
+        let (mut worked, mut stop) = (BTreeSet::new(), None);
+        for action in actions {
+            match action {
+                HostAction::Worked(group) => _ = worked.insert(group),
+                HostAction::Stop(reason) => stop = Some(reason),
+                action => self.execute(process, action)?,
+            }
+        }
+        for group in worked {
+            let host = &self.hosts[&id];
+            let node = host.running.as_ref().and_then(|it| it.core.node(group));
+            if let Some(node) = node.filter(|_| !host.is_old_copy)
+                && self.oracle.check_turn(group, node.raft(), clock.at(now))?
+            {
+                self.count("a leader was elected");
+            }
+            if group != DIRECTORY {
+                self.clients.last_work = (now, id, group);
+            }
+        }
+        stop.map_or(Ok(()), |reason| self.stopped(id, &reason))
+    }
+
+    fn stopped(&mut self, id: NodeId, reason: &StopReason) -> Check {
+        self.log(|| format!("host {id} STOPS: {reason}"));
+        if let StopReason::LogFailed(_) = reason {
+            let loses_power = self.random.chance(1, 2);
+            self.restart(id, loses_power, 300_000);
+        } else {
+            ensure!(self.hosts[&id].is_damaged, Starts, "host {id} stops: {reason}");
+            self.count("a host with a lost or old disk was refused");
+            self.replace_disk(id);
+        }
+        Ok(())
+    }
+
+    fn execute(&mut self, process: Process, action: HostAction) -> Check {
+        let id = process.member;
+        match action {
+            HostAction::Log(task) => self.submit(process, task)?,
+            HostAction::Run(job) => {
+                let group = self.running(process).and_then(|it| it.core.group_in(job.slot));
+                let is_slow = self.stage == Stage::Faults
+                    && group.is_some_and(|group| group.0 % 5 == 1)
+                    && self.random.chance(1, 30);
+                is_slow.then(|| self.count("a job was blocked"));
+                let takes_us = match job.pool {
+                    _ if is_slow => self.random.below(3_000_000),
+                    Pool::Apply => self.random.below(200),
+                    Pool::Files => self.disk_us(id),
+                };
+                self.after(takes_us, Event::Process(process, Step::RunJob(job)));
+            }
+            HostAction::Write(link, frame) => {
+                self.write(process, link, frame.parts.concat().into());
+            }
+            HostAction::Close(link) => self.close(process, link),
+            HostAction::Dial(peer, _) => {
+                if self.running(process).expect("it runs").dials.insert(peer) {
+                    self.after(0, Event::Dial(process, peer));
+                }
+            }
+            HostAction::HangUp(peer) => self.hang_up(process, peer),
+            HostAction::Started(group, reader) => {
+                let running =
+                    self.hosts.get_mut(&id).and_then(|it| it.running.as_mut()).expect("it runs");
+                running
+                    .states
+                    .insert(group, *reader.downcast().expect("it is a reader of registers"));
+                let deleted_at = self.clients.deleted_at.get(&group);
+                let is_back = deleted_at.is_some_and(|at| *at < running.started_at);
+                ensure!(!is_back, Starts, "the deleted group {group} returns on host {id}");
+                running
+                    .core
+                    .node(group)
+                    .map_or(Ok(()), |node| self.oracle.started(group, node.raft()))?;
+            }
+            HostAction::NotStarted(group, why) => {
+                ensure!(self.hosts[&id].is_damaged, Starts, "host {id}, group {group}: {why}");
+                self.after(0, Event::Repair(Repair::ReplaceDisk(process)));
+            }
+            HostAction::Member(group, action) => self.member_action(process, group, action)?,
+            HostAction::Erased(group) => {
+                self.log(|| format!("host {id} erases group {group}"));
+                self.running(process).expect("it runs").states.remove(&group);
+            }
+            HostAction::Serving(..) => {
+                ensure!(
+                    !self.hosts[&id].is_old_copy,
+                    NoAmnesia,
+                    "host {id} serves with an old disk"
+                );
+                self.running(process).expect("it runs").is_serving = true;
+            }
+            HostAction::Worked(_) | HostAction::Stop(_) => unreachable!("`flush` handles them"),
+        }
+        Ok(())
+    }
+
+    fn submit(&mut self, process: Process, task: LogTask) -> Check {
+        let (id, disk_us) = (process.member, self.disk_us(process.member));
+        match &task {
+            _ if self.hosts[&id].is_old_copy => {}
+            LogTask::Create(slot, initial) => {
+                let core = &self.running(process).expect("it runs").core;
+                let group = core.group_in(*slot);
+                if let Some(member) =
+                    group.zip(group.and_then(|it| Some(core.node(it)?.raft().id())))
+                {
+                    self.oracle.created(member, *slot, initial)?;
+                }
+            }
+            LogTask::Job(slot, LogJob::Append { ticket, record }) => {
+                self.oracle.writes(id, *slot, *ticket, record)?;
+            }
+            LogTask::Remove(slot) => self.oracle.erased(id, *slot),
+            LogTask::Rewrite(..) => self.count("a member without a snapshot kept an old segment"),
+            LogTask::Job(..) | LogTask::Clean => {}
+        }
+        let running = self.running(process).expect("it runs");
+        running.tasks.push(task);
+        if !std::mem::replace(&mut running.is_log_busy, true) {
+            self.after(disk_us, Event::Process(process, Step::RunLog));
+        }
+        Ok(())
+    }
+
+    fn member_action(&mut self, process: Process, group: GroupId, action: Action) -> Check {
+        let id = process.member;
+        match action {
+            Action::Answer { token, answer } => return self.answered(token, answer),
+            Action::Stop(reason) => {
+                self.log(|| format!("host {id}, group {group} stops: {reason}"));
+                self.running(process).expect("it runs").states.remove(&group);
+                match reason {
+                    StopReason::Removed => {}
+                    _ if group == DIRECTORY => {}
+                    StopReason::MachineFailed { why, .. } if why == "injected" => {
+                        self.count("a state machine failed");
+                        self.after(
+                            self.plan.active_us / 2,
+                            Event::Repair(Repair::Restart(process)),
+                        );
+                    }
+                    reason => {
+                        ensure!(
+                            self.hosts[&id].is_damaged,
+                            Starts,
+                            "host {id}, group {group}: {reason}"
+                        );
+                        self.after(0, Event::Repair(Repair::ReplaceDisk(process)));
+                    }
+                }
+            }
+            Action::Report(report) => {
+                self.log(|| format!("host {id}, group {group}: {report}"));
+                match report {
+                    Report::SnapshotSent { .. } => self.count("a snapshot was sent"),
+                    Report::Readmitting { .. } if group != DIRECTORY => {
+                        self.count("a member was re-admitted");
+                    }
+                    Report::Mended => self.count("damage was repaired"),
+                    Report::StateDiffers { .. } | Report::StatesUndecided { .. } => {
+                        return Err(Breach(
+                            Property::SameState,
+                            format!("group {group}: {report}"),
+                        ));
+                    }
+                    _ => {}
+                }
+            }
+            Action::StatusChanged if self.trace.narrator.is_some() => {
+                let node = self.running(process).and_then(|it| it.core.node(group));
+                let status =
+                    node.map(|it| (it.raft().role(), it.raft().term(), it.raft().leader()));
+                self.log(|| format!("host {id}, group {group}: {status:?}"));
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+}
