@@ -91,6 +91,9 @@ pub enum StartError {
     /// The data directory could not be created from an export.
     #[error("{0}")]
     Restore(RestoreMemberError),
+    /// An option or the data directory suits a [`Host`](crate::Host) and not a member, or the reverse.
+    #[error("{0}")]
+    Host(&'static str),
 }
 
 /// Explains why listening on `address` has failed.

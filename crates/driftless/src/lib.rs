@@ -67,6 +67,7 @@
 //! | Monitor a member | [`Handle::status`], [`Handle::metrics`] | [`Status`], [`Metrics`], [`Report`], [`Election`], [`FullDisks`], [`Comparison`] |
 //! | Back up and restore | [`Handle::export`], [`Builder::start_from`] | [`recover`], [`restore_member`], [`SnapshotError`] |
 //! | Upgrade one member at a time | [`App::VERSION`], [`App::since`] | [`Versions`], [`VersionStatus`] |
+//! | Split a service into many groups | [`Host`], [`Groups`] | [`HostClient`], [`GroupId`], [`GroupError`] |
 //! | Use your own encoding or disk | [`StateMachine`](machine::StateMachine), [`Handle::propose`] | [`Applied`], [`RequestError`] |
 //! | Use only the algorithm | the crate `driftless_raft`, which is `raft` here | [`Position`], [`Role`] |
 //!
@@ -103,6 +104,7 @@ mod consensus;
 mod error;
 mod former_names;
 mod handle;
+mod host;
 mod inbox;
 mod links;
 mod local;
@@ -126,7 +128,7 @@ pub use driftless_node::Wait;
 pub use driftless_node::codec::frame::HelloRefusal;
 pub use driftless_node::codec::{Version, Versions};
 pub use driftless_node::log::{OpenError, Options as LogOptions};
-pub use driftless_node::raft::{NodeId, Position, Role, Zone};
+pub use driftless_node::raft::{GroupId, NodeId, Position, Role, Zone};
 pub use driftless_node::{
     Comparison, Election, FrameFault, FullDisks, LinkId, Member, MemberChange, MemberKind, Members,
     NoSurvivor, NodeOptions, Recovered, Report, RequestError, SettingError, StartMode, Status,
@@ -142,6 +144,7 @@ pub use error::{NodeFailure, StartError};
 #[doc(hidden)]
 pub use former_names::*;
 pub use handle::{Applied, Handle};
+pub use host::{GroupError, Groups, Host, HostClient};
 pub use inbox::RequestHandler;
 #[doc(hidden)]
 pub use links::contact::{DialFailure, PeerContact};
@@ -194,6 +197,8 @@ mod manual {
     struct Bytes;
     #[doc = include_str!("../../../docs/library/operating.md")]
     struct Operating;
+    #[doc = include_str!("../../../docs/library/groups.md")]
+    struct Groups;
 }
 
 /// Runs the examples of re-exported types, whose own crates cannot start a cluster.

@@ -116,7 +116,7 @@ pub(crate) async fn run<M: StateMachine>(
 }
 
 /// Runs `future`. Returns `None` if it panics, and drops it.
-async fn catch_panic<T>(future: impl Future<Output = T>) -> Option<T> {
+pub(crate) async fn catch_panic<T>(future: impl Future<Output = T>) -> Option<T> {
     let mut future = Box::pin(future);
     let polled = poll_fn(|context| {
         // The future is not used after a panic.

@@ -7,7 +7,6 @@ use crate::net::lookup::{LookupError, LookupResult, ask};
 use crate::net::security::Security;
 use crate::operations::join::JoinError;
 use driftless_node::MemberKind;
-use driftless_node::machine::StateMachine;
 use driftless_node::raft::NodeId;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -17,7 +16,7 @@ use std::{io, thread};
 const LOOKUP_ELECTION_TIMEOUTS: u32 = 10;
 const LOOKUP_RETRY: Duration = Duration::from_millis(100);
 
-impl<M: StateMachine> Builder<M> {
+impl<M> Builder<M> {
     /// With a new directory, the member adds itself to a running cluster: as a learner, and as a
     /// voter once it has caught up. `address` is the peer address of any member, or several
     /// separated by commas. Give the new member its own address with [`member`](Self::member).

@@ -1,5 +1,6 @@
 //! Starting a member.
 
+mod host;
 mod join;
 mod options;
 mod start_from;
@@ -25,7 +26,7 @@ use driftless_node::machine::StateMachine;
 use driftless_node::raft::{Membership, NodeId};
 use driftless_node::{NodeOptions, Report, Status, check_log_options};
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime;
@@ -115,7 +116,7 @@ pub(crate) enum Origin {
     ReplaceDisk,
 }
 
-impl<M: StateMachine> Builder<M> {
+impl<M> Builder<M> {
     /// Configures member `node_id` of a cluster, which is identified by a number or a token.
     /// Log and snapshots are stored in `directory`. It is created if necessary, and only this
     /// member can use it afterwards.
@@ -288,39 +289,96 @@ impl<M: StateMachine> Builder<M> {
         self
     }
 
+    /// Checks the settings, and listens for peers. Nothing is created on the disk before.
+    fn bind(&mut self, log_options: &LogOptions) -> Result<PeerListener, StartError> {
+        self.options.addresses = self.members.clone();
+        if let Some(address) = self.bad_member.take() {
+            return Err(StartError::MemberAddress { address });
+        }
+        self.options.check().map_err(StartError::Node)?;
+        check_log_options(log_options)
+            .map_err(|error| StartError::Node(driftless_node::StartError::Setting(error)))?;
+        let node_id = self.node_id;
+        let own = self.members.get(&node_id);
+        // The other addresses of this member may belong to a proxy or a router.
+        let own = own.map(|own| address::parse(own).next().map_or(&**own, |first| first.text));
+        // A member with data knows its own address from the directory.
+        let has_data = || matches!(owner_of(&self.directory), Ok(Some(_)));
+        let listen_at = self.listen.as_deref().filter(|_| own.is_some() || has_data()).or(own);
+        let listen_at = listen_at.ok_or(StartError::NotAMember { node_id })?;
+        let binder = Binder::default().reuse_port(self.reuses_port);
+        PeerListener::bind_with(binder, listen_at, self.security.as_deref())
+    }
+
+    /// The state with which a new directory begins. `import` creates one that begins with an export.
+    fn initial_state(
+        &self,
+        import: impl FnOnce(&Path) -> Result<(), StartError>,
+    ) -> Result<InitialState, StartError> {
+        let is_new =
+            || matches!(owner_of(&self.directory), Ok(None) | Err(OpenError::RestoreInterrupted));
+        let mut initial = InitialState::default();
+        match &self.origin {
+            Origin::Bootstrap => initial.membership = Membership::of(self.members.keys().copied()),
+            Origin::Export(file) if is_new() => import(file)?,
+            Origin::Through(address) if is_new() => initial.found = self.find_members(address)?,
+            Origin::ReplaceDisk => initial.replacement = true,
+            Origin::Export(_) | Origin::Through(_) | Origin::Join => {}
+        }
+        if let Some(security) = &self.security {
+            security.reload_changed_files().map_err(StartError::System)?;
+        }
+        Ok(initial)
+    }
+
+    /// Adds the members that a joining member has found to the options. Returns whether it is joining.
+    fn continue_join(&mut self) -> Result<bool, StartError> {
+        let found = joining::recorded(&self.directory)
+            .map_err(|error| StartError::Directory { directory: self.directory.clone(), error })?;
+        let is_joining = found.is_some();
+        self.options.addresses = found.into_iter().flatten().chain(self.members.clone()).collect();
+        Ok(is_joining)
+    }
+}
+
+/// Runs the future of `prepare` on a new thread.
+fn on_new_thread<T, F: Future<Output = ()> + Send + 'static>(
+    name: String,
+    prepare: impl FnOnce(runtime::Handle) -> Result<(T, F), StartError>,
+) -> Result<T, StartError> {
+    let runtime =
+        runtime::Builder::new_current_thread().enable_all().build().map_err(StartError::System)?;
+    let prepared = {
+        let _within = runtime.enter();
+        prepare(runtime.handle().clone())
+    };
+    let (running, node) = match prepared {
+        Ok(prepared) => prepared,
+        Err(error) => {
+            // Dropping a runtime waits for its threads, which is not allowed on another runtime.
+            runtime.shutdown_background();
+            return Err(error);
+        }
+    };
+    std::thread::Builder::new()
+        .name(name)
+        // Within the runtime, waking a task needs no system call. Waking the future of `block_on` does.
+        .spawn(move || {
+            let node = runtime.spawn(node);
+            if let Err(error) = runtime.block_on(node)
+                && let Ok(panic) = error.try_into_panic()
+            {
+                std::panic::resume_unwind(panic);
+            }
+        })
+        .map_err(StartError::System)?;
+    Ok(running)
+}
+
+impl<M: StateMachine> Builder<M> {
     /// Starts the node on a new thread.
     pub fn start(self) -> Result<Running<M>, StartError> {
-        let runtime = runtime::Builder::new_current_thread()
-            .enable_all()
-            .build()
-            .map_err(StartError::System)?;
-        let prepared = {
-            let _within = runtime.enter();
-            self.prepare(runtime.handle().clone())
-        };
-        let (running, node) = match prepared {
-            Ok(prepared) => prepared,
-            Err(error) => {
-                // Dropping a runtime waits for its threads, which is not allowed on another
-                // runtime.
-                runtime.shutdown_background();
-                return Err(error);
-            }
-        };
-        std::thread::Builder::new()
-            .name(format!("member-{}", running.node_id()))
-            // Within the runtime, waking a task needs no system call. Waking the future of
-            // `block_on` does.
-            .spawn(move || {
-                let node = runtime.spawn(node);
-                if let Err(error) = runtime.block_on(node)
-                    && let Ok(panic) = error.try_into_panic()
-                {
-                    std::panic::resume_unwind(panic);
-                }
-            })
-            .map_err(StartError::System)?;
-        Ok(running)
+        on_new_thread(format!("member-{}", self.node_id), |runtime| self.prepare(runtime))
     }
 
     /// Starts the node on the current runtime, preferably a `current_thread` one. Other tasks
@@ -343,37 +401,17 @@ impl<M: StateMachine> Builder<M> {
         mut self,
         runtime: runtime::Handle,
     ) -> Result<(Running<M>, impl Future<Output = ()> + Send + 'static), StartError> {
-        self.options.addresses = self.members.clone();
-        // Before anything is created on the disk.
-        if let Some(address) = self.bad_member {
-            return Err(StartError::MemberAddress { address });
-        }
-        self.options.check().map_err(StartError::Node)?;
-        let log_options = self.log_options.take().unwrap_or_default();
-        check_log_options(&log_options)
-            .map_err(|error| StartError::Node(driftless_node::StartError::Setting(error)))?;
-        let node_id = self.node_id;
-        let own = self.members.get(&node_id);
-        // The other addresses of this member may belong to a proxy or a router.
-        let own = own.map(|own| address::parse(own).next().map_or(&**own, |first| first.text));
-        // A member with data knows its own address from the directory.
-        let has_data = || matches!(owner_of(&self.directory), Ok(Some(_)));
-        let listen_at = self.listen.as_deref().filter(|_| own.is_some() || has_data()).or(own);
-        let listen_at = listen_at.ok_or(StartError::NotAMember { node_id })?;
-        let binder = Binder::default().reuse_port(self.reuses_port);
-        let listener = PeerListener::bind_with(binder, listen_at, self.security.as_deref())?;
+        let (node_id, log_options) = (self.node_id, self.log_options.take().unwrap_or_default());
+        let listener = self.bind(&log_options)?;
         let is_marked = lost_disk::is_marked(&self.directory);
         if is_marked {
             self.origin = Origin::ReplaceDisk;
         }
-        let initial = self.initial_state()?;
-        if let Some(security) = &self.security {
-            security.reload_changed_files().map_err(StartError::System)?;
-        }
+        let initial = self.initial_state(|file| self.import(file))?;
         let peer_address = listener.local_addr();
         let open =
             |port: PortPlan| port.open(self.cluster_id, &self.options, self.security.clone());
-        let mut client_port = self.client_port.map(open).transpose()?;
+        let mut client_port = self.client_port.take().map(open).transpose()?;
 
         let mut assembly = Assembly::new(&self.options)?;
         let (inbox, counters) = (assembly.inbox.clone(), assembly.counters.clone());
@@ -395,10 +433,7 @@ impl<M: StateMachine> Builder<M> {
             );
         }
 
-        let found = joining::recorded(&self.directory)
-            .map_err(|error| StartError::Directory { directory: self.directory.clone(), error })?;
-        let is_joining = found.is_some();
-        self.options.addresses = found.into_iter().flatten().chain(self.members).collect();
+        let is_joining = self.continue_join()?;
         let stored = (identity, recovered, known_peers);
         let mut node =
             assembly.node(self.options, stored, &mut self.machine, self.compare_every)?;
@@ -449,21 +484,6 @@ impl<M: StateMachine> Builder<M> {
             ended.send_replace(Some(outcome));
         };
         Ok((running, node))
-    }
-
-    /// The state with which a new directory begins. One that begins with an export is created here.
-    fn initial_state(&self) -> Result<InitialState, StartError> {
-        let is_new =
-            || matches!(owner_of(&self.directory), Ok(None) | Err(OpenError::RestoreInterrupted));
-        let mut initial = InitialState::default();
-        match &self.origin {
-            Origin::Bootstrap => initial.membership = Membership::of(self.members.keys().copied()),
-            Origin::Export(file) if is_new() => self.import(file)?,
-            Origin::Through(address) if is_new() => initial.found = self.find_members(address)?,
-            Origin::ReplaceDisk => initial.replacement = true,
-            Origin::Export(_) | Origin::Through(_) | Origin::Join => {}
-        }
-        Ok(initial)
     }
 }
 

@@ -4,7 +4,6 @@ use crate::builder::Builder;
 use crate::typed::options::ClientPort;
 use crate::typed::port::PortPlan;
 use driftless_node::NodeOptions;
-use driftless_node::machine::StateMachine;
 use driftless_typed::{App, Typed};
 use std::time::Duration;
 
@@ -12,7 +11,7 @@ use std::time::Duration;
 pub(super) type Setter = Box<dyn Fn(&mut NodeOptions) + Send>;
 
 /// Each setter overrides a part of the [`options`](Self::options), whichever is called first.
-impl<M: StateMachine> Builder<M> {
+impl<M> Builder<M> {
     /// Sets all limits and timeouts. A value that has been given to a setter of its own, such as
     /// [`election_timeout`](Self::election_timeout), takes precedence, before or after this call.
     /// The builder sets the member's ID in the options.

@@ -6,7 +6,8 @@
 
 mod application;
 mod apply_thread;
-mod deadline_timer;
+pub(crate) mod deadline_timer;
+pub(crate) mod front;
 pub(crate) mod host;
 pub(crate) mod leadership;
 pub(crate) mod report_logger;
@@ -15,15 +16,14 @@ pub(crate) mod views;
 pub(crate) mod wait_history;
 
 use crate::clock::{Clock, Reading};
-use crate::consensus::application::Application;
 use crate::consensus::apply_thread::ApplyThread;
 use crate::consensus::deadline_timer::DeadlineTimer;
+use crate::consensus::front::Front;
 use crate::consensus::host::Host;
-use crate::consensus::report_logger::{ReportLogger, log_leadership, log_pause};
-use crate::consensus::snapshot_demands::SnapshotDemands;
-use crate::consensus::views::{StatusPublishers, publish_change};
+use crate::consensus::report_logger::{ReportLogger, log_pause};
+use crate::consensus::views::StatusPublishers;
 use crate::consensus::wait_history::TurnTimes;
-use crate::inbox::answers::{Answers, Clients};
+use crate::inbox::answers::Answers;
 use crate::inbox::{Inbox, Message, PeerLink};
 use crate::links::Dialler;
 use crate::metrics::{Counters, add};
@@ -32,20 +32,17 @@ use crate::storage::snapshot_thread::{SnapshotThread, SnapshotWork};
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::{Moment, Time};
 use driftless_node::{
-    Action, Answer, ApplyJob, ClientRequest, Event, LinkId, LogDone, LogJob, Report, RequestError,
-    RequestToken, SnapshotDone, SnapshotJob, StopReason,
+    Action, ApplyJob, Event, LinkId, LogDone, LogJob, Report, SnapshotDone, SnapshotJob, StopReason,
 };
-use slab::Slab;
 use std::collections::{BTreeMap, VecDeque};
 use std::future::poll_fn;
 use std::sync::Arc;
-use std::sync::atomic::Ordering::Relaxed;
 use std::task::Poll;
 use std::time::{Duration, Instant};
 use tokio::time::timeout;
 
 /// How long a failed node waits for its disk before it reports the failure.
-const FAILED_DISK_TIMEOUT: Duration = Duration::from_secs(10);
+pub(crate) const FAILED_DISK_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// After applying for this long, sockets and timers are served before the rest is applied.
 const APPLY_TIME_MAX: Duration = Duration::from_millis(2);
@@ -65,21 +62,16 @@ pub(crate) struct Consensus<H, M> {
     clock: Clock,
     random: fastrand::Rng,
     counters: Arc<Counters>,
-    publishers: StatusPublishers,
+    front: Front,
     timer: DeadlineTimer,
     dialler: Dialler,
 
     links: BTreeMap<LinkId, Arc<dyn PeerLink>>,
     /// Links with frames that were queued in this turn.
     unflushed: Vec<LinkId>,
-    /// The waiting clients, by token.
-    clients: Slab<Clients>,
     answers: Answers,
-    application: Application,
-    snapshot_demands: SnapshotDemands,
     /// Commands to apply and snapshot jobs, in order, to execute after the turn's writes.
     deferred: VecDeque<Action>,
-    status_changed: bool,
     report_logger: ReportLogger,
     turn_began: Time,
     turn_times: TurnTimes,
@@ -118,23 +110,19 @@ impl<H: Host, M: StateMachine> Consensus<H, M> {
             host,
             machine: Some(machine),
             apply_thread: None,
-            application: Application::new(inbox.clone()),
+            front: Front::new(inbox.clone(), counters.clone(), publishers),
             inbox,
             log: log.into(),
             snapshots,
             clock,
             random,
             counters,
-            publishers,
             timer: DeadlineTimer::new(clock),
             dialler,
             links: BTreeMap::new(),
             unflushed: Vec::new(),
-            clients: Slab::new(),
             answers: Answers::default(),
-            snapshot_demands: SnapshotDemands::default(),
             deferred: VecDeque::new(),
-            status_changed: true,
             report_logger: ReportLogger::default(),
             turn_began: Time(0),
             turn_times: TurnTimes { due: Instant::now(), applying: Duration::ZERO },
@@ -166,18 +154,14 @@ impl<H: Host, M: StateMachine> Consensus<H, M> {
             turn = self.turn();
         };
         if let Err(reason) = &ended {
-            let id = self.publishers.status.borrow().node_id;
+            let id = self.front.publishers.status.borrow().node_id;
             match reason {
                 StopReason::Removed => log::info!("member {id} stops: {reason}"),
                 _ => log::error!("member {id} stops: {reason}"),
             }
         }
-        self.publishers.leadership.send_replace(None);
         drop(closing);
-        for (_, waiting) in std::mem::take(&mut self.clients) {
-            self.answers.send(waiting, Answer::Refused(RequestError::Stopped));
-        }
-        self.answers.flush();
+        self.front.end(&mut self.answers);
         for link in self.links.values() {
             link.close();
         }
@@ -264,10 +248,7 @@ impl<H: Host, M: StateMachine> Consensus<H, M> {
                         if matches!(done, SnapshotDone::Loaded { .. }) {
                             self.machine = self.snapshots.take_machine();
                         }
-                        if let SnapshotDone::Saved { result: Err(why) } = done {
-                            self.snapshot_demands.fail(why);
-                        }
-                        self.counters.snapshot_done(done);
+                        self.front.snapshot_done(done);
                     }
                     _ => {}
                 }
@@ -278,35 +259,23 @@ impl<H: Host, M: StateMachine> Consensus<H, M> {
                 self.links.insert(link.id(), link);
                 self.handle_event(now.time, event);
             }
-            Message::Propose { command, deadline, client } => {
-                add(&self.counters.proposals, 1);
-                let token = RequestToken(self.clients.insert(Clients::One(client)) as u64);
-                let deadline = now.at(deadline);
-                let request = ClientRequest::Propose { token, command, deadline };
-                self.handle_event(now.time, Event::Client(request));
-            }
-            Message::Reads { deadline, clients } => {
-                let readers = Clients::Readers(clients);
-                add(&self.counters.reads, readers.count());
-                let token = RequestToken(self.clients.insert(readers) as u64);
-                let deadline = now.at(deadline);
-                self.handle_event(now.time, Event::Client(ClientRequest::Read { token, deadline }));
-            }
-            Message::Request { request, client } => {
-                let token = RequestToken(self.clients.insert(Clients::One(client)) as u64);
-                self.handle_event(now.time, Event::Client(request(token)));
-            }
-            Message::Handler(handler, runtime) => self.application.register(handler, runtime),
             Message::Compared(compared) => {
                 let ((done, busy), moment) = (*compared, self.moment(now.time));
                 self.host.comparison_done(moment, done, busy.as_micros() as u64, &mut self.actions);
             }
             Message::Snapshot(reply) => {
-                self.snapshot_demands.add(self.host.demand_snapshot(&mut self.actions), reply);
+                self.front
+                    .snapshot_demands
+                    .add(self.host.demand_snapshot(&mut self.actions), reply);
             }
             Message::OpenSnapshot(reply) => self.snapshots.submit(SnapshotWork::Open(reply)),
             Message::Stop => return true,
             Message::Panicked(thread) => panic!("{thread} panicked: this node must stop"),
+            message => {
+                if let Some(request) = self.front.admit(now, message) {
+                    self.handle_event(now.time, Event::Client(request));
+                }
+            }
         }
         false
     }
@@ -388,25 +357,10 @@ impl<H: Host, M: StateMachine> Consensus<H, M> {
                     open.close();
                 }
             }
-            Action::Answer { token, answer } => {
-                let waiting = self.clients.try_remove(token.0 as usize);
-                if matches!(answer, Answer::Refused(_)) {
-                    add(&self.counters.refused, waiting.as_ref().map_or(1, Clients::count));
-                }
-                if let Some(waiting) = waiting {
-                    self.answers.send(waiting, answer);
-                }
-            }
-            Action::PassRequest { request, reply_to } => self.application.pass(request, reply_to),
             Action::Dial { peer, address } => self.dialler.dial(peer, address),
             Action::HangUp { peer } => {
                 self.dialler.hang_up(peer);
                 self.counters.forget_peer(peer);
-            }
-            Action::StatusChanged => self.status_changed = true,
-            Action::MembersChanged => publish_change(&self.publishers.members, self.host.members()),
-            Action::ReachedChanged => {
-                self.publishers.reached.send_replace(self.host.reached());
             }
             Action::Report(report) => {
                 let status = self.host.status();
@@ -422,6 +376,7 @@ impl<H: Host, M: StateMachine> Consensus<H, M> {
                 );
             }
             Action::Stop(reason) => *stop = Some(reason),
+            action => self.front.execute(action, Some(&self.host), &mut self.answers),
         }
     }
 
@@ -470,35 +425,12 @@ impl<H: Host, M: StateMachine> Consensus<H, M> {
         }
     }
 
-    /// Publishes the status. Watchers are notified only of changes of role, term and leader.
     fn publish(&mut self) {
-        self.publishers.waits.record(self.turn_times, Instant::now(), self.host.waits());
+        self.front.publishers.waits.record(self.turn_times, Instant::now(), self.host.waits());
         // A timer that this turn has enabled may have expired long ago, such as the heartbeat for a
         // first follower. That is no delay.
         self.inbox.set_deadline(self.host.deadline().map(|due| due.max(self.turn_began)));
-        let status = self.host.status();
-        let newest_snapshot = status.snapshot;
-        self.counters.reads_by_lease.store(self.host.reads_by_lease(), Relaxed);
-        let changed = std::mem::take(&mut self.status_changed);
-        self.publishers.set_term(status.term);
-        self.publishers.set_leadership(&self.host, &status);
-        let election = if changed { self.publishers.set_elections(&self.host) } else { None };
-        self.publishers.status.send_if_modified(|current| {
-            if changed {
-                log_leadership(current, &status, election, &self.counters);
-            }
-            *current = status;
-            changed
-        });
-        self.snapshot_demands.answer(newest_snapshot);
-        publish_change(&self.publishers.full_disks, self.host.full_disks(self.clock.now()));
-        if let Some(comparison) = self.host.comparison()
-            && *self.publishers.comparison.borrow() != *comparison
-        {
-            self.publishers.comparison.send_replace(comparison.clone());
-        }
-        publish_change(&self.publishers.versions, self.host.versions());
-        publish_change(&self.publishers.readmissions, self.host.readmissions());
+        self.front.publish(&self.host, self.clock.now());
     }
 }
 
@@ -518,7 +450,7 @@ pub(crate) async fn yield_to_other_tasks() {
 }
 
 /// Closes the inbox even if the node panics, so that no client waits forever.
-struct CloseInbox(Arc<Inbox>);
+pub(crate) struct CloseInbox(pub(crate) Arc<Inbox>);
 
 impl Drop for CloseInbox {
     fn drop(&mut self) {

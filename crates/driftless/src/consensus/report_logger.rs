@@ -2,7 +2,7 @@
 
 use crate::LEADERSHIP_LOG_TARGET;
 use crate::metrics::{Counters, add};
-use driftless_node::raft::{NodeId, Role};
+use driftless_node::raft::{GroupId, NodeId, Role};
 use driftless_node::{Election, Report, Status};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
@@ -44,6 +44,14 @@ impl ReportLogger {
         if let Some(hint) = hint.filter(|hint| self.is_new_hint(hint, now)) {
             log::warn!("{hint}");
         }
+    }
+
+    /// Logs a report of one of many groups. A warning that several groups have is logged for the first.
+    pub(crate) fn report_of_group(&mut self, group: GroupId, report: &Report) {
+        let is_warning = level(report) == log::Level::Warn
+            && !self.is_repeated(&report.to_string(), Instant::now());
+        let level = if is_warning { log::Level::Warn } else { log::Level::Debug };
+        log::log!(level, "group {}: {report}", group.0);
     }
 
     /// A hint is logged once, as long as it applies without a long interruption.
@@ -92,6 +100,7 @@ pub(crate) fn log_pause(late: Duration, id: impl FnOnce() -> NodeId) {
 
 /// Logs and counts a change of role, term or leader. `election` is the election that caused it.
 pub(crate) fn log_leadership(
+    group: Option<GroupId>,
     before: &Status,
     now: &Status,
     election: Option<Election>,
@@ -106,6 +115,11 @@ pub(crate) fn log_leadership(
     if (before.role, before.term, before.leader) == (now.role, now.term, now.leader) {
         return;
     }
+    // Thousands of groups can change their leaders at once.
+    let level = if group.is_some() { log::Level::Debug } else { log::Level::Info };
+    if !log::log_enabled!(target: LEADERSHIP_LOG_TARGET, level) {
+        return;
+    }
     let what = match now.leader {
         Some(leader) if leader == now.node_id => "leads".to_owned(),
         Some(leader) => format!("follows member {leader}"),
@@ -115,7 +129,8 @@ pub(crate) fn log_leadership(
         .filter(|election| election.term == now.term)
         .map_or_else(String::new, |it| format!(": {}", it.reason(|id| format!("member {id}"))));
     let (id, term) = (now.node_id, now.term);
-    log::info!(target: LEADERSHIP_LOG_TARGET, "member {id} {what}, in term {term}{reason}");
+    let group = group.map_or_else(String::new, |group| format!("group {}: ", group.0));
+    log::log!(target: LEADERSHIP_LOG_TARGET, level, "{group}member {id} {what}, in term {term}{reason}");
 }
 
 fn role(role: Role) -> &'static str {

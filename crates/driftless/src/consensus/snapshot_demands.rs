@@ -9,15 +9,15 @@ pub(crate) type SnapshotReply = oneshot::Sender<io::Result<Position>>;
 
 /// The callers, each with the entry that its snapshot must cover.
 #[derive(Default)]
-pub(super) struct SnapshotDemands(Vec<(Index, SnapshotReply)>);
+pub(crate) struct SnapshotDemands(Vec<(Index, SnapshotReply)>);
 
 impl SnapshotDemands {
-    pub(super) fn add(&mut self, least: Index, reply: SnapshotReply) {
+    pub(crate) fn add(&mut self, least: Index, reply: SnapshotReply) {
         self.0.push((least, reply));
     }
 
     /// Answers the callers for which the newest snapshot is recent enough.
-    pub(super) fn answer(&mut self, newest: Option<Position>) {
+    pub(crate) fn answer(&mut self, newest: Option<Position>) {
         let Some(newest) = newest else { return };
         for (_, reply) in self.0.extract_if(.., |(least, _)| *least <= newest.index) {
             let _ = reply.send(Ok(newest));
@@ -25,7 +25,7 @@ impl SnapshotDemands {
     }
 
     /// A snapshot could not be saved.
-    pub(super) fn fail(&mut self, why: &str) {
+    pub(crate) fn fail(&mut self, why: &str) {
         for (_, reply) in self.0.drain(..) {
             let _ = reply.send(Err(io::Error::other(why)));
         }

@@ -16,6 +16,7 @@ use driftless_node::machine::{
 use driftless_node::raft::{
     GroupId, HardState, Index, Membership, NodeId, Position, Role, Term, Ticket,
 };
+use driftless_node::{Answer, ClientRequest, RequestError, RequestToken};
 use driftless_node::{ApplyJob, LogDone, Members, Status, VersionStatus};
 use driftless_node::{ComparisonDone, ComparisonJob};
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -42,8 +42,8 @@ impl Clients {
 #[derive(Default)]
 pub(crate) struct Answers {
     batches: Vec<(runtime::Handle, Batch)>,
-    /// The mailbox of the port, if it has new answers.
-    mailbox: Option<Arc<Mailbox>>,
+    /// The mailboxes that have new answers.
+    mailboxes: Vec<Arc<Mailbox>>,
     /// The time of the first answer since the last flush, which all share.
     now: Option<Instant>,
 }
@@ -65,7 +65,11 @@ impl Answers {
         let (channel, runtime) = match client {
             Client::Task { channel, runtime } => (channel, runtime),
             Client::Port { mailbox, ticket, is_proposal } => {
-                return self.mailbox.get_or_insert(mailbox).put(ticket, is_proposal, answer);
+                mailbox.put(ticket, is_proposal, answer);
+                if self.mailboxes.last().is_none_or(|last| !Arc::ptr_eq(last, &mailbox)) {
+                    self.mailboxes.push(mailbox);
+                }
+                return;
             }
         };
         let answer = (answer, *self.now.get_or_insert_with(Instant::now));
@@ -79,7 +83,7 @@ impl Answers {
     /// Passes each batch to its runtime.
     pub(crate) fn flush(&mut self) {
         self.now = None;
-        self.mailbox.take().inspect(|mailbox| mailbox.flush());
+        self.mailboxes.drain(..).for_each(|mailbox| mailbox.flush());
         for (runtime, batch) in self.batches.drain(..) {
             runtime.spawn(async move { drop(batch) });
         }

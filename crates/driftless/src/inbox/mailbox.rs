@@ -63,3 +63,11 @@ impl Mailbox {
         }
     }
 }
+
+impl Drop for Mailbox {
+    /// Other groups of a host go on using the budget.
+    fn drop(&mut self) {
+        let replies = self.answers.get_mut().iter().flat_map(|(_, answer)| answer);
+        self.budget.release(replies.map(Bytes::len).sum());
+    }
+}

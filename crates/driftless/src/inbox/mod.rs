@@ -13,7 +13,8 @@ use crate::inbox::answers::Client;
 use crate::inbox::mailbox::Mailbox;
 use crate::storage::export_file::OpenReply;
 use bytes::Bytes;
-use driftless_node::raft::Time;
+use driftless_host::internal::HostEvent;
+use driftless_node::raft::{GroupId, Time};
 use driftless_node::{Answer, ClientRequest, Event, Frame, LinkId, RequestError, RequestToken};
 use driftless_typed::internal::{Budget, Ticket};
 use parking_lot::Mutex;
@@ -67,6 +68,10 @@ pub(crate) enum Message {
     Snapshot(SnapshotReply),
     /// Open the newest snapshot for an export.
     OpenSnapshot(OpenReply),
+    /// For a host of many groups: the result of work on another thread.
+    Host(Box<HostEvent>),
+    /// For a host of many groups: the inbox of this group has messages.
+    Ready(GroupId),
     /// Stop the node.
     Stop,
     /// A thread of this node panicked, so the node must stop.
@@ -150,6 +155,11 @@ impl Inbox {
     /// An empty queue that accepts `client_bytes_max` of requests between two turns of the
     /// consensus thread.
     pub(crate) fn new(client_bytes_max: usize) -> Self {
+        Self::with_budget(client_bytes_max, Budget::new(Budget::BYTES))
+    }
+
+    /// An empty queue whose results count in the budget of another one.
+    pub(crate) fn with_budget(client_bytes_max: usize, budget: Arc<Budget>) -> Self {
         Self {
             state: Mutex::new(InboxState {
                 messages: Vec::new(),
@@ -164,7 +174,7 @@ impl Inbox {
             }),
             client_bytes_max,
             deadline: AtomicU64::new(u64::MAX),
-            budget: Budget::new(Budget::BYTES),
+            budget,
         }
     }
 

@@ -43,7 +43,7 @@ struct WaitingJobs {
 }
 
 /// How long the log must be without jobs before it counts as idle.
-const IDLE_AFTER: Duration = Duration::from_millis(20);
+pub(crate) const IDLE_AFTER: Duration = Duration::from_millis(20);
 
 impl LogThread {
     /// Starts the thread.

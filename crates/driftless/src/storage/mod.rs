@@ -4,7 +4,7 @@ pub(crate) mod disk;
 pub(crate) mod export_file;
 pub(crate) mod log_thread;
 pub(crate) mod log_worker;
-mod metered;
+pub(crate) mod metered;
 pub(crate) mod recover;
 pub(crate) mod release;
 pub(crate) mod restore;
@@ -22,7 +22,7 @@ use crate::storage::snapshot_thread::{SnapshotFiles, SnapshotOutcome, SnapshotWo
 use driftless_node::log::{Disk, SnapshotStore};
 use driftless_node::log::{Identity, KnownPeer, Log, OpenError, Opened, Options, Owner, Recovered};
 use driftless_node::machine::StateMachine;
-use driftless_node::raft::{Membership, NodeId};
+use driftless_node::raft::{GroupId, Membership, NodeId};
 use driftless_node::{
     ComparisonDone, ComparisonJob, LogDone, LogJob, SnapshotDone, SnapshotJob, SnapshotPort,
     run_log_jobs, versions_in,
@@ -67,28 +67,20 @@ pub(crate) fn open(
     directory: &Path,
     owner: Owner,
     initial: &InitialState,
-    mut options: Options,
+    options: Options,
     promise_us: u64,
     counters: &Arc<Counters>,
 ) -> Result<Storage, StartError> {
     let refused = |error| StartError::Data { directory: directory.to_owned(), error };
-    let disk = RealDisk::open(directory).map_err(refused)?;
-    let (files, real_disk) = (disk.path().to_owned(), disk.clone());
-    let disk = Metered::new(disk, counters.clone());
-    let snapshots = disk.clone();
-    options.drawn = getrandom::u64().map_err(|error| StartError::System(error.into()))?;
-    let exists = Log::exists(&disk).map_err(|error| refused(OpenError::Io(error)))?;
-    let opened = if exists {
-        Log::open(disk, Some(owner), options)
-    } else {
-        let incarnation = getrandom::u64().map_err(|error| StartError::System(error.into()))?;
-        let Owner { cluster_id, node_id } = owner;
-        let replacement = initial.replacement;
-        let identity = Identity { replacement, ..Identity::new(cluster_id, node_id, incarnation) };
-        join::record(&files, &initial.found).map_err(|error| refused(error.into()))?;
-        Log::create(disk, &identity, &[(GROUP, initial.membership.clone())], options)
-    };
-    let Opened { mut log, identity, groups } = opened.map_err(refused)?;
+    let real_disk = RealDisk::open(directory).map_err(refused)?;
+    let snapshots = Metered::new(real_disk.clone(), counters.clone());
+    let Opened { mut log, identity, groups } = open_log(
+        (directory, real_disk.path()),
+        snapshots.clone(),
+        (owner, GROUP),
+        initial,
+        options,
+    )?;
     let is_longer = promise_us > identity.lease_promise_us;
     if is_longer {
         log.persist_lease_promise(promise_us).map_err(|error| refused(error.into()))?;
@@ -100,9 +92,33 @@ pub(crate) fn open(
     };
     let known_peers = log.log.known_peers().clone();
     let recovered = groups.into_iter().find(|recovered| recovered.group == GROUP);
-    let recovered = recovered.ok_or_else(|| refused(OpenError::NotFound))?;
+    let recovered = recovered.ok_or(StartError::Host(
+        "the data directory belongs to a host of many groups: start it with `start_host`, or choose \
+         another directory",
+    ))?;
     let snapshots = Snapshots::open(snapshots).map_err(|error| refused(error.into()))?;
     Ok(Storage { disk: real_disk, log, identity, recovered, known_peers, snapshots })
+}
+
+/// Opens the log on `disk`, or creates it with `group`. The files of `directory` are in `files`.
+pub(crate) fn open_log<D: Disk>(
+    (directory, files): (&Path, &Path),
+    disk: D,
+    (owner, group): (Owner, GroupId),
+    initial: &InitialState,
+    mut options: Options,
+) -> Result<Opened<D>, StartError> {
+    let refused = |error| StartError::Data { directory: directory.to_owned(), error };
+    options.drawn = getrandom::u64().map_err(|error| StartError::System(error.into()))?;
+    if Log::exists(&disk).map_err(|error| refused(OpenError::Io(error)))? {
+        return Log::open(disk, Some(owner), options).map_err(refused);
+    }
+    let incarnation = getrandom::u64().map_err(|error| StartError::System(error.into()))?;
+    let Owner { cluster_id, node_id } = owner;
+    let replacement = initial.replacement;
+    let identity = Identity { replacement, ..Identity::new(cluster_id, node_id, incarnation) };
+    join::record(files, &initial.found).map_err(|error| refused(error.into()))?;
+    Log::create(disk, &identity, &[(group, initial.membership.clone())], options).map_err(refused)
 }
 
 /// The cluster and the member whose data is in `directory`; `None` if there is no data.
@@ -127,10 +143,10 @@ pub(crate) struct RealLog {
 }
 
 /// The interval between checks of an idle log.
-const IDLE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+pub(crate) const IDLE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The delay before jobs are retried on a full disk.
-const FULL_DISK_RETRY: Duration = Duration::from_millis(200);
+pub(crate) const FULL_DISK_RETRY: Duration = Duration::from_millis(200);
 
 impl RealLog {
     pub(crate) fn new(log: Log<CountedDisk>) -> Self {
@@ -236,7 +252,7 @@ where
     }
 }
 
-fn open_newest<D: Disk<File: Send + 'static> + Clone>(
+pub(crate) fn open_newest<D: Disk<File: Send + 'static> + Clone>(
     port: &SnapshotPort<D>,
 ) -> io::Result<Export> {
     let (sidecar, reader) = port.open_newest().map_err(io::Error::other)?;

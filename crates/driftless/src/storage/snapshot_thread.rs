@@ -144,7 +144,7 @@ fn next_work<M>(
 
 /// Cancels the current snapshot when it is dropped, even if the consensus thread panics.
 #[derive(Default)]
-struct CancelOnDrop(Arc<AtomicBool>);
+pub(crate) struct CancelOnDrop(pub(crate) Arc<AtomicBool>);
 
 impl Drop for CancelOnDrop {
     fn drop(&mut self) {
@@ -154,7 +154,7 @@ impl Drop for CancelOnDrop {
 
 /// Writes a frozen state with pauses as long as the work: no request waits for a snapshot, but
 /// all of them need the disk and the CPU. Stops early if the node stops.
-struct ThrottledSnapshot {
+pub(crate) struct ThrottledSnapshot {
     frozen: Box<dyn Snapshot>,
     cancel: Arc<AtomicBool>,
     /// When the current chunk was started.
@@ -165,7 +165,7 @@ struct ThrottledSnapshot {
 const PAUSE_MAX: Duration = Duration::from_millis(20);
 
 impl ThrottledSnapshot {
-    fn new(frozen: Box<dyn Snapshot>, cancel: Arc<AtomicBool>) -> Self {
+    pub(crate) fn new(frozen: Box<dyn Snapshot>, cancel: Arc<AtomicBool>) -> Self {
         Self { frozen, cancel, began: None }
     }
 }

@@ -7,7 +7,7 @@ use std::io;
 use tokio::runtime;
 
 /// The runtime of that thread. It starts with the first call, and lasts as long as the process.
-pub(super) fn runtime() -> Result<runtime::Handle, CallError> {
+pub(crate) fn runtime() -> Result<runtime::Handle, CallError> {
     static RUNTIME: Mutex<Option<runtime::Handle>> = Mutex::new(None);
     let mut started = RUNTIME.lock();
     let handle = started.clone().map_or_else(start, Ok);

@@ -7,7 +7,7 @@ use crate::handle::{TIMEOUT, TIMEOUT_MAX};
 use crate::net::address;
 use crate::net::security::Security;
 use bytes::Bytes;
-use driftless_typed::internal::{Wish, decode_tolerantly, encode_request, reply_in};
+use driftless_typed::internal::{Caller, Wish, decode_tolerantly, encode_request, reply_in};
 use driftless_typed::{App, CallError, Events, Queries, RequestId};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -99,20 +99,7 @@ impl<A: App> Client<A> {
         addresses: &str,
         security: Option<Arc<dyn Security>>,
     ) -> Result<Self, CallError> {
-        for address in address::parse(addresses) {
-            let why = match () {
-                () if !address.is_complete() => "write host:port, and commas between addresses",
-                () if security.is_none() && address.uses_tls(false) => "use `connect_with_tls`",
-                () => continue,
-            };
-            return Err(CallError::Refused(format!("cannot connect to {:?}: {why}", address.text)));
-        }
-        if let Some(security) = &security {
-            security
-                .reload_changed_files()
-                .map_err(|error| CallError::Refused(error.to_string()))?;
-        }
-        let addresses = address::parse(addresses).map(|address| address.text.to_owned()).collect();
+        let addresses = checked(addresses, security.as_deref())?;
         let dial = move |address: &str| Box::pin(open(address.to_owned(), security.clone())) as _;
         Self::through(cluster, addresses, Box::new(dial)).await
     }
@@ -122,9 +109,13 @@ impl<A: App> Client<A> {
         addresses: Vec<String>,
         dial: Dial,
     ) -> Result<Self, CallError> {
-        let task = Arc::new(CallerTask::start(cluster, addresses, dial)?);
+        let task = Arc::new(CallerTask::start(Caller::new(cluster.0, addresses), dial)?);
         task.fulfil(Wish::Connection, TIMEOUT).await?;
-        Ok(Self { task, timeout: TIMEOUT, app: PhantomData })
+        Ok(Self::of(task))
+    }
+
+    pub(crate) fn of(task: Arc<CallerTask>) -> Self {
+        Self { task, timeout: TIMEOUT, app: PhantomData }
     }
 
     /// A clone whose calls give up after `timeout`. The default is 10 seconds.
@@ -181,6 +172,25 @@ impl<A: App> Client<A> {
         let topic = Bytes::copy_from_slice(topic.as_ref());
         Subscription::through(self.task.clone(), topic, self.timeout).await
     }
+}
+
+/// The addresses in a list, unless one of them cannot work.
+pub(crate) fn checked(
+    addresses: &str,
+    security: Option<&dyn Security>,
+) -> Result<Vec<String>, CallError> {
+    for address in address::parse(addresses) {
+        let why = match () {
+            () if !address.is_complete() => "write host:port, and commas between addresses",
+            () if security.is_none() && address.uses_tls(false) => "use `connect_with_tls`",
+            () => continue,
+        };
+        return Err(CallError::Refused(format!("cannot connect to {:?}: {why}", address.text)));
+    }
+    if let Some(security) = security {
+        security.reload_changed_files().map_err(|error| CallError::Refused(error.to_string()))?;
+    }
+    Ok(address::parse(addresses).map(|address| address.text.to_owned()).collect())
 }
 
 fn encoded(request: &(impl Serialize + DeserializeOwned)) -> Result<Bytes, CallError> {

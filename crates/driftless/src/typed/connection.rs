@@ -2,7 +2,6 @@
 
 use super::background;
 use super::relay::{self, Relaying, Reply};
-use crate::cluster_id::ClusterId;
 use crate::links::configure_socket;
 use crate::net::address;
 use crate::net::resolve::connect;
@@ -11,6 +10,7 @@ use bytes::Bytes;
 use driftless_node::raft::Time;
 use driftless_typed::CallError;
 use driftless_typed::internal::{Caller, Done, Wish, unavailable};
+use std::cell::RefCell;
 use std::collections::HashMap;
 use std::future::poll_fn;
 use std::io;
@@ -24,18 +24,22 @@ use tokio::net::TcpStream;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Sleep, sleep};
 
-const READ_BYTES: usize = 64 << 10;
+thread_local! {
+    /// The buffer into which all clients read.
+    static BUFFER: RefCell<Vec<u8>> = RefCell::new(vec![0; 64 << 10]);
+}
+
 /// The most calls that are submitted before the socket gets its turn.
 const ORDERS_MAX: usize = 1_024;
 
 type SocketWork = fn(&mut Driver, &mut Context<'_>, Time) -> Poll<io::Result<()>>;
-pub(super) type Opened = io::Result<Box<dyn Stream>>;
-pub(super) type Opening = Pin<Box<dyn Future<Output = Opened> + Send>>;
+pub(crate) type Opened = io::Result<Box<dyn Stream>>;
+pub(crate) type Opening = Pin<Box<dyn Future<Output = Opened> + Send>>;
 /// Opens a connection to an address.
-pub(super) type Dial = Box<dyn FnMut(&str) -> Opening + Send>;
+pub(crate) type Dial = Box<dyn FnMut(&str) -> Opening + Send>;
 
 /// The task of one client. Dropping this value ends it.
-pub(super) struct CallerTask {
+pub(crate) struct CallerTask {
     orders: mpsc::UnboundedSender<Order>,
     submitted: AtomicU64,
 }
@@ -46,20 +50,15 @@ enum Order {
 }
 
 impl CallerTask {
-    pub(super) fn start(
-        cluster: ClusterId,
-        addresses: Vec<String>,
-        dial: Dial,
-    ) -> Result<Self, CallError> {
+    pub(crate) fn start(caller: Caller, dial: Dial) -> Result<Self, CallError> {
         let (orders, received) = mpsc::unbounded_channel();
         let mut driver = Driver {
-            caller: Caller::new(cluster.0, addresses),
+            caller,
             dial,
             orders: received,
             replies: HashMap::new(),
             relaying: None,
             socket: None,
-            buffer: vec![0; READ_BYTES],
             began: Instant::now(),
         };
         background::runtime()?.spawn(async move {
@@ -70,7 +69,7 @@ impl CallerTask {
     }
 
     /// The encoded value for a wish. It is no longer repeated when the future is dropped.
-    pub(super) async fn fulfil(&self, wish: Wish, timeout: Duration) -> Result<Bytes, CallError> {
+    pub(crate) async fn fulfil(&self, wish: Wish, timeout: Duration) -> Result<Bytes, CallError> {
         let (key, (reply, result)) = (self.submitted.fetch_add(1, Relaxed), oneshot::channel());
         // The task ends only if it panics, and then drops the order.
         let _ = self.orders.send(Order::Submit(key, wish, Instant::now() + timeout, reply));
@@ -102,7 +101,6 @@ struct Driver {
     relaying: Option<Relaying>,
     /// With the number that the caller has for it.
     socket: Option<(u64, Socket)>,
-    buffer: Vec<u8>,
     /// The instant at which the time of the caller is 0.
     began: Instant,
 }
@@ -113,7 +111,7 @@ enum Socket {
     Open(Box<dyn Stream>, Bytes),
 }
 
-pub(super) trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
+pub(crate) trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
 impl Stream for TcpStream {}
 impl Stream for DuplexStream {}
 impl Stream for Box<dyn SecureStream> {}
@@ -182,13 +180,15 @@ impl Driver {
 
     fn poll_read(&mut self, context: &mut Context<'_>, now: Time) -> Poll<io::Result<()>> {
         let Some((_, Socket::Open(stream, _))) = &mut self.socket else { return Poll::Pending };
-        let mut buffer = ReadBuf::new(&mut self.buffer);
-        ready!(Pin::new(stream).poll_read(context, &mut buffer))?;
-        if buffer.filled().is_empty() {
-            return Poll::Ready(Err(io::Error::other("the connection was closed")));
-        }
-        self.caller.received(now, buffer.filled());
-        Poll::Ready(Ok(()))
+        BUFFER.with_borrow_mut(|buffer| {
+            let mut buffer = ReadBuf::new(buffer);
+            ready!(Pin::new(stream).poll_read(context, &mut buffer))?;
+            if buffer.filled().is_empty() {
+                return Poll::Ready(Err(io::Error::other("the connection was closed")));
+            }
+            self.caller.received(now, buffer.filled());
+            Poll::Ready(Ok(()))
+        })
     }
 
     fn poll_write(&mut self, context: &mut Context<'_>, _: Time) -> Poll<io::Result<()>> {
@@ -217,7 +217,7 @@ impl Driver {
     }
 }
 
-pub(super) async fn open(address: String, security: Option<Arc<dyn Security>>) -> Opened {
+pub(crate) async fn open(address: String, security: Option<Arc<dyn Security>>) -> Opened {
     let invalid = || io::Error::new(io::ErrorKind::InvalidInput, "this is no address");
     let address = address::parse(&address).next().ok_or_else(invalid)?;
     let stream = connect(address.host).await?;

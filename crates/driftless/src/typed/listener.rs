@@ -1,5 +1,6 @@
 //! The sockets of the port for clients.
 
+use super::connection::{Opened, Stream};
 use super::options::ClientPort;
 use super::service::{GREETING_TIMEOUT, PAUSE, Service};
 use crate::cluster_id::ClusterId;
@@ -20,74 +21,78 @@ use tokio::time::{sleep, timeout};
 const REFUSALS_MAX: usize = 32;
 
 /// A port that listens, and what its service must know of the member.
-pub(super) struct OpenPort {
-    pub(super) options: ClientPort,
-    pub(super) listener: PeerListener,
-    pub(super) cluster: ClusterId,
-    pub(super) command_bytes_max: usize,
+pub(crate) struct OpenPort {
+    pub(crate) options: ClientPort,
+    pub(crate) listener: PeerListener,
+    pub(crate) cluster: ClusterId,
+    pub(crate) command_bytes_max: usize,
 }
 
 /// Serves the port until the future is dropped.
-pub(super) async fn serve<A: App>(handle: Handle<Typed<A>>, port: OpenPort) {
-    let OpenPort { options, listener, cluster, command_bytes_max } = port;
-    let (own, bound) = (options.clone(), listener.local_addr());
-    let limits = options.limits(cluster, command_bytes_max);
-    let service = Service::new(handle, limits, move |peer| advertised(&own, bound, peer));
-    let (mut connections, failures) = (JoinSet::new(), Arc::<FailureLog>::default());
-    let accepting = async {
-        loop {
-            let accepted = listener.accept().await;
-            while connections.try_join_next().is_some() {}
-            match accepted {
-                Ok(_) if connections.len() >= options.connections_max + REFUSALS_MAX => {}
+pub(crate) async fn serve<A: App>(handle: Handle<Typed<A>>, port: OpenPort) {
+    let (own, bound) = (port.options.clone(), port.listener.local_addr());
+    let limits = own.limits(port.cluster, port.command_bytes_max);
+    let service = Service::new(handle, limits, move |peer| advertised(&own, bound, peer), None);
+    let converse = |stream| {
+        let service = service.clone();
+        async move { service.converse(stream).await }
+    };
+    tokio::join!(accept(&port, converse), service.run());
+}
+
+/// Accepts connections until the future is dropped.
+pub(crate) async fn accept<F: Future<Output = io::Result<()>> + Send + 'static>(
+    OpenPort { options, listener, .. }: &OpenPort,
+    converse: impl Fn(Box<dyn Stream>) -> F,
+) {
+    let (mut handshakes, mut connections) = (JoinSet::new(), JoinSet::new());
+    let failures = Arc::<FailureLog>::default();
+    let log_refusal = |failures: &FailureLog, from: SocketAddr, error: io::Error| {
+        if error.kind() == io::ErrorKind::InvalidData {
+            failures.log(format!("refused a client at {}: {error}", from.ip()));
+        }
+    };
+    loop {
+        tokio::select! {
+            biased;
+            Some(_) = connections.join_next() => {}
+            Some(Ok((from, opened))) = handshakes.join_next() => match opened {
+                Ok(stream) => {
+                    let (conversation, failures) = (converse(stream), failures.clone());
+                    connections.spawn(async move {
+                        conversation.await.unwrap_or_else(|error| log_refusal(&failures, from, error));
+                    });
+                }
+                Err(error) => log_refusal(&failures, from, error),
+            },
+            accepted = listener.accept() => match accepted {
+                Ok(_) if handshakes.len() + connections.len() >= options.connections_max + REFUSALS_MAX => {}
                 Ok(accepted) => {
                     let security = options.security.clone();
-                    connections.spawn(connect(
-                        service.clone(),
-                        accepted,
-                        security,
-                        failures.clone(),
-                    ));
+                    handshakes.spawn(async move { (accepted.address, open(accepted, security).await) });
                 }
                 Err(error) => {
                     failures.log(format!("the client port cannot accept connections: {error}"));
                     sleep(PAUSE).await;
                 }
-            }
+            },
         }
-    };
-    tokio::join!(accepting, service.run());
+    }
 }
 
-async fn connect<A: App>(
-    service: Arc<Service<A>>,
-    accepted: Accepted,
-    security: Option<Arc<dyn Security>>,
-    failures: Arc<FailureLog>,
-) {
+async fn open(accepted: Accepted, security: Option<Arc<dyn Security>>) -> Opened {
     let Accepted { stream, address, uses_tls } = accepted;
-    if configure_socket(&stream).is_err() {
-        return; // The client has already disconnected.
-    }
-    let ended = match security.filter(|_| uses_tls) {
-        None => service.converse(stream).await,
+    configure_socket(&stream)?;
+    Ok(match security.filter(|_| uses_tls) {
+        None => Box::new(stream),
         Some(security) => {
-            match timeout(GREETING_TIMEOUT, security.accept(stream, Some(address.ip()))).await {
-                Ok(Ok(stream)) => service.converse(stream).await,
-                Ok(Err(error)) => Err(error),
-                Err(_) => return,
-            }
+            Box::new(timeout(GREETING_TIMEOUT, security.accept(stream, Some(address.ip()))).await??)
         }
-    };
-    if let Err(error) = ended
-        && error.kind() == io::ErrorKind::InvalidData
-    {
-        failures.log(format!("refused a client at {}: {error}", address.ip()));
-    }
+    })
 }
 
 /// The address at which clients reach a port.
-fn advertised(options: &ClientPort, bound: SocketAddr, peer_address: &str) -> String {
+pub(crate) fn advertised(options: &ClientPort, bound: SocketAddr, peer_address: &str) -> String {
     let has_certificate = options.security.as_ref().is_some_and(|it| it.has_certificate());
     let uses_tls = address::parse(&options.address).any(|it| it.uses_tls(has_certificate));
     match options.advertised.as_deref().map(str::trim) {

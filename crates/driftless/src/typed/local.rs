@@ -62,7 +62,7 @@ fn connect<A: App>(
     }
     let service = port.service.get_or_insert_with(|| {
         let limits = ClientPort::new("").limits(CLUSTER, port.command_bytes_max);
-        let service = Service::new(port.handle.clone(), limits, move |_| id.0.to_string());
+        let service = Service::new(port.handle.clone(), limits, move |_| id.0.to_string(), None);
         let (running, handle) = (service.clone(), port.handle.clone());
         runtime.spawn(async move {
             tokio::select! { () = running.run() => {}, _ = handle.ended() => {} }

@@ -12,13 +12,13 @@ use std::time::Duration;
 #[derive(Clone)]
 #[must_use]
 pub struct ClientPort {
-    pub(super) address: String,
-    pub(super) advertised: Option<String>,
-    pub(super) security: Option<Arc<dyn Security>>,
+    pub(crate) address: String,
+    pub(crate) advertised: Option<String>,
+    pub(crate) security: Option<Arc<dyn Security>>,
     session_timeout: Duration,
     sessions_max: u64,
     pending_max: u32,
-    pub(super) connections_max: usize,
+    pub(crate) connections_max: usize,
 }
 
 impl ClientPort {
@@ -74,7 +74,7 @@ impl ClientPort {
         Self { connections_max, ..self }
     }
 
-    pub(super) fn limits(&self, cluster: ClusterId, command_bytes_max: usize) -> Limits {
+    pub(crate) fn limits(&self, cluster: ClusterId, command_bytes_max: usize) -> Limits {
         let &Self { session_timeout, sessions_max, pending_max, connections_max, .. } = self;
         let cluster = cluster.0;
         Limits {

@@ -23,7 +23,7 @@ use tokio::runtime::{self, Runtime};
 use tokio::sync::oneshot;
 
 /// Serves the port with a handle, whose type the builder of any state machine does not name.
-type Serve = fn(&dyn Any, OpenPort) -> Pin<Box<dyn Future<Output = ()> + Send>>;
+pub(crate) type Serve = fn(&dyn Any, OpenPort) -> Pin<Box<dyn Future<Output = ()> + Send>>;
 
 /// A port that a builder will open.
 pub(crate) struct PortPlan {
@@ -47,6 +47,10 @@ impl PortPlan {
             let handle: &Handle<Typed<A>> = handle.downcast_ref().expect("the builder's handle");
             Box::pin(listener::serve(handle.clone(), port))
         };
+        Self { options, serve }
+    }
+
+    pub(crate) fn served_by(options: ClientPort, serve: Serve) -> Self {
         Self { options, serve }
     }
 
@@ -111,6 +115,12 @@ fn start_thread() -> io::Result<(runtime::Handle, oneshot::Sender<()>, oneshot::
 }
 
 impl PortThread {
+    /// The address at which clients reach the port, before it is served.
+    pub(crate) fn advertised(&self, peer_address: &str) -> Option<String> {
+        let (port, _) = self.waiting.as_ref()?;
+        Some(listener::advertised(&port.options, self.address, peer_address))
+    }
+
     /// Begins to serve clients. Returns the address.
     pub(crate) fn serve(&mut self, handle: &dyn Any) -> SocketAddr {
         if let Some((port, serve)) = self.waiting.take() {

@@ -2,6 +2,7 @@
 
 use crate::aborting::{Afterwards, refusing_panics};
 use crate::handle::Handle;
+use crate::host::Hosted;
 use crate::inbox::Operation;
 use crate::inbox::mailbox::Mailbox;
 use bytes::Bytes;
@@ -22,18 +23,20 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout_at};
 
 /// The time for the handshake and the hello, and for the last frame of a connection.
-pub(super) const GREETING_TIMEOUT: Duration = Duration::from_secs(5);
+pub(crate) const GREETING_TIMEOUT: Duration = Duration::from_secs(5);
 /// The pause while no connection can be accepted, and for a refused client to read why.
-pub(super) const PAUSE: Duration = Duration::from_millis(20);
+pub(crate) const PAUSE: Duration = Duration::from_millis(20);
 const READ_BYTES: usize = 16 << 10;
 
 /// Returns the address for clients, given the member's peer address.
 type ClientAddressOf = Box<dyn Fn(&str) -> String + Send + Sync>;
 
 /// The state that the tasks of one port share.
-pub(super) struct Service<A: App> {
+pub(crate) struct Service<A: App> {
     handle: Handle<Typed<A>>,
     address: ClientAddressOf,
+    /// The host, if the member is one of many. It knows the addresses, and has the threads for queries.
+    host: Option<Hosted>,
     port: Mutex<Port>,
     mailbox: Arc<Mailbox>,
     has_events: Arc<HasEvents>,
@@ -70,15 +73,17 @@ impl Wake for HasEvents {
 }
 
 impl<A: App> Service<A> {
-    pub(super) fn new(
+    pub(crate) fn new(
         handle: Handle<Typed<A>>,
         limits: Limits,
         address: impl Fn(&str) -> String + Send + Sync + 'static,
+        host: Option<Hosted>,
     ) -> Arc<Self> {
         let (budget, has_events) =
             (handle.shared.inbox.budget.clone(), Arc::<HasEvents>::default());
         Arc::new(Self {
             address: Box::new(address),
+            host,
             port: Mutex::new(Port::new(limits, budget.clone(), has_events.clone().into())),
             mailbox: Mailbox::new(budget, handle.shared.counters.clone()),
             has_events,
@@ -90,7 +95,7 @@ impl<A: App> Service<A> {
     }
 
     /// Does the work that belongs to no connection, until the future is dropped.
-    pub(super) async fn run(self: &Arc<Self>) {
+    pub(crate) async fn run(self: &Arc<Self>) {
         let ticks = async {
             loop {
                 self.with_port(Port::tick);
@@ -133,6 +138,16 @@ impl<A: App> Service<A> {
 
     /// If no thread starts, the queries wait, and the next tick tries again.
     fn wake_query_thread(self: &Arc<Self>) {
+        if let Some(host) = &self.host {
+            let service = Arc::downgrade(self);
+            // One query at a time, so that the groups take turns.
+            return host.queries.submit([Box::new(move || {
+                service
+                    .upgrade()
+                    .filter(|_| Self::run_query(&service))
+                    .inspect(Service::wake_query_thread);
+            }) as _]);
+        }
         let mut thread = self.query_thread.lock();
         if thread.is_none() {
             let ((waker, woken), service) = (mpsc::sync_channel(1), Arc::downgrade(self));
@@ -155,7 +170,7 @@ impl<A: App> Service<A> {
     }
 
     /// Serves a connection until it ends.
-    pub(super) async fn converse(
+    pub(crate) async fn converse(
         self: &Arc<Self>,
         stream: impl AsyncRead + AsyncWrite,
     ) -> io::Result<()> {
@@ -256,7 +271,15 @@ impl<A: App> Host for Member<'_, A> {
     }
 
     fn announced(&self, member: NodeId) -> Option<ClientAddress> {
-        self.service.handle.reader().client_address(member.0)
+        let Service { host, handle, .. } = &**self.service;
+        let Some(host) = host else { return handle.reader().client_address(member.0) };
+        let peer_address =
+            handle.shared.views.members.borrow().members.get(&member)?.address.clone()?;
+        Some(ClientAddress {
+            member: member.0,
+            peer_address,
+            address: host.client_address(member)?,
+        })
     }
 
     fn client_address(&self, peer_address: &str) -> String {

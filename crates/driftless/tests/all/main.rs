@@ -4,6 +4,7 @@
 mod cluster;
 mod export;
 mod full_disk;
+mod groups;
 mod join;
 mod leader_requests;
 mod local;

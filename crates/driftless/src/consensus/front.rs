@@ -1,0 +1,147 @@
+//! The side of a node that faces its application: the requests that wait, and the published state.
+
+use crate::clock::Reading;
+use crate::consensus::application::Application;
+use crate::consensus::host::Host;
+use crate::consensus::report_logger::log_leadership;
+use crate::consensus::snapshot_demands::SnapshotDemands;
+use crate::consensus::views::{StatusPublishers, publish_change};
+use crate::inbox::answers::{Answers, Clients};
+use crate::inbox::{Inbox, Message};
+use crate::metrics::{Counters, add};
+use driftless_node::raft::{GroupId, Time};
+use driftless_node::{Action, Answer, ClientRequest, RequestError, RequestToken, SnapshotDone};
+use slab::Slab;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+
+/// The state that the thread of a node keeps for the node's handles.
+pub(crate) struct Front {
+    pub(crate) counters: Arc<Counters>,
+    pub(crate) publishers: StatusPublishers,
+    pub(crate) snapshot_demands: SnapshotDemands,
+    /// The group, if the node is one of many.
+    pub(crate) group: Option<GroupId>,
+    /// The waiting clients, by token.
+    clients: Slab<Clients>,
+    application: Application,
+    status_changed: bool,
+}
+
+impl Front {
+    pub(crate) fn new(
+        inbox: Arc<Inbox>,
+        counters: Arc<Counters>,
+        publishers: StatusPublishers,
+    ) -> Self {
+        Self {
+            counters,
+            publishers,
+            snapshot_demands: SnapshotDemands::default(),
+            group: None,
+            clients: Slab::new(),
+            application: Application::new(inbox),
+            status_changed: true,
+        }
+    }
+
+    /// Takes a message of the application, and returns the request for the node, if there is one.
+    #[inline]
+    pub(crate) fn admit(&mut self, now: Reading, message: Message) -> Option<ClientRequest> {
+        let mut token = |clients| RequestToken(self.clients.insert(clients) as u64);
+        Some(match message {
+            Message::Propose { command, deadline, client } => {
+                add(&self.counters.proposals, 1);
+                let (token, deadline) = (token(Clients::One(client)), now.at(deadline));
+                ClientRequest::Propose { token, command, deadline }
+            }
+            Message::Reads { deadline, clients } => {
+                let readers = Clients::Readers(clients);
+                add(&self.counters.reads, readers.count());
+                ClientRequest::Read { token: token(readers), deadline: now.at(deadline) }
+            }
+            Message::Request { request, client } => request(token(Clients::One(client))),
+            Message::Handler(handler, runtime) => {
+                self.application.register(handler, runtime);
+                return None;
+            }
+            _ => unreachable!("the thread handles all other messages"),
+        })
+    }
+
+    /// Executes an answer, a request to the application, or a notification.
+    #[inline]
+    pub(crate) fn execute(
+        &mut self,
+        action: Action,
+        node: Option<&impl Host>,
+        answers: &mut Answers,
+    ) {
+        match (action, node) {
+            (Action::Answer { token, answer }, _) => {
+                let waiting = self.clients.try_remove(token.0 as usize);
+                if matches!(answer, Answer::Refused(_)) {
+                    add(&self.counters.refused, waiting.as_ref().map_or(1, Clients::count));
+                }
+                if let Some(waiting) = waiting {
+                    answers.send(waiting, answer);
+                }
+            }
+            (Action::PassRequest { request, reply_to }, _) => {
+                self.application.pass(request, reply_to);
+            }
+            (Action::StatusChanged, _) => self.status_changed = true,
+            (Action::MembersChanged, Some(node)) => {
+                publish_change(&self.publishers.members, node.members());
+            }
+            (Action::ReachedChanged, Some(node)) => {
+                _ = self.publishers.reached.send_replace(node.reached());
+            }
+            (Action::MembersChanged | Action::ReachedChanged, None) => {}
+            _ => unreachable!("the thread executes all other actions"),
+        }
+    }
+
+    pub(crate) fn snapshot_done(&mut self, done: &SnapshotDone) {
+        if let SnapshotDone::Saved { result: Err(why) } = done {
+            self.snapshot_demands.fail(why);
+        }
+        self.counters.snapshot_done(done);
+    }
+
+    /// Publishes the status. Watchers are notified only of changes of role, term and leader.
+    pub(crate) fn publish(&mut self, node: &impl Host, now: Time) {
+        let status = node.status();
+        let newest_snapshot = status.snapshot;
+        self.counters.reads_by_lease.store(node.reads_by_lease(), Relaxed);
+        let changed = std::mem::take(&mut self.status_changed);
+        self.publishers.set_term(status.term);
+        self.publishers.set_leadership(node, &status);
+        let election = if changed { self.publishers.set_elections(node) } else { None };
+        self.publishers.status.send_if_modified(|current| {
+            if changed {
+                log_leadership(self.group, current, &status, election, &self.counters);
+            }
+            *current = status;
+            changed
+        });
+        self.snapshot_demands.answer(newest_snapshot);
+        publish_change(&self.publishers.full_disks, node.full_disks(now));
+        if let Some(comparison) = node.comparison()
+            && *self.publishers.comparison.borrow() != *comparison
+        {
+            self.publishers.comparison.send_replace(comparison.clone());
+        }
+        publish_change(&self.publishers.versions, node.versions());
+        publish_change(&self.publishers.readmissions, node.readmissions());
+    }
+
+    /// The node has stopped.
+    pub(crate) fn end(&mut self, answers: &mut Answers) {
+        self.publishers.leadership.send_replace(None);
+        for (_, waiting) in std::mem::take(&mut self.clients) {
+            answers.send(waiting, Answer::Refused(RequestError::Stopped));
+        }
+        answers.flush();
+    }
+}
