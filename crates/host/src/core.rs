@@ -49,6 +49,8 @@ pub struct HostCore {
     last_token: u64,
     tick_at: Time,
     cleaning: Cleaning,
+    /// The last member that was reported to keep the log.
+    stuck: Option<Slot>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -119,6 +121,7 @@ impl HostCore {
             last_token: OWN_TOKENS,
             tick_at: moment.now,
             cleaning: Cleaning::NotNeeded,
+            stuck: None,
         };
         host.with(DIRECTORY, |_, _| {});
         Ok(host)
@@ -177,7 +180,7 @@ impl HostCore {
     pub fn flush(&mut self, now: Time, wall_clock: Duration, actions: &mut Vec<HostAction>) {
         self.set_time(now);
         self.shared.wall_clock = wall_clock;
-        let is_tick = self.tick_at <= now;
+        let is_tick = self.tick_at <= self.shared.now;
         if is_tick {
             self.tick();
         }
@@ -188,7 +191,7 @@ impl HostCore {
                 let member = self.group_in(slot).and_then(|group| self.members.get_mut(&group));
                 match member.filter(|member| !member.has_stopped()) {
                     Some(member) => member.read(read, &mut self.shared),
-                    None => self.shared.transfers.done(host, slot),
+                    None => self.shared.transfers.done(host, read.source(), slot),
                 }
             }
             if self.touched.is_empty() {
@@ -201,6 +204,8 @@ impl HostCore {
     }
 
     fn set_time(&mut self, now: Time) {
+        // A turn must not end at an earlier time than that of its request, or an expired lease is used.
+        let now = now.max(self.shared.now);
         let expected = std::mem::replace(&mut self.shared.now, now).max(self.tick_at);
         let pause_us = self.shared.settings.options.raft.election_timeout_us / 10;
         self.shared.pauses += u64::from(now.since(expected) > pause_us);
@@ -386,7 +391,7 @@ impl HostCore {
     }
 
     fn on_log(&mut self, report: LogReport) {
-        let LogReport { done, settled_bytes, room, is_oversized, pins, failure } = report;
+        let LogReport { done, settled_bytes, room, is_oversized, pins, stuck, failure } = report;
         if let Some(why) = failure {
             return self.shared.actions.push(HostAction::Stop(StopReason::LogFailed(why)));
         }
@@ -401,6 +406,10 @@ impl HostCore {
         }
         if self.cleaning != Cleaning::Requested || pins.is_some() {
             self.cleaning = if is_oversized { Cleaning::Needed } else { Cleaning::NotNeeded };
+        }
+        if stuck.is_some() && std::mem::replace(&mut self.stuck, stuck) != stuck {
+            let group = stuck.and_then(|slot| self.group_in(slot));
+            self.shared.actions.extend(group.map(HostAction::KeepsLog));
         }
         let mut saving = 0;
         for (slot, through) in pins.into_iter().flatten() {

@@ -161,6 +161,10 @@ impl Disk for GroupDisk {
     fn available(&self) -> io::Result<u64> {
         self.files.0.disk.available()
     }
+
+    fn available_for_snapshots(&self) -> Option<u64> {
+        self.files.0.disk.available_for_snapshots()
+    }
 }
 
 /// A [`Disk`] without its type, so that this package is compiled once, and optimised.
@@ -172,6 +176,7 @@ trait AnyDisk: Send + Sync {
     fn remove(&self, name: &str) -> io::Result<()>;
     fn sync_directory(&self, directory: &str) -> io::Result<()>;
     fn available(&self) -> io::Result<u64>;
+    fn available_for_snapshots(&self) -> Option<u64>;
 }
 
 impl<D: Disk + Sync> AnyDisk for D {
@@ -201,6 +206,10 @@ impl<D: Disk + Sync> AnyDisk for D {
 
     fn available(&self) -> io::Result<u64> {
         Disk::available(self)
+    }
+
+    fn available_for_snapshots(&self) -> Option<u64> {
+        Disk::available_for_snapshots(self)
     }
 }
 

@@ -7,9 +7,9 @@ use driftless_node::machine::Durable;
 use driftless_node::{ComparisonDone, ComparisonJob, Event, SnapshotDone, SnapshotPort};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-/// The threads for a job. Commands do not wait for snapshots, because these have their own threads.
+/// Each kind has its own threads, so that commands do not wait for files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Pool {
+pub enum JobKind {
     /// Applies commands.
     Apply,
     /// Opens state machines, and works on snapshots and comparisons.
@@ -19,7 +19,7 @@ pub enum Pool {
 /// A job of one member. It owns all that it needs.
 pub struct Job {
     /// Where it runs.
-    pub pool: Pool,
+    pub kind: JobKind,
     /// Its member.
     pub slot: Slot,
     work: Box<dyn FnOnce() -> Outcome + Send>,
@@ -48,11 +48,11 @@ pub(crate) enum FilesOutcome {
 
 impl Job {
     pub(crate) fn new(
-        pool: Pool,
+        kind: JobKind,
         slot: Slot,
         work: impl FnOnce() -> Outcome + Send + 'static,
     ) -> Self {
-        Self { pool, slot, work: Box::new(work) }
+        Self { kind, slot, work: Box::new(work) }
     }
 
     /// Does the work. A panic stops only the member.

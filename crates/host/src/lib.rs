@@ -49,7 +49,7 @@ pub mod internal {
         host_of,
     };
     pub use crate::files::{Files, GroupDisk};
-    pub use crate::job::{Job, JobDone, Pool};
+    pub use crate::job::{Job, JobDone, JobKind};
     pub use crate::log_port::{LogPort, LogReport, LogTask, NextRun, Stored};
     pub use crate::machine::{Machine, erased};
     pub use crate::port::{Factory, HostAction, HostEvent, MemberEvent, Settings};

@@ -50,6 +50,8 @@ pub struct LogReport {
     pub(crate) is_oversized: bool,
     /// After [`LogTask::Clean`]: the members that must release their entries up to an index.
     pub(crate) pins: Option<Vec<(Slot, Index)>>,
+    /// A member that can neither take a snapshot nor have its entries written again.
+    pub(crate) stuck: Option<Slot>,
     pub(crate) failure: Option<String>,
 }
 
@@ -84,7 +86,7 @@ pub struct LogPort {
     removed: BTreeSet<Slot>,
     others: VecDeque<LogTask>,
     /// How many of `others` came before all waiting records, or before those that found no space.
-    ripe: usize,
+    due: usize,
     /// Tasks that found no space.
     postponed: Vec<LogTask>,
     /// The members whose entries are rewritten at any size.
@@ -109,14 +111,14 @@ impl LogPort {
         };
         let members = groups.into_iter().map(member).collect();
         let (records, peers, removed, others, postponed, without_snapshot) = Default::default();
-        let (ripe, has_just_written, is_full, reported) = Default::default();
+        let (due, has_just_written, is_full, reported) = Default::default();
         let port = Self {
             log,
             records,
             peers,
             removed,
             others,
-            ripe,
+            due,
             postponed,
             without_snapshot,
             has_just_written,
@@ -131,15 +133,15 @@ impl LogPort {
         let mut report = LogReport::default();
         for task in std::mem::take(&mut self.postponed).into_iter().rev() {
             self.others.push_front(task);
-            self.ripe += 1;
+            self.due += 1;
         }
         tasks.drain(..).for_each(|task| self.add(task, &mut report));
-        let writes = self.has_writes() && !(self.has_just_written && self.ripe > 0);
+        let writes = self.has_writes() && !(self.has_just_written && self.due > 0);
         self.has_just_written = writes;
         let result = if writes {
             self.write(&mut report)
         } else {
-            self.ripe = if self.has_writes() { self.ripe } else { self.others.len() };
+            self.due = if self.has_writes() { self.due } else { self.others.len() };
             self.run_portion(&mut report)
         };
         let next = match () {
@@ -242,7 +244,7 @@ impl LogPort {
             self.write_what_fits(waiting, report)?;
         }
         if self.is_full || self.records.is_empty() {
-            self.ripe = self.others.len();
+            self.due = self.others.len();
         }
         Ok(())
     }
@@ -317,9 +319,9 @@ impl LogPort {
 
     fn run_portion(&mut self, report: &mut LogReport) -> Result<(), AppendError> {
         let (mut compactions, mut bytes, mut cleans) = (Vec::new(), 0, false);
-        for _ in 0..self.ripe.min(PORTION_TASKS) {
+        for _ in 0..self.due.min(PORTION_TASKS) {
             let Some(task) = self.others.pop_front() else { break };
-            self.ripe -= 1;
+            self.due -= 1;
             match task {
                 LogTask::Clean => cleans = true,
                 LogTask::Rewrite(slot, released) => {
@@ -405,9 +407,12 @@ impl LogPort {
         if releasing.is_empty() && !pins.is_empty() {
             let (mut records, mut bytes) = (Vec::new(), 0);
             for pin in pins.iter().take(4 * PORTION_TASKS) {
-                match self.log.rewriting(pin.group) {
-                    Some(record) => records.push(record),
-                    None => releasing.push(pin),
+                if let Some(record) = self.log.rewriting(pin.group) {
+                    records.push(record);
+                } else {
+                    report.stuck =
+                        report.stuck.or(without_snapshot.get(&Slot(pin.group.0)).copied());
+                    releasing.push(pin);
                 }
                 bytes += records.last().map_or(0, |record| record.entries.payload_bytes());
                 if bytes > PORTION_BYTES {

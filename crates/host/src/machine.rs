@@ -1,6 +1,7 @@
 //! A state machine without its type, because the groups of a host can have different ones.
 
 use crate::files::GroupDisk;
+use crate::job::catching;
 use driftless_node::log::SnapshotMeta;
 use driftless_node::machine::{Durable, Snapshot, StateMachine};
 use driftless_node::raft::Moment;
@@ -55,7 +56,7 @@ impl<M: StateMachine> Machine for Erased<M> {
 
     fn introduce(&mut self, node: &mut Node, compare_every_us: u64) -> Box<dyn Any + Send> {
         node.set_machine_version(self.0.newest_version());
-        node.set_frees_space(M::frees_space);
+        node.set_frees_space(|command| catching(|| M::frees_space(command)).unwrap_or(false));
         node.compare_states(&mut self.0, compare_every_us);
         Box::new(self.0.reader())
     }

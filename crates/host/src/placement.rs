@@ -5,7 +5,7 @@
 
 use crate::directory::{Command, GroupRecord, Placement, Slot, State, host_of};
 use crate::files::Files;
-use crate::job::{Job, Outcome, Pool, catching};
+use crate::job::{Job, JobKind, Outcome, catching};
 use crate::log_port::{KnownPeers, LogTask};
 use crate::machine::Machine;
 use crate::member::Member;
@@ -80,7 +80,7 @@ impl Placements {
         self.placed.insert(group, placement);
         self.groups.insert(placement.slot, group);
         let factory = shared.settings.factory.clone();
-        shared.actions.push(HostAction::Run(Job::new(Pool::Files, placement.slot, move || {
+        shared.actions.push(HostAction::Run(Job::new(JobKind::Files, placement.slot, move || {
             let Some(mut machine) = factory(group, placement.member) else {
                 return Outcome::Failed("this program has no state machine for the group".into());
             };
@@ -109,7 +109,7 @@ impl Placements {
         shared: &mut Shared,
     ) {
         let files = self.files.clone();
-        shared.actions.push(HostAction::Run(Job::new(Pool::Files, slot, move || {
+        shared.actions.push(HostAction::Run(Job::new(JobKind::Files, slot, move || {
             let _ = catching(|| drop(remains));
             files.erase(slot);
             Outcome::Erased
@@ -128,9 +128,9 @@ impl Placements {
             (state.group(group).cloned().unwrap_or_default(), state.has_lost_disk(placement))
         });
         let (recovered, peers) = self.stored.remove(&slot).unwrap_or_else(|| {
-            let bootstraps = record.founders.contains(&member) && !replacement;
-            let founders = || Membership::of(record.founders.iter().copied());
-            let membership = bootstraps.then(founders).unwrap_or_default();
+            let bootstraps = record.initial_members.contains(&member) && !replacement;
+            let initial_members = || Membership::of(record.initial_members.iter().copied());
+            let membership = bootstraps.then(initial_members).unwrap_or_default();
             shared.actions.push(HostAction::Log(LogTask::Create(slot, membership.clone())));
             let (hard_state, trail) = (HardState::default(), LogTerms::of(membership.clone()));
             let (snapshot, damaged) = (None, Vec::new());
@@ -162,8 +162,7 @@ fn options(member: NodeId, record: &GroupRecord, shared: &Shared) -> NodeOptions
     let interval_us = &mut options.raft.heartbeat_interval_us;
     *interval_us = (options.raft.election_timeout_us / 5).max(*interval_us);
     options.raft.quiesce_after_us.get_or_insert(options.raft.heartbeat_interval_us);
-    // A channel finds its host by the member's ID. The node only needs some address to dial.
-    let address = |id| shared.addresses.get(&host_of(id)).map_or("unknown", |it| it).to_owned();
+    let address = |id| shared.address(host_of(id));
     options.addresses = record.placed.iter().map(|it| (it.member, address(it.member))).collect();
     options
 }

@@ -97,6 +97,8 @@ pub enum HostAction {
     Member(GroupId, Action),
     /// A member has done work in this turn, so its status may have changed.
     Worked(GroupId),
+    /// The log cannot be freed until the member of this group takes a snapshot, or is gone.
+    KeepsLog(GroupId),
     /// The member of this group is gone, with its data.
     Erased(GroupId),
     /// The host serves. It has carried out the directory up to the first index, and all connected hosts

@@ -48,6 +48,11 @@ impl Shared {
         Moment { now: self.now, random: mix(self.random) }
     }
 
+    /// The address of a host. A channel finds its host by the member's ID, so any text serves a node.
+    pub(crate) fn address(&self, host: NodeId) -> String {
+        self.addresses.get(&host).map_or("unknown", |it| it).to_owned()
+    }
+
     /// The memory that no member uses. A member may use as much as remains free. So one group gets half
     /// of the budget at most, and however many groups are stuck, some memory is left for the others.
     pub(crate) fn free_memory(&self) -> Memory {
@@ -69,7 +74,7 @@ impl Shared {
     pub(crate) fn next_transfer(&mut self, is_tick: bool) -> Option<(Slot, NodeId, Read)> {
         let bytes_max =
             UNACKNOWLEDGED_CHUNKS_MAX * self.settings.options.snapshot_chunk_bytes as u64;
-        self.transfers.0.iter_mut().find_map(|(&host, queue)| {
+        self.transfers.0.iter_mut().find_map(|(&(host, _), queue)| {
             let is_busy = || self.connections.unacknowledged_bytes(host) > bytes_max;
             let has_room = !queue.waiting.is_empty()
                 && queue.reading.len() < READING_MAX
@@ -108,9 +113,22 @@ pub(crate) enum Read {
     Chunk(SnapshotJob),
 }
 
+/// Reads of snapshots can wait long for their threads, so those of the log have another queue.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Source {
+    Log,
+    Snapshot,
+}
+
+impl Read {
+    pub(crate) fn source(&self) -> Source {
+        if matches!(self, Self::Entries(_)) { Source::Log } else { Source::Snapshot }
+    }
+}
+
 /// The reads for each host. They take turns, because thousands of members may be behind at once.
 #[derive(Default)]
-pub(crate) struct Transfers(BTreeMap<NodeId, Queue>);
+pub(crate) struct Transfers(BTreeMap<(NodeId, Source), Queue>);
 
 #[derive(Default)]
 struct Queue {
@@ -120,12 +138,12 @@ struct Queue {
 
 impl Transfers {
     pub(crate) fn add(&mut self, host: NodeId, slot: Slot, read: Read) {
-        self.0.entry(host).or_default().waiting.push_back((slot, read));
+        self.0.entry((host, read.source())).or_default().waiting.push_back((slot, read));
     }
 
     /// A read of the member for `host` has ended.
-    pub(crate) fn done(&mut self, host: NodeId, slot: Slot) {
-        if let Some(Queue { reading, .. }) = self.0.get_mut(&host)
+    pub(crate) fn done(&mut self, host: NodeId, source: Source, slot: Slot) {
+        if let Some(Queue { reading, .. }) = self.0.get_mut(&(host, source))
             && let Some(at) = reading.iter().position(|it| *it == slot)
         {
             reading.swap_remove(at);

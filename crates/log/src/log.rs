@@ -168,7 +168,13 @@ impl<D: Disk> Log<D> {
         let written = self.make_room(items).and_then(|()| self.write_or_roll_back(items));
         if written.is_err() {
             // Remove a group whose creation failed.
-            self.groups.retain(|_, group| group.base().is_some());
+            for item in items {
+                if let Item::Record(Record { group, .. }) = item
+                    && self.groups.get(group).is_some_and(|it| it.base().is_none())
+                {
+                    self.groups.remove(group);
+                }
+            }
             if matches!(written, Err(AppendError::Full { .. })) {
                 self.release_surplus()?;
             }

@@ -101,6 +101,7 @@ impl Host {
         let mut host = Self {
             directory,
             view,
+            kinds: kinds.clone(),
             timeout: None,
             peer_address: listener.local_addr(),
             client_address: None,
@@ -108,8 +109,7 @@ impl Host {
         if let Some((port, PoolOwner(queries))) = client_port.as_mut().zip(queries.as_ref()) {
             let hosted =
                 Hosted { directory: host.directory.reader().clone(), queries: queries.clone() };
-            host.client_address =
-                Some(port.serve(&PortOfHost { host: host.clone(), kinds, hosted }));
+            host.client_address = Some(port.serve(&PortOfHost { host: host.clone(), hosted }));
         }
         let running = async move {
             let mut tasks = JoinSet::new();

@@ -15,9 +15,14 @@ use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::fmt;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 /// In the addresses of a group's client, this stands for a random host.
 const ANY_HOST: &str = "another host";
+
+/// The caller of a group is dropped after one or two such periods without a lookup, unless a `Client`
+/// has it. Groups come and go.
+const PERIOD: Duration = Duration::from_secs(600);
 
 /// A client of [`Host`](crate::Host)s that [listen for clients](crate::Groups::listen_for_clients). It
 /// returns a [`Client`] for any group, and follows the group when it moves.
@@ -26,7 +31,15 @@ const ANY_HOST: &str = "another host";
 #[derive(Clone)]
 pub struct HostClient {
     hosts: Arc<Hosts>,
-    groups: Arc<Mutex<HashMap<GroupId, Arc<CallerTask>>>>,
+    groups: Arc<Mutex<Callers>>,
+}
+
+/// The callers of the groups that were used in this period, and in the one before.
+#[derive(Default)]
+struct Callers {
+    current: HashMap<GroupId, Arc<CallerTask>>,
+    previous: HashMap<GroupId, Arc<CallerTask>>,
+    period_began: Option<Instant>,
 }
 
 struct Hosts {
@@ -84,7 +97,14 @@ impl HostClient {
             addresses.push(ANY_HOST.to_owned());
             Arc::new(self.hosts.caller(group, addresses).expect("`connect` has started the thread"))
         };
-        Client::of(self.groups.lock().entry(group).or_insert_with(new).clone())
+        let Callers { current, previous, period_began } = &mut *self.groups.lock();
+        if period_began.take_if(|began| began.elapsed() > PERIOD).is_some() {
+            *previous = std::mem::take(current);
+        }
+        period_began.get_or_insert_with(Instant::now);
+        let caller =
+            current.entry(group).or_insert_with(|| previous.remove(&group).unwrap_or_else(new));
+        Client::of(caller.clone())
     }
 }
 

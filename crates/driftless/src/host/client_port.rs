@@ -1,7 +1,6 @@
 //! The port of a host for clients. It passes each stream to the service of its group, which exists only
 //! while the group has clients, or else names the hosts of the group.
 
-use super::groups::Kinds;
 use super::pool::Pool;
 use super::streams::{self, Incoming, Substream};
 use super::{GroupError, Host, hosts_of};
@@ -33,7 +32,7 @@ const STREAMS_MAX: usize = 100_000;
 const START_WAIT: Duration = Duration::from_millis(400);
 
 /// The streams for one group.
-pub(super) type Streams = mpsc::UnboundedReceiver<(Substream, OwnedSemaphorePermit)>;
+pub(super) type GroupStreams = mpsc::UnboundedReceiver<(Substream, OwnedSemaphorePermit)>;
 
 /// The resources of a host that the services of its groups use.
 #[derive(Clone)]
@@ -52,7 +51,6 @@ impl Hosted {
 #[derive(Clone)]
 pub(super) struct PortOfHost {
     pub(super) host: Host,
-    pub(super) kinds: Arc<Kinds>,
     pub(super) hosted: Hosted,
 }
 
@@ -106,11 +104,11 @@ impl Port {
             }
             Incoming::Hosts(_) => {}
         });
-        let is_mute = async {
+        let says_nothing = async {
             sleep(GREETING_TIMEOUT).await;
             !has_spoken.load(Relaxed)
         };
-        tokio::select! { ended = running => ended, true = is_mute => Ok(()) }
+        tokio::select! { ended = running => ended, true = says_nothing => Ok(()) }
     }
 
     async fn route(
@@ -119,7 +117,7 @@ impl Port {
         cluster: u64,
         group: GroupId,
     ) {
-        let answer = match self.of.kinds.of(group).and_then(|kind| kind.serve) {
+        let answer = match self.of.host.kinds.of(group).and_then(|kind| kind.serve) {
             _ if cluster != self.limits.cluster => {
                 Err(CallError::Refused("the host belongs to a cluster with another name".into()))
             }
@@ -163,11 +161,12 @@ impl Port {
 pub(super) async fn serve_group<A: App>(
     handle: Handle<Typed<A>>,
     GroupService(port, group): GroupService,
-    mut streams: Streams,
+    mut streams: GroupStreams,
 ) {
     let (id, hosted) = (handle.status().node_id, port.of.hosted.clone());
-    let own = hosted.client_address(id).unwrap_or_default();
-    let service = Service::new(handle.clone(), port.limits, move |_| own.clone(), Some(hosted));
+    let directory = hosted.clone();
+    let own = move |_: &str| directory.client_address(id).unwrap_or_default();
+    let service = Service::new(handle.clone(), port.limits, own, Some(hosted));
     let mut open = JoinSet::new();
     let accepting = async {
         loop {

@@ -21,13 +21,14 @@ use crate::metrics::{Counters, add};
 use crate::storage::open_newest;
 use crate::storage::snapshot_thread::CancelOnDrop;
 use driftless_host::internal::{
-    DIRECTORY, Directory, HostAction, HostCore, HostEvent, Job, LogTask, MemberEvent, Pool,
+    DIRECTORY, Directory, HostAction, HostCore, HostEvent, Job, JobKind, LogTask, MemberEvent,
 };
 use driftless_node::raft::{GroupId, NodeId};
 use driftless_node::{Action, Event, LinkId, Node, Report, StopReason};
 use std::any::Any;
 use std::collections::{BTreeMap, HashMap};
 use std::future::poll_fn;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Weak, mpsc};
 use std::task::{Context, Poll, Wake, Waker};
 use std::time::{Duration, Instant, UNIX_EPOCH};
@@ -244,7 +245,7 @@ impl HostConsensus {
         for action in actions.drain(..) {
             match action {
                 HostAction::Log(task) => tasks.push(task),
-                HostAction::Run(job) if job.pool == Pool::Apply => applying.push(self.work(job)),
+                HostAction::Run(job) if job.kind == JobKind::Apply => applying.push(self.work(job)),
                 HostAction::Run(job) => filing.push(self.work(job)),
                 HostAction::Write(link, frame) => {
                     _ = self.links.get(&link).map(|it| it.queue(frame));
@@ -264,7 +265,7 @@ impl HostConsensus {
             (!jobs.is_empty()).then(|| pool.0.submit(jobs));
         }
         let now = self.clock.now();
-        // A caller finds the status that belongs to its answer.
+        // A member that has just started may have further actions in this turn.
         for action in &mut rest {
             if let HostAction::Started(group, reader) = action {
                 self.started(*group, std::mem::replace(reader, Box::new(())));
@@ -281,6 +282,7 @@ impl HostConsensus {
                 action => self.execute(action),
             }
         }
+        // Last, so that a caller finds the status that belongs to its answer.
         self.answers.flush();
         stop
     }
@@ -288,7 +290,7 @@ impl HostConsensus {
     fn work(&self, job: Job) -> Work {
         let inbox = self.inbox.clone();
         Box::new(move || {
-            (job.pool == Pool::Apply).then(|| inbox.wait_for_budget());
+            (job.kind == JobKind::Apply).then(|| inbox.wait_for_budget());
             let (began, done) = (Instant::now(), job.run());
             inbox.push(Message::Host(Box::new(HostEvent::Done(
                 done,
@@ -310,8 +312,17 @@ impl HostConsensus {
             }
             HostAction::Erased(group) => {
                 self.end_member(group, Err(StopReason::Removed));
-                self.view.send_modify(|view| _ = view.members.remove(&group));
+                let mut handle = None;
+                self.view.send_modify(|view| handle = view.members.remove(&group));
+                // The handle may have the last reference to a large state.
+                let free = move || drop(catch_unwind(AssertUnwindSafe(|| drop(handle))));
+                self.threads.files.0.submit([Box::new(free) as Work]);
             }
+            HostAction::KeepsLog(group) => log::warn!(
+                "the log cannot be freed, because the member of group {} takes no snapshot: fix its \
+                 state machine, or move or delete the group",
+                group.0
+            ),
             HostAction::Serving(own, all) => {
                 self.view.send_modify(|view| view.serving = Some((own, all)));
             }

@@ -1,6 +1,6 @@
 //! The state machines of a host's groups, by the IDs of the groups.
 
-use super::client_port::{self, GroupService, Streams};
+use super::client_port::{self, GroupService, GroupStreams};
 use crate::clock::Clock;
 use crate::consensus::views::StatusReceivers;
 use crate::error::NodeFailure;
@@ -44,7 +44,7 @@ pub(super) struct Kind {
     pub(super) serve: Option<Serve>,
 }
 
-type Serve = fn(&dyn Any, GroupService, Streams) -> Pin<Box<dyn Future<Output = ()> + Send>>;
+type Serve = fn(&dyn Any, GroupService, GroupStreams) -> Pin<Box<dyn Future<Output = ()> + Send>>;
 
 /// The parts of a handle whose type is not known.
 pub(super) struct HandleParts {

@@ -35,7 +35,7 @@ use tokio::time::{Instant, timeout_at};
 const SPREAD_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A process with members of many Raft groups, which share its port, its log and its threads. It is cheap
-/// to clone, and can be used from any thread and runtime.
+/// to clone, and can be used from any thread and runtime. Dropping it does not [stop](Self::stop) the host.
 ///
 /// [`Builder::start_host`](crate::Builder::start_host) returns it. Any host can create, move and delete
 /// any group. That needs a majority of all hosts, and so does the start of a host.
@@ -76,6 +76,7 @@ const SPREAD_TIMEOUT: Duration = Duration::from_secs(1);
 pub struct Host {
     directory: Handle<Directory>,
     view: watch::Receiver<View>,
+    kinds: Arc<groups::Kinds>,
     /// The timeout that the application has set.
     timeout: Option<Duration>,
     peer_address: SocketAddr,
@@ -136,13 +137,19 @@ impl Host {
     ) -> Result<(), GroupError> {
         let hosts: BTreeSet<NodeId> = hosts.into_iter().collect();
         self.wait_until(Some(self.directory.deadline()), |_, _| true).await?;
-        if self.read(|state| state.group(group).is_ok_and(|it| it.founders.iter().eq(&hosts))) {
+        if self
+            .read(|state| state.group(group).is_ok_and(|it| it.initial_members.iter().eq(&hosts)))
+        {
             return Ok(());
         }
         if group == DIRECTORY {
             return Err(GroupError::Invalid(
                 "the highest group ID is reserved: choose another ID".into(),
             ));
+        }
+        if self.kinds.of(group).is_none() {
+            let text = format!("no range of `Groups` contains the ID {}", group.0);
+            return Err(GroupError::Invalid(text));
         }
         self.check_hosts(&hosts).await?;
         self.change(group, &Command::Create(group, hosts)).await
@@ -164,16 +171,19 @@ impl Host {
         self.check_hosts(&hosts).await?;
         self.change(group, &Command::Move(group, hosts.clone())).await?;
         let target = move |state: &State| Some(state.group(group).ok()?.moving.as_ref()?.1.clone());
-        self.wait_until(deadline, move |_, state| target(state).is_none_or(|to| to != hosts))
+        let wanted = hosts.clone();
+        self.wait_until(deadline, move |_, state| target(state).is_none_or(|to| to != wanted))
             .await?;
-        if self.read(target).is_some() {
-            return Err(GroupError::Invalid(format!(
-                "a later move of group {} has replaced this move",
-                group.0
-            )));
+        let is_done = self.read(|state| {
+            state
+                .group(group)
+                .map(|it| it.moving.is_none() && hosts.iter().eq(&hosts_of(state, group)))
+        });
+        if !is_done.map_err(|reply| refusal(group, reply))? {
+            let text = format!("a later change of group {} has replaced this move", group.0);
+            return Err(GroupError::Invalid(text));
         }
-        self.spread(self.directory.status().applied_index).await?;
-        self.read(|state| state.group(group).map(drop)).map_err(|reply| refusal(group, reply))
+        self.spread(self.directory.status().applied_index).await
     }
 
     /// Deletes a group with its data, on a host that is down at its next start. Its handles end as
@@ -189,7 +199,10 @@ impl Host {
         let handle =
             self.member(group).await?.downcast_ref::<Handle<M>>().cloned().ok_or_else(|| {
                 let name = std::any::type_name::<M>();
-                GroupError::Invalid(format!("the state machine of group {} is no {name}", group.0))
+                GroupError::Invalid(format!(
+                    "the state machine of group {} does not have the type {name}",
+                    group.0
+                ))
             })?;
         Ok(self.timeout.map_or_else(|| handle.clone(), |timeout| handle.with_timeout(timeout)))
     }
@@ -206,7 +219,7 @@ impl Host {
         self.directory.members()
     }
 
-    /// Removes a host that has no members any more. It stops, and its ID cannot be used again.
+    /// Removes a host, once all groups have left it. It stops, and its ID cannot be used again.
     pub async fn remove_host(&self, host: NodeId) -> Result<(), GroupError> {
         if let Some((group, _)) =
             self.groups().await?.iter().find(|(_, hosts)| hosts.contains(&host))
@@ -216,6 +229,7 @@ impl Host {
             return Err(GroupError::Invalid(text));
         }
         if !self.hosts().removed.contains(&host) {
+            self.check_hosts(&[host].into()).await?;
             self.directory.remove(host, self.directory.deadline()).await?;
         }
         Ok(())
@@ -296,8 +310,11 @@ impl Host {
             self.directory.read_barrier(self.directory.deadline()).await?;
         }
         match missing() {
+            Some(id) if self.hosts().removed.contains(&id) => {
+                Err(GroupError::Invalid(format!("host {id} was removed")))
+            }
             Some(id) => Err(GroupError::Invalid(format!(
-                "there is no host {id}: start it with `join_through` first"
+                "there is no host {id}: start it with `join_through`, and wait until `hosts` lists it"
             ))),
             None if hosts.is_empty() => {
                 Err(GroupError::Invalid("a group needs at least one host".into()))

@@ -56,14 +56,15 @@ pub(crate) async fn accept<F: Future<Output = io::Result<()>> + Send + 'static>(
         tokio::select! {
             biased;
             Some(_) = connections.join_next() => {}
-            Some(Ok((from, opened))) = handshakes.join_next() => match opened {
-                Ok(stream) => {
+            Some(handshake) = handshakes.join_next() => match handshake {
+                Ok((from, Ok(stream))) => {
                     let (conversation, failures) = (converse(stream), failures.clone());
                     connections.spawn(async move {
                         conversation.await.unwrap_or_else(|error| log_refusal(&failures, from, error));
                     });
                 }
-                Err(error) => log_refusal(&failures, from, error),
+                Ok((from, Err(error))) => log_refusal(&failures, from, error),
+                Err(_) => {}
             },
             accepted = listener.accept() => match accepted {
                 Ok(_) if handshakes.len() + connections.len() >= options.connections_max + REFUSALS_MAX => {}

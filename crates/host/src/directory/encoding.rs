@@ -95,9 +95,9 @@ impl State {
         }
         out.put_u32_le(self.deleted.len() as u32);
         self.deleted.iter().for_each(|group| out.put_u64_le(group.0));
-        for (id, GroupRecord { founders, placed, removed, moving }) in &self.groups {
+        for (id, GroupRecord { initial_members, placed, removed, moving }) in &self.groups {
             out.put_u64_le(id.0);
-            put_ids(&mut out, founders.iter());
+            put_ids(&mut out, initial_members.iter());
             put_ids(&mut out, removed.iter());
             out.put_u32_le(placed.len() as u32);
             let words = placed.iter().flat_map(|it| [it.member.0, it.slot.0, it.disk]);
@@ -133,8 +133,8 @@ impl State {
         state.deleted = ids::<Vec<_>>(reader)?.into_iter().map(|id| GroupId(id.0)).collect();
         while reader.remaining() > 0 {
             let id = GroupId(reader.u64("a group")?);
-            let (founders, removed) = (ids(reader)?, ids(reader)?);
-            let mut group = GroupRecord { founders, removed, ..GroupRecord::default() };
+            let (initial_members, removed) = (ids(reader)?, ids(reader)?);
+            let mut group = GroupRecord { initial_members, removed, ..GroupRecord::default() };
             for _ in 0..reader.count(24, "the number of members")? {
                 let [member, slot, disk] = words(reader)?;
                 group.placed.push(Placement { member: NodeId(member), slot: Slot(slot), disk });

@@ -102,8 +102,8 @@ struct HostRecord {
 /// A group.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct GroupRecord {
-    /// The first members.
-    pub founders: Vec<NodeId>,
+    /// The members that bootstrap the group.
+    pub initial_members: Vec<NodeId>,
     /// The members that their hosts must run, at most one on each host.
     pub placed: Vec<Placement>,
     /// The members that are gone for good.
@@ -170,11 +170,12 @@ impl State {
                 self.hosts.insert(host, HostRecord { incarnation, disk, client_address });
             }
             Command::Create(id, hosts) => match self.group(id) {
-                Ok(group) if group.founders.iter().eq(&hosts) => {}
+                Ok(group) if group.initial_members.iter().eq(&hosts) => {}
                 Ok(_) => return Err(Reply::Exists),
                 Err(Reply::Unknown) if id != DIRECTORY && !hosts.is_empty() => {
-                    let founders = hosts.iter().copied().collect();
-                    self.groups.insert(id, GroupRecord { founders, ..GroupRecord::default() });
+                    let initial_members = hosts.iter().copied().collect();
+                    self.groups
+                        .insert(id, GroupRecord { initial_members, ..GroupRecord::default() });
                     for host in hosts {
                         self.place(id, host);
                     }
@@ -227,7 +228,7 @@ impl State {
         let group = self.groups.get_mut(&id).expect("the caller has found it");
         if !group.removed.contains(&member) && group.on(host_of(member)).is_none() {
             self.issued += 1;
-            // A member that is no host looks for the group 1 in a log, and must not find it here.
+            // Slots begin at 2, so that `Builder::start` does not find its group 1 in this log.
             group.placed.push(Placement { member, slot: Slot(self.issued + 1), disk });
         }
     }

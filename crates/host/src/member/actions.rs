@@ -2,12 +2,13 @@
 
 use super::{Member, OWN_TOKENS, Phase};
 use crate::directory::{DIRECTORY, host_of};
-use crate::job::{Job, Outcome, Pool, catching};
+use crate::job::{Job, JobKind, Outcome, catching};
 use crate::log_port::LogTask;
 use crate::port::HostAction;
 use crate::shared::{Read, Shared};
 use driftless_node::codec::EntryKind;
 use driftless_node::internal::{Memory, SharedNode, record_bytes};
+use driftless_node::raft::Role;
 use driftless_node::{Action, Event, LogDone, LogJob, Report, SnapshotJob, StopReason};
 use std::collections::BTreeMap;
 
@@ -37,7 +38,7 @@ impl Member {
             Action::Log(job) => self.submit(job, shared),
             Action::Apply(job) => {
                 let apply = self.jobs.take_machine().apply(&self.node, job);
-                let job = Job::new(Pool::Apply, self.slot, || {
+                let job = Job::new(JobKind::Apply, self.slot, || {
                     let (machine, applied) = apply();
                     Outcome::Applied(machine, applied)
                 });
@@ -120,9 +121,12 @@ impl Member {
             }
             Action::StatusChanged => {
                 self.on_directory(None, shared);
-                // After a transfer, the previous leader or the application had a reason for its choice.
-                if self.campaign_at.is_some() {
-                    self.plan_balance(shared);
+                // A transfer has no pre-vote. The previous leader or the application had a reason for it.
+                match self.node.raft().role() {
+                    Role::PreCandidate => self.has_pre_voted = true,
+                    Role::Follower => self.has_pre_voted = false,
+                    Role::Leader if self.has_pre_voted => self.plan_balance(shared),
+                    _ => {}
                 }
             }
             Action::Report(Report::PeerReached { peer }) => {

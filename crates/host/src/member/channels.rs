@@ -27,6 +27,7 @@ struct Channel {
     /// The number under which the node knows it.
     link: LinkId,
     connection: LinkId,
+    host: NodeId,
     /// The member that this member has dialled.
     to: Option<NodeId>,
     has_reply: bool,
@@ -85,7 +86,7 @@ impl Channels {
             if let Some(connection) =
                 self.free_connection(peer, shared).filter(|_| due <= shared.now)
             {
-                let link = self.add(connection, Some(peer));
+                let link = self.add(connection, host_of(peer), Some(peer));
                 events.push_back(Event::Connected { link, peer });
             }
         }
@@ -112,10 +113,10 @@ impl Channels {
         (!shared.connections.get(link)?.closing.contains(&self.group)).then_some(link)
     }
 
-    fn add(&mut self, connection: LinkId, to: Option<NodeId>) -> LinkId {
+    fn add(&mut self, connection: LinkId, host: NodeId, to: Option<NodeId>) -> LinkId {
         self.opened += 1;
         let link = LinkId(self.opened);
-        self.open.push(Channel { link, connection, to, has_reply: false });
+        self.open.push(Channel { link, connection, host, to, has_reply: false });
         link
     }
 
@@ -128,7 +129,7 @@ impl Channels {
     ) {
         let earlier = self.open.extract_if(.., |it| it.connection == connection);
         events.extend(earlier.map(|Channel { link, .. }| Event::Closed { link }));
-        events.push_back(Event::Accepted { link: self.add(connection, None) });
+        events.push_back(Event::Accepted { link: self.add(connection, host, None) });
         for call in self.calls.iter_mut().filter(|it| host_of(it.peer) == host && it.was_absent) {
             call.at = Time(0);
         }
@@ -191,13 +192,14 @@ impl Channels {
     }
 
     fn end(&mut self, at: usize, shared: &Shared, events: &mut VecDeque<Event>) {
-        let Channel { link, to, has_reply, .. } = self.open.remove(at);
+        let Channel { link, host, to, has_reply, .. } = self.open.remove(at);
+        // An absent member dials this one when it starts. Its hello can overtake the refusal.
+        let is_absent = !has_reply && self.open.iter().all(|it| it.host != host);
         events.push_back(Event::Closed { link });
         let timeout_us = shared.settings.options.raft.election_timeout_us;
         for call in self.calls.iter_mut().filter(|call| Some(call.peer) == to) {
-            // An absent member dials this one when it starts.
             let first_us =
-                if has_reply { timeout_us / 32 } else { timeout_us * PAUSE_TIMEOUTS_MAX };
+                if is_absent { PAUSE_TIMEOUTS_MAX * timeout_us } else { timeout_us / 32 };
             let pause_us = (first_us << call.failures.min(8)).min(timeout_us * PAUSE_TIMEOUTS_MAX);
             (call.at, call.was_absent) = (shared.now.after(pause_us), !has_reply);
             call.failures = call.failures.saturating_add(1);

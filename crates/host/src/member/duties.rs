@@ -26,7 +26,7 @@ pub(super) enum DutyStage {
     DueAt(Time),
     /// A request to the directory or to the node has no answer yet.
     Waiting,
-    /// The directory was current a moment ago, so its move is no move that has ended long since.
+    /// The directory was current a moment ago, so the move in this host's copy is not outdated.
     Confirmed,
 }
 
@@ -72,7 +72,7 @@ impl Member {
         if !is_confirmed && !matches!(self.duty, DutyStage::DueAt(at) if at <= shared.now) {
             return;
         }
-        let address = |host| shared.addresses.get(&host).cloned();
+        let address = |host| shared.address(host);
         let duty = shared.directory.read(|state| {
             next_duty(
                 self.group,
@@ -84,6 +84,12 @@ impl Member {
         self.duty = if duty.is_some() { DutyStage::Waiting } else { DutyStage::None };
         match duty {
             None => {}
+            // Until this leader has committed an entry, a change of an earlier leader may still commit.
+            Some(Duty::Report(Command::Moved(..)))
+                if self.node.applied_position().term != self.node.raft().term() =>
+            {
+                self.duty = DutyStage::DueAt(retry_time(shared));
+            }
             Some(Duty::Report(command)) => shared.to_directory.push((self.group, Some(command))),
             Some(Duty::Move(_)) if !is_confirmed => shared.to_directory.push((self.group, None)),
             Some(Duty::Move(change)) => {
@@ -147,7 +153,7 @@ fn next_duty(
     group: GroupId,
     leader: &Node,
     record: &GroupRecord,
-    address: impl Fn(NodeId) -> Option<String>,
+    address: impl Fn(NodeId) -> String,
 ) -> Option<Duty> {
     let ((applied, removed), in_force) = (leader.applied_members(), leader.raft().membership());
     // Only an applied removal is final, and the member's data may then be erased.
@@ -168,11 +174,15 @@ fn next_duty(
     let mut change = MemberChange::default();
     for member in record.placed.iter().map(|it| it.member).filter(|id| !applied.contains(*id)) {
         change.changes.push(Change::AddLearner(member));
-        change.contacts.extend(address(host_of(member)).map(|address| (member, address)));
+        change.contacts.insert(member, address(host_of(member)));
     }
     if change.changes.is_empty() {
         let placed = record.placed.iter().map(|it| it.member);
         let wanted: BTreeSet<NodeId> = placed.filter(|id| hosts.contains(&host_of(*id))).collect();
+        // A witness has no data. Its removal makes room for a new member on its host.
+        if let Some(&witness) = wanted.iter().find(|id| applied.is_witness(**id)) {
+            return Some(Duty::Move(Change::Remove(witness).into()));
+        }
         let promoted = wanted.iter().copied().filter(|id| !applied.is_voter(*id));
         let leaving = applied.iter().filter(|id| !wanted.contains(id));
         // One joint change, so that the move needs no quorum of some intermediate set of voters.

@@ -2,7 +2,7 @@
 
 use crate::directory::Slot;
 use crate::files::GroupDisk;
-use crate::job::{FilesOutcome, Job, Outcome, Pool};
+use crate::job::{FilesOutcome, Job, JobKind, Outcome};
 use crate::machine::Machine;
 use crate::port::{HostAction, ReadSnapshots};
 use crate::shared::Shared;
@@ -116,7 +116,7 @@ impl Jobs {
                 FilesOutcome::Compared(job, done)
             })
         });
-        shared.actions.push(HostAction::Run(Job::new(Pool::Files, self.slot, move || {
+        shared.actions.push(HostAction::Run(Job::new(JobKind::Files, self.slot, move || {
             let outcome = work(&mut port);
             Outcome::Files(port, outcome)
         })));

@@ -11,7 +11,7 @@ use crate::job::{FilesOutcome, Outcome, catching};
 use crate::log_port::LogTask;
 use crate::machine::Machine;
 use crate::port::{HostAction, MemberEvent};
-use crate::shared::{Read, Shared};
+use crate::shared::{Read, Shared, Source};
 use bytes::Bytes;
 use channels::Channels;
 use driftless_node::codec::internal::HostFrame;
@@ -55,6 +55,8 @@ pub(crate) struct Member {
     pauses: u64,
     duty: DutyStage,
     balance: Balance,
+    /// Whether its current candidacy or leadership began with a pre-vote.
+    has_pre_voted: bool,
     /// The attempts to hand over since a voter has returned.
     transfers: u32,
     /// While there is no leader but a quorum is connected: when this member may start an election.
@@ -101,6 +103,7 @@ impl Member {
             pauses: 0,
             duty: DutyStage::None,
             balance: Balance::None,
+            has_pre_voted: false,
             transfers: 0,
             campaign_at: None,
         }
@@ -272,7 +275,7 @@ impl Member {
             LogDone::Appended { room, .. } | LogDone::Room(room) => *room = shared.space.room(),
             LogDone::Read { id, .. } => {
                 if let Some(peer) = self.node.receiver_of_read(*id) {
-                    shared.transfers.done(host_of(peer), self.slot);
+                    shared.transfers.done(host_of(peer), Source::Log, self.slot);
                 }
             }
             _ => {}
@@ -287,7 +290,7 @@ impl Member {
                 match outcome {
                     FilesOutcome::Done(done) => {
                         if let Some(SnapshotDone::Chunk { to, .. }) = done {
-                            shared.transfers.done(host_of(to), self.slot);
+                            shared.transfers.done(host_of(to), Source::Snapshot, self.slot);
                         }
                         self.events.extend(done.map(Event::Snapshot));
                     }

@@ -42,8 +42,10 @@ impl Node {
     /// example while it loads a snapshot. The entries are read from the log when they are applied.
     fn evict_unapplied(&mut self) {
         let leads = self.raft.role() == Role::Leader;
-        if !leads && self.storage.payloads.unapplied_bytes() > self.storage.payloads.cache.bytes_max
-        {
+        // On a host, blocked followers must leave the memory for waiting commands to other groups.
+        let share = self.pending_share.map_or(usize::MAX, |bytes| bytes / 16);
+        let bytes_max = self.storage.payloads.cache.bytes_max.min(share);
+        if !leads && self.storage.payloads.unapplied_bytes() > bytes_max {
             let durable = self.raft.durable_index();
             self.storage.payloads.mark_applied(durable);
             self.storage.payloads.evict(durable);

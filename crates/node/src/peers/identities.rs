@@ -22,15 +22,15 @@ pub(crate) struct PeerIdentities {
     /// Members that returned with another disk, and its incarnation.
     lost: BTreeMap<NodeId, u64>,
     /// Peers with a replaced disk that were accepted because they were no members, and its incarnation.
-    tolerated: BTreeMap<NodeId, u64>,
+    replaced_non_members: BTreeMap<NodeId, u64>,
 }
 
 impl PeerIdentities {
     pub(crate) fn new(mut known: BTreeMap<NodeId, KnownPeer>) -> Self {
         known.retain(|_, known| *known != KnownPeer::default());
         let persisted = known.clone();
-        let (unpersisted, lost, tolerated) = Default::default();
-        Self { known, persisted, unpersisted, lost, tolerated }
+        let (unpersisted, lost, replaced_non_members) = Default::default();
+        Self { known, persisted, unpersisted, lost, replaced_non_members }
     }
 
     /// Returns why a peer with this data directory must be refused, if it must.
@@ -135,8 +135,8 @@ impl PeerIdentities {
         let now =
             KnownPeer { incarnation, boots, nonce, boot_digest: boot_history.0[0], acknowledged };
         self.lost.remove(&id);
-        self.tolerated.remove(&id);
-        self.tolerated
+        self.replaced_non_members.remove(&id);
+        self.replaced_non_members
             .extend((disk.origin == DiskOrigin::Replacement).then_some((id, incarnation)));
         if self.known.insert(id, now) == Some(now) {
             return None;
@@ -145,14 +145,15 @@ impl PeerIdentities {
         Some(now)
     }
 
-    /// Takes the tolerated peers that turn out to be members. Their links must be closed, because only a
+    /// Takes the peers with a replaced disk that turn out to be members. Their links must be closed, because only a
     /// refusal leads to their re-admission.
-    pub(crate) fn take_untolerated(&mut self, in_force: &Membership) -> Vec<NodeId> {
+    pub(crate) fn take_replaced_members(&mut self, in_force: &Membership) -> Vec<NodeId> {
         let waits = |(id, disk): &(&NodeId, &u64)| {
             in_force.contains(**id) && in_force.readmitted.get(id) != Some(disk)
         };
-        let members: Vec<NodeId> = self.tolerated.iter().filter(waits).map(|(id, _)| *id).collect();
-        self.tolerated.retain(|id, _| !members.contains(id));
+        let members: Vec<NodeId> =
+            self.replaced_non_members.iter().filter(waits).map(|(id, _)| *id).collect();
+        self.replaced_non_members.retain(|id, _| !members.contains(id));
         members
     }
 

@@ -184,7 +184,7 @@ impl Peers {
         let callers = self.stages.values().filter_map(caller).collect();
         let known = &self.cluster.known;
         let mut gone = self.dialling.update(now, grace_us, view, known, &callers, actions);
-        gone.extend(self.identities.take_untolerated(view.in_force));
+        gone.extend(self.identities.take_replaced_members(view.in_force));
         let links_with = |peer| [self.inbound.get(&peer), self.outbound.get(&peer)];
         let mut to_close: Vec<LinkId> =
             gone.into_iter().flat_map(links_with).flatten().copied().collect();

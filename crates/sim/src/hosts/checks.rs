@@ -23,6 +23,8 @@ pub(super) enum Stage {
     Converging,
     /// Each member serves reads of all keys. The number of failed requests before them.
     Reading(u64),
+    /// Groups were created at this time. All of their members must know a leader soon.
+    Creating(u64),
     /// No member works, the log is small, and no memory is used for entries.
     Resting,
     /// One host has been cut off at this time. The groups that can must elect leaders.
@@ -52,7 +54,17 @@ impl World<'_> {
             Stage::Reading(_) if !self.clients.pending.is_empty() => Err("reads wait".into()),
             // A fault that ends late may still have hit them.
             Stage::Reading(failed) if failed < self.clients.failed => Ok(Stage::Converging),
-            Stage::Reading(_) => Ok(Stage::Resting),
+            Stage::Reading(_) => {
+                (0..2).for_each(|_| self.create_group());
+                Ok(Stage::Creating(now))
+            }
+            Stage::Creating(since) => {
+                let started = self.have_started();
+                // With a low limit, a new group can wait behind others.
+                let is_late = now - since > 7 * timeout_us && self.waking_max() > 8;
+                ensure!(started.is_ok() || !is_late, Liveness, "after a creation: {started:?}");
+                started.map(|()| Stage::Resting)
+            }
             Stage::Resting => {
                 self.rests().and_then(|()| self.converged()).and_then(|()| self.is_lean()).map(
                     |()| {
@@ -183,7 +195,7 @@ impl World<'_> {
         require(states.len() == 1, || "the states differ".into())?;
         let hosts: BTreeSet<NodeId> = membership.voters.iter().copied().map(host_of).collect();
         let moved_to = self.clients.expected_hosts.get(&group).cloned().flatten();
-        let is_unmoved = record.founders.iter().eq(&hosts);
+        let is_unmoved = record.initial_members.iter().eq(&hosts);
         require(is_unmoved || moved_to.as_ref().is_none_or(|it| *it == hosts), || {
             format!("it is not on {moved_to:?}")
         })
@@ -199,6 +211,18 @@ impl World<'_> {
             }
         }
         Stage::Reading(self.clients.failed)
+    }
+
+    fn have_started(&self) -> Result<(), String> {
+        require(self.clients.pending.is_empty(), || "the creations wait".into())?;
+        self.groups().into_iter().rev().take(2).try_for_each(|(group, record)| {
+            let connected = |it: &&Node| it.reached().len() + 1 >= record.placed.len();
+            let ready =
+                self.nodes(group).filter(connected).filter(|it| it.raft().leader().is_some());
+            require(ready.count() == record.placed.len(), || {
+                format!("group {group} has not started")
+            })
+        })
     }
 
     fn rests(&self) -> Result<(), String> {

@@ -167,13 +167,16 @@ impl World<'_> {
         match (self.random.below(8), self.any_group(false)) {
             // A second creation must change nothing, also after a deletion.
             (0, _) => self.tell_directory(Command::Create(known, hosts)),
-            _ if lacks_groups => {
-                self.clients.next_group += 1;
-                self.tell_directory(Command::Create(GroupId(self.clients.next_group - 1), hosts));
-            }
+            _ if lacks_groups => self.create_group(),
             (1 | 2, Some(group)) => self.tell_directory(Command::Delete(group)),
             _ => self.move_group(),
         }
+    }
+
+    pub(super) fn create_group(&mut self) {
+        let (group, hosts) = (GroupId(self.clients.next_group), self.any_hosts());
+        self.clients.next_group += 1;
+        self.tell_directory(Command::Create(group, hosts));
     }
 
     pub(super) fn move_group(&mut self) {

@@ -11,8 +11,8 @@ use crate::plan::Plan;
 use crate::property::{Breach, Check, Property, ensure};
 use crate::random::Random;
 use driftless_host::internal::{
-    DIRECTORY, Files, HostAction, HostCore, HostEvent, LogPort, LogTask, NextRun, Pool, Settings,
-    Slot, Stored, erased,
+    DIRECTORY, Files, HostAction, HostCore, HostEvent, JobKind, LogPort, LogTask, NextRun,
+    Settings, Slot, Stored, erased,
 };
 use driftless_node::log::{Identity, Log, OpenError, Options};
 use driftless_node::raft::{GroupId, Membership, Moment, NodeId};
@@ -166,8 +166,9 @@ impl World<'_> {
         let mut opened = if Log::exists(disk)? {
             Log::open(files.for_log(), None, options)?
         } else {
-            let founders = (1..=self.plan.members).filter(|_| start_mode == StartMode::Bootstrap);
-            let initial = Membership::of(founders.map(NodeId));
+            let initial_members =
+                (1..=self.plan.members).filter(|_| start_mode == StartMode::Bootstrap);
+            let initial = Membership::of(initial_members.map(NodeId));
             // An error is a lost disk that the oracle knows of.
             let _ = self.oracle.created((DIRECTORY, id), Slot::DIRECTORY, &initial);
             let replacement = start_mode == StartMode::ReplaceDisk;
@@ -233,7 +234,7 @@ impl World<'_> {
             return Ok(());
         }
         let uses_disk = match &step {
-            Step::RunJob(job) => job.pool == Pool::Files,
+            Step::RunJob(job) => job.kind == JobKind::Files,
             step => matches!(step, Step::RunLog | Step::IdleLog),
         };
         if uses_disk && now < disk_stalled_until {
@@ -364,10 +365,10 @@ impl World<'_> {
                     && group.is_some_and(|group| group.0 % 5 == 1)
                     && self.random.chance(1, 30);
                 is_slow.then(|| self.count("a job was blocked"));
-                let takes_us = match job.pool {
+                let takes_us = match job.kind {
                     _ if is_slow => self.random.below(3_000_000),
-                    Pool::Apply => self.random.below(200),
-                    Pool::Files => self.disk_us(id),
+                    JobKind::Apply => self.random.below(200),
+                    JobKind::Files => self.disk_us(id),
                 };
                 self.after(takes_us, Event::Process(process, Step::RunJob(job)));
             }
@@ -400,6 +401,7 @@ impl World<'_> {
                 self.after(0, Event::Repair(Repair::ReplaceDisk(process)));
             }
             HostAction::Member(group, action) => self.member_action(process, group, action)?,
+            HostAction::KeepsLog(group) => self.log(|| format!("group {group} keeps the log")),
             HostAction::Erased(group) => {
                 self.log(|| format!("host {id} erases group {group}"));
                 self.running(process).expect("it runs").states.remove(&group);

@@ -59,6 +59,18 @@ async fn a_group_moves_to_a_new_host_and_back() {
 }
 
 #[tokio::test]
+async fn a_move_to_the_host_of_a_witness_gives_that_host_the_data() {
+    let cluster = Hosts::new(3);
+    let hosts = cluster.start_all();
+    create(&hosts[0], [1], &[1, 2]).await;
+    add(&hosts[0], 1, 7).await;
+    counter(&hosts[0], 1).await.add_witness(NodeId(3), "any:1", soon()).await.unwrap();
+    hosts[0].move_group(GroupId(1), [NodeId(3)]).await.unwrap();
+    assert_eq!(count(&hosts[2], 1).await, 7);
+    stop_all(hosts).await;
+}
+
+#[tokio::test]
 async fn a_deleted_group_does_not_return_with_a_host_that_was_down() {
     let cluster = Hosts::new(3);
     let mut hosts = cluster.start_all();
@@ -106,7 +118,7 @@ async fn each_group_agrees_on_a_version_during_a_rolling_upgrade() {
 async fn mistakes_are_refused_with_their_cause() {
     let cluster = Hosts::new(1);
     let host = cluster.start(1);
-    create(&host, [1, 2 * RECORDERS], &[1]).await;
+    create(&host, [1], &[1]).await;
     let refusals = [
         (host.create_group(GroupId(2), []).await, "at least one host"),
         (host.create_group(GroupId(2), [NodeId(9)]).await, "no host 9"),
@@ -114,7 +126,8 @@ async fn mistakes_are_refused_with_their_cause() {
         (host.move_group(GroupId(2), [NodeId(1)]).await, "group 2 does not exist"),
         (host.delete_group(GroupId(2)).await, "group 2 does not exist"),
         (host.group::<Recorder>(GroupId(1)).await.map(drop), "Recorder"),
-        (host.group::<Recorder>(GroupId(2 * RECORDERS)).await.map(drop), "no state machine"),
+        (host.create_group(GroupId(2 * RECORDERS), [NodeId(1)]).await, "no range"),
+        (host.remove_host(NodeId(9)).await, "no host 9"),
     ];
     for (result, cause) in refusals {
         let error = result.unwrap_err().to_string();

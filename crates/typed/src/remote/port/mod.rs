@@ -99,6 +99,7 @@ pub struct Port {
     waiters: Waiters,
     /// The connections whose events wait for the budget.
     starved: VecDeque<u64>,
+    waiting: Option<output::Waiting>,
     /// The commands that wait for an agreement on versions, and until when.
     early: Vec<(Ticket, Admitted, Time)>,
     /// The addresses that the connections know.
@@ -163,6 +164,7 @@ impl Port {
             queries,
             waiters: Waiters::new(waker),
             starved,
+            waiting: None,
             early,
             addresses,
             is_announcing,

@@ -14,6 +14,8 @@ use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 #[derive(Debug)]
 pub struct Budget {
     used: AtomicUsize,
+    /// The number of ports at which queries or events wait. A host has a port for each group.
+    waiting_ports: AtomicUsize,
     bytes_max: usize,
 }
 
@@ -23,7 +25,7 @@ impl Budget {
 
     /// An unused budget.
     pub fn new(bytes_max: usize) -> Arc<Self> {
-        Arc::new(Self { used: AtomicUsize::new(0), bytes_max })
+        Arc::new(Self { used: AtomicUsize::new(0), waiting_ports: AtomicUsize::new(0), bytes_max })
     }
 
     /// A result is on its way.
@@ -46,6 +48,10 @@ impl Budget {
         self.used() >= self.bytes_max
     }
 
+    pub(super) fn has_waiting_ports(&self) -> bool {
+        self.waiting_ports.load(Relaxed) > 0
+    }
+
     pub(super) fn is_half_full(&self) -> bool {
         self.used() >= self.bytes_max / 2
     }
@@ -59,6 +65,22 @@ impl Budget {
     /// Output is written in pieces of this size, 256 KiB in a real member.
     fn piece_bytes(&self) -> usize {
         (self.bytes_max / 512).max(64)
+    }
+}
+
+/// Tells the other ports of a budget that this port waits for it, until the value is dropped.
+pub(super) struct Waiting(Arc<Budget>);
+
+impl Waiting {
+    pub(super) fn new(budget: &Arc<Budget>) -> Self {
+        budget.waiting_ports.fetch_add(1, Relaxed);
+        Self(budget.clone())
+    }
+}
+
+impl Drop for Waiting {
+    fn drop(&mut self) {
+        self.0.waiting_ports.fetch_sub(1, Relaxed);
     }
 }
 

@@ -1,6 +1,7 @@
 //! Shares the [budget](super::Budget) among the connections: whose events are sent next, and which
 //! connections end because they keep it from the others.
 
+use super::output::Waiting;
 use super::{Host, Port, delivered};
 use driftless_node::raft::Time;
 
@@ -48,14 +49,19 @@ impl Port {
         }
     }
 
+    fn waits(&self) -> bool {
+        !self.starved.is_empty() || self.queries.is_waiting()
+    }
+
     fn is_wanted(&self) -> bool {
-        let others_wait = !self.starved.is_empty() || self.queries.is_waiting();
+        let others_wait = self.waits() || self.budget.has_waiting_ports();
         self.budget.is_full() || others_wait && self.budget.is_half_full()
     }
 
     /// Ends connections that keep the budget from others: the largest first, and no more than necessary.
     /// Their clients ask again, so a slow one would never finish if its transfer ended each time.
     pub(super) fn reclaim_budget(&mut self, now: Time, host: &mut impl Host) {
+        self.waiting = None;
         let (is_full, is_wanted) = (self.budget.is_full(), self.is_wanted());
         let mut offenders = Vec::new();
         for (id, it) in &mut self.connections {
@@ -77,5 +83,6 @@ impl Port {
             host.hang_up(id);
         }
         self.share_budget(now, host);
+        self.waiting = self.waits().then(|| Waiting::new(&self.budget));
     }
 }
