@@ -1,7 +1,7 @@
 //! Part of the library: the state that the groups of one process share. All items of this package are
 //! internal, and may change in any version. Applications use `driftless::Host`.
 //!
-//! A [`HostCore`] has a [`Node`](driftless_node::Node) for each of its members. Like a node, it takes
+//! A `HostCore` has a [`Node`](driftless_node::Node) for each of its members. Like a node, it takes
 //! events and returns actions, and has no threads, sockets or clocks. So the simulator runs it too.
 //!
 //! All hosts are members of one further group, the *directory*, which records where each group has its
@@ -16,7 +16,7 @@
 //! | `core.rs` | passes events to the members, and wakes them |
 //! | `placement.rs` | starts and erases members, as the directory says |
 //! | `directory/` | the state machine of the directory |
-//! | `member/` | one member: its node, its channels, its jobs, and its duties as a leader |
+//! | `member/` | one member: its node and its actions, its channels, its jobs, and its duties as a leader |
 //! | `shared.rs` | the resources that all members use: disk space, memory and bandwidth |
 //! | `connections.rs` | the connections, and the heartbeats between hosts |
 //! | `schedule.rs` | the timers of the members, and the order in which they wake after a failure |

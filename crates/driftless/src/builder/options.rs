@@ -82,14 +82,14 @@ impl<M> Builder<M> {
     }
 
     /// Takes a snapshot after this number of entries, 1,000,000 by default. A
-    /// [large state](StateMachine::snapshot_bytes) gets fewer snapshots.
+    /// [large state](crate::machine::StateMachine::snapshot_bytes) gets fewer snapshots.
     #[must_use]
     pub fn snapshot_every_entries(self, entries: u64) -> Self {
         self.set(move |options| options.snapshot_every_entries = entries)
     }
 
     /// Takes a snapshot after entries of this total size, 256 MiB by default. A
-    /// [large state](StateMachine::snapshot_bytes) gets fewer snapshots.
+    /// [large state](crate::machine::StateMachine::snapshot_bytes) gets fewer snapshots.
     #[must_use]
     pub fn snapshot_every_bytes(self, bytes: u64) -> Self {
         self.set(move |options| options.snapshot_every_bytes = bytes)
