@@ -15,7 +15,7 @@ const HEADER_BYTES: usize = 8;
 pub(super) const REQUEST_HEADER_BYTES: usize = 5 + Origin::BYTES;
 /// The largest reply or answer.
 pub(super) const RESULT_BYTES_MAX: usize = 64 << 20;
-/// The number of a hello and of each [`Welcome`].
+/// The number of a hello and of each `Welcome`.
 pub const WELCOME: u32 = u32::MAX;
 
 /// A hello begins with these bytes, which name the protocol and its version.
