@@ -189,8 +189,10 @@ impl Peers {
             HelloRefusal::Removed => Some(StopReason::Removed),
             HelloRefusal::OlderDisk => Some(StopReason::OlderDisk { peer }),
             HelloRefusal::Incarnation => {
-                self.refused_by.insert(peer);
-                let is_unknown = match self.disk(view).origin {
+                let origin = self.disk(view).origin;
+                // Refusals from before a re-admission must not count after it.
+                self.refused_by.extend((origin != DiskOrigin::Replacement).then_some(peer));
+                let is_unknown = match origin {
                     DiskOrigin::First => true,
                     // A member with a replaced disk waits until it is re-admitted.
                     DiskOrigin::Replacement => false,
