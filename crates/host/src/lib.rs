@@ -21,12 +21,14 @@
 //! | `connections.rs` | the connections, and the heartbeats between hosts |
 //! | `schedule.rs` | the timers of the members, and the order in which they wake after a failure |
 //! | `log_port.rs`, `job.rs` | the work of the log's thread, and of the other threads |
+//! | `cleaner.rs` | frees the oldest segment of the log |
 //! | `files.rs`, `machine.rs` | the disk and the state machines, without their types |
 //!
 //! `docs/contributors/adr/0013-many-groups.md` has the reasons.
 
 #![forbid(unsafe_code)]
 
+mod cleaner;
 mod connections;
 mod core;
 mod directory;

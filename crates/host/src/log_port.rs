@@ -3,12 +3,13 @@
 //! The waiting records of all members share one write and one sync. The other tasks are done between two
 //! such writes, in portions, so that a member that reads much delays no commit for long.
 
+use crate::cleaner::Cleaner;
 use crate::directory::Slot;
 use crate::files::GroupDisk;
 use bytes::{Buf, BufMut};
 use driftless_node::codec::Entries;
 use driftless_node::internal::record_bytes;
-use driftless_node::log::internal::{Notes, Pin, SharedLog};
+use driftless_node::log::internal::{Notes, SharedLog};
 use driftless_node::log::{
     AcknowledgedState, AppendError, Identity, KnownPeer, Opened, Record, Recovered, Room,
     SnapshotMeta,
@@ -20,8 +21,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 /// The approximate maximum size of the records that share one write and one sync.
 const WRITE_BYTES_MAX: u64 = 8 << 20;
 /// The limits of one portion of the other work.
-const PORTION_TASKS: usize = 256;
-const PORTION_BYTES: usize = 1 << 20;
+pub(crate) const PORTION_TASKS: usize = 256;
+pub(crate) const PORTION_BYTES: usize = 1 << 20;
 
 /// A task for the log.
 #[derive(Debug)]
@@ -89,8 +90,7 @@ pub struct LogPort {
     due: usize,
     /// Tasks that found no space.
     postponed: Vec<LogTask>,
-    /// The members whose entries are rewritten at any size.
-    without_snapshot: BTreeSet<Slot>,
+    cleaner: Cleaner,
     has_just_written: bool,
     is_full: bool,
     /// Whether the disk was nearly full and the log oversized, in the last report.
@@ -110,7 +110,7 @@ impl LogPort {
             (slot, (recovered, peers))
         };
         let members = groups.into_iter().map(member).collect();
-        let (records, peers, removed, others, postponed, without_snapshot) = Default::default();
+        let (records, peers, removed, others, postponed, cleaner) = Default::default();
         let (due, has_just_written, is_full, reported) = Default::default();
         let port = Self {
             log,
@@ -120,7 +120,7 @@ impl LogPort {
             others,
             due,
             postponed,
-            without_snapshot,
+            cleaner,
             has_just_written,
             is_full,
             reported,
@@ -326,7 +326,7 @@ impl LogPort {
                 LogTask::Clean => cleans = true,
                 LogTask::Rewrite(slot, released) => {
                     self.log.release(slot.in_log(), released);
-                    self.without_snapshot.insert(slot);
+                    self.cleaner.without_snapshot.insert(slot);
                 }
                 LogTask::Job(slot, LogJob::Compact { snapshot, through }) => {
                     let exists = self.log.0.span(slot.in_log()).is_some();
@@ -340,7 +340,11 @@ impl LogPort {
             }
         }
         self.compact(compactions, report)?;
-        if cleans { self.clean(report) } else { Ok(()) }
+        if cleans {
+            self.cleaner.run(&mut self.log, report)?;
+            self.others.extend(report.pins.is_none().then_some(LogTask::Clean));
+        }
+        Ok(())
     }
 
     /// Returns the size of the entries that the job has read.
@@ -389,59 +393,6 @@ impl LogPort {
             }
             Err(error) => return Err(error),
         }
-        Ok(())
-    }
-
-    /// Frees segments while the log is oversized. Entries are rewritten only once no other member keeps
-    /// their segment, because the space would be wasted otherwise.
-    fn clean(&mut self, report: &mut LogReport) -> Result<(), AppendError> {
-        let (room, wants_snapshot) = self.log.0.room_and_wants_snapshot();
-        self.log.recycle()?;
-        let is_oversized = self.log.is_oversized(room.low_space || wants_snapshot);
-        let pins = if is_oversized { self.log.pins() } else { Vec::new() };
-        let without_snapshot = std::mem::take(&mut self.without_snapshot);
-        let must_release = |pin: &&Pin| {
-            pin.retains_entries || !pin.is_small && !without_snapshot.contains(&Slot(pin.group.0))
-        };
-        let mut releasing: Vec<&Pin> = pins.iter().filter(must_release).collect();
-        if releasing.is_empty() && !pins.is_empty() {
-            let (mut records, mut bytes) = (Vec::new(), 0);
-            for pin in pins.iter().take(4 * PORTION_TASKS) {
-                if let Some(record) = self.log.rewriting(pin.group) {
-                    records.push(record);
-                } else {
-                    report.stuck =
-                        report.stuck.or(without_snapshot.get(&Slot(pin.group.0)).copied());
-                    releasing.push(pin);
-                }
-                bytes += records.last().map_or(0, |record| record.entries.payload_bytes());
-                if bytes > PORTION_BYTES {
-                    break;
-                }
-            }
-            match self.log.append(&records, &Notes::default()) {
-                // Snapshots may need less space.
-                Err(AppendError::Full { .. }) => releasing = pins.iter().collect(),
-                written => {
-                    written?;
-                    for it in &records {
-                        self.log.release(it.group, Index(u64::MAX));
-                    }
-                }
-            }
-            if releasing.is_empty() {
-                self.without_snapshot = without_snapshot;
-                for it in &records {
-                    _ = self.without_snapshot.remove(&Slot(it.group.0));
-                }
-                self.others.push_back(LogTask::Clean);
-                return Ok(());
-            }
-        }
-        report.pins = Some(releasing.iter().map(|pin| (Slot(pin.group.0), pin.through)).collect());
-        // Their reports must not expire while other members take snapshots.
-        let still_pins = |slot: &Slot| pins.binary_search_by_key(&slot.0, |it| it.group.0).is_ok();
-        self.without_snapshot = without_snapshot.into_iter().filter(still_pins).collect();
         Ok(())
     }
 }

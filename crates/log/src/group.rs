@@ -65,7 +65,7 @@ pub(crate) struct Group {
     pub(crate) note: Option<(Box<[u8]>, u64)>,
     /// The node does not read the entries up to here.
     released: Index,
-    /// The size of the record that has last rewritten the entries since the base.
+    /// The size of the records that have last rewritten the entries since the base.
     pub(crate) rewritten_bytes: u64,
 }
 
@@ -94,7 +94,7 @@ impl Group {
         self.base.as_ref().map(|base| &base.meta)
     }
 
-    fn base_index(&self) -> Index {
+    pub(crate) fn base_index(&self) -> Index {
         self.base.as_ref().map_or(Index(0), |base| base.meta.last.index)
     }
 
@@ -124,6 +124,20 @@ impl Group {
     /// Whether the node may still read entries that the snapshot covers.
     pub(crate) fn retains_entries(&self) -> bool {
         self.first().max(self.released.next()) <= self.base_index()
+    }
+
+    /// Whether `other` has the base and all entries of this group. By Raft's log matching, the last one decides.
+    pub(crate) fn is_prefix_of(&self, other: &Self) -> bool {
+        let last = self.last();
+        let term = |it: &Self| it.runs.iter().find(|run| run.last >= last).map(|run| run.term);
+        self.base() == other.base() && term(self) == term(other)
+    }
+
+    /// Takes the records of `copy` instead of its own.
+    pub(crate) fn replace_with(&mut self, mut copy: Self) {
+        copy.base.iter_mut().for_each(|base| base.bytes = OnceLock::new());
+        let rewritten_bytes = copy.entry_ranges.iter().map(|it| u64::from(it.place.body_len)).sum();
+        *self = Self { note: self.note.take(), rewritten_bytes, ..copy };
     }
 
     /// The size of the newest snapshot, which `measure` finds out. 0 if there is none.

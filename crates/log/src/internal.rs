@@ -1,6 +1,7 @@
 //! The items for the other packages of Driftless. They may change in any version.
 
 pub use crate::notes::Notes;
+pub use crate::rewrite::Copier;
 pub use crate::shared::{Pin, SharedLog};
 
 use crate::snapshot::{FileName, SnapshotStore};

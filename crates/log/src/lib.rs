@@ -32,6 +32,7 @@ mod peers;
 mod reached;
 mod read;
 mod repair;
+mod rewrite;
 mod scan;
 mod segment;
 mod shared;

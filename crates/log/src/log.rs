@@ -11,6 +11,7 @@ use crate::mutation::{Mutation, on};
 use crate::notes;
 use crate::options::{Options, PAGE, whole_pages};
 use crate::reached::{REACHED, Reached};
+use crate::rewrite::COPY;
 use crate::segment::{Filling, Segment};
 use crate::space::Totals;
 use driftless_codec::internal::encode_notes;
@@ -212,7 +213,7 @@ impl<D: Disk> Log<D> {
             let Item::Record(record) = item else { continue };
             let begins = record.snapshot.as_ref().is_some_and(|meta| meta.last.index.0 == 0);
             assert!(
-                begins || self.groups.contains_key(&record.group),
+                begins || record.group == COPY || self.groups.contains_key(&record.group),
                 "a record of a group that does not exist"
             );
             self.groups.entry(record.group).or_default().draft_record(

@@ -1,13 +1,16 @@
-//! Notes about groups, which are the tables of a mark. A note removes its group from the log, or
-//! replaces a few bytes that the log keeps for the group.
+//! Notes about groups, which are the tables of a mark. A note removes its group from the log, replaces
+//! it with a copy, or replaces a few bytes that the log keeps for the group.
 
 use crate::group::Group;
+use crate::rewrite::COPY;
 use bytes::{Buf, BufMut};
 use driftless_raft::GroupId;
 use std::collections::BTreeMap;
 
 /// The length of a note that removes its group.
 const REMOVED: u32 = u32::MAX;
+/// The length of a note that replaces the records of its group with those of [`COPY`].
+const COPIED: u32 = u32::MAX - 1;
 
 /// Encoded notes: for each of them the group, a length and that many bytes.
 #[derive(Debug, Default)]
@@ -26,6 +29,11 @@ impl Notes {
         self.0.put_u64_le(group.0);
         self.0.put_u32_le(REMOVED);
     }
+
+    pub(crate) fn replace_with_copy(&mut self, group: GroupId) {
+        self.0.put_u64_le(group.0);
+        self.0.put_u32_le(COPIED);
+    }
 }
 
 /// Applies the notes of a mark in `segment`. Returns `None` if they are invalid.
@@ -38,6 +46,11 @@ pub(crate) fn apply(
         let group = GroupId(notes.try_get_u64_le().ok()?);
         match notes.try_get_u32_le().ok()? {
             REMOVED => drop(groups.remove(&group)),
+            // The segments with the copy may have been recycled.
+            COPIED => {
+                let copy = groups.remove(&COPY).unwrap_or_default();
+                groups.entry(group).or_default().replace_with(copy);
+            }
             length => {
                 let note = notes.split_off(..length as usize)?;
                 groups.entry(group).or_default().note = Some((note.into(), segment));

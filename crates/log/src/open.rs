@@ -12,6 +12,7 @@ use crate::mirrored_file;
 use crate::notes;
 use crate::options::{Options, PAGE};
 use crate::reached::{self, REACHED, Reached};
+use crate::rewrite::COPY;
 use crate::scan::{End, Found, scan, segment_ids};
 use crate::segment::{self, FILLING, Filling, segment_name};
 use crate::snapshot::{DIRECTORY, FileName};
@@ -210,7 +211,7 @@ impl<D: Disk> Log<D> {
                        missing",
             })
         };
-        self.groups.iter().map(whole).collect()
+        self.groups.iter().filter(|(id, _)| **id != COPY).map(whole).collect()
     }
 }
 

@@ -4,6 +4,7 @@ use crate::disk::{Disk, DiskFile};
 use crate::error::{Damage, ReadError};
 use crate::group::{EntryRange, Group, Place};
 use crate::log::Log;
+use crate::rewrite::COPY;
 use crate::segment::segment_name;
 use bytes::Bytes;
 use driftless_codec::Entry;
@@ -103,7 +104,7 @@ impl<D: Disk> Log<D> {
         let HeadContent::State(state) = &head.content else {
             return Err(unreadable("the kind of a record has changed since the log was opened"));
         };
-        if state.group != group {
+        if state.group != group && state.group != COPY {
             return Err(unreadable("the group of a record has changed since the log was opened"));
         }
         look(state, offset + head.head_len as u64)

@@ -10,6 +10,7 @@ use crate::error::AppendError;
 use crate::group::Group;
 use crate::log::{Item, Log};
 use crate::notes::Notes;
+use crate::rewrite::COPY;
 use driftless_raft::{GroupId, Index};
 
 /// The log may always have this many segments, unless the disk is filling up.
@@ -107,24 +108,6 @@ impl<D: Disk> SharedLog<D> {
                 retains_entries: group.retains_entries(),
             })
         };
-        self.0.groups.iter().filter_map(pin).collect()
-    }
-
-    /// The record that writes the entries of `group` again. `None` if the group retains entries, if an
-    /// entry is damaged, or if the entries exceed the usual size of the whole log.
-    pub fn rewriting(&self, group: GroupId) -> Option<Record> {
-        let bytes_max = SEGMENTS_MIN * self.0.options.segment_len();
-        let held = self.0.groups.get(&group)?;
-        let base =
-            held.base().filter(|_| !held.retains_entries() && held.has_at_most(bytes_max))?;
-        let (first, last) = (base.last.index.next(), held.last());
-        let entries = self.0.read(group, first, last, u64::MAX).ok()?;
-        (entries.last()?.position.index == last).then(|| Record {
-            group,
-            hard_state: held.hard_state,
-            truncate_from: Some(first),
-            snapshot: Some(Box::new(base.clone())),
-            entries: entries.into(),
-        })
+        self.0.groups.iter().filter(|(id, _)| **id != COPY).filter_map(pin).collect()
     }
 }

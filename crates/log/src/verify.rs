@@ -5,6 +5,7 @@ use crate::disk::Disk;
 use crate::error::OpenError;
 use crate::identity;
 use crate::open::{find_identity, load};
+use crate::rewrite::COPY;
 use crate::segment::segment_name;
 use crate::snapshot::{DIRECTORY, FileName, SnapshotReader};
 use driftless_raft::{GroupId, NodeId, Position};
@@ -83,7 +84,7 @@ fn read_log<D: Disk>(disk: &D, report: &mut VerifyReport) -> Result<(), OpenErro
         offset: loaded.end.offset,
         is_torn: loaded.end.torn,
     });
-    for (id, group) in &loaded.groups {
+    for (id, group) in loaded.groups.iter().filter(|(id, _)| **id != COPY) {
         match group.recovered(*id) {
             Some(group) => report.groups.push(group),
             None => report.problems.push(format!(

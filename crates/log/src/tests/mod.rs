@@ -10,4 +10,5 @@ mod full_disk;
 mod lying_disk;
 mod model;
 mod recycling;
+mod rewriting;
 mod snapshots;

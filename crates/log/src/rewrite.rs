@@ -1,0 +1,135 @@
+//! Writes the entries of a group again at the end of the log, so that their segments can be recycled.
+//!
+//! Few entries need one record. Many are written in portions, so that other groups commit in between. The
+//! portions belong to the group [`COPY`], and a note with the last one puts that in the place of the original.
+
+use crate::api::Record;
+use crate::disk::Disk;
+use crate::error::{AppendError, ReadError};
+use crate::group::{EntryRange, Group};
+use crate::notes::Notes;
+use crate::shared::SharedLog;
+use driftless_raft::{GroupId, Index};
+use std::collections::BTreeMap;
+
+/// The group that collects the portions.
+pub(crate) const COPY: GroupId = GroupId(u64::MAX - 1);
+const PORTION_BYTES_MAX: u64 = 1 << 20;
+/// Reading a record takes at least as long as copying this many bytes.
+const RECORD_BYTES_MIN: u64 = 512;
+
+/// Rewrites the entries of one group at a time in portions.
+#[derive(Debug, Default)]
+pub struct Copier {
+    /// The group, and its last entry at the time of the previous portion.
+    original: Option<(GroupId, Index)>,
+    /// The entries at which a copy has failed. Another attempt would only use up the disk.
+    unreadable: BTreeMap<GroupId, Index>,
+    /// Whether the last call of [`Copier::proceed`] has found the disk full.
+    is_full: bool,
+}
+
+impl Copier {
+    /// Begins to copy `group`, unless its entries cannot be read or the disk lacks the space for all.
+    pub fn begin<D: Disk>(&mut self, SharedLog(log): &SharedLog<D>, group: GroupId) -> bool {
+        self.unreadable.retain(|group, at| {
+            let error = log.read(*group, *at, *at, 0).err();
+            error.is_some_and(|it| {
+                !matches!(it, ReadError::Compacted { .. } | ReadError::Beyond { .. })
+            })
+        });
+        let Some(held) = log.groups.get(&group) else { return false };
+        // The log keeps as much space free for the next snapshot as it writes.
+        let bytes = 2 * held.entry_ranges_from(Index(0)).map(size).sum::<u64>();
+        let fits = !self.is_full && bytes <= log.room_bytes();
+        let begins =
+            fits && !self.unreadable.contains_key(&group) && !log.groups.contains_key(&COPY);
+        self.original = begins.then(|| (group, held.last()));
+        begins
+    }
+
+    /// Writes the next portion, and returns true. Otherwise it removes a copy that cannot be completed.
+    pub fn proceed<D: Disk>(&mut self, log: &mut SharedLog<D>) -> Result<bool, AppendError> {
+        let written = self.write_portion(log);
+        self.is_full = written.is_err();
+        match written {
+            Ok(true) => return Ok(true),
+            Ok(false) | Err(AppendError::Full { .. }) => self.original = None,
+            Err(error) => return Err(error),
+        }
+        let mut notes = Notes::default();
+        if log.0.groups.contains_key(&COPY) {
+            notes.remove(COPY);
+        }
+        match log.append(&[], &notes) {
+            Ok(()) | Err(AppendError::Full { .. }) => Ok(false),
+            Err(error) => Err(error),
+        }
+    }
+
+    fn write_portion<D: Disk>(&mut self, log: &mut SharedLog<D>) -> Result<bool, AppendError> {
+        let Some((group, seen)) = self.original else { return Ok(false) };
+        let (held, copy) = (log.0.groups.get(&group), log.0.groups.get(&COPY));
+        let is_valid = |held: &&Group| copy.is_none_or(|copy| copy.is_prefix_of(held));
+        let Some(held) = held.filter(|it| !it.retains_entries()).filter(is_valid) else {
+            return Ok(false);
+        };
+        let (first, last) = (copy.map_or(held.base_index(), Group::last).next(), held.last());
+        // It also copies as many records as the group has got meanwhile, so that it comes to an end.
+        let until = log.end_of_portion(held, first, held.entry_ranges_from(seen.next()).count());
+        let read =
+            if first > last { Ok(Vec::new()) } else { log.0.read(group, first, until, u64::MAX) };
+        let Ok(entries) = read else {
+            self.unreadable.insert(group, first);
+            return Ok(false);
+        };
+        let (is_last, mut notes) =
+            (entries.last().is_none_or(|it| it.position.index == last), Notes::default());
+        if is_last {
+            notes.replace_with_copy(group);
+        }
+        let record = Record {
+            group: COPY,
+            hard_state: held.hard_state,
+            truncate_from: None,
+            snapshot: held.base().filter(|_| copy.is_none()).cloned().map(Box::new),
+            entries: entries.into(),
+        };
+        self.original = (!is_last).then_some((group, last));
+        log.append(&[record], &notes).map(|()| true)
+    }
+}
+
+impl<D: Disk> SharedLog<D> {
+    /// The record that writes the entries of `group` again. `None` if the group retains entries, if an
+    /// entry is damaged, or if they exceed one portion.
+    pub fn rewriting(&self, group: GroupId) -> Option<Record> {
+        let held = self.0.groups.get(&group)?;
+        let (first, last) = (held.base_index().next(), held.last());
+        if held.retains_entries() || self.end_of_portion(held, first, 0) < last {
+            return None;
+        }
+        let entries = self.0.read(group, first, last, u64::MAX).ok()?;
+        (entries.last()?.position.index == last).then(|| Record {
+            group,
+            hard_state: held.hard_state,
+            truncate_from: Some(first),
+            snapshot: held.base().cloned().map(Box::new),
+            entries: entries.into(),
+        })
+    }
+
+    /// The last entry of the portion that begins at `first`, and has `further` records beyond the usual size.
+    fn end_of_portion(&self, held: &Group, first: Index, further: usize) -> Index {
+        let (bytes_max, mut bytes) = ((self.0.options.segment_len() / 8).min(PORTION_BYTES_MAX), 0);
+        let mut beyond = held.entry_ranges_from(first).skip_while(|range| {
+            bytes += size(range).max(RECORD_BYTES_MIN);
+            bytes < bytes_max
+        });
+        beyond.nth(further).map_or(held.last(), |range| range.last)
+    }
+}
+
+fn size(range: &EntryRange) -> u64 {
+    u64::from(range.place.head_len) + u64::from(range.place.body_len)
+}

@@ -1,0 +1,107 @@
+//! Entries that are written again in portions, between the records of their own group and of others.
+
+use super::basics::{GROUP, create, entry, identity, members, open, options, record};
+use super::model::{GROUPS, Model, Step, random_step, read_all};
+use crate::internal::{Copier, SharedLog};
+use crate::memory::{MemoryDisk, SplitMix64};
+use crate::{AppendError, Log};
+use driftless_raft::Index;
+
+/// Does one step towards a log without its oldest segment.
+fn clean(copier: &mut Copier, log: &mut SharedLog<MemoryDisk>) -> Result<(), AppendError> {
+    if !copier.proceed(log)? {
+        log.recycle()?;
+        if let Some(pin) = log.pins().first() {
+            log.release(pin.group, Index(u64::MAX));
+            copier.begin(log, pin.group);
+        }
+    }
+    Ok(())
+}
+
+fn has_snapshot(step: &Step) -> bool {
+    match step {
+        Step::Append(records) => records.iter().any(|record| record.snapshot.is_some()),
+        step => matches!(step, Step::Compact { .. }),
+    }
+}
+
+#[test]
+fn rewriting_changes_no_content_whenever_the_power_fails() {
+    for seed in 0..40 {
+        let (disk, mut random, mut model) =
+            (MemoryDisk::new(), SplitMix64::new(seed), Model::new());
+        let groups = GROUPS.map(|group| (group, members()));
+        let mut opened = Log::create(disk.clone(), &identity(), &groups, options()).unwrap();
+        for _ in 0..20 {
+            let (mut log, mut copier) = (SharedLog(opened.log), Copier::default());
+            disk.power_cut_after(random.below(400));
+            let allowed = loop {
+                let step = random_step(&mut random, &model);
+                if has_snapshot(&step) && random.chance(50 + seed) {
+                    continue;
+                }
+                let mut outcomes = step.outcomes(&model);
+                if step.run(&mut log.0).is_err() {
+                    break outcomes;
+                }
+                model = outcomes.pop().unwrap();
+                if (0..random.below(3)).try_for_each(|_| clean(&mut copier, &mut log)).is_err() {
+                    break vec![model];
+                }
+            };
+            disk.crash(random.next_u64());
+            opened = open(&disk);
+            model = Model::of(&opened);
+            assert!(allowed.contains(&model), "seed {seed}");
+        }
+        assert!(opened.log.first_segment > 5, "seed {seed}: nothing was recycled");
+    }
+}
+
+/// A log with 200 entries of 1,000 bytes, each in a record of its own.
+fn long_log(disk: &MemoryDisk) -> SharedLog<MemoryDisk> {
+    let mut log = create(disk);
+    for index in 1..=200 {
+        log.append(&[record(1, index..=index, 1_000)]).unwrap();
+    }
+    SharedLog(log)
+}
+
+#[test]
+fn a_group_is_rewritten_in_small_portions_also_while_it_grows_faster_than_that() {
+    let disk = MemoryDisk::new();
+    let (mut log, mut copier, mut last) = (long_log(&disk), Copier::default(), 200);
+    let newest = log.0.active().id;
+    assert!(log.rewriting(GROUP).is_none() && copier.begin(&log, GROUP));
+    while copier.proceed(&mut log).unwrap() {
+        assert!(log.0.places.iter().all(|place| place.body_len < 10_000), "{:?}", log.0.places);
+        assert!(last < 1_000, "the copy does not end");
+        for index in last + 1..=last + 5 {
+            log.0.append(&[record(1, index..=index, 1_000)]).unwrap();
+        }
+        last += 5;
+    }
+    log.recycle().unwrap();
+    assert!(log.0.first_segment >= newest);
+    let expected: Vec<_> = (1..=last).map(|index| entry(1, index, 1_000)).collect();
+    assert_eq!(read_all(&open(&disk).log, GROUP, Index(1), Index(last)), expected);
+}
+
+#[test]
+fn a_copy_that_cannot_succeed_does_not_use_up_the_disk() {
+    let disk = MemoryDisk::new();
+    let (mut log, mut copier) = (long_log(&disk), Copier::default());
+    disk.limit_bytes(Some(disk.used_bytes() + 100_000));
+    assert!(!copier.begin(&log, GROUP));
+    disk.limit_bytes(None);
+
+    let place = log.0.groups[&GROUP].entry_ranges_from(Index(100)).next().unwrap().place;
+    let name = crate::segment::segment_name(place.segment);
+    let flip = || disk.flip_byte(&name, place.offset + u64::from(place.head_len), 1);
+    assert!(flip() && copier.begin(&log, GROUP));
+    while copier.proceed(&mut log).unwrap() {}
+    assert_eq!(log.0.groups.len(), 1);
+    assert!(!copier.begin(&log, GROUP));
+    assert!(flip() && copier.begin(&log, GROUP));
+}
