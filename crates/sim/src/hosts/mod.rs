@@ -3,6 +3,7 @@
 //! The shared code of `driftless-host` runs unmodified, with the real log on disks in memory. Each group
 //! has the invariants of a single cluster, and its history must be linearizable.
 
+mod actions;
 mod checks;
 mod clients;
 mod faults;
