@@ -152,7 +152,7 @@ impl Host {
             return Err(GroupError::Invalid(text));
         }
         self.check_hosts(&hosts).await?;
-        self.change(group, &Command::Create(group, hosts)).await
+        self.change(group, &hosts, &Command::Create(group, hosts.clone())).await
     }
 
     /// Makes `hosts` the voters of a group, and removes all of its other members. The group serves
@@ -169,7 +169,7 @@ impl Host {
         let hosts: BTreeSet<NodeId> = hosts.into_iter().collect();
         let deadline = self.timeout.map(|timeout| Instant::now() + timeout);
         self.check_hosts(&hosts).await?;
-        self.change(group, &Command::Move(group, hosts.clone())).await?;
+        self.change(group, &hosts, &Command::Move(group, hosts.clone())).await?;
         let target = move |state: &State| Some(state.group(group).ok()?.moving.as_ref()?.1.clone());
         let wanted = hosts.clone();
         self.wait_until(deadline, move |_, state| target(state).is_none_or(|to| to != wanted))
@@ -189,7 +189,7 @@ impl Host {
     /// Deletes a group with its data, on a host that is down at its next start. Its handles end as
     /// [removed](NodeFailure::is_removal), and its ID cannot be used again.
     pub async fn delete_group(&self, group: GroupId) -> Result<(), GroupError> {
-        self.change(group, &Command::Delete(group)).await
+        self.change(group, &BTreeSet::new(), &Command::Delete(group)).await
     }
 
     /// The handle of this host's member of a group. `M` is its state machine, such as `Typed<Counter>`.
@@ -220,19 +220,30 @@ impl Host {
     }
 
     /// Removes a host, once all groups have left it. It stops, and its ID cannot be used again.
+    ///
+    /// After a [`GroupError::Request`] the host may already refuse new groups, so repeat the call.
     pub async fn remove_host(&self, host: NodeId) -> Result<(), GroupError> {
-        if let Some((group, _)) =
-            self.groups().await?.iter().find(|(_, hosts)| hosts.contains(&host))
-        {
-            let text =
-                format!("host {host} has a member of group {}: move its groups first", group.0);
+        let deadline = self.directory.deadline();
+        self.directory.read_barrier(deadline).await?;
+        if self.hosts().removed.contains(&host) {
+            return Ok(());
+        }
+        self.check_hosts(&[host].into()).await?;
+        if self.hosts().members.len() == 1 {
+            return Err(GroupError::Invalid(format!(
+                "host {host} is the only host: stop it instead"
+            )));
+        }
+        let applied = self.directory.propose(Command::Retire(host).encode(), deadline).await?;
+        if Reply::decode(&applied.reply) != Reply::Done {
+            let group =
+                self.read(|state| Some(state.groups().find(|it| it.1.on(host).is_some())?.0));
+            let group =
+                group.map_or_else(|| "a group".into(), |group| format!("group {}", group.0));
+            let text = format!("host {host} has a member of {group}: move its groups first");
             return Err(GroupError::Invalid(text));
         }
-        if !self.hosts().removed.contains(&host) {
-            self.check_hosts(&[host].into()).await?;
-            self.directory.remove(host, self.directory.deadline()).await?;
-        }
-        Ok(())
+        Ok(self.directory.remove(host, deadline).await.map(drop)?)
     }
 
     /// A clone whose calls, and those of the handles that it returns, give up after `timeout`. The
@@ -323,10 +334,23 @@ impl Host {
         }
     }
 
-    async fn change(&self, group: GroupId, command: &Command) -> Result<(), GroupError> {
+    /// Proposes `command`, which places `group` on `hosts`.
+    async fn change(
+        &self,
+        group: GroupId,
+        hosts: &BTreeSet<NodeId>,
+        command: &Command,
+    ) -> Result<(), GroupError> {
         let applied = self.directory.propose(command.encode(), self.directory.deadline()).await?;
         match Reply::decode(&applied.reply) {
             Reply::Done => self.spread(applied.position.index).await,
+            Reply::Retired => {
+                let retired: Vec<_> =
+                    self.read(|it| it.retired().intersection(hosts).copied().collect());
+                let text =
+                    format!("`remove_host` was called for host {}: choose another", list(&retired));
+                Err(GroupError::Invalid(text))
+            }
             reply => Err(refusal(group, reply)),
         }
     }
@@ -384,7 +408,7 @@ fn refusal(group: GroupId, reply: Reply) -> GroupError {
     match reply {
         Reply::Exists => GroupError::Exists(group),
         Reply::Deleted => GroupError::Deleted(group),
-        Reply::Unknown | Reply::Done => GroupError::Unknown(group),
+        Reply::Unknown | Reply::Done | Reply::Retired => GroupError::Unknown(group),
     }
 }
 

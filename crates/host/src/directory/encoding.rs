@@ -7,7 +7,8 @@ use driftless_node::machine::RestoreError;
 use driftless_node::raft::{GroupId, NodeId};
 
 const FORMAT: u32 = 1;
-const REPLIES: [Reply; 4] = [Reply::Done, Reply::Exists, Reply::Deleted, Reply::Unknown];
+const REPLIES: [Reply; 5] =
+    [Reply::Done, Reply::Exists, Reply::Deleted, Reply::Unknown, Reply::Retired];
 
 impl Command {
     /// The bytes to propose: the kind, the ID of the group or host, and the other fields.
@@ -32,6 +33,7 @@ impl Command {
             Self::Moved(group, number) => begin(5, &[group.0, *number]),
             Self::Place(group, member) => begin(6, &[group.0, member.0]),
             Self::Remove(group, member) => begin(7, &[group.0, member.0]),
+            Self::Retire(host) => begin(8, &[host.0]),
         }
         out.freeze()
     }
@@ -51,6 +53,7 @@ impl Command {
             5 => Self::Moved(GroupId(id), reader.u64("the move")?),
             6 => Self::Place(GroupId(id), NodeId(reader.u64("the member")?)),
             7 => Self::Remove(GroupId(id), NodeId(reader.u64("the member")?)),
+            8 => Self::Retire(NodeId(id)),
             _ => return Err(DecodeError::Invalid { what: "the kind", value: kind.into() }),
         };
         reader.end().map(|()| command)
@@ -58,7 +61,7 @@ impl Command {
 
     pub(super) fn group(&self) -> Option<GroupId> {
         match *self {
-            Self::Register { .. } => None,
+            Self::Register { .. } | Self::Retire(_) => None,
             Self::Create(group, _)
             | Self::Delete(group)
             | Self::Move(group, _)
@@ -71,7 +74,7 @@ impl Command {
 
 impl Reply {
     pub(super) fn encode(self) -> Bytes {
-        Bytes::from_static(&[0, 1, 2, 3]).slice(self as usize..=self as usize)
+        Bytes::from_static(&[0, 1, 2, 3, 4]).slice(self as usize..=self as usize)
     }
 
     /// Decodes the reply of the state machine.
@@ -93,6 +96,7 @@ impl State {
             }
             put_bytes(&mut out, client_address.as_bytes());
         }
+        put_ids(&mut out, self.retired.iter());
         out.put_u32_le(self.deleted.len() as u32);
         self.deleted.iter().for_each(|group| out.put_u64_le(group.0));
         for (id, GroupRecord { initial_members, placed, removed, moving }) in &self.groups {
@@ -130,6 +134,7 @@ impl State {
             let client_address = reader.address("an address")?;
             state.hosts.insert(NodeId(id), HostRecord { incarnation, disk, client_address });
         }
+        state.retired = ids(reader)?;
         state.deleted = ids::<Vec<_>>(reader)?.into_iter().map(|id| GroupId(id.0)).collect();
         while reader.remaining() > 0 {
             let id = GroupId(reader.u64("a group")?);

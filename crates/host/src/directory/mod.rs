@@ -66,6 +66,8 @@ pub enum Command {
     Place(GroupId, NodeId),
     /// The group has removed this member.
     Remove(GroupId, NodeId),
+    /// A host without members is about to be removed. No group is created on it or moved to it any more.
+    Retire(NodeId),
 }
 
 /// The reply to a [`Command`].
@@ -73,12 +75,14 @@ pub enum Command {
 pub enum Reply {
     /// The command is in effect.
     Done,
-    /// The group was created before, on other hosts.
+    /// The group was created before on other hosts, or the host to retire has a member.
     Exists,
     /// The group was deleted.
     Deleted,
     /// The group was never created, or the command is invalid.
     Unknown,
+    /// One of the hosts has retired.
+    Retired,
 }
 
 /// The replicated state.
@@ -87,6 +91,7 @@ pub struct State {
     hosts: BTreeMap<NodeId, HostRecord>,
     groups: BTreeMap<GroupId, GroupRecord>,
     deleted: BTreeSet<GroupId>,
+    retired: BTreeSet<NodeId>,
     /// The number of slots and moves so far.
     issued: u64,
 }
@@ -143,6 +148,11 @@ impl State {
         self.groups.iter().map(|(id, record)| (*id, record))
     }
 
+    /// The hosts that get no further groups.
+    pub fn retired(&self) -> &BTreeSet<NodeId> {
+        &self.retired
+    }
+
     /// The address of a host for clients, if it has one.
     pub fn client_address(&self, host: NodeId) -> Option<&str> {
         self.hosts.get(&host).map(|it| &*it.client_address).filter(|it| !it.is_empty())
@@ -172,6 +182,9 @@ impl State {
             Command::Create(id, hosts) => match self.group(id) {
                 Ok(group) if group.initial_members.iter().eq(&hosts) => {}
                 Ok(_) => return Err(Reply::Exists),
+                Err(Reply::Unknown) if !self.retired.is_disjoint(&hosts) => {
+                    return Err(Reply::Retired);
+                }
                 Err(Reply::Unknown) if id != DIRECTORY && !hosts.is_empty() => {
                     let initial_members = hosts.iter().copied().collect();
                     self.groups
@@ -188,6 +201,9 @@ impl State {
                 }
                 self.groups.remove(&id);
                 self.deleted.insert(id);
+            }
+            Command::Move(_, hosts) if !self.retired.is_disjoint(&hosts) => {
+                return Err(Reply::Retired);
             }
             Command::Move(id, hosts) => {
                 self.issued += 1;
@@ -213,6 +229,10 @@ impl State {
                 }
                 self.place_for_move(id);
             }
+            Command::Retire(host) if self.groups.values().any(|it| it.on(host).is_some()) => {
+                return Err(Reply::Exists);
+            }
+            Command::Retire(host) => _ = self.retired.insert(host),
         }
         Ok(())
     }

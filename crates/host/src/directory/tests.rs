@@ -11,7 +11,8 @@ fn command(random: u64) -> Command {
     let hosts = (1..=4).filter(|id| random >> 32 >> id & 1 == 1).map(NodeId).collect();
     match random % 32 {
         0 => Command::Delete(group),
-        1..4 => Command::Register { host, incarnation: random >> 62, client_address: "a:1".into() },
+        1 => Command::Retire(host),
+        2..4 => Command::Register { host, incarnation: random >> 62, client_address: "a:1".into() },
         4..10 => Command::Create(group, hosts),
         10..16 => Command::Move(group, hosts),
         16..20 => Command::Moved(group, (random >> 40) % 50),
@@ -50,6 +51,21 @@ fn a_member_that_is_gone_never_returns_and_no_slot_is_used_twice() {
         }
         assert!(!gone.is_empty());
     }
+}
+
+#[test]
+fn no_group_is_created_on_a_retired_host_or_moved_there() {
+    let mut refusals = 0;
+    for seed in 0..50 {
+        let mut state = State::default();
+        let commands = (0..200).map(|step| command(mix(seed << 32 | step)));
+        for command in commands.filter(|it| !matches!(it, Command::Place(..))) {
+            refusals += u64::from(state.apply(command) == Err(Reply::Retired));
+            let mut members = state.groups().flat_map(|(_, record)| &record.placed);
+            assert!(members.all(|it| !state.retired.contains(&host_of(it.member))), "seed {seed}");
+        }
+    }
+    assert!(refusals > 0);
 }
 
 #[test]

@@ -54,8 +54,28 @@ async fn a_group_moves_to_a_new_host_and_back() {
     assert_eq!(add(&first, 5, 1).await, 9);
     first.remove_host(NodeId(2)).await.unwrap();
     assert!(second.wait().await.unwrap_err().is_removal());
+    first.remove_host(NodeId(2)).await.unwrap();
     assert_eq!(add(&first, 5, 1).await, 10);
+    first.delete_group(GroupId(5)).await.unwrap();
+    assert!(first.remove_host(NodeId(1)).await.unwrap_err().to_string().contains("only host"));
+    create(&first, [6], &[1]).await;
     first.stop().await;
+}
+
+#[tokio::test]
+async fn a_host_either_is_removed_or_gets_a_group() {
+    let cluster = Hosts::new(3);
+    let hosts = cluster.start_all();
+    create(&hosts[0], [0], &[1, 2, 3]).await;
+    hosts[0].delete_group(GroupId(0)).await.unwrap();
+    let (removed, created) = tokio::join!(
+        hosts[0].remove_host(NodeId(3)),
+        hosts[0].create_group(GroupId(1), [NodeId(3)])
+    );
+    assert_ne!(removed.is_ok(), created.is_ok(), "{removed:?}, {created:?}");
+    let error = removed.and(created).unwrap_err().to_string();
+    assert!(error.contains("host 3"), "{error}");
+    stop_all(hosts).await;
 }
 
 #[tokio::test]
