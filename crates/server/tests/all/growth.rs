@@ -360,8 +360,9 @@ async fn connections(count: usize) {
         }
     })
     .await;
-    measure("a put beside idle connections", 20, async {
-        for _ in 0..20 {
+    // Enough of them that work which is done only once does not decide.
+    measure("a put beside idle connections", 200, async {
+        for _ in 0..200 {
             clients[0].put(put_request("k", "v")).await.unwrap();
         }
     })
