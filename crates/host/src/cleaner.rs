@@ -14,6 +14,8 @@ use std::collections::BTreeSet;
 pub(crate) struct Cleaner {
     /// The members whose entries are rewritten at any size.
     pub(crate) without_snapshot: BTreeSet<Slot>,
+    /// The size of the records that the members have written since the last run.
+    pub(crate) written_bytes: u64,
     copier: Copier,
 }
 
@@ -24,7 +26,7 @@ impl Cleaner {
         log: &mut SharedLog<GroupDisk>,
         report: &mut LogReport,
     ) -> Result<(), AppendError> {
-        if self.copier.proceed(log)? {
+        if self.copier.proceed(log, std::mem::take(&mut self.written_bytes))? {
             return Ok(());
         }
         let (room, wants_snapshot) = log.0.room_and_wants_snapshot();

@@ -88,6 +88,8 @@ pub struct LogPort {
     others: VecDeque<LogTask>,
     /// How many of `others` came before all waiting records, or before those that found no space.
     due: usize,
+    /// After this many records, that many further tasks are due, even if more records wait by then.
+    next_due: (usize, usize),
     /// Tasks that found no space.
     postponed: Vec<LogTask>,
     cleaner: Cleaner,
@@ -111,7 +113,7 @@ impl LogPort {
         };
         let members = groups.into_iter().map(member).collect();
         let (records, peers, removed, others, postponed, cleaner) = Default::default();
-        let (due, has_just_written, is_full, reported) = Default::default();
+        let (due, next_due, has_just_written, is_full, reported) = Default::default();
         let port = Self {
             log,
             records,
@@ -119,6 +121,7 @@ impl LogPort {
             removed,
             others,
             due,
+            next_due,
             postponed,
             cleaner,
             has_just_written,
@@ -235,18 +238,28 @@ impl LogPort {
             fits
         };
         let count = self.records.iter().take_while(fits).count();
+        if self.next_due.0 == 0 {
+            self.next_due = (self.records.len(), self.others.len() - self.due);
+        }
         let batch: Vec<_> = self.records.drain(..count).collect();
-        // A note must not precede the record that creates its member.
-        let unwritten = self.write_batch(batch, self.records.is_empty(), report)?;
+        let unwritten = self.write_batch(batch, self.can_write_notes(), report)?;
         self.is_full = unwritten.is_some();
         if let Some(mut waiting) = unwritten {
             waiting.extend(self.records.drain(..));
             self.write_what_fits(waiting, report)?;
         }
+        self.next_due.0 = self.next_due.0.saturating_sub(count);
         if self.is_full || self.records.is_empty() {
-            self.due = self.others.len();
+            (self.due, self.next_due) = (self.others.len(), (0, 0));
+        } else if self.next_due.0 == 0 {
+            self.due += self.next_due.1;
         }
         Ok(())
+    }
+
+    /// A note must not precede the record that creates its member.
+    fn can_write_notes(&self) -> bool {
+        self.records.iter().all(|(ticket, _)| ticket.is_some())
     }
 
     /// Writes all of `batch`, or returns it because the disk is full.
@@ -275,7 +288,9 @@ impl LogPort {
         }
         for (ticket, record) in tickets.into_iter().zip(&records) {
             let Some(ticket) = ticket else { continue };
-            report.settled_bytes += record_bytes(record);
+            let bytes = record_bytes(record);
+            report.settled_bytes += bytes;
+            self.cleaner.written_bytes += bytes;
             let done = (Slot(record.group.0), LogDone::Appended { ticket, room: Room::default() });
             match report.done.last_mut() {
                 Some(last) if last.0 == done.0 => *last = done,
@@ -310,7 +325,7 @@ impl LogPort {
             blocked.extend(unwritten.is_some().then_some(group));
             self.records.extend(unwritten.into_iter().flatten());
         }
-        if self.records.iter().all(|(ticket, _)| ticket.is_some()) {
+        if self.can_write_notes() {
             self.write_batch(Vec::new(), true, report)?;
         }
         self.is_full = self.has_writes();

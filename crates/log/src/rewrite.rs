@@ -21,8 +21,7 @@ const RECORD_BYTES_MIN: u64 = 512;
 /// Rewrites the entries of one group at a time in portions.
 #[derive(Debug, Default)]
 pub struct Copier {
-    /// The group, and its last entry at the time of the previous portion.
-    original: Option<(GroupId, Index)>,
+    original: Option<GroupId>,
     /// The entries at which a copy has failed. Another attempt would only use up the disk.
     unreadable: BTreeMap<GroupId, Index>,
     /// Whether the last call of [`Copier::proceed`] has found the disk full.
@@ -44,13 +43,21 @@ impl Copier {
         let fits = !self.is_full && bytes <= log.room_bytes();
         let begins =
             fits && !self.unreadable.contains_key(&group) && !log.groups.contains_key(&COPY);
-        self.original = begins.then(|| (group, held.last()));
+        self.original = begins.then_some(group);
         begins
     }
 
     /// Writes the next portion, and returns true. Otherwise it removes a copy that cannot be completed.
-    pub fn proceed<D: Disk>(&mut self, log: &mut SharedLog<D>) -> Result<bool, AppendError> {
-        let written = self.write_portion(log);
+    ///
+    /// The portion grows by `written_bytes`, the size of all records since the previous one. So the copy ends
+    /// even if its own group writes them, and other groups add less to the log meanwhile than the copy does.
+    pub fn proceed<D: Disk>(
+        &mut self,
+        log: &mut SharedLog<D>,
+        written_bytes: u64,
+    ) -> Result<bool, AppendError> {
+        let bytes = log.portion_bytes() + written_bytes.min(log.0.options.segment_len());
+        let written = self.write_portion(log, bytes);
         self.is_full = written.is_err();
         match written {
             Ok(true) => return Ok(true),
@@ -67,18 +74,22 @@ impl Copier {
         }
     }
 
-    fn write_portion<D: Disk>(&mut self, log: &mut SharedLog<D>) -> Result<bool, AppendError> {
-        let Some((group, seen)) = self.original else { return Ok(false) };
+    fn write_portion<D: Disk>(
+        &mut self,
+        log: &mut SharedLog<D>,
+        bytes: u64,
+    ) -> Result<bool, AppendError> {
+        let Some(group) = self.original else { return Ok(false) };
         let (held, copy) = (log.0.groups.get(&group), log.0.groups.get(&COPY));
         let is_valid = |held: &&Group| copy.is_none_or(|copy| copy.is_prefix_of(held));
         let Some(held) = held.filter(|it| !it.retains_entries()).filter(is_valid) else {
             return Ok(false);
         };
         let (first, last) = (copy.map_or(held.base_index(), Group::last).next(), held.last());
-        // It also copies as many records as the group has got meanwhile, so that it comes to an end.
-        let until = log.end_of_portion(held, first, held.entry_ranges_from(seen.next()).count());
+        // A part of the first record may have been copied already.
+        let until = exceeds_at(held.entry_ranges_from(first).skip(1), bytes).unwrap_or(last);
         let read =
-            if first > last { Ok(Vec::new()) } else { log.0.read(group, first, until, u64::MAX) };
+            if first > last { Ok(Vec::new()) } else { log.0.read(group, first, until, bytes) };
         let Ok(entries) = read else {
             self.unreadable.insert(group, first);
             return Ok(false);
@@ -95,7 +106,7 @@ impl Copier {
             snapshot: held.base().filter(|_| copy.is_none()).cloned().map(Box::new),
             entries: entries.into(),
         };
-        self.original = (!is_last).then_some((group, last));
+        self.original = (!is_last).then_some(group);
         log.append(&[record], &notes).map(|()| true)
     }
 }
@@ -106,7 +117,8 @@ impl<D: Disk> SharedLog<D> {
     pub fn rewriting(&self, group: GroupId) -> Option<Record> {
         let held = self.0.groups.get(&group)?;
         let (first, last) = (held.base_index().next(), held.last());
-        if held.retains_entries() || self.end_of_portion(held, first, 0) < last {
+        let is_large = exceeds_at(held.entry_ranges_from(first), self.portion_bytes()).is_some();
+        if held.retains_entries() || is_large {
             return None;
         }
         let entries = self.0.read(group, first, last, u64::MAX).ok()?;
@@ -119,15 +131,22 @@ impl<D: Disk> SharedLog<D> {
         })
     }
 
-    /// The last entry of the portion that begins at `first`, and has `further` records beyond the usual size.
-    fn end_of_portion(&self, held: &Group, first: Index, further: usize) -> Index {
-        let (bytes_max, mut bytes) = ((self.0.options.segment_len() / 8).min(PORTION_BYTES_MAX), 0);
-        let mut beyond = held.entry_ranges_from(first).skip_while(|range| {
-            bytes += size(range).max(RECORD_BYTES_MIN);
-            bytes < bytes_max
-        });
-        beyond.nth(further).map_or(held.last(), |range| range.last)
+    fn portion_bytes(&self) -> u64 {
+        (self.0.options.segment_len() / 8).min(PORTION_BYTES_MAX)
     }
+}
+
+/// The last entry of the record with which `ranges` exceed `bytes_max`, if they do.
+fn exceeds_at<'a>(
+    mut ranges: impl Iterator<Item = &'a EntryRange>,
+    bytes_max: u64,
+) -> Option<Index> {
+    let mut bytes = 0;
+    let exceeds = |range: &&EntryRange| {
+        bytes += size(range).max(RECORD_BYTES_MIN);
+        bytes > bytes_max
+    };
+    ranges.find(exceeds).map(|range| range.last)
 }
 
 fn size(range: &EntryRange) -> u64 {

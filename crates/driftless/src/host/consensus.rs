@@ -319,8 +319,9 @@ impl HostConsensus {
                 self.threads.files.0.submit([Box::new(free) as Work]);
             }
             HostAction::KeepsLog(group) => log::warn!(
-                "the log cannot be freed, because the member of group {} takes no snapshot: fix its \
-                 state machine, or move or delete the group",
+                "the log cannot be freed, because the member of group {} takes no snapshot, and its \
+                 entries are damaged or too large for the free disk space: fix its state machine, or move or \
+                 delete the group",
                 group.0
             ),
             HostAction::Serving(own, all) => {

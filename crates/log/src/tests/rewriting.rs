@@ -9,7 +9,7 @@ use driftless_raft::Index;
 
 /// Does one step towards a log without its oldest segment.
 fn clean(copier: &mut Copier, log: &mut SharedLog<MemoryDisk>) -> Result<(), AppendError> {
-    if !copier.proceed(log)? {
+    if !copier.proceed(log, 0)? {
         log.recycle()?;
         if let Some(pin) = log.pins().first() {
             log.release(pin.group, Index(u64::MAX));
@@ -69,23 +69,26 @@ fn long_log(disk: &MemoryDisk) -> SharedLog<MemoryDisk> {
 }
 
 #[test]
-fn a_group_is_rewritten_in_small_portions_also_while_it_grows_faster_than_that() {
+fn a_growing_group_is_rewritten_in_small_portions_each_time() {
     let disk = MemoryDisk::new();
-    let (mut log, mut copier, mut last) = (long_log(&disk), Copier::default(), 200);
-    let newest = log.0.active().id;
-    assert!(log.rewriting(GROUP).is_none() && copier.begin(&log, GROUP));
-    while copier.proceed(&mut log).unwrap() {
-        assert!(log.0.places.iter().all(|place| place.body_len < 10_000), "{:?}", log.0.places);
-        assert!(last < 1_000, "the copy does not end");
-        for index in last + 1..=last + 5 {
-            log.0.append(&[record(1, index..=index, 1_000)]).unwrap();
+    let (mut log, mut copier) = (long_log(&disk), Copier::default());
+    let mut expected: Vec<_> = (1..=200).map(|index| entry(1, index, 1_000)).collect();
+    for (count, length) in [(5, 1_000), (2, 10), (2, 10), (2, 10)] {
+        let newest = log.0.active().id;
+        assert!(log.rewriting(GROUP).is_none() && copier.begin(&log, GROUP));
+        while copier.proceed(&mut log, count * length as u64).unwrap() {
+            assert!(log.0.places.iter().all(|it| it.body_len < 8_000), "{:?}", log.0.places);
+            assert!(expected.len() < 20_000, "the copy does not end");
+            for _ in 0..count {
+                let index = expected.len() as u64 + 1;
+                log.0.append(&[record(1, index..=index, length)]).unwrap();
+                expected.push(entry(1, index, length));
+            }
         }
-        last += 5;
+        log.recycle().unwrap();
+        assert!(log.0.first_segment >= newest);
     }
-    log.recycle().unwrap();
-    assert!(log.0.first_segment >= newest);
-    let expected: Vec<_> = (1..=last).map(|index| entry(1, index, 1_000)).collect();
-    assert_eq!(read_all(&open(&disk).log, GROUP, Index(1), Index(last)), expected);
+    assert_eq!(read_all(&open(&disk).log, GROUP, Index(1), Index(expected.len() as u64)), expected);
 }
 
 #[test]
@@ -100,7 +103,7 @@ fn a_copy_that_cannot_succeed_does_not_use_up_the_disk() {
     let name = crate::segment::segment_name(place.segment);
     let flip = || disk.flip_byte(&name, place.offset + u64::from(place.head_len), 1);
     assert!(flip() && copier.begin(&log, GROUP));
-    while copier.proceed(&mut log).unwrap() {}
+    while copier.proceed(&mut log, 0).unwrap() {}
     assert_eq!(log.0.groups.len(), 1);
     assert!(!copier.begin(&log, GROUP));
     assert!(flip() && copier.begin(&log, GROUP));

@@ -3,7 +3,7 @@
 use driftless_host::internal::{Files, LogPort, LogTask, Slot};
 use driftless_node::codec::{Entry, EntryKind};
 use driftless_node::log::memory::MemoryDisk;
-use driftless_node::log::{Identity, Log, Options, Record};
+use driftless_node::log::{Identity, Log, Options, Record, SnapshotMeta};
 use driftless_node::raft::{GroupId, HardState, Membership, NodeId, Position, Term, Ticket};
 use driftless_node::{LogDone, LogJob};
 use driftless_sim::Plan;
@@ -85,6 +85,37 @@ fn every_situation_of_hosts_occurs() {
 #[test]
 fn a_seed_of_hosts_always_gives_the_same_run() {
     assert_eq!(run(1, false).trace, run(1, false).trace);
+}
+
+#[test]
+fn a_log_that_always_has_more_records_than_fit_one_write_also_does_its_other_tasks() {
+    let files = Files::open(MemoryDisk::new()).unwrap();
+    let groups = [(GroupId(2), Membership::of([NodeId(1)]))];
+    let (identity, options) = (Identity::new(1, NodeId(1), 1), Options::small(1 << 20));
+    let (mut log, _) =
+        LogPort::new(Log::create(files.for_log(), &identity, &groups, options).unwrap());
+    let payload = bytes::Bytes::from(vec![7; 8 << 20]);
+    let append = |index| {
+        let (position, kind) = (Position::new(1, index), EntryKind::Command);
+        let record = Record {
+            group: GroupId(2),
+            hard_state: HardState { current_term: Term(1), ..HardState::default() },
+            truncate_from: None,
+            snapshot: None,
+            entries: vec![Entry { position, kind, payload: payload.clone() }].into(),
+        };
+        LogTask::Job(Slot(2), LogJob::Append { ticket: Ticket(index), record })
+    };
+    let (through, membership) = (Position::new(1, 2), groups[0].1.clone());
+    let compact = LogJob::Compact { snapshot: SnapshotMeta { last: through, membership }, through };
+    let mut tasks = vec![append(1), append(2), LogTask::Job(Slot(2), compact)];
+    let mut done = Vec::new();
+    for index in 3..8 {
+        tasks.push(append(index));
+        done.extend(log.run(&mut tasks).0.done.into_iter().map(|(_, done)| done));
+    }
+    let compacted = done.iter().position(|it| matches!(it, LogDone::Compacted { .. }));
+    assert!(compacted.is_some_and(|after_appends| after_appends >= 2), "{done:?}");
 }
 
 /// Members claim the space for their entries, so a simulated append hardly ever finds the disk full.
