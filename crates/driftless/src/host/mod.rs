@@ -122,7 +122,7 @@ pub enum GroupError {
 }
 
 fn list(hosts: &[NodeId]) -> String {
-    hosts.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", ")
+    hosts.iter().map(|id| id.0.to_string()).collect::<Vec<_>>().join(", ")
 }
 
 impl Host {
@@ -221,29 +221,41 @@ impl Host {
 
     /// Removes a host, once all groups have left it. It stops, and its ID cannot be used again.
     ///
-    /// After a [`GroupError::Request`] the host may already refuse new groups, so repeat the call.
+    /// After an error that [may be done](RequestError::may_be_done), the host may refuse new groups for good,
+    /// so repeat the call.
     pub async fn remove_host(&self, host: NodeId) -> Result<(), GroupError> {
-        let deadline = self.directory.deadline();
+        let (deadline, id) = (self.directory.deadline(), host.0);
+        self.wait_until(Some(deadline), |_, _| true).await?;
         self.directory.read_barrier(deadline).await?;
-        if self.hosts().removed.contains(&host) {
+        let hosts = self.hosts();
+        if hosts.removed.contains(&host) {
             return Ok(());
-        }
-        self.check_hosts(&[host].into()).await?;
-        if self.hosts().members.len() == 1 {
-            return Err(GroupError::Invalid(format!(
-                "host {host} is the only host: stop it instead"
-            )));
+        } else if !hosts.members.contains_key(&host) {
+            return Err(GroupError::Invalid(format!("there is no host {id}")));
         }
         let applied = self.directory.propose(Command::Retire(host).encode(), deadline).await?;
-        if Reply::decode(&applied.reply) != Reply::Done {
-            let group =
-                self.read(|state| Some(state.groups().find(|it| it.1.on(host).is_some())?.0));
-            let group =
-                group.map_or_else(|| "a group".into(), |group| format!("group {}", group.0));
-            let text = format!("host {host} has a member of {group}: move its groups first");
-            return Err(GroupError::Invalid(text));
+        match Reply::decode(&applied.reply) {
+            Reply::Done => {}
+            Reply::Retired => {
+                return Err(GroupError::Invalid(format!(
+                    "host {id} is the last host: stop it instead"
+                )));
+            }
+            _ => {
+                let group =
+                    self.read(|state| Some(state.groups().find(|it| it.1.on(host).is_some())?.0));
+                let group = group.map_or_else(|| "a group".into(), |it| format!("group {}", it.0));
+                let text = format!("host {id} has a member of {group}: move its groups first");
+                return Err(GroupError::Invalid(text));
+            }
         }
-        Ok(self.directory.remove(host, deadline).await.map(drop)?)
+        let removed = self.directory.remove(host, deadline).await;
+        if removed.as_ref().is_err_and(|error| !error.may_be_done()) {
+            let keep =
+                self.directory.propose(Command::Keep(host).encode(), self.directory.deadline());
+            keep.await.map_err(|_| RequestError::TimedOut)?;
+        }
+        Ok(removed.map(drop)?)
     }
 
     /// A clone whose calls, and those of the handles that it returns, give up after `timeout`. The
@@ -322,10 +334,11 @@ impl Host {
         }
         match missing() {
             Some(id) if self.hosts().removed.contains(&id) => {
-                Err(GroupError::Invalid(format!("host {id} was removed")))
+                Err(GroupError::Invalid(format!("host {} was removed", id.0)))
             }
             Some(id) => Err(GroupError::Invalid(format!(
-                "there is no host {id}: start it with `join_through`, and wait until `hosts` lists it"
+                "there is no host {}: start it with `join_through`, and wait until `hosts` lists it",
+                id.0
             ))),
             None if hosts.is_empty() => {
                 Err(GroupError::Invalid("a group needs at least one host".into()))
@@ -345,10 +358,10 @@ impl Host {
         match Reply::decode(&applied.reply) {
             Reply::Done => self.spread(applied.position.index).await,
             Reply::Retired => {
-                let retired: Vec<_> =
-                    self.read(|it| it.retired().intersection(hosts).copied().collect());
+                let host = self.read(|state| state.retired_among(hosts));
+                let host = host.map_or_else(|| "a host".into(), |it| format!("host {}", it.0));
                 let text =
-                    format!("`remove_host` was called for host {}: choose another", list(&retired));
+                    format!("{host} is being removed: choose another, and complete `remove_host`");
                 Err(GroupError::Invalid(text))
             }
             reply => Err(refusal(group, reply)),

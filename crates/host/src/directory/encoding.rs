@@ -34,6 +34,7 @@ impl Command {
             Self::Place(group, member) => begin(6, &[group.0, member.0]),
             Self::Remove(group, member) => begin(7, &[group.0, member.0]),
             Self::Retire(host) => begin(8, &[host.0]),
+            Self::Keep(host) => begin(9, &[host.0]),
         }
         out.freeze()
     }
@@ -54,6 +55,7 @@ impl Command {
             6 => Self::Place(GroupId(id), NodeId(reader.u64("the member")?)),
             7 => Self::Remove(GroupId(id), NodeId(reader.u64("the member")?)),
             8 => Self::Retire(NodeId(id)),
+            9 => Self::Keep(NodeId(id)),
             _ => return Err(DecodeError::Invalid { what: "the kind", value: kind.into() }),
         };
         reader.end().map(|()| command)
@@ -61,7 +63,7 @@ impl Command {
 
     pub(super) fn group(&self) -> Option<GroupId> {
         match *self {
-            Self::Register { .. } | Self::Retire(_) => None,
+            Self::Register { .. } | Self::Retire(_) | Self::Keep(_) => None,
             Self::Create(group, _)
             | Self::Delete(group)
             | Self::Move(group, _)

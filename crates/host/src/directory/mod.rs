@@ -68,6 +68,8 @@ pub enum Command {
     Remove(GroupId, NodeId),
     /// A host without members is about to be removed. No group is created on it or moved to it any more.
     Retire(NodeId),
+    /// The removal of a host was refused. This cancels one `Retire`; that of another caller stays.
+    Keep(NodeId),
 }
 
 /// The reply to a [`Command`].
@@ -81,7 +83,7 @@ pub enum Reply {
     Deleted,
     /// The group was never created, or the command is invalid.
     Unknown,
-    /// One of the hosts has retired.
+    /// One of the hosts has retired, or all hosts but the one to retire.
     Retired,
 }
 
@@ -91,7 +93,8 @@ pub struct State {
     hosts: BTreeMap<NodeId, HostRecord>,
     groups: BTreeMap<GroupId, GroupRecord>,
     deleted: BTreeSet<GroupId>,
-    retired: BTreeSet<NodeId>,
+    /// The host of each `Retire` that is in effect.
+    retired: Vec<NodeId>,
     /// The number of slots and moves so far.
     issued: u64,
 }
@@ -148,9 +151,9 @@ impl State {
         self.groups.iter().map(|(id, record)| (*id, record))
     }
 
-    /// The hosts that get no further groups.
-    pub fn retired(&self) -> &BTreeSet<NodeId> {
-        &self.retired
+    /// One of `hosts` that gets no further groups.
+    pub fn retired_among(&self, hosts: &BTreeSet<NodeId>) -> Option<NodeId> {
+        self.retired.iter().copied().find(|host| hosts.contains(host))
     }
 
     /// The address of a host for clients, if it has one.
@@ -182,7 +185,7 @@ impl State {
             Command::Create(id, hosts) => match self.group(id) {
                 Ok(group) if group.initial_members.iter().eq(&hosts) => {}
                 Ok(_) => return Err(Reply::Exists),
-                Err(Reply::Unknown) if !self.retired.is_disjoint(&hosts) => {
+                Err(Reply::Unknown) if self.retired_among(&hosts).is_some() => {
                     return Err(Reply::Retired);
                 }
                 Err(Reply::Unknown) if id != DIRECTORY && !hosts.is_empty() => {
@@ -202,7 +205,7 @@ impl State {
                 self.groups.remove(&id);
                 self.deleted.insert(id);
             }
-            Command::Move(_, hosts) if !self.retired.is_disjoint(&hosts) => {
+            Command::Move(_, hosts) if self.retired_among(&hosts).is_some() => {
                 return Err(Reply::Retired);
             }
             Command::Move(id, hosts) => {
@@ -232,7 +235,17 @@ impl State {
             Command::Retire(host) if self.groups.values().any(|it| it.on(host).is_some()) => {
                 return Err(Reply::Exists);
             }
-            Command::Retire(host) => _ = self.retired.insert(host),
+            Command::Retire(host)
+                if self.hosts.keys().all(|it| *it == host || self.retired.contains(it)) =>
+            {
+                return Err(Reply::Retired);
+            }
+            Command::Retire(host) => self.retired.push(host),
+            Command::Keep(host) => {
+                if let Some(at) = self.retired.iter().position(|it| *it == host) {
+                    self.retired.remove(at);
+                }
+            }
         }
         Ok(())
     }

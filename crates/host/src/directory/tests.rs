@@ -11,6 +11,7 @@ fn command(random: u64) -> Command {
     let hosts = (1..=4).filter(|id| random >> 32 >> id & 1 == 1).map(NodeId).collect();
     match random % 32 {
         0 => Command::Delete(group),
+        1 if random >> 63 == 0 => Command::Keep(host),
         1 => Command::Retire(host),
         2..4 => Command::Register { host, incarnation: random >> 62, client_address: "a:1".into() },
         4..10 => Command::Create(group, hosts),
@@ -56,7 +57,7 @@ fn a_member_that_is_gone_never_returns_and_no_slot_is_used_twice() {
 #[test]
 fn no_group_is_created_on_a_retired_host_or_moved_there() {
     let mut refusals = 0;
-    for seed in 0..50 {
+    for seed in 0..200 {
         let mut state = State::default();
         let commands = (0..200).map(|step| command(mix(seed << 32 | step)));
         for command in commands.filter(|it| !matches!(it, Command::Place(..))) {

@@ -57,7 +57,7 @@ async fn a_group_moves_to_a_new_host_and_back() {
     first.remove_host(NodeId(2)).await.unwrap();
     assert_eq!(add(&first, 5, 1).await, 10);
     first.delete_group(GroupId(5)).await.unwrap();
-    assert!(first.remove_host(NodeId(1)).await.unwrap_err().to_string().contains("only host"));
+    assert!(first.remove_host(NodeId(1)).await.unwrap_err().to_string().contains("last host"));
     create(&first, [6], &[1]).await;
     first.stop().await;
 }
@@ -75,6 +75,19 @@ async fn a_host_either_is_removed_or_gets_a_group() {
     assert_ne!(removed.is_ok(), created.is_ok(), "{removed:?}, {created:?}");
     let error = removed.and(created).unwrap_err().to_string();
     assert!(error.contains("host 3"), "{error}");
+    stop_all(hosts).await;
+}
+
+#[tokio::test]
+async fn a_host_whose_removal_is_refused_gets_further_groups() {
+    let cluster = Hosts::new(3);
+    // Without host 2, the others would have no majority.
+    let hosts = [1, 2].map(|id| cluster.start(id));
+    create(&hosts[0], [0], &[1]).await;
+    let error = hosts[0].remove_host(NodeId(2)).await.unwrap_err().to_string();
+    assert!(error.contains("quorum"), "{error}");
+    create(&hosts[0], [1], &[2]).await;
+    assert_eq!(add(&hosts[1], 1, 1).await, 1);
     stop_all(hosts).await;
 }
 
