@@ -18,6 +18,12 @@ pub(crate) struct Place {
     pub(crate) body_len: u32,
 }
 
+impl Place {
+    pub(crate) fn bytes(self) -> u64 {
+        u64::from(self.head_len) + u64::from(self.body_len)
+    }
+}
+
 /// A record, and the range of its entries that are still valid.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct EntryRange {
@@ -67,6 +73,8 @@ pub(crate) struct Group {
     released: Index,
     /// The size of the records that have last rewritten the entries since the base.
     pub(crate) rewritten_bytes: u64,
+    /// The size of the records with entries after the base.
+    pub(crate) uncovered_bytes: u64,
 }
 
 /// See [`Group::draft_record`].
@@ -201,6 +209,7 @@ impl Group {
     /// Applies a record at `change.place`. Returns false if its entries are not contiguous
     /// with the existing ones, which cannot happen after [`Group::draft_record`].
     pub(crate) fn apply(&mut self, change: RecordContent<impl Iterator<Item = TermRange>>) -> bool {
+        let shrinks = change.truncate_from.is_some() || change.snapshot.is_some();
         if let Some(from) = change.truncate_from {
             self.truncate(from.max(self.base_index().next()));
         }
@@ -220,6 +229,10 @@ impl Group {
             let bytes = same.map(|base| base.bytes).unwrap_or_default();
             self.base = Some(Base { meta, segment: change.place.segment, bytes });
         }
+        if shrinks {
+            let uncovered = self.entry_ranges_from(self.base_index().next());
+            self.uncovered_bytes = uncovered.map(|range| range.place.bytes()).sum();
+        }
         for run in change.runs {
             match self.entry_ranges.back_mut() {
                 Some(last) if last.last.next() != run.first => return false,
@@ -227,6 +240,7 @@ impl Group {
                 _ => {
                     let (first, last) = (run.first, run.last);
                     self.entry_ranges.push_back(EntryRange { first, last, place: change.place });
+                    self.uncovered_bytes += change.place.bytes();
                 }
             }
             match self.runs.last_mut() {

@@ -405,6 +405,11 @@ impl<D: Disk> Log<D> {
             }
             if self.totals.get().is_some_and(|totals| totals.change_with(record)) {
                 self.totals.take();
+            } else if let Some(totals) = self.totals.get_mut()
+                && record.group != COPY
+                && !record.entries.is_empty()
+            {
+                totals.uncovered_bytes += place.bytes();
             }
             let group = self.groups.get_mut(&record.group).expect("`draft` has created the group");
             let follows = group.apply(RecordContent {

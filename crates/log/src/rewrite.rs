@@ -38,9 +38,7 @@ impl Copier {
             })
         });
         let Some(held) = log.groups.get(&group) else { return false };
-        // The log keeps as much space free for the next snapshot as it writes.
-        let bytes = 2 * held.entry_ranges_from(Index(0)).map(size).sum::<u64>();
-        let fits = !self.is_full && bytes <= log.room_bytes();
+        let fits = !self.is_full && held.uncovered_bytes <= log.room_bytes();
         let begins =
             fits && !self.unreadable.contains_key(&group) && !log.groups.contains_key(&COPY);
         self.original = begins.then_some(group);
@@ -143,12 +141,8 @@ fn exceeds_at<'a>(
 ) -> Option<Index> {
     let mut bytes = 0;
     let exceeds = |range: &&EntryRange| {
-        bytes += size(range).max(RECORD_BYTES_MIN);
+        bytes += range.place.bytes().max(RECORD_BYTES_MIN);
         bytes > bytes_max
     };
     ranges.find(exceeds).map(|range| range.last)
-}
-
-fn size(range: &EntryRange) -> u64 {
-    u64::from(range.place.head_len) + u64::from(range.place.body_len)
 }

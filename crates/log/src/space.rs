@@ -12,6 +12,7 @@ use crate::group::{Group, Place};
 use crate::log::Log;
 use crate::mutation::{Mutation, on};
 use crate::options::{PAGE, whole_pages};
+use crate::rewrite::COPY;
 use crate::segment::{self, Filling};
 use crate::snapshot::{DIRECTORY, FileName};
 use driftless_codec::record::RECORD_BYTES_MAX;
@@ -44,6 +45,7 @@ pub(crate) struct Totals {
     /// The oldest record with entries that no snapshot covers.
     first_since_snapshot: Option<Place>,
     pub(crate) rewritten_bytes: u64,
+    pub(crate) uncovered_bytes: u64,
 }
 
 impl Totals {
@@ -225,7 +227,10 @@ impl<D: Disk> Log<D> {
             };
         }
         let since_snapshot = self.bytes_since_snapshot();
-        let next_snapshot = self.newest_snapshot_bytes() + since_snapshot;
+        // Among the entries of one group may be many of others, which their snapshots cover.
+        let growth =
+            if self.groups.len() > 1 { self.totals().uncovered_bytes } else { since_snapshot };
+        let next_snapshot = self.newest_snapshot_bytes() + growth;
         let kept = self.options.keep_free_bytes.max(next_snapshot);
         // With plenty of free space, the sizes of the snapshot files do not matter.
         let plenty = kept.saturating_add(2 * TIGHT * self.options.low_space_bytes);
@@ -249,9 +254,11 @@ impl<D: Disk> Log<D> {
         };
         self.totals.get_or_init(|| {
             let places = self.groups.values().filter_map(first_since);
+            let originals = self.groups.iter().filter(|(id, _)| **id != COPY);
             Totals {
                 first_since_snapshot: places.min_by_key(|place| (place.segment, place.offset)),
                 rewritten_bytes: self.groups.values().map(|group| group.rewritten_bytes).sum(),
+                uncovered_bytes: originals.map(|(_, group)| group.uncovered_bytes).sum(),
             }
         })
     }

@@ -1,11 +1,11 @@
 //! Entries that are written again in portions, between the records of their own group and of others.
 
 use super::basics::{GROUP, create, entry, identity, members, open, options, record};
-use super::model::{GROUPS, Model, Step, random_step, read_all};
+use super::model::{GROUPS, Model, ModelGroup, Step, random_step, read_all};
 use crate::internal::{Copier, SharedLog};
 use crate::memory::{MemoryDisk, SplitMix64};
-use crate::{AppendError, Log};
-use driftless_raft::Index;
+use crate::{AppendError, Log, Options, Record, SnapshotMeta};
+use driftless_raft::{GroupId, Index, Position};
 
 /// Does one step towards a log without its oldest segment.
 fn clean(copier: &mut Copier, log: &mut SharedLog<MemoryDisk>) -> Result<(), AppendError> {
@@ -46,6 +46,12 @@ fn rewriting_changes_no_content_whenever_the_power_fails() {
                     break outcomes;
                 }
                 model = outcomes.pop().unwrap();
+                let uncovered = |(group, held): (_, &ModelGroup)| -> u64 {
+                    let ranges = log.0.groups[group].entry_ranges_from(held.base.last.index.next());
+                    ranges.map(|range| range.place.bytes()).sum()
+                };
+                let expected: u64 = model.groups.iter().map(uncovered).sum();
+                assert_eq!(log.0.totals().uncovered_bytes, expected, "seed {seed}");
                 if (0..random.below(3)).try_for_each(|_| clean(&mut copier, &mut log)).is_err() {
                     break vec![model];
                 }
@@ -107,4 +113,21 @@ fn a_copy_that_cannot_succeed_does_not_use_up_the_disk() {
     assert_eq!(log.0.groups.len(), 1);
     assert!(!copier.begin(&log, GROUP));
     assert!(flip() && copier.begin(&log, GROUP));
+}
+
+#[test]
+fn a_quiet_group_does_not_make_the_log_keep_space_for_snapshots_that_others_have_taken() {
+    let (disk, options) = (MemoryDisk::new(), Options { keep_free_bytes: 1, ..options() });
+    let groups = [GROUP, GroupId(8)].map(|group| (group, members()));
+    let mut log = Log::create(disk.clone(), &identity(), &groups, options).unwrap().log;
+    disk.limit_bytes(Some(1_000_000));
+    log.append(&[Record { group: GroupId(8), ..record(1, 1..=100, 1_000) }]).unwrap();
+    for index in 1..=90 {
+        log.append(&[record(1, index..=index, 3_000)]).unwrap();
+        let snapshot = SnapshotMeta { last: Position::new(1, index), membership: members() };
+        log.compact(GROUP, &snapshot, Index(index)).unwrap();
+    }
+    assert!(!log.low_space());
+    assert!((100_000..110_000).contains(&log.totals().uncovered_bytes));
+    assert!(Copier::default().begin(&SharedLog(log), GroupId(8)));
 }
