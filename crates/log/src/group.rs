@@ -9,6 +9,9 @@ use driftless_raft::{
 use std::collections::VecDeque;
 use std::sync::OnceLock;
 
+/// The group that collects the entries of another one, while they are rewritten in portions.
+pub(crate) const COPY: GroupId = GroupId(u64::MAX - 1);
+
 /// The location of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Place {

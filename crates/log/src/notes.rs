@@ -1,8 +1,7 @@
 //! Notes about groups, which are the tables of a mark. A note removes its group from the log, replaces
 //! it with a copy, or replaces a few bytes that the log keeps for the group.
 
-use crate::group::Group;
-use crate::rewrite::COPY;
+use crate::group::{COPY, Group};
 use bytes::{Buf, BufMut};
 use driftless_raft::GroupId;
 use std::collections::BTreeMap;

@@ -2,9 +2,8 @@
 
 use crate::disk::{Disk, DiskFile};
 use crate::error::{Damage, ReadError};
-use crate::group::{EntryRange, Group, Place};
+use crate::group::{COPY, EntryRange, Group, Place};
 use crate::log::Log;
-use crate::rewrite::COPY;
 use crate::segment::segment_name;
 use bytes::Bytes;
 use driftless_codec::Entry;

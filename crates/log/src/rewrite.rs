@@ -6,14 +6,12 @@
 use crate::api::Record;
 use crate::disk::Disk;
 use crate::error::{AppendError, ReadError};
-use crate::group::{EntryRange, Group};
+use crate::group::{COPY, EntryRange, Group};
 use crate::notes::Notes;
 use crate::shared::SharedLog;
 use driftless_raft::{GroupId, Index};
 use std::collections::BTreeMap;
 
-/// The group that collects the portions.
-pub(crate) const COPY: GroupId = GroupId(u64::MAX - 1);
 const PORTION_BYTES_MAX: u64 = 1 << 20;
 /// Reading a record takes at least as long as copying this many bytes.
 const RECORD_BYTES_MIN: u64 = 512;

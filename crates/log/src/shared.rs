@@ -7,10 +7,9 @@
 use crate::api::{Record, SnapshotMeta};
 use crate::disk::Disk;
 use crate::error::AppendError;
-use crate::group::Group;
+use crate::group::{COPY, Group};
 use crate::log::{Item, Log};
 use crate::notes::Notes;
-use crate::rewrite::COPY;
 use driftless_raft::{GroupId, Index};
 
 /// The log may always have this many segments, unless the disk is filling up.

@@ -8,11 +8,10 @@
 use crate::api::{Record, Room};
 use crate::disk::{Disk, DiskFile};
 use crate::error::{AppendError, is_full};
-use crate::group::{Group, Place};
+use crate::group::{COPY, Group, Place};
 use crate::log::Log;
 use crate::mutation::{Mutation, on};
 use crate::options::{PAGE, whole_pages};
-use crate::rewrite::COPY;
 use crate::segment::{self, Filling};
 use crate::snapshot::{DIRECTORY, FileName};
 use driftless_codec::record::RECORD_BYTES_MAX;

@@ -3,9 +3,9 @@
 use crate::api::Recovered;
 use crate::disk::Disk;
 use crate::error::OpenError;
+use crate::group::COPY;
 use crate::identity;
 use crate::open::{find_identity, load};
-use crate::rewrite::COPY;
 use crate::segment::segment_name;
 use crate::snapshot::{DIRECTORY, FileName, SnapshotReader};
 use driftless_raft::{GroupId, NodeId, Position};
