@@ -168,9 +168,10 @@ async fn large_revisions_are_fragmented_like_in_etcd() {
         Call::Txn(PbTxnRequest { success: (0..7).map(put).collect(), ..PbTxnRequest::default() })
     };
     pair.check(&large("a"), &"the first values").await;
-    pair.check(&large("b"), &"the second values").await;
     let whole = options().with_prefix().with_prev_key().with_start_revision(3);
+    // Before the write, because etcd does not fragment events that overtake the confirmation of their watcher.
     let mut streams = Streams::open(&pair, "k", whole.clone().with_fragment()).await;
+    pair.check(&large("b"), &"the second values").await;
     let mut received = streams.check(1, &"the first fragment").await;
     while received.last().is_some_and(|response| response.fragment) {
         received.extend(streams.check(1, &"another fragment").await);
