@@ -6,7 +6,7 @@ use driftless_node::codec::wire::{DecodeError, Reader, put_bytes};
 use driftless_node::machine::RestoreError;
 use driftless_node::raft::{GroupId, NodeId};
 
-const FORMAT: u32 = 1;
+const FORMAT: u32 = 2;
 const REPLIES: [Reply; 5] =
     [Reply::Done, Reply::Exists, Reply::Deleted, Reply::Unknown, Reply::Retired];
 
@@ -123,20 +123,22 @@ impl State {
             Ok(found) if found > FORMAT => {
                 return Err(RestoreError::NewerVersion { found, known: FORMAT });
             }
-            format => format.and_then(|_| Self::read(&mut reader)),
+            format => format.and_then(|format| Self::read(&mut reader, format)),
         };
         let offset = (length - reader.remaining()) as u64;
         state.map_err(|_| RestoreError::Damaged { offset, what: "it is no directory of groups" })
     }
 
-    fn read(reader: &mut Reader) -> Result<Self, DecodeError> {
+    fn read(reader: &mut Reader, format: u32) -> Result<Self, DecodeError> {
         let mut state = Self { issued: reader.u64("the number of slots")?, ..Self::default() };
         for _ in 0..reader.count(28, "the number of hosts")? {
             let [id, incarnation, disk] = words(reader)?;
             let client_address = reader.address("an address")?;
             state.hosts.insert(NodeId(id), HostRecord { incarnation, disk, client_address });
         }
-        state.retired = ids(reader)?;
+        if format >= 2 {
+            state.retired = ids(reader)?;
+        }
         state.deleted = ids::<Vec<_>>(reader)?.into_iter().map(|id| GroupId(id.0)).collect();
         while reader.remaining() > 0 {
             let id = GroupId(reader.u64("a group")?);

@@ -70,9 +70,17 @@ fn no_group_is_created_on_a_retired_host_or_moved_there() {
 }
 
 #[test]
+fn a_snapshot_of_the_first_format_has_no_retired_hosts() {
+    // The format, no slots, no hosts, and the deleted group 7.
+    let words: [u32; 7] = [1, 0, 0, 0, 1, 7, 0];
+    let state = State::decode(words.iter().flat_map(|word| word.to_le_bytes()).collect());
+    assert_eq!(state.ok(), Some(State { deleted: [GroupId(7)].into(), ..State::default() }));
+}
+
+#[test]
 fn a_snapshot_of_a_later_format_is_refused_as_newer() {
     let mut snapshot = State::default().encode();
     snapshot[0] += 1;
     let error = State::decode(snapshot.into()).expect_err("the format is unknown");
-    assert!(matches!(error, super::RestoreError::NewerVersion { found: 2, known: 1 }));
+    assert!(matches!(error, super::RestoreError::NewerVersion { found: 3, known: 2 }));
 }
