@@ -393,8 +393,10 @@ impl<D: Disk> Log<D> {
             let record = match item {
                 Item::Mark => continue,
                 Item::Notes(notes) => {
-                    notes::apply(&mut self.groups, notes, place.segment).expect("they are valid");
-                    (self.totals, self.snapshots_bytes) = Default::default();
+                    if notes::apply(&mut self.groups, notes, place.segment).expect("they are valid")
+                    {
+                        (self.totals, self.snapshots_bytes) = Default::default();
+                    }
                     continue;
                 }
                 Item::Record(record) => record,

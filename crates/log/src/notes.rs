@@ -35,15 +35,19 @@ impl Notes {
     }
 }
 
-/// Applies the notes of a mark in `segment`. Returns `None` if they are invalid.
+/// Applies the notes of a mark in `segment`. Returns whether they have removed or replaced records, or
+/// `None` if they are invalid.
 pub(crate) fn apply(
     groups: &mut BTreeMap<GroupId, Group>,
     mut notes: &[u8],
     segment: u64,
-) -> Option<()> {
+) -> Option<bool> {
+    let mut has_changed_records = false;
     while !notes.is_empty() {
         let group = GroupId(notes.try_get_u64_le().ok()?);
-        match notes.try_get_u32_le().ok()? {
+        let length = notes.try_get_u32_le().ok()?;
+        has_changed_records |= matches!(length, REMOVED | COPIED);
+        match length {
             REMOVED => drop(groups.remove(&group)),
             // The segments with the copy may have been recycled.
             COPIED => {
@@ -56,5 +60,5 @@ pub(crate) fn apply(
             }
         }
     }
-    Some(())
+    Some(has_changed_records)
 }

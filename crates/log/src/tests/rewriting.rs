@@ -2,7 +2,7 @@
 
 use super::basics::{GROUP, create, entry, identity, members, open, options, record};
 use super::model::{GROUPS, Model, ModelGroup, Step, random_step, read_all};
-use crate::internal::{Copier, SharedLog};
+use crate::internal::{Copier, Notes, SharedLog};
 use crate::memory::{MemoryDisk, SplitMix64};
 use crate::{AppendError, Log, Options, Record, SnapshotMeta};
 use driftless_raft::{GroupId, Index, Position};
@@ -95,6 +95,29 @@ fn a_growing_group_is_rewritten_in_small_portions_each_time() {
         assert!(log.0.first_segment >= newest);
     }
     assert_eq!(read_all(&open(&disk).log, GROUP, Index(1), Index(expected.len() as u64)), expected);
+}
+
+#[test]
+fn a_copied_group_keeps_its_note_and_its_damaged_entries_are_repaired() {
+    let disk = MemoryDisk::new();
+    let (mut log, mut copier, mut notes) = (long_log(&disk), Copier::default(), Notes::default());
+    notes.set(GROUP, b"peers");
+    log.append(&[], &notes).unwrap();
+    assert!(copier.begin(&log, GROUP));
+    while copier.proceed(&mut log, 0).unwrap() {}
+    log.recycle().unwrap();
+    assert!(!log.is_oversized(false), "it would be copied again at once");
+
+    let range = *log.0.groups[&GROUP].entry_ranges_from(Index(100)).next().unwrap();
+    let name = crate::segment::segment_name(range.place.segment);
+    assert!(disk.flip_byte(&name, range.place.offset + u64::from(range.place.head_len), 1));
+    let (mut opened, damaged) = (open(&disk), entry(1, range.first.0, 1_000));
+    assert_eq!(opened.groups[0].damaged, [damaged.position]);
+    opened.log.repair_entries(GROUP, &[damaged]).unwrap();
+
+    let opened = open(&disk);
+    assert_eq!(opened.groups[0].damaged, []);
+    assert_eq!(SharedLog(opened.log).note(GROUP), b"peers");
 }
 
 #[test]
