@@ -207,9 +207,11 @@ impl fmt::Display for ChangeRefusal {
             Self::Transferring { to } => {
                 write!(f, "leadership is being transferred to member {to}")
             }
-            Self::TermNotCommitted => {
-                write!(f, "no entry of the current term is committed yet; try again soon")
-            }
+            Self::TermNotCommitted => write!(
+                f,
+                "no entry of the current term is committed yet, or the followers have not answered \
+                 since a quiescence; try again soon"
+            ),
             Self::ChangeOpen { at } => {
                 write!(f, "the change at entry {at} is not finished; try again when it is")
             }

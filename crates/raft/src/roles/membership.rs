@@ -14,7 +14,7 @@ use crate::types::{Config, NodeId, Position, Promotion, Round, Time};
 use alloc::boxed::Box;
 
 /// The refusal while a leader waits for the first answers after a quiescence. Members of all releases
-/// repeat a change after it.
+/// retry a change after this refusal.
 const AWAITS_ANSWERS: ChangeRefusal = ChangeRefusal::TermNotCommitted;
 
 impl Leader {

@@ -16,7 +16,11 @@ fn config() -> Config {
 
 /// The leader of term 1. All members have stored its first entry, and know that it is committed.
 fn elected_leader() -> Member {
-    let mut me = elected(config(), Membership::of([ME, BOB, CAROL]));
+    elected_leader_of(Membership::of([ME, BOB, CAROL]))
+}
+
+fn elected_leader_of(membership: Membership) -> Member {
+    let mut me = elected(config(), membership);
     me.use_permissions();
     for follower in [BOB, CAROL] {
         me.hear(follower, stored(1, 1));
@@ -172,8 +176,11 @@ fn quiescence_ends_a_lease() {
 
 /// Asks for a membership whose quorum needs Carol. Returns the refusal.
 fn remove_bob(me: &mut Member) -> Option<ChangeRefusal> {
-    let changes = [Change::Remove(BOB)].into();
-    let effects = me.step(Input::ChangeMembership { changes, forced: false });
+    refusal_of(me, Change::Remove(BOB))
+}
+
+fn refusal_of(me: &mut Member, change: Change) -> Option<ChangeRefusal> {
+    let effects = me.step(Input::ChangeMembership { changes: [change].into(), forced: false });
     effects.iter().find_map(|effect| match effect {
         Effect::RefuseChange { reason } => Some(*reason),
         _ => None,
@@ -220,4 +227,19 @@ fn a_repeated_change_is_refused_in_the_end_if_a_connected_member_is_silent() {
         beat(&mut me, round, &[BOB]);
     }
     assert_eq!(remove_bob(&mut me), Some(ChangeRefusal::QuorumUnreachable));
+}
+
+#[test]
+fn a_leader_that_wakes_up_promotes_a_learner_only_when_the_learner_has_answered() {
+    let membership = Membership::of([ME, BOB]).changed(&[Change::AddLearner(CAROL)]).unwrap();
+    let mut me = elected_leader_of(membership);
+    beat(&mut me, 1, &[BOB, CAROL]);
+    assert_eq!(beat(&mut me, 2, &[BOB, CAROL]), [BOB, CAROL]);
+    me.now = me.now.after(100 * TIMEOUT);
+    me.step(Input::Wake);
+
+    beat(&mut me, 3, &[BOB]);
+    assert_eq!(refusal_of(&mut me, Change::Promote(CAROL)), Some(ChangeRefusal::TermNotCommitted));
+    beat(&mut me, 4, &[BOB, CAROL]);
+    assert_eq!(refusal_of(&mut me, Change::Promote(CAROL)), None);
 }
