@@ -35,7 +35,9 @@ fn records(name: &str) -> Result<Vec<RData>, ResponseCode> {
 
 fn reply(query: &[u8], bytes_max: usize) -> Vec<u8> {
     let mut reply = Message::from_vec(query).unwrap().into_response();
-    let (name, kind) = (reply.queries[0].name().clone(), reply.queries[0].query_type());
+    let (name, kind) = (reply.queries[0].name().to_lowercase(), reply.queries[0].query_type());
+    // Some name servers do not keep the case of the question.
+    reply.queries[0].set_name(name.clone());
     reply.metadata.recursion_available = true;
     match records(&name.to_ascii()) {
         Ok(records) => {
@@ -103,7 +105,7 @@ fn discovered(own: &str, more: &str) -> Result<MemberConfig, ServeError> {
 fn members_find_the_cluster_that_a_static_list_gives() {
     let list = "a=http://localhost:1,b=http://localhost:2,c=http://localhost:3";
     let expected = InitialCluster::parse(list, "etcd-cluster").unwrap();
-    for (port, domain) in [(1, "plain.test"), (2, "plain.test."), (3, "plain")] {
+    for (port, domain) in [(1, "plain.test"), (2, "Plain.TEST."), (3, "plain")] {
         let own = format!("http://127.0.0.1:{port}");
         let config = discovered(&own, &format!("--discovery-srv={domain}")).unwrap();
         let cluster = config.initial.bootstrap("me").unwrap().cluster;
