@@ -69,12 +69,12 @@ enum ErrorClass {
 
 fn classify(status: &Status) -> ErrorClass {
     match status.code() {
+        // The connection broke, or the stream was reset. The code is then that of the client's library.
+        _ if std::error::Error::source(status).is_some() => ErrorClass::Unknown,
         Code::ResourceExhausted => ErrorClass::Refused,
         Code::Unavailable | Code::DeadlineExceeded | Code::Cancelled => ErrorClass::Unknown,
         // etcd's status for too many requests in progress: nothing was proposed.
         Code::Unknown if status.message().ends_with("too many requests") => ErrorClass::Refused,
-        // The connection broke.
-        _ if std::error::Error::source(status).is_some() => ErrorClass::Unknown,
         _ => ErrorClass::Unexpected,
     }
 }
