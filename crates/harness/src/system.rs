@@ -1,6 +1,8 @@
-//! The calls that differ between operating systems: signals, the reservation of ports, and tests that cannot run.
+//! The calls that differ between operating systems: signals, the reservation of ports, temporary directories, and
+//! tests that cannot run.
 
 use crate::report_skipped;
+use tempfile::TempDir;
 
 #[cfg(target_os = "linux")]
 pub use linux::*;
@@ -17,6 +19,14 @@ pub fn skip_without_linux(why: &str) -> bool {
 /// Whether this is Windows. The test, or a part of it, is then reported as skipped.
 pub fn skip_without_unix(why: &str) -> bool {
     skip_unless(cfg!(unix), "a Unix system", why)
+}
+
+/// A temporary directory that may be dropped while its members still run.
+///
+/// Under Wine it is not removed. Wine 8 keeps a deleted file until it is closed, and `remove_dir_all` waits for that.
+pub fn directory_for_members() -> TempDir {
+    let is_wine = cfg!(windows) && std::env::var_os("WINEPREFIX").is_some();
+    tempfile::Builder::new().disable_cleanup(is_wine).tempdir().expect("a temporary directory")
 }
 
 fn skip_unless(is_here: bool, system: &str, why: &str) -> bool {

@@ -25,8 +25,8 @@ mod linux {
         let _ = socket.set_tcp_notsent_lowat(bytes);
     }
 
-    /// Closes the connection if the other side accepts no data for this long while some wait for it:
-    /// `TCP_USER_TIMEOUT` in tcp(7).
+    /// Closes the connection if the other side accepts no data for this long while data is waiting to be
+    /// sent: `TCP_USER_TIMEOUT` in tcp(7).
     pub(crate) fn set_write_timeout(socket: &Socket, timeout: Duration) {
         let _ = socket.set_tcp_user_timeout(Some(timeout));
     }
@@ -48,7 +48,7 @@ mod portable {
     /// macOS starts with a limit of 256 and no hard limit, but refuses more than `OPEN_MAX`: setrlimit(2).
     pub(crate) fn open_files_possible(limit: Rlimit) -> Option<u64> {
         const OPEN_MAX: u64 = 10_240;
-        Some(limit.maximum.unwrap_or(OPEN_MAX).max(limit.current?))
+        Some(limit.maximum.unwrap_or(u64::MAX).min(OPEN_MAX).max(limit.current?))
     }
 
     /// The size of the send buffer limits the unsent data.
@@ -66,6 +66,7 @@ mod portable {
         let possible = |current, maximum| open_files_possible(Rlimit { current, maximum });
         assert_eq!(possible(Some(256), None), Some(10_240));
         assert_eq!(possible(Some(256), Some(1_000)), Some(1_000));
+        assert_eq!(possible(Some(256), Some(200_000)), Some(10_240));
         assert_eq!(possible(Some(50_000), None), Some(50_000));
         assert_eq!(possible(None, None), None);
     }

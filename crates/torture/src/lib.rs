@@ -21,6 +21,7 @@ mod record;
 mod reshape;
 mod restarts;
 mod run;
+mod system;
 
 pub use error::Error;
 pub use run::{Options, run};

@@ -253,7 +253,8 @@ impl Launcher {
 
 /// Whether no process listens on the port.
 pub fn is_free(port: u16) -> bool {
-    TcpListener::bind(("127.0.0.1", port)).is_ok()
+    let can_bind = TcpListener::bind(("127.0.0.1", port)).is_ok();
+    can_bind && !crate::system::would_hide_listener(port)
 }
 
 /// A running member. It is killed when this is dropped.

@@ -183,7 +183,7 @@ mod tests {
 
     #[test]
     fn a_zone_is_the_name_or_the_number_of_an_interface() {
-        if driftless_harness::skip_without_linux("its first interface is `lo`") {
+        if driftless_harness::skip_without_linux("the first interface must be `lo`") {
             return;
         }
         for zone in ["%25lo", "%lo", "%251", "%1"] {

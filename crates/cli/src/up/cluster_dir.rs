@@ -262,8 +262,8 @@ fn check_ports(members: &[LocalMember]) -> Result<(), Failure> {
             if !is_free(port) {
                 return Err(Failure::new(format!(
                     "port {port}, which {name} needs for {purpose}, is in use, perhaps by etcd or \
-                     another cluster. `ss -ltnp 'sport = :{port}'` shows the process; stop it, or \
-                     choose another {flag}."
+                     another cluster. `ss -ltnp 'sport = :{port}'` shows the process (on macOS, \
+                     `lsof -nP -i :{port}`); stop it, or choose another {flag}."
                 )));
             }
         }

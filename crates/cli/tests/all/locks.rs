@@ -41,7 +41,7 @@ const JOB: &str = "work='echo pid $$; exec sleep 60'
 
 #[test]
 fn all_processes_of_a_command_end_before_the_lock_is_left() {
-    if driftless_harness::skip_without_linux("only it lets a program adopt orphans") {
+    if driftless_harness::skip_without_linux("other systems let no program adopt orphans") {
         return;
     }
     let cluster = Cluster::of_three();

@@ -278,7 +278,7 @@ mod tests {
 
     #[tokio::test]
     async fn the_port_is_released_although_a_child_process_has_a_copy_of_the_socket() {
-        if driftless_harness::skip_without_linux("only it can shut down a socket that listens") {
+        if driftless_harness::skip_without_linux("other systems cannot shut down a listener") {
             return;
         }
         let listener = PeerListener::bind("127.0.0.1:0", None).unwrap();

@@ -5,15 +5,25 @@ use socket2::Socket;
 use std::fs::File;
 use std::io;
 use std::path::PathBuf;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 /// The time since some fixed moment. On macOS, this clock continues while the machine sleeps
 /// (clock_gettime(3)). On other systems, it may stop.
 pub(crate) fn uptime() -> Duration {
-    clock_gettime(ClockId::Monotonic).try_into().unwrap_or_default()
+    static LATEST_NS: AtomicU64 = AtomicU64::new(0);
+    let reading = clock_gettime(ClockId::Monotonic).try_into().unwrap_or_default();
+    latest_of(reading, &LATEST_NS)
 }
 
-/// Only the accounting of Linux needs this hint.
+/// The latest of all readings. macOS derives its monotonic clock from the wall clock, so a reading can
+/// be some microseconds earlier than the previous one.
+fn latest_of(reading: Duration, latest_ns: &AtomicU64) -> Duration {
+    let previous_ns = latest_ns.fetch_max(reading.as_nanos() as u64, Ordering::Relaxed);
+    reading.max(Duration::from_nanos(previous_ns))
+}
+
+/// Does nothing. Only Linux needs this hint, for its count of written bytes.
 pub(crate) fn drop_cache(_file: &File, _offset: u64) {}
 
 /// The system's own limit applies, so a connection to a failed machine stays open for longer.
@@ -42,6 +52,13 @@ mod tests {
         let elapsed = started.elapsed();
         // The clock of macOS counts whole microseconds, and the system may adjust its rate.
         assert!(uptime() + Duration::from_millis(1) >= before + elapsed);
+    }
+
+    #[test]
+    fn the_clock_stands_still_while_its_source_is_behind() {
+        let latest_ns = AtomicU64::new(0);
+        let read = |micros| latest_of(Duration::from_micros(micros), &latest_ns).as_micros();
+        assert_eq!([20, 10, 15, 21].map(read), [20, 20, 20, 21]);
     }
 
     #[test]

@@ -14,6 +14,8 @@ use tokio::net::TcpStream;
 
 /// `CreateFileW` opens a directory only with this flag.
 const FILE_FLAG_BACKUP_SEMANTICS: u32 = 0x0200_0000;
+/// `FILE_APPEND_DATA`, which has this name and meaning for a directory.
+const FILE_ADD_SUBDIRECTORY: u32 = 4;
 const FILE_SHARE_READ: u32 = 1;
 const FILE_SHARE_DELETE: u32 = 4;
 const ERROR_SHARING_VIOLATION: i32 = 32;
@@ -48,7 +50,7 @@ pub(crate) fn open_files_max() -> u64 {
     u64::MAX
 }
 
-/// Only the accounting of Linux needs this hint.
+/// Does nothing. Only Linux needs this hint, for its count of written bytes.
 pub(crate) fn drop_cache(_file: &File, _offset: u64) {}
 
 /// Connections in the state TIME_WAIT do not occupy a port. `SO_REUSEADDR` would let two members listen
@@ -57,7 +59,7 @@ pub(crate) fn reuse_port(_socket: &Socket, is_shared: bool) -> io::Result<()> {
     if is_shared { Err(unsupported("a port cannot be shared")) } else { Ok(()) }
 }
 
-/// Closes an idle connection after ten unanswered probes, which is the number of Windows.
+/// Closes an idle connection after ten unanswered probes, the default of Windows.
 #[expect(clippy::needless_pass_by_value, reason = "Unix systems add to the options")]
 pub(crate) fn keep_alive(socket: &Socket, times: TcpKeepalive, _probes: u32) -> io::Result<()> {
     socket.set_tcp_keepalive(&times)
@@ -108,8 +110,14 @@ pub(crate) struct Directory {
 
 impl Directory {
     pub(crate) fn open(path: &Path) -> io::Result<Self> {
-        // `FlushFileBuffers` needs the right to write.
-        let file = private_file().custom_flags(FILE_FLAG_BACKUP_SEMANTICS).open(path)?;
+        // A flush needs the right to write or to append (`NtFlushBuffersFileEx`). In the root of a drive,
+        // an ordinary user has only the second.
+        let file = match open_directory(path, private_file()) {
+            Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
+                open_directory(path, only_for_subdirectories())?
+            }
+            opened => opened?,
+        };
         Ok(Self { file, path: std::path::absolute(path)? })
     }
 
@@ -133,6 +141,16 @@ impl Directory {
     pub(crate) fn lock(&self) -> Result<Lock, OpenError> {
         Err(unsupported("the log cannot have a folder of its own").into())
     }
+}
+
+fn open_directory(path: &Path, mut options: OpenOptions) -> io::Result<File> {
+    options.custom_flags(FILE_FLAG_BACKUP_SEMANTICS).open(path)
+}
+
+fn only_for_subdirectories() -> OpenOptions {
+    let mut options = OpenOptions::new();
+    options.access_mode(FILE_ADD_SUBDIRECTORY);
+    options
 }
 
 /// An exclusive lock: a file that is open for writing, and shared only with readers. The system closes
@@ -218,7 +236,14 @@ fn unsupported(what: &str) -> io::Error {
 
 #[cfg(test)]
 mod tests {
+    use super::{only_for_subdirectories, open_directory};
     use crate::net::listen::PeerListener;
+
+    #[test]
+    fn a_directory_is_synced_with_only_the_right_to_add_subdirectories() {
+        let directory = tempfile::tempdir().unwrap();
+        open_directory(directory.path(), only_for_subdirectories()).unwrap().sync_all().unwrap();
+    }
 
     #[tokio::test]
     async fn a_unix_socket_is_refused_with_its_reason() {

@@ -284,4 +284,7 @@ async fn a_leader_whose_state_differs_refuses_requests_until_it_has_recovered() 
     let files = std::fs::read_dir(cluster.directory_of(leader.0)).unwrap().flatten();
     let mut aside = files.filter(|file| file.file_name().to_string_lossy().starts_with("corrupt-"));
     assert!(std::fs::read(aside.next().unwrap().path()).unwrap().ends_with(b"wrong"));
+    for node in running {
+        node.stop().await;
+    }
 }

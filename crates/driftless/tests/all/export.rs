@@ -146,7 +146,7 @@ async fn a_member_that_is_cut_off_exports_nothing() {
     let cluster = LocalCluster::start(3, |_| Recorder::default()).unwrap();
     let leader = cluster.leader().await;
     cluster.isolate(leader.status().node_id);
-    let directory = tempfile::tempdir().unwrap();
+    let directory = driftless_harness::directory_for_members();
     let impatient = leader.with_timeout(std::time::Duration::from_millis(50));
     let exported = impatient.export(directory.path().join("backup")).await;
     assert!(matches!(exported, Err(SnapshotError::Request(_))), "{exported:?}");

@@ -108,7 +108,10 @@ async fn a_removed_member_stops() {
     let cluster = LocalCluster::start(3, |_| Recorder::default()).unwrap();
     let leader = cluster.leader().await;
     let id = NodeId(leader.status().node_id.0 % 3 + 1);
-    leader.remove(id, soon()).await.unwrap();
+    // The other follower must have answered the new leader.
+    let too_early = Err(RequestError::Change(ChangeRefusal::QuorumUnreachable));
+    let remove = async || Some(leader.remove(id, soon()).await).filter(|it| *it != too_early);
+    driftless_harness::eventually_async("the leader hears both followers", remove).await.unwrap();
     let ended = tokio::time::timeout_at(soon(), cluster.handle(id).ended()).await.unwrap();
     assert_eq!(ended, Err(NodeFailure::Stopped(StopReason::Removed)));
     leader.propose("on".into(), soon()).await.unwrap();

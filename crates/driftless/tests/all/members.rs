@@ -32,7 +32,7 @@ impl Group {
     /// A group of the members 1 to `founders`.
     fn new(founders: u64) -> Self {
         let mut group = Self {
-            directory: tempfile::tempdir().unwrap(),
+            directory: driftless_harness::directory_for_members(),
             addresses: BTreeMap::new(),
             running: BTreeMap::new(),
         };

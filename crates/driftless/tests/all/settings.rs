@@ -179,7 +179,7 @@ fn an_invalid_setting_is_refused_with_its_name() {
         let error = local.map(drop).unwrap_err();
         assert!(error.to_string().contains(name), "{name}: {error}");
 
-        let directory = tempfile::tempdir().unwrap();
+        let directory = driftless_harness::directory_for_members();
         let data = directory.path().join("data");
         let mut builder = Builder::new(NodeId(1), "settings", &data, Recorder::default())
             .member(NodeId(1), "127.0.0.1:0")
@@ -228,7 +228,7 @@ fn the_log_works_with_every_accepted_setting() {
     ];
     each(cases, |set: SetLog| {
         run(async {
-            let directory = tempfile::tempdir().unwrap();
+            let directory = driftless_harness::directory_for_members();
             for restarts in 0..2 {
                 let running = start(directory.path(), set).map_err(|error| error.to_string())?;
                 for _ in 0..40 {
@@ -253,7 +253,7 @@ fn an_invalid_log_setting_is_refused_with_its_name() {
         ("log.low_space_bytes", |it| it.low_space_bytes = u64::MAX),
     ];
     for (name, set) in cases {
-        let directory = tempfile::tempdir().unwrap();
+        let directory = driftless_harness::directory_for_members();
         let data = directory.path().join("data");
         let error = start(&data, *set).map(drop).unwrap_err();
         let StartError::Node(NodeStartError::Setting(error)) = error else { panic!("{error}") };

@@ -81,7 +81,7 @@ pub(crate) fn failed(output: &Output, code: i32) -> String {
 /// Whether a sufficiently new etcd is installed, to compare with.
 pub(crate) fn has_etcd() -> bool {
     const MINIMUM: [u64; 2] = [3, 7];
-    if driftless_harness::skip_without_linux("Driftless replaces etcd only there") {
+    if driftless_harness::skip_without_linux("the migration from etcd") {
         return false;
     }
     let output = Command::new("etcd").arg("--version").output().map(|output| output.stdout);

@@ -19,7 +19,7 @@ const PROGRAM_VARIABLE: &str = "DRIFTLESS_TEST_PROGRAM";
 
 #[test]
 fn the_program_has_all_released_flags_variables_metrics_and_json_fields() {
-    if driftless_harness::skip_without_linux("the records are those of its programs") {
+    if driftless_harness::skip_without_linux("the records were made on Linux") {
         return;
     }
     let mut record = Record::of("server");

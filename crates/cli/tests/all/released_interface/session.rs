@@ -129,8 +129,9 @@ impl Session<'_> {
             }
             Value::Object(fields) => {
                 for (field, value) in fields {
-                    // A number is a key of a map, such as a process ID.
-                    let field = if field.parse::<u64>().is_ok() { "*" } else { field };
+                    // The IDs of processes and of members are keys of a map.
+                    let is_key = field.parse::<u64>().is_ok() || path == ".programs";
+                    let field = if is_key { "*" } else { field };
                     self.record.seen.insert(format!("json {name}: {path}.{field}"));
                     self.add_value(name, &format!("{path}.{field}"), value);
                 }

@@ -100,7 +100,7 @@ async fn the_hosts_of_each_release_continue_with_their_groups_and_timers() {
     for release in RELEASES {
         let archive = format!("../../checks/released/hosts/{release}.tar.gz");
         let archive = File::open(Path::new(env!("CARGO_MANIFEST_DIR")).join(archive)).unwrap();
-        let home = tempfile::tempdir().unwrap();
+        let home = driftless_harness::directory_for_members();
         tar::Archive::new(flate2::read::GzDecoder::new(archive)).unpack(&home).unwrap();
         let expected = fs::read_to_string(home.path().join("expected.txt")).unwrap();
 

@@ -18,7 +18,7 @@ pub(crate) struct Cluster {
 impl Cluster {
     pub(crate) fn new(members: usize, options: fn(NodeId) -> NodeOptions) -> Self {
         Self {
-            directory: tempfile::tempdir().unwrap(),
+            directory: driftless_harness::directory_for_members(),
             addresses: (0..members).map(|_| format!("127.0.0.1:{}", reserve_port())).collect(),
             options,
         }

@@ -192,7 +192,7 @@ async fn a_call_that_is_not_polled_keeps_no_reply_from_the_others() {
 
 #[tokio::test]
 async fn a_subscriber_gets_a_gap_after_a_restore() {
-    let (members, backups) = (Members::new(1), tempfile::tempdir().unwrap());
+    let (members, backups) = (Members::new(1), driftless_harness::directory_for_members());
     let (member, backup) = (start(&members), backups.path().join("backup"));
     let client = connect(&members.clients[0]).await;
     member.handle().call(Order::Reply(0)).await.unwrap();

@@ -145,7 +145,7 @@ fn unpacked(release: &str) -> (TempDir, Expected) {
     let archive =
         Path::new(env!("CARGO_MANIFEST_DIR")).join("../../checks/released/typed").join(release);
     let archive = File::open(archive.with_extension("tar.gz")).unwrap();
-    let home = tempfile::tempdir().unwrap();
+    let home = driftless_harness::directory_for_members();
     tar::Archive::new(flate2::read::GzDecoder::new(archive)).unpack(&home).unwrap();
     let expected = fs::read(home.path().join("expected.json")).unwrap();
     (home, serde_json::from_slice(&expected).unwrap())
