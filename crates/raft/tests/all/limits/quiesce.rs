@@ -236,10 +236,12 @@ fn a_leader_that_wakes_up_promotes_a_learner_only_when_the_learner_has_answered(
     beat(&mut me, 1, &[BOB, CAROL]);
     assert_eq!(beat(&mut me, 2, &[BOB, CAROL]), [BOB, CAROL]);
     me.now = me.now.after(100 * TIMEOUT);
-    me.step(Input::Wake);
 
+    let promote = Change::Promote(CAROL);
+    assert_eq!(refusal_of(&mut me, promote), Some(ChangeRefusal::TermNotCommitted));
+    me.step(Input::Wake);
     beat(&mut me, 3, &[BOB]);
-    assert_eq!(refusal_of(&mut me, Change::Promote(CAROL)), Some(ChangeRefusal::TermNotCommitted));
+    assert_eq!(refusal_of(&mut me, promote), Some(ChangeRefusal::TermNotCommitted));
     beat(&mut me, 4, &[BOB, CAROL]);
-    assert_eq!(refusal_of(&mut me, Change::Promote(CAROL)), None);
+    assert_eq!(refusal_of(&mut me, promote), None);
 }
