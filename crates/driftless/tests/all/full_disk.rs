@@ -107,6 +107,9 @@ fn fill(log: &mut Log<RealDisk>, term: u64, from: u64) -> u64 {
 
 #[test]
 fn the_log_recovers_from_a_full_disk() {
+    if driftless_harness::skip_without_linux("it mounts a small file system") {
+        return;
+    }
     let small = match SmallFileSystem::mount() {
         Ok(small) => small,
         Err(why) => {

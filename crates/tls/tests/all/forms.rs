@@ -179,6 +179,9 @@ async fn a_wildcard_stands_for_one_label() {
 /// `rcgen` creates neither of these forms.
 #[tokio::test]
 async fn version_1_is_accepted_and_a_short_key_is_named() {
+    if driftless_harness::skip_without_unix("it runs openssl") {
+        return;
+    }
     if Command::new("openssl").arg("version").output().is_err() {
         return driftless_harness::report_skipped("openssl is not installed");
     }
