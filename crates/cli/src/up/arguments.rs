@@ -16,8 +16,8 @@ stops all members, a second Ctrl-C kills them. Run the same command again to con
 data.
 
 The first member uses --client-port for clients and --peer-port for the other members. Member K adds
-K times 10000 to both: 2379, 22379, 32379, ... If one of these ports is in use and --peer-port is not
-given, a new cluster uses consecutive ports.
+K times 10000 to both: 2379, 22379, 32379, ... If a port of a later member is in use and
+--peer-port is not given, a new cluster uses consecutive ports.
 
 Examples:
   driftless up

@@ -2,7 +2,7 @@
 
 use driftless_harness::reserve_port;
 
-use driftless::{App, Builder, Client, Context, Events, LocalCluster, NodeId, Queries, Typed};
+use driftless::{App, Builder, Client, Context, Events, NodeId, Queries, Typed};
 use serde::{Deserialize, Serialize};
 use std::{collections::VecDeque, error::Error, time::Duration};
 
@@ -50,7 +50,7 @@ impl Queries for Queue {
 
 #[tokio::test]
 async fn first_command() -> Result<(), Box<dyn Error>> {
-    let cluster = LocalCluster::start(3, |_| Typed::<Queue>::new())?;
+    let cluster = driftless::LocalCluster::start(3, |_| Typed::<Queue>::new())?;
     let queue = cluster.leader().await;
     queue.call(Command::Push("report".into())).await?;
     assert_eq!(queue.read(|queue| queue.jobs.len()).await?, 1);
@@ -147,7 +147,7 @@ fn jobs_are_never_empty() {
 }
 
 mod upgraded {
-    use super::{App, Context, Deserialize, Duration, Events, LocalCluster};
+    use super::{App, Context, Deserialize, Duration, Events};
     use super::{Serialize, Typed, VecDeque};
 
     #[derive(Default, Serialize, Deserialize)]
@@ -197,7 +197,7 @@ mod upgraded {
 
     #[tokio::test]
     async fn the_new_version_drops_duplicates() {
-        let cluster = LocalCluster::start(3, |_| Typed::<Queue>::new()).unwrap();
+        let cluster = driftless::LocalCluster::start(3, |_| Typed::<Queue>::new()).unwrap();
         let queue = cluster.leader().await;
         for command in [Command::Clear, Command::Push("a".into()), Command::Push("a".into())] {
             queue.call(command).await.unwrap();
