@@ -209,7 +209,7 @@ fn reply_to(request: &Packet<'_>, bytes: &[u8]) -> Option<Reply> {
     let ([asked], [answered]) = (&request.questions[..], &reply.questions[..]) else { return None };
     let is_answer = reply.has_flags(PacketFlag::RESPONSE)
         && reply.id() == request.id()
-        // RFC 4343, 3.
+        // A name server may change the case of a name (RFC 4343, 3).
         && answered.qname.to_string().eq_ignore_ascii_case(&asked.qname.to_string())
         && answered.qtype == asked.qtype
         && answered.qclass == asked.qclass;

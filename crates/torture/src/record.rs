@@ -68,11 +68,12 @@ enum ErrorClass {
 }
 
 fn classify(status: &Status) -> ErrorClass {
+    // Before the code is read: tonic also reports a reset stream as `ResourceExhausted`.
+    if driftless_client::is_unanswered(status) {
+        return ErrorClass::Unknown;
+    }
     match status.code() {
-        // The connection broke, or the stream was reset. The code is then that of the client's library.
-        _ if std::error::Error::source(status).is_some() => ErrorClass::Unknown,
         Code::ResourceExhausted => ErrorClass::Refused,
-        Code::Unavailable | Code::DeadlineExceeded | Code::Cancelled => ErrorClass::Unknown,
         // etcd's status for too many requests in progress: nothing was proposed.
         Code::Unknown if status.message().ends_with("too many requests") => ErrorClass::Refused,
         _ => ErrorClass::Unexpected,
@@ -225,5 +226,21 @@ impl Record {
             "{changes} changes and {reads} reads answered, {refused} refused, {unknown} with \
              unknown result"
         )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{ErrorClass, classify};
+    use std::io;
+    use std::sync::Arc;
+    use tonic::Status;
+
+    #[test]
+    fn a_write_whose_stream_was_reset_may_have_been_executed() {
+        let mut status = Status::resource_exhausted("");
+        assert_eq!(classify(&status), ErrorClass::Refused);
+        status.set_source(Arc::new(io::Error::other("ENHANCE_YOUR_CALM")));
+        assert_eq!(classify(&status), ErrorClass::Unknown);
     }
 }

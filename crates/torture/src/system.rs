@@ -1,4 +1,4 @@
-//! What differs between Linux and other Unix systems, such as macOS: whether a port that can be bound is free.
+//! The check for a free port, which differs between Linux and other Unix systems, such as macOS.
 
 #[cfg(target_os = "linux")]
 pub(crate) use linux::*;
