@@ -1,5 +1,7 @@
 //! Items for our other crates. They may change in any version.
 
+pub use crate::pinned_range::{Interrupted, KeysPart, PinnedRange, release_ranges};
+
 use crate::lease::Lessor;
 use crate::{Event, KeyValue, RangeRequest, RangeResponse, ReadError, Reader};
 use crate::{TxnRequest, TxnResponse, Unloaded};

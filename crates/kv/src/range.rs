@@ -13,7 +13,7 @@ use crate::store::{At, Copier, StoreState};
 use std::ops::ControlFlow;
 
 /// Approximate number of keys in a step.
-const STEP_KEYS: usize = 512;
+pub(crate) const STEP_KEYS: usize = 512;
 /// Approximate number of bytes copied in a step.
 const STEP_BYTES: usize = 256 << 10;
 
@@ -81,8 +81,6 @@ pub(crate) struct Scan<'a> {
     next_key: Option<Vec<u8>>,
     /// The number of keys to collect.
     wanted: usize,
-    /// Approximate number of bytes to copy in a step.
-    step_bytes: usize,
     with_values: bool,
     /// Set if the result is not in ascending order of the keys.
     sort: Option<(SortTarget, SortOrder)>,
@@ -116,7 +114,6 @@ impl<'a> Scan<'a> {
             end: RangeEnd::from_range_end(&request.range_end),
             next_key: None,
             wanted,
-            step_bytes: STEP_BYTES,
             with_values: !request.keys_only || sorts_by_value,
             sort,
             kvs: Vec::new(),
@@ -246,10 +243,7 @@ impl<'a> Scan<'a> {
         let wanted = self.wanted.saturating_sub(self.kvs.len());
         index.visit_at(versioned, from, self.end, at, |entries| {
             for entry in entries.iter().filter(|entry| at != At::Latest || !entry.is_deleted()) {
-                if budget == 0
-                    || self.copier.bytes() >= self.step_bytes
-                    || self.copier.len() >= wanted
-                {
+                if budget == 0 || self.copier.bytes() >= STEP_BYTES || self.copier.len() >= wanted {
                     stopped_at = Some(versioned.key(*entry));
                     return ControlFlow::Break(());
                 }
@@ -283,22 +277,6 @@ impl<'a> Scan<'a> {
     /// Reads the evicted values of the last step. Returns false if it would have to wait for one.
     pub(crate) fn load_if_cached(&mut self) -> bool {
         self.copier.load_if_cached()
-    }
-
-    /// Limits the approximate number of bytes that a step copies.
-    pub(crate) fn limit_step(&mut self, bytes: usize) {
-        self.step_bytes = bytes.min(STEP_BYTES);
-    }
-
-    /// Removes the keys of the last step from an unsorted scan.
-    pub(crate) fn take(&mut self) -> Copier {
-        self.wanted = self.wanted.saturating_sub(self.copier.len());
-        std::mem::take(&mut self.copier)
-    }
-
-    /// The number of keys that were visited so far, regardless of limit and filters.
-    pub(crate) fn count(&self) -> i64 {
-        self.count as i64
     }
 
     /// Completes a step. To be called between steps, without the lock. From a sorted scan, it removes keys

@@ -3,11 +3,12 @@
 use crate::auth::Caller;
 use crate::command::{RangeRequest, SortOrder, SortTarget};
 use crate::key_value::KeyValue;
-use crate::range::Scan;
+use crate::range_cursor::RangeCursor;
 use crate::reply::{RangeResponse, ReadError};
 use crate::shared::Shared;
-use crate::store::{At, read_at};
+use crate::store::Copier;
 use crate::unloaded::Unloaded;
+use std::ops::ControlFlow;
 use std::sync::Arc;
 
 /// A part of the response to a range request. All parts together have the content of
@@ -29,21 +30,9 @@ pub struct RangeParts<'a> {
     shared: Arc<Shared>,
     caller: Option<Arc<Caller>>,
     request: &'a RangeRequest,
-    scan: Scan<'a>,
+    part_bytes: usize,
     /// Set by the first part.
-    revisions: Option<Revisions>,
-    /// How many keys the limit still allows.
-    keys_left: usize,
-    /// Whether there are more keys than the limit allows.
-    more: bool,
-}
-
-#[derive(Clone, Copy)]
-struct Revisions {
-    /// The revision that is read.
-    read: i64,
-    /// The revision of the store when the first part was read.
-    header: i64,
+    cursor: Option<RangeCursor>,
 }
 
 impl<'a> RangeParts<'a> {
@@ -53,13 +42,7 @@ impl<'a> RangeParts<'a> {
         request: &'a RangeRequest,
         part_bytes: usize,
     ) -> Self {
-        let mut scan = Scan::new(request);
-        scan.limit_step(part_bytes);
-        let keys_left = match usize::try_from(request.limit) {
-            Ok(0) | Err(_) => usize::MAX,
-            Ok(limit) => limit,
-        };
-        Self { shared, caller, request, scan, revisions: None, keys_left, more: false }
+        Self { shared, caller, request, part_bytes, cursor: None }
     }
 
     /// Whether a request can be answered in parts: only without another order than that of the keys.
@@ -78,35 +61,21 @@ impl<'a> RangeParts<'a> {
         // For each part, because the permission may end between them.
         let rights = state.rights(self.caller.as_deref())?;
         rights.read(&self.request.key, &self.request.range_end)?;
-        let revisions = match self.revisions {
-            None => {
-                let read = match state.readable(self.request.revision)? {
-                    At::Latest => state.revision,
-                    At::Revision(revision) => revision,
-                };
-                Revisions { read, header: state.revision }
-            }
-            Some(revisions) => {
-                state.readable(revisions.read)?;
-                revisions
-            }
+        let cursor = match &mut self.cursor {
+            Some(cursor) => cursor,
+            none => none.insert(RangeCursor::new(&state, self.request.clone())?),
         };
-        self.revisions = Some(revisions);
-        let at = read_at(&state, revisions.read);
-        let has_ended = self.scan.step(&state, at).is_break();
-        drop(state);
-        let copier = self.scan.take();
-        let keys = copier.len().min(self.keys_left);
-        self.more |= keys < copier.len();
-        self.keys_left -= keys;
-        let (revision, more, count) = (revisions.header, self.more, self.scan.count());
-        Ok(Unloaded::new(copier, move |mut kvs| {
-            kvs.truncate(keys);
-            if has_ended {
-                RangePart::End(RangeResponse { revision, kvs, more, count })
-            } else {
-                RangePart::Keys(kvs)
-            }
+        state.readable(cursor.revision)?;
+        let mut copier = Copier::default();
+        cursor.step(&state, |record| {
+            copier.push(record, !self.request.keys_only);
+            let is_full = copier.bytes() >= self.part_bytes;
+            if is_full { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        });
+        let summary = cursor.has_ended().then(|| cursor.summary(&state));
+        Ok(Unloaded::new(copier, move |kvs| match summary {
+            Some(summary) => RangePart::End(RangeResponse { kvs, ..summary }),
+            None => RangePart::Keys(kvs),
         }))
     }
 }

@@ -7,6 +7,7 @@
 use crate::apply::Pinned;
 use crate::eviction::Eviction;
 use crate::lease::LeaseHook;
+use crate::pinned_range::RangePins;
 use crate::store::StoreState;
 use parking_lot::{Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::collections::BTreeMap;
@@ -38,6 +39,8 @@ pub(crate) struct Shared {
     pins: Mutex<BTreeMap<i64, usize>>,
     /// The number of pins under which versions keep their locations.
     location_pins: AtomicUsize,
+    /// Owns those of the pins that can be released before their readers have ended.
+    pub(crate) range_pins: Mutex<RangePins>,
     pub(crate) hooks: RwLock<Vec<RevisionHook>>,
     lease_hooks: RwLock<Vec<LeaseHook>>,
 }
@@ -53,6 +56,7 @@ impl Shared {
             generation: AtomicI64::new(0),
             pins: Mutex::new(BTreeMap::new()),
             location_pins: AtomicUsize::new(0),
+            range_pins: Mutex::default(),
             hooks: RwLock::new(Vec::new()),
             lease_hooks: RwLock::new(Vec::new()),
         }

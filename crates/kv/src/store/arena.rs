@@ -432,6 +432,20 @@ impl Arena {
         cursor
     }
 
+    /// The lowest revision after which the log has at most `bytes_max` up to `revision`, in whole segments.
+    pub(crate) fn revision_before(&self, revision: i64, bytes_max: usize) -> i64 {
+        let before = self.log.partition_point(|number| self.segment(*number).last < revision);
+        let mut bytes = 0;
+        for number in self.log.iter().take(before + 1).rev() {
+            let segment = self.segment(*number);
+            bytes += segment.size;
+            if bytes > bytes_max {
+                return segment.last.min(revision);
+            }
+        }
+        i64::MIN
+    }
+
     /// The record at a position in the log, and the next position.
     pub(crate) fn log_record(&self, mut cursor: Cursor) -> Option<(Location, Record<'_>, Cursor)> {
         loop {

@@ -50,6 +50,17 @@ impl<'a> Value<'a> {
         }
     }
 
+    /// A part of the value.
+    pub(crate) fn slice(self, part: Range<usize>) -> Self {
+        assert!(part.end <= self.len());
+        match self {
+            Self::Resident(bytes) => Self::Resident(&bytes[part]),
+            Self::Evicted { stored, offset, .. } => {
+                Self::Evicted { stored, offset: offset + part.start, length: part.len() }
+            }
+        }
+    }
+
     /// The bytes. This may wait for the storage.
     #[inline]
     pub(crate) fn load(self) -> Cow<'a, [u8]> {

@@ -20,6 +20,7 @@ mod lessor_world;
 mod long_batches;
 mod many_keys;
 mod model;
+mod pinned_range;
 mod quirks;
 mod random;
 mod range_parts;
