@@ -46,6 +46,36 @@ impl From<io::Error> for TlsFailure {
     }
 }
 
+impl TlsFailure {
+    /// The error of an open connection. Only the refusal of a certificate has the kind
+    /// [`io::ErrorKind::InvalidData`], after which a client sends its request to another member. A damaged
+    /// record may be the response to a write that was executed.
+    pub(crate) fn after_handshake(self) -> io::Error {
+        use AlertDescription::{
+            AccessDenied, BadCertificate, CertificateExpired, CertificateRequired,
+            CertificateRevoked, CertificateUnknown, DecryptError, HandshakeFailure, UnknownCA,
+            UnsupportedCertificate,
+        };
+        match self {
+            Self::Closed
+            | Self::Socket(_)
+            | Self::Refused(Error::AlertReceived(
+                AccessDenied
+                | BadCertificate
+                | CertificateExpired
+                | CertificateRequired
+                | CertificateRevoked
+                | CertificateUnknown
+                | DecryptError
+                | HandshakeFailure
+                | UnknownCA
+                | UnsupportedCertificate,
+            )) => self.into(),
+            _ => io::Error::new(io::ErrorKind::ConnectionAborted, self),
+        }
+    }
+}
+
 impl From<TlsFailure> for io::Error {
     /// A refusal has the kind [`io::ErrorKind::InvalidData`].
     fn from(failure: TlsFailure) -> Self {
@@ -89,5 +119,23 @@ fn refused(error: &Error, f: &mut fmt::Formatter<'_>) -> fmt::Result {
             alert @ (BadCertificate | CertificateExpired | CertificateRevoked | CertificateUnknown),
         ) => write!(f, "the other side refuses the certificate of this side ({alert:?})"),
         error => write!(f, "{error}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_damaged_record_is_no_refusal() {
+        for (error, is_refusal) in [
+            (Error::AlertReceived(AlertDescription::CertificateRequired), true),
+            (Error::AlertReceived(AlertDescription::BadRecordMac), false),
+            (Error::DecryptError, false),
+            (Error::InvalidMessage(rustls::InvalidMessage::InvalidContentType), false),
+        ] {
+            let failure = TlsFailure::from(io::Error::new(io::ErrorKind::InvalidData, error));
+            assert_eq!(failure.after_handshake().kind() == io::ErrorKind::InvalidData, is_refusal);
+        }
     }
 }

@@ -75,7 +75,7 @@ fn refusal_or<S: AsyncRead + AsyncWrite + Unpin>(
     // A closed connection becomes readable. An empty buffer takes no data from it.
     let read = Pin::new(stream).poll_read(context, &mut ReadBuf::new(&mut []));
     read.map(|read| match read.map_err(TlsFailure::from) {
-        Err(refusal @ TlsFailure::Refused(_)) => refusal.into(),
+        Err(refusal @ TlsFailure::Refused(_)) => refusal.after_handshake(),
         _ => error,
     })
 }
@@ -91,7 +91,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for Stream<S> {
             // With TLS 1.3, the other side refuses a certificate after the handshake of this side.
             Self::Tls(stream) => Pin::new(stream)
                 .poll_read(context, into)
-                .map_err(|error| TlsFailure::from(error).into()),
+                .map_err(|error| TlsFailure::from(error).after_handshake()),
         }
     }
 }
