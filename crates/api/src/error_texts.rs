@@ -17,3 +17,5 @@ pub const COMPACTED: &str = "etcdserver: mvcc: required revision has been compac
 /// Members of an earlier version cannot execute the commands for leases.
 pub const LEASES_NOT_AGREED: &str = "driftless: leases are available when all members run this version or a newer one, and are \
          connected";
+/// Leadership was not transferred in time, but the transfer may still succeed.
+pub const TRANSFER_TIMED_OUT: &str = "etcdserver: request timed out, leader transfer took too long";

@@ -77,4 +77,5 @@ pub(crate) fn is_unhealthy_cluster(status: &Status) -> bool {
 pub fn is_unanswered(status: &Status) -> bool {
     matches!(status.code(), Code::Unavailable | Code::DeadlineExceeded | Code::Cancelled)
         || status.source().is_some()
+        || status.message() == error_texts::TRANSFER_TIMED_OUT
 }

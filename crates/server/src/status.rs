@@ -167,11 +167,9 @@ impl Status {
         "etcdserver: bad leader transferee: the member lags behind: try again when \
          `driftless status` shows it at the index of the others",
     );
-    /// Leadership was not transferred in time.
-    pub const TRANSFER_TIMED_OUT: Self = Self::new(
-        Code::Unavailable,
-        "etcdserver: request timed out, leader transfer took too long",
-    );
+    /// Leadership was not transferred in time. The code is etcd's: after `Unavailable`, its client would start
+    /// further transfers, and each one pauses the writes.
+    pub const TRANSFER_TIMED_OUT: Self = Self::new(Code::Unknown, error_texts::TRANSFER_TIMED_OUT);
     /// Learners do not support this request.
     pub const LEARNER: Self = Self::new(Code::FailedPrecondition, error_texts::LEARNER);
     /// Witnesses do not support this request. With this code, clients retry reads at another

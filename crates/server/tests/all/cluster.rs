@@ -203,7 +203,7 @@ async fn leadership_is_transferred_to_a_voter() {
     refused(move_leader(&server, added.id).await, Code::FailedPrecondition, bad);
     server.backend.refuse_next_change(RequestError::TimedOut);
     let slow = "etcdserver: request timed out, leader transfer took too long";
-    refused(move_leader(&server, added.id).await, Code::Unavailable, slow);
+    refused(move_leader(&server, added.id).await, Code::Unknown, slow);
     move_leader(&server, added.id).await.unwrap();
     let elsewhere = "etcdserver: not leader";
     refused(move_leader(&server, MEMBER).await, Code::FailedPrecondition, elsewhere);

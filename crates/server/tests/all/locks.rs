@@ -304,3 +304,25 @@ async fn a_stopping_server_ends_waiting_calls() {
     assert_refused(result(waiter).await, Code::Unavailable, "etcdserver: server stopped");
     assert_eq!(server.keys("l/").await, ["l/7"]);
 }
+
+#[tokio::test]
+async fn an_abandoned_call_that_joins_late_leaves_the_key_of_its_repetition() {
+    let server = start().await;
+    server.grant(7, 60).await;
+    server.backend.set_quorum_time(Duration::from_millis(1500));
+    let abandoned = start_waiter(&server, 7);
+    let is_proposed = async || (server.backend.most_waiting() == 1).then_some(());
+    driftless_harness::eventually_async("the first call joins", is_proposed).await;
+    abandoned.abort();
+    server.backend.set_quorum_time(Duration::ZERO);
+    lock(&server, 7).await;
+    let key = async || {
+        let response = server.kv().range(crate::support::range_request("l/7", "")).await;
+        response.unwrap().into_inner().kvs.pop().expect("the owner keeps its key")
+    };
+    let has_joined = async || (key().await.version == 2).then_some(());
+    driftless_harness::eventually_async("the late join is applied", has_joined).await;
+    // A deletion would be proposed before this command.
+    server.grant(10, 60).await;
+    key().await;
+}

@@ -103,14 +103,14 @@ impl<B: Backend> Cluster<B> {
             if !attributes.is_empty() && error != RequestError::TimedOut {
                 let _ = self.declare(id, MemberIntent::Gone, call.deadline).await;
             }
-            return Err(refusal(error, call));
+            return Err(refusal(error));
         }
         let members = self.member.members();
         if has_url(&members, &urls, Some(id)) {
             // Another member has handled a request with the same URL meanwhile.
             let change = Change::Remove(NodeId(id)).into();
             let rollback = self.member.backend().change_members(change, call.deadline).await;
-            rollback.map_err(|error| refusal(error, call))?;
+            rollback.map_err(|error| refusal(error))?;
             return Err(Status::PEER_URL_EXISTS);
         }
         let member = members.iter().find(|member| member.id == id).cloned();
@@ -215,7 +215,7 @@ impl<B: Backend> Cluster<B> {
         match self.member.backend().transfer_leadership(to, call.deadline).await {
             Ok(()) => done,
             Err(RequestError::TimedOut) => Err(Status::TRANSFER_TIMED_OUT),
-            Err(error) => Err(refusal(error, call)),
+            Err(error) => Err(refusal(error)),
         }
     }
 
@@ -243,7 +243,7 @@ impl<B: Backend> Cluster<B> {
 
     async fn change(&self, change: MemberChange, call: Call) -> Result<Members, Status> {
         let changed = self.member.backend().change_members(change, call.deadline).await;
-        changed.map_err(|error| refusal(error, call))
+        changed.map_err(|error| refusal(error))
     }
 
     /// Created like etcd's IDs, but from a time in nanoseconds instead of seconds.
@@ -392,8 +392,8 @@ impl NewMemberKind {
 const MEMBER_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 const MEMBER_CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The status of a failed membership change or transfer.
-fn refusal(error: RequestError, call: Call) -> Status {
+/// The status of a failed membership change or transfer, which may have been made.
+fn refusal(error: RequestError) -> Status {
     use driftless::raft::TransferRefusal;
     match error {
         RequestError::Change(refusal) => match refusal {
@@ -413,7 +413,9 @@ fn refusal(error: RequestError, call: Call) -> Status {
             TransferRefusal::CannotLead(_) | TransferRefusal::Unreachable(_),
         ) => Status::BAD_TRANSFEREE,
         RequestError::Transfer(TransferRefusal::Behind(_)) => Status::TRANSFEREE_BEHIND,
-        error => call.refusal(error),
+        // An earlier step may have been made, and our client repeats a call after "no leader".
+        RequestError::NoLeader => Status::TIMED_OUT,
+        error => error.into(),
     }
 }
 

@@ -84,6 +84,7 @@ impl Locks {
             tokio::spawn(async move { locks.join_queue(&name, lease, value, step).await });
         let joining = async { joining.await.map_err(|_| Status::STOPPED)? };
         let (mut place, joined, turn) = until_deadline(call, joining).await?;
+        place.is_left = false;
         let mut stopping = self.stopping.clone();
         let turn = async {
             tokio::select! {
@@ -161,7 +162,9 @@ impl Locks {
             lease,
             revision,
             written,
-            is_left: false,
+            // The client may have given up this call and repeated it. Then the key that this one has found
+            // is that of the repetition, which may own the lock.
+            is_left: turn.is_none(),
         };
         Ok((place, header, turn))
     }

@@ -36,11 +36,9 @@ impl<B: Backend> LocalMember<B> {
         if call.client_deadline.is_some_and(|deadline| deadline <= Instant::now()) {
             return Err(Status::DEADLINE_EXCEEDED);
         }
-        let applied = self
-            .backend()
-            .propose(command.encode_for(store.caller()), call.deadline)
-            .await
-            .map_err(|error| call.refusal(error))?;
+        // Not `Call::refusal`: the command may have been executed.
+        let command = command.encode_for(store.caller());
+        let applied = self.backend().propose(command, call.deadline).await?;
         match Reply::decode(&applied.reply) {
             Ok(Reply(reply)) => Ok(reply?),
             Err(error) => Err(Status::with(
