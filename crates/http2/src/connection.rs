@@ -148,8 +148,8 @@ pub struct Connection<F> {
     pub(crate) writable: Vec<StreamKey>,
     /// Whether headers or data were sent since the last frame was received.
     pub(crate) has_responded: bool,
-    /// The bytes of data that were sent since the last [`Connection::check_unread`].
-    pub(crate) sent_bytes: usize,
+    /// Whether data was sent since the last [`Connection::check_unread`].
+    pub(crate) has_sent_data: bool,
     pub(crate) fields: PhantomData<F>,
 }
 
@@ -205,7 +205,7 @@ impl<F: RequestFields> Connection<F> {
             queue: VecDeque::new(),
             writable: Vec::new(),
             has_responded: false,
-            sent_bytes: 0,
+            has_sent_data: false,
             fields: PhantomData,
         }
     }

@@ -7,21 +7,22 @@ pub fn allowing_cancellations<F: RequestFields>(connection: Connection<F>) -> Co
     connection.allowing_cancellations()
 }
 
-/// See `Connection::responds_at_once`.
-pub fn responds_at_once<F: RequestFields>(
-    connection: &Connection<F>,
-    key: StreamKey,
-    bytes: usize,
-) -> bool {
-    connection.responds_at_once(key, bytes)
+/// See `Connection::check_unread`.
+pub fn check_unread<F: RequestFields>(connection: &mut Connection<F>) -> Vec<(StreamKey, u8)> {
+    connection.check_unread()
 }
 
-/// See `Connection::check_unread`.
-pub fn check_unread<F: RequestFields>(
+/// See `Connection::note_wait_for_peer`.
+pub fn note_wait_for_peer<F: RequestFields>(connection: &mut Connection<F>) {
+    connection.note_wait_for_peer();
+}
+
+/// See `Connection::take_wait_for_peer`.
+pub fn take_wait_for_peer<F: RequestFields>(
     connection: &mut Connection<F>,
-    progress_bytes: usize,
-) -> Vec<(StreamKey, usize, u8)> {
-    connection.check_unread(progress_bytes)
+    key: StreamKey,
+) -> bool {
+    connection.take_wait_for_peer(key)
 }
 
 /// See `WindowBudget::is_unused`.

@@ -37,7 +37,7 @@ impl<F: RequestFields> Connection<F> {
     }
 
     /// Whether [`Self::respond`] would copy a message of this size to the output, and not keep it.
-    pub(crate) fn responds_at_once(&self, key: StreamKey, bytes: usize) -> bool {
+    fn responds_at_once(&self, key: StreamKey, bytes: usize) -> bool {
         let window = self.streams.get(key).map_or(0, |stream| stream.send_window.available());
         let available = self.payload_max.min(self.send_window.available()).min(window);
         bytes <= available && self.queue.is_empty() && self.output.len() < OUTPUT_FULL
@@ -132,20 +132,33 @@ impl<F: RequestFields> Connection<F> {
         }
     }
 
-    /// Returns each stream with pending data, their size, and at how many of these checks in a row the peer had
-    /// accepted less than `progress_bytes` of them. Waiting for other streams that move is progress.
-    pub(crate) fn check_unread(&mut self, progress_bytes: usize) -> Vec<(StreamKey, usize, u8)> {
-        let is_moving = std::mem::take(&mut self.sent_bytes) >= progress_bytes;
+    /// Returns each stream with pending data, and at how many of these checks in a row the peer had accepted
+    /// none of it. Waiting for other streams that move is progress.
+    pub(crate) fn check_unread(&mut self) -> Vec<(StreamKey, u8)> {
+        let is_moving = std::mem::take(&mut self.has_sent_data);
         let mut unread = Vec::new();
-        for (key, stream) in self.streams.iter_mut() {
-            let bytes: usize = stream.pending.iter().map(Bytes::len).sum();
-            let owed = std::mem::replace(&mut stream.owed_bytes, bytes.min(progress_bytes));
-            let has_progress = owed == 0 || is_moving && stream.is_queued;
-            let checks = &mut stream.checks_without_progress;
-            *checks = if has_progress { 0 } else { checks.saturating_add(1) };
-            unread.extend((bytes > 0).then_some((key, bytes, *checks)));
+        for (key, stream) in self.streams.iter_mut().filter(|it| !it.1.pending.is_empty()) {
+            if is_moving && stream.is_queued {
+                stream.checks_without_progress = 0;
+            }
+            unread.push((key, stream.checks_without_progress));
+            stream.checks_without_progress = stream.checks_without_progress.saturating_add(1);
         }
         unread
+    }
+
+    /// The peer accepts data again, after the window of the connection or its socket was full.
+    pub(crate) fn note_wait_for_peer(&mut self) {
+        for key in &self.queue {
+            if let Some(stream) = self.streams.get_mut(*key) {
+                stream.has_waited_for_peer = true;
+            }
+        }
+    }
+
+    /// Whether a wait of this stream for the peer has ended since the last call.
+    pub(crate) fn take_wait_for_peer(&mut self, key: StreamKey) -> bool {
+        self.streams.get_mut(key).is_some_and(|it| std::mem::take(&mut it.has_waited_for_peer))
     }
 
     /// Queues a stream that has pending data and an open window.
@@ -182,8 +195,8 @@ impl<F: RequestFields> Connection<F> {
             }
             stream.send_window.consume(bytes);
             stream.is_stalled = false;
-            stream.owed_bytes = stream.owed_bytes.saturating_sub(bytes);
-            self.sent_bytes = self.sent_bytes.saturating_add(bytes);
+            stream.checks_without_progress = 0;
+            self.has_sent_data = true;
             self.send_window.consume(bytes);
             self.has_responded = true;
             if ends_stream {

@@ -31,10 +31,10 @@ pub(crate) struct Stream {
     pub(crate) is_queued: bool,
     /// Whether no pending data was sent since the last check for stalled responses.
     pub(crate) is_stalled: bool,
-    /// How much the peer still has to accept, or the next check finds the stream without progress.
-    pub(crate) owed_bytes: usize,
-    /// The number of such checks in a row.
+    /// The number of calls of `Connection::check_unread` since the peer has last accepted data.
     pub(crate) checks_without_progress: u8,
+    /// Whether pending data has waited for the peer, and not only for its turn.
+    pub(crate) has_waited_for_peer: bool,
 }
 
 /// How a response ends.

@@ -18,7 +18,7 @@ const PATIENCE: Duration = Duration::from_secs(240);
 
 /// The formula in `docs/operators/operations.md`, for a store whose values are all cached.
 fn formula(store_bytes: usize, connections: usize, waiting_calls: usize) -> usize {
-    2 * store_bytes + 200 * MB + 800 * MB + connections * MB / 2 + waiting_calls * MB / 50
+    2 * store_bytes + 200 * MB + 1_000 * MB + connections * MB / 2 + waiting_calls * MB / 50
 }
 
 struct Member {
@@ -183,51 +183,35 @@ async fn previous_values_count_in_the_size_of_a_response() {
     }
 }
 
-/// The neighbours ask for 2 GB, and read nothing.
 #[tokio::test]
-async fn unread_responses_stay_within_the_formula_and_others_are_served() {
+async fn unread_ranges_add_little_and_others_are_served() {
     let member = Member::start();
     let reader = member.connect().await;
-    put(&reader, "k", MB).await;
-    let mut watcher = watch(&member.connect().await, "k", 2).await;
-    let (mut neighbours, mut calls) = (Vec::new(), Vec::new());
-    for _ in 0..4 {
-        let client = member.connect().await;
-        for _ in 0..500 {
-            calls.push(get(&client, "k").await);
-        }
-        neighbours.push(client);
+    for key in 0..100 {
+        put(&reader, &format!("k{key}"), MB).await;
     }
-    // Above the limit, a connection gets no more before it has read or lost what it has.
-    let mut begun = JoinSet::new();
-    for call in calls {
-        begun.spawn(call.messages());
-    }
+    let before = member.peak_bytes();
+    let all = pb::RangeRequest { key: "k".into(), range_end: "l".into(), ..Default::default() };
     let mut unread = Vec::new();
-    while unread.len() < 600 {
-        unread.push(begun.join_next().await.unwrap().unwrap());
-        if unread.len() % 50 == 0 {
-            put(&reader, "other", MB / 4).await;
-            let mut messages = get(&reader, "k").await.messages().await.unwrap();
-            assert_eq!(messages.next::<pb::RangeResponse>().await.unwrap().kvs[0].value.len(), MB);
+    for _ in 0..100 {
+        let client = member.connect().await;
+        let list = call(&client, "KV/Range", encode(&all), true).await;
+        unread.push(list.messages().await.unwrap());
+        for _ in 0..5 {
+            unread.push(get(&client, "k0").await.messages().await.unwrap());
         }
     }
-    let peak = member.peak_bytes();
-    println!("peak: {} MB", peak / MB);
-    assert!(peak < formula(4 * MB, 6, 2_000), "{peak}");
-    // It holds little, so it has lost nothing.
-    assert_eq!(watcher.next::<pb::WatchResponse>().await.unwrap().events.len(), 1);
-    for response in unread {
-        if let Err(error) = async { response?.next::<pb::RangeResponse>().await }.await {
-            return assert_eq!(error.reason(), Some(Reason::CANCEL));
-        }
-    }
-    panic!("no response was cancelled");
+    let mut other = get(&reader, "k0").await.messages().await.unwrap();
+    assert_eq!(other.next::<pb::RangeResponse>().await.unwrap().kvs[0].value.len(), MB);
+    assert_eq!(unread[0].next::<pb::RangeResponse>().await.unwrap().kvs.len(), 100);
+    let added = member.peak_bytes() - before;
+    println!("added: {} MB", added / MB);
+    assert!(added < 200 * MB, "{added}");
 }
 
-/// etcd's Go client repeats a call after `CANCEL`, and grpc-go repeats it after `REFUSED_STREAM`.
+/// The client asks for 2 GB, and reads nothing until the member has stopped executing its writes.
 #[tokio::test]
-async fn the_unread_response_of_a_write_ends_with_a_code_that_clients_do_not_repeat() {
+async fn unread_responses_of_writes_stay_within_the_formula_and_all_arrive() {
     use pb::request_op::Request::{RequestPut, RequestRange};
     let member = Member::start();
     let client = member.connect().await;
@@ -237,16 +221,22 @@ async fn the_unread_response_of_a_write_ends_with_a_code_that_clients_do_not_rep
     let success = [write, read].map(|request| pb::RequestOp { request: Some(request) }).into();
     let txn = encode(&pb::TxnRequest { success, ..Default::default() });
     let mut begun = JoinSet::new();
-    for _ in 0..600 {
+    for _ in 0..2_000 {
         begun.spawn(call(&client, "KV/Txn", txn.clone(), true).await.messages());
     }
-    // The last responses begin only when the first ones have been dropped.
-    for response in begun.join_all().await {
-        if let Err(error) = async { response?.next::<pb::TxnResponse>().await }.await {
-            return assert_eq!(error.reason(), Some(Reason::ENHANCE_YOUR_CALM));
-        }
+    let mut unread = Vec::new();
+    while let Ok(Some(response)) = timeout(Duration::from_secs(2), begun.join_next()).await {
+        unread.push(response.unwrap().unwrap());
     }
-    panic!("no response was dropped");
+    put(&client, "other", MB / 4).await;
+    for mut response in unread {
+        response.next::<pb::TxnResponse>().await.unwrap();
+    }
+    let mut next = begun.join_next().await.unwrap().unwrap().unwrap();
+    next.next::<pb::TxnResponse>().await.unwrap();
+    let peak = member.peak_bytes();
+    println!("peak: {} MB", peak / MB);
+    assert!(peak < formula(4 * MB, 1, 2_000), "{peak}");
 }
 
 #[tokio::test]

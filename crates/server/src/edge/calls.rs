@@ -3,31 +3,25 @@
 use super::body::{BodyReader, BodyWriter, Pieces as _, request_body};
 use crate::backend::Backend;
 use crate::grpc::{AuthToken, Method, PREFIX_BYTES};
-use crate::metrics::{CallTimer, Phase, StreamMeter, Waiting};
-use crate::service::budget::Holder;
-use crate::service::{Call, Requests, Services, off_thread, until};
+use crate::metrics::{CallTimer, StreamMeter};
+use crate::service::budget::{Budget, Kind};
+use crate::service::{Call, Reply, Requests, Services, off_thread};
 use crate::status::{Code, Status};
 use crate::yielding::yielding_to_consensus;
 use bytes::{Bytes, BytesMut};
-use driftless_api as pb;
 use driftless_http2::grpc::{Encoding, MessageBuffer, MessageFormat, compress_frame};
-use prost::Message as _;
 use std::future::poll_fn;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::task::{Context, Poll};
 use tokio::sync::{mpsc, oneshot};
-use tokio::time::Instant;
 
 /// How many framed messages of a stream may wait for a slow client.
 const STREAM_QUEUE: usize = 4;
 
 /// Larger messages are converted on another thread, so that the connections of this one do not wait.
 pub(super) const LONG_BYTES: usize = 64 << 10;
-
-/// Larger responses count in the budget from the beginning, and others if they cannot be sent at once.
-pub(super) const HELD_BYTES: usize = 16 << 10;
 
 /// Executes a unary call.
 pub(super) async fn unary<B: Backend>(
@@ -37,76 +31,17 @@ pub(super) async fn unary<B: Backend>(
     call: Call,
     token: Option<AuthToken>,
     timer: &mut CallTimer,
-) -> Result<Bytes, Status> {
+) -> Result<Reply, Status> {
     timer.received(&message);
     let mut end = EndTimer { services, timer, code: Code::Canceled };
-    let mut answer = pin!(unary_in_budget(services, method, message, call, token));
+    let mut answer = pin!(services.reply(method, message, call, token));
     let answer = poll_fn(|context| end.timer.around_poll(|| answer.as_mut().poll(context))).await;
     match &answer {
-        Ok(frame) => end.timer.sent(frame),
+        Ok(reply) => end.timer.sent(reply.bytes()),
         Err(status) => end.timer.count_error(Some(status)),
     }
     end.code = answer.as_ref().map_or_else(|status| status.code, |_| Code::Ok);
     answer
-}
-
-/// Executes a call when the budget has room for its response. The size of that is known only afterwards, so a
-/// read may be dropped and repeated.
-async fn unary_in_budget<B: Backend>(
-    services: &Services<B>,
-    method: Method,
-    message: Bytes,
-    mut call: Call,
-    token: Option<AuthToken>,
-) -> Result<Bytes, Status> {
-    let holder = services.holder();
-    // The waiting is not the cluster's fault, so its timeout begins afterwards.
-    let restarted = |call: Call| {
-        let deadline = Instant::now() + services.limits().request_timeout;
-        Call { deadline: call.client_deadline.map_or(deadline, |it| it.min(deadline)), ..call }
-    };
-    if !holder.has_room(0) {
-        Box::pin(until(call.client_deadline, async {
-            let _waiting = Waiting::begin(Phase::Queue);
-            let _turn = holder.waiting_calls.lock().await;
-            holder.wait_for_room(0).await;
-        }))
-        .await?;
-        call = restarted(call);
-    }
-    let mut turn = None;
-    loop {
-        let frame = services.unary(method, message.clone(), call, token.clone()).await?;
-        let bytes = frame.len();
-        if holder.has_room(bytes) || !is_read(method, &message) {
-            return Ok(if bytes > HELD_BYTES { holder.hold(frame) } else { frame });
-        }
-        drop(frame);
-        Box::pin(until(call.client_deadline, async {
-            let _waiting = Waiting::begin(Phase::Queue);
-            // One at a time, or all but one would be dropped again.
-            if turn.is_none() {
-                turn = Some(holder.waiting_reads.lock().await);
-            }
-            holder.wait_for_room(bytes).await;
-        }))
-        .await?;
-        call = restarted(call);
-    }
-}
-
-/// Whether a request reads keys and changes nothing.
-fn is_read(method: Method, message: &Bytes) -> bool {
-    fn only_reads(txn: &pb::TxnRequest) -> bool {
-        txn.success.iter().chain(&txn.failure).all(|op| match &op.request {
-            Some(pb::request_op::Request::RequestRange(_)) => true,
-            Some(pb::request_op::Request::RequestTxn(nested)) => only_reads(nested),
-            _ => false,
-        })
-    }
-    method == Method::Range
-        || method == Method::Txn
-            && pb::TxnRequest::decode(message.clone()).is_ok_and(|txn| only_reads(&txn))
 }
 
 /// Ends the timer of a call, also if the client cancels the call.
@@ -125,28 +60,22 @@ impl<B: Backend> Drop for EndTimer<'_, B> {
     }
 }
 
-/// Compresses the response of a unary call.
+/// Compresses the response of a unary call. The original stays until that is sent, and counts for both.
 pub(super) async fn compress(frame: Bytes) -> Result<Bytes, Status> {
-    if frame.len() > LONG_BYTES {
-        off_thread(move || keep_until_sent(frame.clone(), compress_frame(frame))).await
-    } else {
-        Ok(compress_frame(frame))
-    }
+    let is_long = frame.len() > LONG_BYTES;
+    let compress = move || keeping(compress_frame(frame.clone()), frame);
+    if is_long { off_thread(compress).await } else { Ok(compress()) }
 }
 
-/// Keeps a response until its converted form is sent. The memory for unsent responses is limited, and
-/// a response counts as long as it exists (`service/budget.rs`).
-pub(super) fn keep_until_sent(response: Bytes, converted: Bytes) -> Bytes {
-    struct Converted {
-        bytes: Bytes,
-        _response: Bytes,
-    }
-    impl AsRef<[u8]> for Converted {
+/// The same bytes, which keep `kept` until their last clone is dropped.
+pub(super) fn keeping(bytes: Bytes, kept: impl Send + 'static) -> Bytes {
+    struct Both<T>(Bytes, T);
+    impl<T> AsRef<[u8]> for Both<T> {
         fn as_ref(&self) -> &[u8] {
-            &self.bytes
+            &self.0
         }
     }
-    Bytes::from_owner(Converted { bytes: converted, _response: response })
+    Bytes::from_owner(Both(bytes, kept))
 }
 
 /// The messages in a buffer, each in its frame. Responses of a stream that are ready at the same time
@@ -178,7 +107,7 @@ pub(super) struct StreamCall {
     encoding: Encoding,
     meter: Arc<StreamMeter>,
     /// Counts the responses, unless the service does.
-    holder: Option<Arc<Holder>>,
+    budget: Option<Arc<Budget>>,
     /// The bytes of the current message that have not been passed on.
     missing_bytes: usize,
     /// The bytes of the request that have not become messages.
@@ -191,6 +120,8 @@ pub(super) enum StreamPart {
     Frames(Bytes),
     /// The end of the response.
     End(Status),
+    /// A read has ended within a message. Clients would report a status there as a damaged message.
+    Broken,
 }
 
 impl StreamCall {
@@ -218,7 +149,7 @@ impl StreamCall {
         };
         let is_counted = matches!(method, Method::Watch | Method::RangeStream | Method::Snapshot)
             && encoding != Encoding::Gzip;
-        let holder = (!is_counted).then(|| Arc::clone(services.holder()));
+        let budget = (!is_counted).then(|| Arc::clone(services.budget()));
         let services = if is_counted { services.accepting_pieces() } else { services };
         tokio::spawn(async move {
             let stream = pin!(services.stream(method, requests, responses, call, token));
@@ -239,7 +170,7 @@ impl StreamCall {
             ended,
             encoding,
             meter,
-            holder,
+            budget,
             missing_bytes: 0,
             unprocessed,
         }
@@ -281,12 +212,15 @@ impl StreamCall {
             self.meter.sent_piece(bytes as u64);
             let is_compressed = self.encoding == Encoding::Gzip;
             let frames = if is_compressed { compress_each(frames) } else { frames };
-            return Poll::Ready(StreamPart::Frames(match &self.holder {
-                Some(holder) if frames.len() > HELD_BYTES => holder.hold(frames),
-                _ => frames,
+            return Poll::Ready(StreamPart::Frames(match &self.budget {
+                Some(budget) => budget.hold(Kind::Stream, frames),
+                None => frames,
             }));
         }
         let ended = std::task::ready!(Pin::new(&mut self.ended).poll(context));
+        if self.missing_bytes > 0 {
+            return Poll::Ready(StreamPart::Broken);
+        }
         let unknown = Status::new(Code::Unknown, "the call ended without a status");
         Poll::Ready(StreamPart::End(ended.unwrap_or(unknown)))
     }

@@ -1,29 +1,33 @@
 //! The JSON gateway: etcd's API as `POST /v3/...`.
 //!
 //! Each request becomes the message that a gRPC client would send, and goes to the same services. The
-//! responses of a stream are lines, each with one JSON object.
+//! responses of a stream are lines, each with one JSON object. A large response of a unary call is converted
+//! piece by piece, as the client reads it.
 
 use super::body::Pieces;
-use super::calls::{self, LONG_BYTES, keep_until_sent, split_frames};
+use super::calls::{self, LONG_BYTES, split_frames};
 use super::limits::ConnectionLimits;
 use super::long_json::LongJson;
 use super::page::{JSON, Page};
 use crate::backend::Backend;
-use crate::gateway::{Documents, Message, Route, find_route, to_json, to_protobuf};
-use crate::grpc::{CallMetadata, Kind, OVERHEAD_BYTES_MAX, PREFIX_BYTES};
+use crate::gateway::{Documents, JsonWriter, Message, Route, find_route, to_json, to_protobuf};
+use crate::grpc::{CallMetadata, Kind, Method, OVERHEAD_BYTES_MAX, PREFIX_BYTES};
 use crate::metrics::StreamMeter;
-use crate::service::budget::Holder;
-use crate::service::{Call, Requests, Services, off_thread};
+use crate::service::budget::{self, Budget, Holder, UNCOUNTED_BYTES};
+use crate::service::{Call, Reply, Requests, Services, off_thread};
 use crate::status::{Code, Status};
-use bytes::{Bytes, BytesMut};
+use bytes::{Buf as _, Bytes, BytesMut};
 use driftless_http2::HttpMethod;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout, timeout_at};
 
-/// How many parts of a response may wait for a slow client.
+/// How many buffers of a stream may wait to be converted.
 const QUEUE: usize = 4;
+
+/// How much of a large response is converted at once.
+const PIECE_BYTES: usize = 32 << 10;
 
 /// How long the rest of a refused request is read.
 const LINGER: Duration = Duration::from_millis(500);
@@ -54,8 +58,11 @@ pub(super) struct GatewayRequest {
 pub(super) enum Part {
     /// The whole response.
     Page(Page),
-    /// A response of a stream. The status is 200.
-    Line(Bytes),
+    /// The next text of a response with the status 200. The connection may drop the response if its client
+    /// stalls while this kind is full.
+    Text(Bytes, Option<budget::Kind>),
+    /// The response of a read cannot be completed.
+    Broken,
 }
 
 /// The method at a path of the gateway.
@@ -72,7 +79,7 @@ pub(super) fn start<B: Backend>(
     body: impl Pieces,
 ) -> mpsc::Receiver<Part> {
     let services = services.without_certificate_user();
-    let (parts, response) = mpsc::channel(QUEUE);
+    let (parts, response) = mpsc::channel(1);
     let GatewayRequest { route, metadata, content_length } = request;
     let message_bytes_max = services.auth().message_bytes_max(route.method);
     let mut body = JsonBody {
@@ -98,32 +105,74 @@ pub(super) fn start<B: Backend>(
                 () = parts.closed() => {}
             };
         }
-        let page = tokio::select! {
-            page = unary(&services, route, metadata, &mut body) => page,
+        let answered = tokio::select! {
+            answered = unary(&services, route, metadata, &mut body, &parts) => answered,
             () = parts.closed() => return,
         };
-        let _ = parts.send(Part::Page(page.unwrap_or_else(|status| error_page(&status)))).await;
+        if let Err(status) = answered {
+            let _ = parts.send(Part::Page(error_page(&status))).await;
+        }
         body.discard_rest().await;
     });
     response
 }
 
+/// Fails only before the response has begun.
 async fn unary<B: Backend>(
     services: &Services<B>,
     route: Route,
     mut metadata: CallMetadata,
     body: &mut JsonBody<impl Pieces>,
-) -> Result<Page, Status> {
+    parts: &mpsc::Sender<Part>,
+) -> Result<(), Status> {
     let begun = std::time::Instant::now();
     let message = body.only_message().await?;
     let token = metadata.token.take();
     let call = Call::new(&metadata, services.limits());
     let mut timer = services.begin_timer(begun, route.method, token.as_ref());
-    let frame = calls::unary(services, route.method, message, call, token, &mut timer).await?;
-    let text = response_text(route.response, frame.clone(), ["", ""]).await?;
-    let text = if text.len() > LONG_BYTES { keep_until_sent(frame, text) } else { text };
-    let text = services.holder().hold(text);
-    Ok(Page { status: 200, content_type: JSON, text: timer.until_sent(text), ..Page::default() })
+    let reply = calls::unary(services, route.method, message, call, token, &mut timer).await?;
+    let _unsent = timer.until_sent();
+    drop(timer);
+    if reply.bytes() <= UNCOUNTED_BYTES {
+        let text = response_text(route.response, reply.into_frame().await?, ["", ""]).await?;
+        let page = Page { status: 200, content_type: JSON, text, ..Page::default() };
+        let _ = parts.send(Part::Page(page)).await;
+    } else if send_in_pieces(route.response, reply, services.budget(), parts).await.is_err() {
+        let _ = parts.send(Part::Broken).await;
+    }
+    Ok(())
+}
+
+/// Converts each piece of a response when the connection has room for it.
+async fn send_in_pieces(
+    message: &'static Message,
+    reply: Reply,
+    budget: &Arc<Budget>,
+    parts: &mpsc::Sender<Part>,
+) -> Result<(), Status> {
+    let (mut text, droppable_for) = (String::new(), reply.droppable_for());
+    let mut writer = JsonWriter::begin(message, reply.bytes() - PREFIX_BYTES, &mut text);
+    let (mut rest, mut range) = match reply {
+        Reply::Kept(frame) | Reply::Read(frame, _) => (frame, None),
+        Reply::Range(mut range) => (range.next_part().await?, Some(range)),
+    };
+    rest.advance(PREFIX_BYTES);
+    while let Ok(room) = parts.reserve().await {
+        let piece = match &mut range {
+            Some(range) if rest.is_empty() && !range.has_ended() => range.next_part().await?,
+            _ if rest.is_empty() => break,
+            _ => rest.split_to(rest.len().min(PIECE_BYTES)),
+        };
+        if rest.is_empty() {
+            // An empty slice would keep the memory of its buffer.
+            rest = Bytes::new();
+        }
+        text.reserve(piece.len() * 3 / 2);
+        writer.write(&piece, &mut text).map_err(|_| MALFORMED_RESPONSE)?;
+        let text = budget.hold(budget::Kind::Stream, std::mem::take(&mut text).into());
+        room.send(Part::Text(text, droppable_for));
+    }
+    Ok(())
 }
 
 async fn stream<B: Backend>(
@@ -145,13 +194,19 @@ async fn stream<B: Backend>(
         services.end_timer(&mut timer, code);
         result
     };
+    let droppable_for = (route.method == Method::Watch).then_some(budget::Kind::Stream);
     let forward = async move {
         let mut has_begun = false;
-        while let Some(frame) = frames.recv().await {
+        // If the client has gone, the whole call ends.
+        while let Some(frame) = frames.recv().await
+            && let Ok(room) = parts.reserve().await
+        {
             meter.sent(&frame);
             let text = response_text(route.response, frame, ["{\"result\":", "}\n"]).await?;
-            // If this fails, the whole call ends.
-            let _ = parts.send(Part::Line(services.holder().hold(text))).await;
+            room.send(Part::Text(
+                services.budget().hold(budget::Kind::Stream, text),
+                droppable_for,
+            ));
             has_begun = true;
         }
         Ok::<bool, Status>(has_begun)
@@ -170,7 +225,7 @@ async fn stream<B: Backend>(
         let page = Page { status, content_type: JSON, text: text.into(), ..Page::default() };
         let _ = parts.send(Part::Page(page)).await;
     } else if !text.is_empty() {
-        let _ = parts.send(Part::Line(text.into())).await;
+        let _ = parts.send(Part::Text(text.into(), droppable_for)).await;
     }
 }
 
@@ -311,7 +366,7 @@ impl<P: Pieces> JsonBody<P> {
                 None => piece.await,
                 Some(long) => tokio::select! {
                     piece = piece => piece,
-                    () = long.must_give_back() => return Err(STALLED),
+                    () = long.stalled() => return Err(STALLED),
                 },
             };
             piece.map_err(|_| TOO_SLOW)??

@@ -6,12 +6,13 @@ use super::limits::ConnectionLimits;
 use super::memory::{HTTP1_BYTES, idle_bytes};
 use super::operator;
 use super::page::{JSON, Page};
+use super::socket::OutputProgress;
 use super::target::Target;
 use crate::backend::Backend;
 use crate::grpc::CallMetadata;
 use crate::service::Services;
 use crate::service::auth::Account;
-use crate::service::budget::{CHECK_INTERVAL, Holder, STALLED_CHECKS};
+use crate::service::budget::{Budget, CHECK_INTERVAL, Kind, UNREAD_CHECKS};
 use crate::status::{Code, Status};
 use bytes::Bytes;
 use driftless_http2::HttpMethod;
@@ -20,14 +21,21 @@ use hyper::body::{Body, Frame, Incoming};
 use hyper::header::{self, HeaderValue};
 use hyper::http::uri::Authority;
 use hyper::{Method, Request, Response, StatusCode};
+use parking_lot::Mutex;
 use std::convert::Infallible;
 use std::pin::Pin;
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use tokio::sync::mpsc;
 
-/// The body of a response: a page, or the lines of a stream.
-type ResponseBody = Either<Full<Bytes>, Lines>;
+/// The body of a response: a page, or texts that are sent as they come.
+type ResponseBody = Either<Full<Bytes>, Texts>;
+
+/// Set while the connection sends the response of a read: see [`Part::Text`].
+pub(super) type DroppableFor = Arc<Mutex<Option<Kind>>>;
+
+const BROKEN: Status =
+    Status::new(Code::Unavailable, "the response was not completed: repeat the read");
 
 /// Responds to a request. `is_encrypted`: the client uses TLS.
 pub(super) async fn respond<B: Backend>(
@@ -35,8 +43,10 @@ pub(super) async fn respond<B: Backend>(
     account: &Account,
     limits: &ConnectionLimits,
     is_encrypted: bool,
+    droppable_for: &DroppableFor,
     request: Request<Incoming>,
 ) -> Result<Response<ResponseBody>, Infallible> {
+    *droppable_for.lock() = None;
     let (head, body) = request.into_parts();
     let method = match head.method {
         Method::GET => HttpMethod::Get,
@@ -74,11 +84,13 @@ pub(super) async fn respond<B: Backend>(
             let mut parts = gateway::start(&services, limits, request, body);
             match parts.recv().await {
                 Some(Part::Page(page)) => page,
-                Some(Part::Line(line)) => {
+                Some(Part::Text(text, kind)) => {
+                    *droppable_for.lock() = kind;
                     let head = Page { status: 200, content_type: JSON, origin, ..Page::default() };
-                    let lines = Lines { first: Some(line), rest: parts };
-                    return Ok(response(&head, Either::Right(lines)));
+                    let texts = Texts { first: Some(text), rest: parts };
+                    return Ok(response(&head, Either::Right(texts)));
                 }
+                Some(Part::Broken) => gateway::error_page(&BROKEN),
                 None => gateway::error_page(&Status::STOPPED),
             }
         }
@@ -89,18 +101,19 @@ pub(super) async fn respond<B: Backend>(
     Ok(response(&page, Either::Left(Full::new(text))))
 }
 
-/// Returns when the client does not read, and the budget needs the memory of its response.
-pub(super) async fn must_give_back(holder: &Holder, sent_bytes: &AtomicUsize) {
-    let (mut owed_bytes, mut checks) = (0, 0_u8);
+/// Returns when the client has stalled in the response of a read, and the budget needs that memory.
+pub(super) async fn stalled(
+    budget: &Budget,
+    output: &OutputProgress,
+    droppable_for: &DroppableFor,
+) {
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
-        let is_stalled = sent_bytes.swap(0, Relaxed) < owed_bytes;
-        checks = if is_stalled { checks.saturating_add(1) } else { 0 };
-        let bytes = holder.response_bytes();
-        if holder.must_give_back(bytes) && checks >= STALLED_CHECKS {
+        if output.check() >= UNREAD_CHECKS
+            && droppable_for.lock().is_some_and(|kind| budget.is_full(kind))
+        {
             return;
         }
-        owed_bytes = bytes.min(holder.read_bytes_min());
     }
 }
 
@@ -132,26 +145,28 @@ impl Pieces for Incoming {
     }
 }
 
-/// The responses of a stream.
-pub(super) struct Lines {
+/// The texts of a response.
+pub(super) struct Texts {
     first: Option<Bytes>,
     rest: mpsc::Receiver<Part>,
 }
 
-impl Body for Lines {
+impl Body for Texts {
     type Data = Bytes;
-    type Error = Infallible;
+    /// It closes the connection before the end of the body.
+    type Error = Status;
 
     fn poll_frame(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
-        if let Some(line) = self.first.take() {
-            return Poll::Ready(Some(Ok(Frame::data(line))));
+    ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
+        if let Some(text) = self.first.take() {
+            return Poll::Ready(Some(Ok(Frame::data(text))));
         }
         Poll::Ready(match ready!(self.rest.poll_recv(context)) {
-            Some(Part::Line(line)) => Some(Ok(Frame::data(line))),
-            // A page is never sent after a line.
+            Some(Part::Text(text, _)) => Some(Ok(Frame::data(text))),
+            Some(Part::Broken) => Some(Err(BROKEN)),
+            // A page is never sent after a text.
             Some(Part::Page(_)) | None => None,
         })
     }
@@ -160,26 +175,29 @@ impl Body for Lines {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::service::budget::Budget;
-    use crate::service::budget::PROGRESS_BYTES;
-    use std::sync::Arc;
 
     #[tokio::test(start_paused = true)]
-    async fn a_connection_is_closed_only_if_it_is_stalled_and_memory_is_short() {
-        for (held, sent, is_closed) in
-            [(1 << 30, 1, true), (1 << 30, PROGRESS_BYTES, false), (1 << 20, 0, false)]
-        {
-            let (holder, sent_bytes) = (Arc::new(Budget::default()).holder(), AtomicUsize::new(0));
-            let _response = holder.hold(vec![0; held].into());
-            let read = async {
-                for _ in 0..20 {
-                    sent_bytes.fetch_add(sent, Relaxed);
-                    tokio::time::sleep(CHECK_INTERVAL / 2).await;
+    async fn only_a_stalled_read_is_ended_and_only_if_memory_is_short() {
+        let read = Some(Kind::Stream);
+        for (held, droppable_for, pause_checks, is_closed) in [
+            (1 << 30, read, 12, true),
+            (1 << 30, read, 9, false),
+            (1 << 30, None, 100, false),
+            (1 << 20, read, 100, false),
+        ] {
+            let (budget, output) = (Arc::new(Budget::default()), OutputProgress::default());
+            let _responses = [(); 4].map(|()| budget.charge(Kind::Stream, held));
+            let client = async {
+                for _ in 0..5 {
+                    output.note_write(false);
+                    output.note_write(true);
+                    tokio::time::sleep(CHECK_INTERVAL * pause_checks).await;
                 }
             };
+            let droppable_for = Arc::new(Mutex::new(droppable_for));
             tokio::select! {
-                () = must_give_back(&holder, &sent_bytes) => assert!(is_closed),
-                () = read => assert!(!is_closed),
+                () = stalled(&budget, &output, &droppable_for) => assert!(is_closed),
+                () = client => assert!(!is_closed),
             }
         }
     }

@@ -18,7 +18,7 @@ pub struct ConnectionLimits {
     /// a request must arrive within this time.
     #[doc(alias = "header_timeout")]
     pub first_word: Duration,
-    /// How long a client may accept no data while some wait for it.
+    /// How long a client may accept no data while some wait for it. [`Duration::MAX`] is no limit.
     pub write_timeout: Duration,
     /// An HTTP/2 client that is silent for this long gets a ping ...
     pub ping_interval: Duration,

@@ -1,6 +1,6 @@
 //! Accepts connections, and serves them with their version of HTTP.
 
-use super::http1::{must_give_back, respond};
+use super::http1::{DroppableFor, respond, stalled};
 use super::http2;
 use super::limits::ConnectionLimits;
 use super::memory::{CONNECTION_BYTES, HTTP1_BYTES};
@@ -180,21 +180,22 @@ async fn serve_http1<B: Backend>(
     account.add(HTTP1_BYTES);
     // `hyper` would wait for ever.
     stream.get_ref().set_write_timeout(limits.write_timeout);
-    let (holder, sent_bytes) = (Arc::clone(services.holder()), stream.get_mut().count_output());
+    let (output, droppable_for) = (stream.get_mut().follow_output(), DroppableFor::default());
+    let services = services.with_backpressure(Arc::clone(&output.backpressure));
     let mut connection = http1::Builder::new()
         .timer(TokioTimer::new())
         .header_read_timeout(limits.first_word.max(HTTP1_PAUSE_MAX))
         .max_buf_size((limits.header_bytes_max as usize).max(8 << 10))
         .serve_connection(
             TokioIo::new(&mut stream),
-            service_fn(move |request| {
-                respond(services.clone(), account, limits, is_encrypted, request)
+            service_fn(|request| {
+                respond(services.clone(), account, limits, is_encrypted, &droppable_for, request)
             }),
         );
     let ended = tokio::select! {
         ended = &mut connection => Some(ended),
         () = stop => None,
-        () = must_give_back(&holder, &sent_bytes) => return,
+        () = stalled(services.budget(), &output, &droppable_for) => return,
     };
     let Some(ended) = ended else {
         Pin::new(&mut connection).graceful_shutdown();

@@ -1,6 +1,7 @@
 //! The sockets of clients: TCP and Unix.
 
 use super::memory::INPUT_FACTOR;
+use crate::service::Backpressure;
 use crate::service::auth::Account;
 use crate::system;
 use driftless_tls::Tls;
@@ -12,7 +13,7 @@ use std::os::fd::AsFd;
 use std::path::PathBuf;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU8, Ordering::Relaxed};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf};
@@ -78,8 +79,31 @@ pub(crate) struct Socket {
     transport: Transport,
     /// Counts the input until the connection is exempt.
     account: Option<Arc<Account>>,
-    /// Counts the output.
-    sent_bytes: Option<Arc<AtomicUsize>>,
+    output: Option<Arc<OutputProgress>>,
+}
+
+/// Whether the client takes the output of a socket.
+#[derive(Default)]
+pub(super) struct OutputProgress {
+    /// 0 unless a write is blocked. Otherwise 1 more than the checks since then.
+    blocked: AtomicU8,
+    pub(super) backpressure: Arc<Backpressure>,
+}
+
+impl OutputProgress {
+    /// At how many of these checks in a row the client had accepted nothing.
+    pub(super) fn check(&self) -> u8 {
+        let count = |checks: u8| (checks > 0).then(|| checks.saturating_add(1));
+        self.blocked.fetch_update(Relaxed, Relaxed, count).unwrap_or(0).saturating_sub(1)
+    }
+
+    pub(super) fn note_write(&self, is_blocked: bool) {
+        if is_blocked {
+            self.blocked.fetch_max(1, Relaxed);
+        } else if self.blocked.swap(0, Relaxed) > 0 {
+            self.backpressure.note();
+        }
+    }
 }
 
 enum Transport {
@@ -125,7 +149,7 @@ impl Drop for UnixSocket {
 
 impl Socket {
     fn new(transport: Transport) -> Self {
-        Self { transport, account: None, sent_bytes: None }
+        Self { transport, account: None, output: None }
     }
 
     /// Adds all further input to this account. The owner of the socket corrects the account when it has
@@ -134,14 +158,14 @@ impl Socket {
         self.account = Some(account);
     }
 
-    /// Returns a counter of all further output.
-    pub(super) fn count_output(&mut self) -> Arc<AtomicUsize> {
-        Arc::clone(self.sent_bytes.get_or_insert_default())
+    /// Returns the progress of all further output.
+    pub(super) fn follow_output(&mut self) -> Arc<OutputProgress> {
+        Arc::clone(self.output.get_or_insert_default())
     }
 
     fn count_sent(&self, sent: Poll<io::Result<usize>>) -> Poll<io::Result<usize>> {
-        if let (Some(counter), Poll::Ready(Ok(bytes))) = (&self.sent_bytes, &sent) {
-            counter.fetch_add(*bytes, Relaxed);
+        if let Some(output) = &self.output {
+            output.note_write(sent.is_pending());
         }
         sent
     }
@@ -178,7 +202,9 @@ impl Socket {
 
     /// Closes the connection if the client accepts no data for this long while some wait for it.
     pub(super) fn set_write_timeout(&self, timeout: Duration) {
-        if let Transport::Tcp(stream) = &self.transport {
+        if let Transport::Tcp(stream) = &self.transport
+            && timeout != Duration::MAX
+        {
             system::set_write_timeout(&SockRef::from(stream), timeout);
         }
     }

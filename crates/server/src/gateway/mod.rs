@@ -17,4 +17,4 @@ pub(crate) use documents::Documents;
 pub(crate) use driftless_api::descriptor::Message;
 pub(crate) use from_json::to_protobuf;
 pub(crate) use routes::{Route, find as find_route};
-pub(crate) use to_json::to_json;
+pub(crate) use to_json::{JsonWriter, to_json};

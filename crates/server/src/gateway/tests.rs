@@ -1,7 +1,7 @@
 //! Conversions in both directions, for every message, and invalid input.
 
 use super::routes::find;
-use super::{to_json, to_protobuf};
+use super::{JsonWriter, to_json, to_protobuf};
 use crate::grpc::METHODS;
 use driftless_api as pb;
 use driftless_api::descriptor::{Field, Kind, Label, Message, Scalar};
@@ -10,7 +10,7 @@ use fastrand::Rng;
 use prost::Message as _;
 use prost::encoding::{WireType, encode_key, encode_varint};
 
-fn json(message: &Message, bytes: &[u8]) -> String {
+fn json(message: &'static Message, bytes: &[u8]) -> String {
     let mut out = String::new();
     to_json(message, bytes, &mut out).unwrap();
     out
@@ -81,10 +81,28 @@ fn every_message_is_the_same_after_both_conversions() {
     }
 }
 
+#[test]
+fn a_message_in_pieces_has_the_same_json() {
+    let mut rng = Rng::with_seed(2);
+    for (name, message) in ALL {
+        for _ in 0..100 {
+            let (encoded, mut text) = (random_message(message, 4, &mut rng), String::new());
+            let mut writer = JsonWriter::begin(message, encoded.len(), &mut text);
+            writer.write(&[], &mut text).unwrap();
+            for piece in encoded.chunks(rng.usize(1..12)) {
+                writer.write(piece, &mut text).unwrap();
+            }
+            assert_eq!(text, json(message, &encoded), "{name}");
+        }
+    }
+    let cut = pb::PutRequest { value: "value".into(), ..Default::default() }.encode_to_vec();
+    assert!(to_json(&PutRequest, &cut[..cut.len() - 1], &mut String::new()).is_err());
+}
+
 /// The types that the services use must have the same fields as the table.
 #[test]
 fn the_table_matches_the_types_of_the_services() {
-    fn check<M: prost::Message + Default>(name: &str, message: &Message) {
+    fn check<M: prost::Message + Default>(name: &str, message: &'static Message) {
         let mut rng = Rng::with_seed(2);
         for _ in 0..200 {
             let encoded = random_message(message, 4, &mut rng);

@@ -5,7 +5,7 @@ mod decode;
 mod encode;
 mod method;
 pub(crate) mod peek;
-mod range_frame;
+pub(crate) mod range_frame;
 
 pub use call::{AuthToken, CallMetadata};
 pub(crate) use decode::OVERHEAD_BYTES_MAX;

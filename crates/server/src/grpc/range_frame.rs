@@ -48,6 +48,43 @@ impl<'a, K: Fields> RangeFrame<'a, K> {
     }
 }
 
+/// The fields of the message before its keys.
+pub(crate) fn put_range_head(out: &mut impl Sink, header: &ResponseHeader) {
+    out.message(range_response::HEADER, header);
+}
+
+/// The fields after the keys.
+pub(crate) fn put_range_tail(out: &mut impl Sink, more: bool, count: i64) {
+    out.number(range_response::MORE, more.into());
+    out.number(range_response::COUNT, count.cast_unsigned());
+}
+
+/// A key with its value.
+pub(crate) fn put_key_value(out: &mut impl Sink, kv: &impl Fields) {
+    out.message(range_response::KVS, kv);
+}
+
+/// The field of a key, up to its value of `value_bytes`. That and [`put_after_value`] must follow.
+pub(crate) fn put_before_value(out: &mut impl Sink, kv: KeyValueRef<'_>, value_bytes: usize) {
+    let beginning = KeyValueRef { value: &[], lease: 0, ..kv };
+    let mut length = Length(beginning.length() + value_bytes);
+    put_value_head(&mut length, value_bytes);
+    put_after_value(&mut length, kv.lease);
+    out.head(range_response::KVS << 3 | LENGTH_DELIMITED, length.0 as u64);
+    beginning.put(out);
+    put_value_head(out, value_bytes);
+}
+
+fn put_value_head(out: &mut impl Sink, value_bytes: usize) {
+    if value_bytes > 0 {
+        out.head(key_value::VALUE << 3 | LENGTH_DELIMITED, value_bytes as u64);
+    }
+}
+
+pub(crate) fn put_after_value(out: &mut impl Sink, lease: i64) {
+    out.number(key_value::LEASE, lease.cast_unsigned());
+}
+
 /// A protobuf message.
 pub(crate) trait Fields {
     fn put(&self, out: &mut impl Sink);
@@ -61,10 +98,9 @@ pub(crate) trait Fields {
 
 impl<K: Fields> Fields for RangeFrame<'_, K> {
     fn put(&self, out: &mut impl Sink) {
-        out.message(range_response::HEADER, self.header);
-        self.kvs.iter().for_each(|kv| out.message(range_response::KVS, kv));
-        out.number(range_response::MORE, self.more.into());
-        out.number(range_response::COUNT, self.count.cast_unsigned());
+        put_range_head(out, self.header);
+        self.kvs.iter().for_each(|kv| put_key_value(out, kv));
+        put_range_tail(out, self.more, self.count);
     }
 }
 
@@ -96,7 +132,7 @@ impl Fields for KeyValueRef<'_> {
 }
 
 /// The wire type of bytes and messages.
-const LENGTH_DELIMITED: u32 = 2;
+pub(crate) const LENGTH_DELIMITED: u32 = 2;
 
 /// Receives fields with numbers below 16. Default values are omitted.
 pub(crate) trait Sink {
@@ -122,7 +158,7 @@ pub(crate) trait Sink {
 }
 
 /// Only counts the bytes.
-struct Length(usize);
+pub(crate) struct Length(pub(crate) usize);
 
 impl Sink for Length {
     #[inline]

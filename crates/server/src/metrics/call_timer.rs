@@ -153,9 +153,9 @@ impl CallTimer {
         }
     }
 
-    /// Counts the response of a unary call, which is already framed.
-    pub(crate) fn sent(&mut self, frame: &Bytes) {
-        self.sent_bytes = message_bytes(frame);
+    /// Counts the response of a unary call, whose frame has this size.
+    pub(crate) fn sent(&mut self, frame_bytes: usize) {
+        self.sent_bytes = frame_bytes.saturating_sub(PREFIX_BYTES) as u64;
         self.meter.metrics.calls.sent(self.sent_bytes);
     }
 
@@ -165,18 +165,14 @@ impl CallTimer {
         self.phases.around_poll(poll)
     }
 
-    /// Takes the response of a unary call, as it will be sent. For a long one, the log of slow requests
-    /// includes the time until the connection has dropped it.
-    pub(crate) fn until_sent(&mut self, response: Bytes) -> Bytes {
-        if response.len() as u64 <= LONG_RESPONSE_BYTES || !std::mem::take(&mut self.warns) {
-            return response;
+    /// For a long response of a unary call, the log of slow requests includes the time until the result of
+    /// this is dropped.
+    pub(crate) fn until_sent(&mut self) -> Option<Box<Unsent>> {
+        if self.sent_bytes <= LONG_RESPONSE_BYTES || !std::mem::take(&mut self.warns) {
+            return None;
         }
         self.phases.enter(Phase::Send, Instant::now());
-        Bytes::from_owner(Unsent {
-            response,
-            request: self.request(),
-            meter: Arc::clone(&self.meter),
-        })
+        Some(Box::new(Unsent { request: self.request(), meter: Arc::clone(&self.meter) }))
     }
 
     fn request(&self) -> Request {
@@ -213,8 +209,7 @@ impl CallTimer {
     pub(crate) fn identify_user(&mut self, find: impl FnOnce(&AuthToken) -> Option<Arc<Caller>>) {
         if let TokenUser::Unknown(token) = &self.user
             && (self.meter.metrics.access_log.is_some()
-                // The JSON gateway's form of the response is larger.
-                || self.sent_bytes > LONG_RESPONSE_BYTES / 8
+                || self.sent_bytes > LONG_RESPONSE_BYTES
                 || self.warns && self.begun.elapsed() > self.meter.metrics.slow_requests.threshold)
             && let Some(caller) = find(token)
         {
@@ -237,16 +232,9 @@ impl CallTimer {
 const LONG_RESPONSE_BYTES: u64 = 64 << 10;
 
 /// A response that the client has not read yet.
-struct Unsent {
-    response: Bytes,
+pub(crate) struct Unsent {
     request: Request,
     meter: Arc<ClientMeter>,
-}
-
-impl AsRef<[u8]> for Unsent {
-    fn as_ref(&self) -> &[u8] {
-        &self.response
-    }
 }
 
 impl Drop for Unsent {

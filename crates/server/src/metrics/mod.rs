@@ -13,7 +13,7 @@ mod slow_requests;
 
 pub(crate) use access_log::AccessLog;
 pub(crate) use call_counters::CallTotals;
-pub(crate) use call_timer::{CallTimer, ClientMeter, StreamMeter};
+pub(crate) use call_timer::{CallTimer, ClientMeter, StreamMeter, Unsent};
 pub(crate) use client::Client;
 pub(crate) use counters::Count;
 pub use counters::Metrics;

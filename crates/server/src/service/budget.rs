@@ -1,74 +1,81 @@
-//! The one budget for the memory that clients hold: requests, unread responses, and watch events.
+//! The budget for the memory that clients hold: requests, unread responses, and watch events.
 //!
-//! Bytes count once, for as long as they exist: a [`Charge`] goes with them. Below [`LIMIT_BYTES`] nothing
-//! else happens. Above it:
-//!
-//! - A connection gets further responses only as fast as it reads them ([`Holder::has_room`]).
-//! - Of the connections that do not read, those that hold the most lose it ([`Holder::must_give_back`]).
-//!
-//! Finding them takes a few seconds. Meanwhile, large reads of all clients wait at [`CEILING_BYTES`], and
-//! while they do, a client that reads slowly counts as one that does not read.
+//! Bytes count once, for as long as they exist: a [`Charge`] goes with them. Each [`Kind`] is restrained only
+//! for its own memory, so unread lists delay no write, and large responses delay no small one.
 
 use bytes::Bytes;
-use parking_lot::Mutex;
-use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::SeqCst};
+use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 use std::time::Duration;
-use tokio::sync::{Notify, Semaphore};
+use tokio::sync::{Mutex, Notify, Semaphore};
 
+/// The limit for requests, and also that for all responses together.
 const LIMIT_BYTES: usize = 256 << 20;
-const CEILING_BYTES: usize = 512 << 20;
 
-/// The unread responses that are allowed even at the ceiling. Otherwise, requests that wait for room for
-/// their responses could fill the budget for good.
-const RESPONSES_AT_CEILING_BYTES: usize = 32 << 20;
+/// What each kind of response may hold above that limit.
+const SHARE_BYTES: usize = 32 << 20;
 
-/// The bytes that each connection may add while the budget is exhausted, so that clients that read are
-/// served.
-const OVERDRAFT_BYTES: usize = 256 << 10;
+/// The most that one response counts in this share. So no single client uses it up.
+pub(crate) const SHARE_OF_ONE_BYTES: usize = SHARE_BYTES / 4;
+
+/// A response of up to this size does not count, and never waits.
+pub(crate) const UNCOUNTED_BYTES: usize = 16 << 10;
+
+/// The largest responses of [`Size::Small`] and [`Size::Medium`].
+pub(crate) const SMALL_BYTES: usize = 256 << 10;
+pub(crate) const MEDIUM_BYTES: usize = 4 << 20;
 
 /// The share of a connection in the queue of Raft, which has 64 MiB by default.
 pub(crate) const WRITES_BYTES: usize = 8 << 20;
 
-/// A response of up to this size does not wait at the ceiling.
-pub(crate) const SMALL_BYTES: usize = 64 << 10;
-
-/// A client is stalled if it has moved less than [`PROGRESS_BYTES`] in each of two such intervals.
+/// How often a connection looks for requests and responses that do not move.
 pub(crate) const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-pub(crate) const PROGRESS_BYTES: usize = 16 << 10;
-/// The least progress while other clients wait at the ceiling.
-const URGENT_PROGRESS_BYTES: usize = 1 << 20;
-pub(crate) const STALLED_CHECKS: u8 = 2;
+
+/// A read is stalled if its client has accepted no byte at this many checks in a row.
+pub(crate) const UNREAD_CHECKS: u8 = 10;
+
+/// What memory is used for, and what happens while that kind [is full](Budget::is_full).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Kind {
+    /// Each connection sends one large request at a time, and stalled requests are refused.
+    Request,
+    /// Watch events and the parts of ranges. None of them waits, but each call keeps fewer or smaller ones.
+    /// Stalled watches are ended.
+    Stream,
+    /// The whole response of a call that has changed nothing. Further ones wait, and stalled ones are dropped.
+    Read(Size),
+    /// The response of an executed write. Further writes wait before they are proposed.
+    Write(Size),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Size {
+    Small,
+    Medium,
+    Large,
+}
+
+const KINDS: usize = 8;
 
 /// The budget of a member.
 #[derive(Debug, Default)]
 pub(crate) struct Budget {
-    used: AtomicUsize,
-    /// The part of `used` that responses hold.
-    responses: AtomicUsize,
-    holders_opened: AtomicU64,
-    /// The bytes and the number of each holder for whose client something waited at its last check.
-    reports: Mutex<BTreeSet<(usize, u64)>>,
+    response_bytes: AtomicUsize,
+    /// The bytes of the requests, and the used share of each other kind.
+    by_kind: [AtomicUsize; KINDS],
+    queues: Queues,
     freed: Notify,
-    /// Each call that waits at the ceiling has a clone.
-    waiting_at_ceiling: Arc<()>,
 }
 
-/// The part of one connection, or of the events that all share.
+/// The calls that wait for room, in the order of their arrival.
+type Queues = [Mutex<()>; KINDS];
+
+/// The access of one connection to the budget.
 #[derive(Debug)]
 pub(crate) struct Holder {
-    budget: Arc<Budget>,
-    number: u64,
-    response_bytes: AtomicUsize,
-    /// The part of them that was added while the budget was exhausted.
-    overdraft: AtomicUsize,
-    /// Its entry in [`Budget::reports`]; 0: none.
-    reported: AtomicUsize,
-    checks_in_the_way: AtomicUsize,
-    /// The queues of the calls that wait for room.
-    pub(crate) waiting_calls: tokio::sync::Mutex<()>,
-    pub(crate) waiting_reads: tokio::sync::Mutex<()>,
+    pub(crate) budget: Arc<Budget>,
+    /// Only the first call of each of these is in the budget's queue, so connections take turns.
+    queues: Queues,
     /// The places for long requests in JSON. Flow control limits those in gRPC.
     pub(crate) long_json_requests: Arc<Semaphore>,
     /// See [`WRITES_BYTES`].
@@ -78,18 +85,9 @@ pub(crate) struct Holder {
 /// Bytes that count until this is dropped.
 #[derive(Debug)]
 pub(crate) struct Charge {
-    holder: Arc<Holder>,
-    bytes: usize,
+    budget: Arc<Budget>,
     kind: Kind,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Kind {
-    /// A request, or an event that watchers share.
-    Other,
-    Response,
-    /// A response that was added while the budget was exhausted.
-    Overdraft,
+    bytes: usize,
 }
 
 /// A buffer with its charge.
@@ -99,130 +97,94 @@ pub(crate) struct Held {
     _charge: Charge,
 }
 
+impl Kind {
+    fn number(self) -> usize {
+        match self {
+            Self::Request => 0,
+            Self::Stream => 1,
+            Self::Read(size) => 2 + size as usize,
+            Self::Write(size) => 5 + size as usize,
+        }
+    }
+}
+
+impl Size {
+    pub(crate) fn of(bytes: usize) -> Self {
+        match bytes {
+            _ if bytes <= SMALL_BYTES => Self::Small,
+            _ if bytes <= MEDIUM_BYTES => Self::Medium,
+            _ => Self::Large,
+        }
+    }
+}
+
 impl Budget {
     pub(crate) fn used_bytes(&self) -> usize {
-        self.used.load(SeqCst)
+        self.response_bytes.load(SeqCst) + self.counted(Kind::Request)
     }
 
-    pub(crate) fn holder(self: &Arc<Self>) -> Arc<Holder> {
-        Arc::new(Holder {
-            budget: Arc::clone(self),
-            number: self.holders_opened.fetch_add(1, SeqCst),
-            response_bytes: AtomicUsize::new(0),
-            overdraft: AtomicUsize::new(0),
-            reported: AtomicUsize::new(0),
-            checks_in_the_way: AtomicUsize::new(0),
-            waiting_calls: tokio::sync::Mutex::default(),
-            waiting_reads: tokio::sync::Mutex::default(),
-            long_json_requests: Arc::new(Semaphore::new(4)),
-            writes: Arc::new(Semaphore::new(WRITES_BYTES)),
-        })
+    fn counted(&self, kind: Kind) -> usize {
+        self.by_kind[kind.number()].load(SeqCst)
+    }
+
+    pub(crate) fn is_full(&self, kind: Kind) -> bool {
+        match kind {
+            Kind::Request => self.counted(kind) > LIMIT_BYTES,
+            _ => {
+                self.response_bytes.load(SeqCst) > LIMIT_BYTES && self.counted(kind) >= SHARE_BYTES
+            }
+        }
+    }
+
+    /// Whether responses hold less than a quarter of their limit.
+    pub(crate) fn is_nearly_empty(&self) -> bool {
+        self.response_bytes.load(SeqCst) < LIMIT_BYTES / 4
+    }
+
+    /// Whether requests hold twice their limit. Flow control cannot delay the beginning of a request.
+    pub(crate) fn has_too_many_requests(&self) -> bool {
+        self.counted(Kind::Request) > 2 * LIMIT_BYTES
+    }
+
+    pub(crate) fn charge(self: &Arc<Self>, kind: Kind, bytes: usize) -> Charge {
+        let charge = Charge { budget: Arc::clone(self), kind, bytes };
+        self.by_kind[kind.number()].fetch_add(charge.counted(), SeqCst);
+        if kind != Kind::Request {
+            self.response_bytes.fetch_add(bytes, SeqCst);
+        }
+        charge
+    }
+
+    /// Counts a response until its last clone is dropped.
+    pub(crate) fn hold(self: &Arc<Self>, kind: Kind, response: Bytes) -> Bytes {
+        if response.len() <= UNCOUNTED_BYTES {
+            return response;
+        }
+        Bytes::from_owner(self.charge(kind, response.len()).keep_with(response))
     }
 }
 
 impl Holder {
-    /// A further holder in this budget.
-    pub(crate) fn another(&self) -> Arc<Self> {
-        self.budget.holder()
+    pub(crate) fn new(budget: Arc<Budget>) -> Self {
+        Self {
+            budget,
+            queues: Queues::default(),
+            long_json_requests: Arc::new(Semaphore::new(4)),
+            writes: Arc::new(Semaphore::new(WRITES_BYTES)),
+        }
     }
 
-    pub(crate) fn response_bytes(&self) -> usize {
-        self.response_bytes.load(SeqCst)
-    }
-
-    pub(crate) fn is_exhausted(&self) -> bool {
-        self.budget.used.load(SeqCst) > LIMIT_BYTES
-    }
-
-    pub(crate) fn is_at_ceiling(&self) -> bool {
-        self.budget.used.load(SeqCst) > CEILING_BYTES
-    }
-
-    /// Whether a response of this size may be added now.
-    pub(crate) fn has_room(&self, bytes: usize) -> bool {
-        !self.is_exhausted()
-            || self.overdraft.load(SeqCst) < OVERDRAFT_BYTES
-                && (bytes <= SMALL_BYTES
-                    || !self.is_at_ceiling()
-                    || self.budget.responses.load(SeqCst) <= RESPONSES_AT_CEILING_BYTES)
-    }
-
-    pub(crate) async fn wait_for_room(&self, bytes: usize) {
+    /// Waits until this kind has room, and takes `bytes` of it for a response that is still to be built.
+    pub(crate) async fn reserve(&self, kind: Kind, bytes: usize) -> Charge {
+        let _first_of_connection = self.queues[kind.number()].lock().await;
+        let _first_of_all = self.budget.queues[kind.number()].lock().await;
         loop {
             let freed = self.budget.freed.notified();
-            if self.has_room(bytes) {
-                return;
+            if !self.budget.is_full(kind) {
+                return self.budget.charge(kind, bytes);
             }
-            let is_at_ceiling = self.has_room(0);
-            let _waiting = is_at_ceiling.then(|| Arc::clone(&self.budget.waiting_at_ceiling));
             freed.await;
         }
-    }
-
-    /// How much a client must read in each [`CHECK_INTERVAL`] now.
-    pub(crate) fn read_bytes_min(&self) -> usize {
-        let is_urgent = Arc::strong_count(&self.budget.waiting_at_ceiling) > 1;
-        if is_urgent { URGENT_PROGRESS_BYTES } else { PROGRESS_BYTES }
-    }
-
-    /// Counts a response until its last clone is dropped.
-    pub(crate) fn hold(self: &Arc<Self>, response: Bytes) -> Bytes {
-        let kind = if self.is_exhausted() { Kind::Overdraft } else { Kind::Response };
-        let charge = self.add(response.len(), kind);
-        Bytes::from_owner(Held { bytes: response, _charge: charge })
-    }
-
-    /// Counts memory that does not delay the calls of this holder.
-    pub(crate) fn charge(self: &Arc<Self>, bytes: usize) -> Charge {
-        self.add(bytes, Kind::Other)
-    }
-
-    fn add(self: &Arc<Self>, bytes: usize, kind: Kind) -> Charge {
-        self.budget.used.fetch_add(bytes, SeqCst);
-        if kind != Kind::Other {
-            self.budget.responses.fetch_add(bytes, SeqCst);
-            self.response_bytes.fetch_add(bytes, SeqCst);
-        }
-        if kind == Kind::Overdraft {
-            self.overdraft.fetch_add(bytes, SeqCst);
-        }
-        Charge { holder: Arc::clone(self), bytes, kind }
-    }
-
-    /// To be called after each [`CHECK_INTERVAL`], with the bytes that wait for the client. Returns whether
-    /// what is stalled of them must be dropped.
-    pub(crate) fn must_give_back(&self, bytes: usize) -> bool {
-        if self.is_in_the_way(bytes) {
-            // Meanwhile, the others report what they hold now.
-            self.checks_in_the_way.fetch_add(1, SeqCst) >= STALLED_CHECKS.into()
-        } else {
-            self.checks_in_the_way.store(0, SeqCst);
-            false
-        }
-    }
-
-    /// Whether the budget would be exhausted even without those that hold more, or this holder's own calls wait.
-    fn is_in_the_way(&self, bytes: usize) -> bool {
-        let before = self.reported.swap(bytes, SeqCst);
-        if before == 0 && bytes == 0 {
-            return false;
-        }
-        let mut reports = self.budget.reports.lock();
-        reports.remove(&(before, self.number));
-        if bytes == 0 {
-            return false;
-        }
-        reports.insert((bytes, self.number));
-        let excess = self.budget.used.load(SeqCst).saturating_sub(LIMIT_BYTES);
-        let mut larger = reports.range((bytes, self.number + 1)..).rev();
-        let rest = larger.try_fold(excess, |rest, (bytes, _)| rest.checked_sub(*bytes));
-        rest.is_some_and(|rest| rest > 0) || !self.has_room(0)
-    }
-}
-
-impl Drop for Holder {
-    fn drop(&mut self) {
-        self.is_in_the_way(0);
     }
 }
 
@@ -234,26 +196,24 @@ impl Charge {
     pub(crate) fn keep_with(self, bytes: Bytes) -> Held {
         Held { bytes, _charge: self }
     }
+
+    fn counted(&self) -> usize {
+        if self.kind == Kind::Request { self.bytes } else { self.bytes.min(SHARE_OF_ONE_BYTES) }
+    }
 }
 
 impl Drop for Charge {
     fn drop(&mut self) {
-        let Holder { budget, response_bytes, overdraft, .. } = &*self.holder;
-        // Subtracts this charge, and returns whether the counter has fallen to one of the levels.
-        let falls_to = |counter: &AtomicUsize, levels: &[usize]| {
-            let before = counter.fetch_sub(self.bytes, SeqCst);
-            levels.iter().any(|&level| before > level && before - self.bytes <= level)
-        };
-        let mut has_made_room = falls_to(&budget.used, &[LIMIT_BYTES, CEILING_BYTES]);
-        if self.kind != Kind::Other {
-            response_bytes.fetch_sub(self.bytes, SeqCst);
-            has_made_room |= falls_to(&budget.responses, &[RESPONSES_AT_CEILING_BYTES]);
+        let Budget { response_bytes, by_kind, freed, .. } = &*self.budget;
+        let of_kind = by_kind[self.kind.number()].fetch_sub(self.counted(), SeqCst);
+        if self.kind == Kind::Request {
+            return;
         }
-        if self.kind == Kind::Overdraft {
-            has_made_room |= falls_to(overdraft, &[OVERDRAFT_BYTES - 1]);
-        }
-        if has_made_room {
-            budget.freed.notify_waiters();
+        let of_all = response_bytes.fetch_sub(self.bytes, SeqCst);
+        if of_all > LIMIT_BYTES && of_all - self.bytes <= LIMIT_BYTES
+            || of_kind >= SHARE_BYTES && of_kind - self.counted() < SHARE_BYTES
+        {
+            freed.notify_waiters();
         }
     }
 }
@@ -268,46 +228,37 @@ impl AsRef<[u8]> for Held {
 mod tests {
     use super::*;
 
-    #[tokio::test]
-    async fn above_the_limit_a_connection_gets_responses_as_fast_as_it_reads() {
-        let budget = Arc::new(Budget::default());
-        let [hog, slow, other] = [(); 3].map(|()| budget.holder());
-        let response = || Bytes::from(vec![0; OVERDRAFT_BYTES]);
-        let _earlier = slow.hold(response());
-        let _all = hog.charge(LIMIT_BYTES);
-        assert!(slow.has_room(usize::MAX));
-        let unread = slow.hold(response());
-        assert!(!slow.has_room(0) && other.has_room(usize::MAX));
-        tokio::join!(biased; slow.wait_for_room(0), async { drop(unread) });
-
-        let _requests = hog.charge(CEILING_BYTES);
-        assert!(other.has_room(usize::MAX), "requests alone do not keep their responses waiting");
-        let more = hog.hold(vec![0; RESPONSES_AT_CEILING_BYTES].into());
-        assert!(other.has_room(SMALL_BYTES) && !other.has_room(SMALL_BYTES + 1));
-        assert_eq!(hog.read_bytes_min(), PROGRESS_BYTES);
-        tokio::join!(biased; other.wait_for_room(usize::MAX), async {
-            assert_eq!(hog.read_bytes_min(), URGENT_PROGRESS_BYTES);
-            drop(more);
-        });
-        assert_eq!(hog.read_bytes_min(), PROGRESS_BYTES);
-    }
+    const LISTS: Kind = Kind::Read(Size::Large);
 
     #[test]
-    fn only_the_largest_holders_give_back() {
+    fn no_single_response_and_no_other_kind_makes_a_kind_full() {
         let budget = Arc::new(Budget::default());
-        let holders = [(); 4].map(|()| budget.holder());
-        let waiting = [10, 30, 0, 20];
-        let check = || [0, 1, 2, 3].map(|n| holders[n].must_give_back(waiting[n]));
-        let _all = holders[2].charge(LIMIT_BYTES);
-        assert_eq!(check(), [false; 4]);
-        let _more = holders[2].charge(30);
-        assert_eq!(
-            [check(), check(), check()],
-            [[false; 4], [false; 4], [false, true, false, false]]
-        );
-        let _one_more = holders[2].charge(1);
-        assert_eq!([check(), check(), check()][2], [false, true, false, true]);
-        drop(holders);
-        assert_eq!(budget.reports.lock().len(), 0);
+        let sizes = [Size::Small, Size::Medium, Size::Large];
+        let kinds =
+            [&[Kind::Request, Kind::Stream][..], &sizes.map(Kind::Read), &sizes.map(Kind::Write)];
+        let kinds = kinds.concat();
+        let full = || Vec::from_iter(kinds.iter().copied().filter(|kind| budget.is_full(*kind)));
+        for &kind in &kinds[1..] {
+            let _three = [(); 3].map(|()| budget.charge(kind, 10 * LIMIT_BYTES));
+            assert_eq!(full(), []);
+            let _fourth = budget.charge(kind, SHARE_OF_ONE_BYTES);
+            assert_eq!(full(), [kind]);
+        }
+        let _requests = budget.charge(Kind::Request, LIMIT_BYTES + 1);
+        let _lists = [(); 8].map(|()| budget.charge(LISTS, LIMIT_BYTES / 8));
+        assert_eq!(full(), [Kind::Request]);
+    }
+
+    #[tokio::test]
+    async fn a_response_waits_for_its_own_kind_or_for_the_whole_budget() {
+        let budget = Arc::new(Budget::default());
+        let holder = Holder::new(Arc::clone(&budget));
+        for frees_own_kind in [true, false] {
+            let mut own = Vec::from([(); 4].map(|()| budget.charge(LISTS, SHARE_OF_ONE_BYTES)));
+            let mut other = vec![budget.charge(Kind::Stream, LIMIT_BYTES)];
+            let free = async { drop(if frees_own_kind { own.pop() } else { other.pop() }) };
+            tokio::join!(biased; holder.reserve(LISTS, 1), free);
+        }
+        assert_eq!(budget.used_bytes(), 0);
     }
 }

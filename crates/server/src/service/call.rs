@@ -1,10 +1,14 @@
 //! One call: its options, its messages, and its work on other threads.
 
+use super::budget::Holder;
 use super::limits::Limits;
 use crate::grpc::CallMetadata;
 use crate::status::{Code, Status};
 use bytes::Bytes;
 use driftless_kv::Unloaded;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
@@ -38,8 +42,14 @@ impl Call {
         }
     }
 
-    /// The status for a failed request. If the client's own deadline has passed, that is
-    /// reported.
+    /// The options for a further step, which gets a timeout of its own.
+    pub(super) fn renewed(self, timeout: Duration) -> Self {
+        let deadline = Instant::now() + timeout;
+        Self { deadline: self.client_deadline.map_or(deadline, |it| it.min(deadline)), ..self }
+    }
+
+    /// The status for a failed request that has changed nothing. If the client's own deadline has passed, that
+    /// is reported. etcd's Go client repeats any call after that status, unless it has noticed its deadline.
     pub(super) fn refusal(&self, error: driftless::RequestError) -> Status {
         let ran_out =
             matches!(error, driftless::RequestError::TimedOut | driftless::RequestError::NoLeader);
@@ -60,6 +70,32 @@ pub trait Requests: Send + 'static {
 /// Framed messages for a client. Sending waits if the client is slow, and fails if it is
 /// disconnected.
 pub type Responses = mpsc::Sender<Bytes>;
+
+/// The connection of a streaming call.
+pub(super) struct Recipient {
+    pub(super) responses: Responses,
+    pub(super) holder: Arc<Holder>,
+    /// Whether it accepts a message in several pieces.
+    pub(super) accepts_pieces: bool,
+    /// `None` if the connection does not report it.
+    pub(super) backpressure: Option<Arc<Backpressure>>,
+}
+
+/// Tells a streaming call whether its responses have waited for the client, or only for their turn in the member.
+#[derive(Debug, Default)]
+pub(crate) struct Backpressure(AtomicBool);
+
+impl Backpressure {
+    /// The client accepts data again.
+    pub(crate) fn note(&self) {
+        self.0.store(true, Relaxed);
+    }
+
+    /// Whether a wait for the client has ended since the last call.
+    pub(super) fn take(&self) -> bool {
+        self.0.swap(false, Relaxed)
+    }
+}
 
 /// Waits until a flag is true. If the sender is dropped, it returns too.
 pub(super) async fn wait_until_true(flag: &mut tokio::sync::watch::Receiver<bool>) {

@@ -3,6 +3,7 @@
 use super::admission::{Admission, ConnectionId};
 use super::auth::{Account, Auth, Credentials, Requirement};
 use super::budget::{Budget, Holder};
+use super::call::{Backpressure, Recipient, Responses};
 use super::cluster::Cluster;
 use super::health::Health;
 use super::kv::Kv;
@@ -11,6 +12,7 @@ use super::limits::Limits;
 use super::maintenance::Maintenance;
 use super::member::{Identity, LocalMember};
 use super::watch::{Watches, start_hub};
+use super::write_gate::WriteGate;
 use crate::backend::{Backend, LeaderRequestHandler};
 use crate::diagnosis::Diagnosis;
 use crate::grpc::{AuthToken, Method};
@@ -26,8 +28,9 @@ pub struct Services<B> {
     connection: Arc<ClientConnection<B>>,
     /// The user of calls without a token: the common name in the certificate of the connection.
     certificate_user: Option<Arc<str>>,
-    /// Whether the responses of a watch may be passed on in pieces that are not whole messages.
-    pub(super) accepts_pieces: bool,
+    /// These two are for the [`Recipient`] of a streaming call.
+    accepts_pieces: bool,
+    backpressure: Option<Arc<Backpressure>>,
 }
 
 struct ClientConnection<B> {
@@ -53,8 +56,12 @@ pub(super) struct MemberServices<B> {
 
 impl<B> Clone for Services<B> {
     fn clone(&self) -> Self {
-        let certificate_user = self.certificate_user.clone();
-        Self { connection: Arc::clone(&self.connection), certificate_user, ..*self }
+        Self {
+            connection: Arc::clone(&self.connection),
+            certificate_user: self.certificate_user.clone(),
+            accepts_pieces: self.accepts_pieces,
+            backpressure: self.backpressure.clone(),
+        }
     }
 }
 
@@ -80,14 +87,37 @@ impl<B> Services<B> {
         &self.shared().diagnosis
     }
 
-    /// The part of this connection in the budget for memory.
+    /// The access of this connection to the budget for memory.
     pub(crate) fn holder(&self) -> &Arc<Holder> {
         &self.connection.holder
     }
 
-    /// Adapts the services to a watch whose responses go to a stream of bytes.
+    pub(crate) fn budget(&self) -> &Arc<Budget> {
+        &self.shared().budget
+    }
+
+    /// Adapts the services to a streaming call whose responses go to a stream of bytes.
     pub(crate) fn accepting_pieces(self) -> Self {
         Self { accepts_pieces: true, ..self }
+    }
+
+    /// Adapts the services to a streaming call whose connection reports its waits for the client.
+    pub(crate) fn with_backpressure(self, backpressure: Arc<Backpressure>) -> Self {
+        Self { backpressure: Some(backpressure), ..self }
+    }
+
+    /// A clone for the calls that a service makes itself.
+    pub(super) fn for_inner_calls(&self) -> Self {
+        Self { accepts_pieces: false, backpressure: None, ..self.clone() }
+    }
+
+    pub(super) fn recipient(&self, responses: Responses) -> Recipient {
+        Recipient {
+            responses,
+            holder: Arc::clone(self.holder()),
+            accepts_pieces: self.accepts_pieces,
+            backpressure: self.backpressure.clone(),
+        }
     }
 
     pub(super) fn shared(&self) -> &MemberServices<B> {
@@ -99,7 +129,8 @@ impl<B: Backend> Services<B> {
     /// Creates the services of a member.
     pub fn new(backend: B, identity: Identity, limits: Limits, metrics: Arc<Metrics>) -> Self {
         let budget = Arc::new(Budget::default());
-        let hub = start_hub(&backend, &metrics, budget.holder());
+        let write_gate = Arc::new(WriteGate::default());
+        let hub = start_hub(&backend, &metrics, Arc::clone(&budget), Arc::clone(&write_gate));
         if let Some(history) = backend.wait_history() {
             metrics.explain_with(history);
         }
@@ -107,7 +138,7 @@ impl<B: Backend> Services<B> {
         let auth = Arc::new(Auth::new(Arc::clone(&member)));
         let long_reads = Admission::for_long_reads();
         let shared = MemberServices {
-            kv: Kv::new(Arc::clone(&member), long_reads.clone()),
+            kv: Kv::new(Arc::clone(&member), long_reads.clone(), write_gate),
             watches: Watches::new(Arc::clone(&member), Arc::clone(&auth), hub.clone()),
             leases: Leases::new(Arc::clone(&member), Arc::clone(&auth)),
             cluster: Cluster::new(Arc::clone(&member)),
@@ -188,9 +219,10 @@ impl<B: Backend> Services<B> {
         let is_user = shared.member.limits().auth.certificate_users;
         let certificate_user = client.common_name.as_deref().filter(|_| is_user).map(Into::into);
         let meter = Arc::new(ClientMeter::new(shared.member.metrics(), client));
-        let (id, holder) = (ConnectionId::unique(), shared.budget.holder());
+        let (id, holder) =
+            (ConnectionId::unique(), Arc::new(Holder::new(Arc::clone(&shared.budget))));
         let connection = Arc::new(ClientConnection { id, shared, meter, holder });
-        Self { connection, certificate_user, accepts_pieces: false }
+        Self { connection, certificate_user, accepts_pieces: false, backpressure: None }
     }
 
     /// A clone without the user of a certificate. The JSON gateway uses it, as in etcd: browsers

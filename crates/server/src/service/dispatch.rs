@@ -8,7 +8,7 @@ use super::auth::{Requirement, is_checked_again, requirement, unimplemented};
 use super::call::{Call, Requests, Responses, decode};
 use super::connection::{MemberServices, Services};
 use super::lock::{Boxed, InnerCalls, Locks, WatchRequests};
-use super::watch::Recipient;
+use super::reply::Reply;
 use crate::backend::Backend;
 use crate::grpc::{AuthToken, Method, encode};
 use crate::status::Status;
@@ -27,6 +27,17 @@ impl<B: Backend> Services<B> {
         call: Call,
         token: Option<AuthToken>,
     ) -> Result<Bytes, Status> {
+        self.reply(method, message, call, token).await?.into_frame().await
+    }
+
+    /// Handles a unary call for a connection.
+    pub(crate) async fn reply(
+        &self,
+        method: Method,
+        message: Bytes,
+        call: Call,
+        token: Option<AuthToken>,
+    ) -> Result<Reply, Status> {
         let (member, token) = (self.member(), token.as_ref());
         member.wait_for_leader(call).await?;
         if !member.is_ready() {
@@ -62,23 +73,24 @@ impl<B: Backend> Services<B> {
         message: Bytes,
         call: Call,
         token: Option<&AuthToken>,
-    ) -> Result<Bytes, Status> {
+    ) -> Result<Reply, Status> {
         let MemberServices { auth, kv, leases, cluster, maintenance, health, .. } = self.shared();
         let (connection, holder) = (self.connection_id(), self.holder());
         // This future is as large as the largest one that is not boxed, so only the two most frequent
         // calls are not.
         match Unary::of(method).ok_or_else(|| unimplemented(method))? {
-            Unary::Range => kv.range(store, message, connection, call).await,
-            Unary::Put => kv.put(store, message, holder, call).await.map(|m| encode(&m)),
+            Unary::Range => kv.range(store, message, connection, holder, call).await,
+            Unary::Put => kv.put(store, message, holder, call).await,
             Unary::Txn => Box::pin(kv.txn(store, message, connection, holder, call)).await,
-            Unary::DeleteRange => framed(kv.delete_range(store, message, holder, call)).await,
+            Unary::DeleteRange => Box::pin(kv.delete_range(store, message, holder, call)).await,
             Unary::Compact => framed(kv.compact(store, decode(message)?, call)).await,
             Unary::LeaseGrant => framed(leases.lease_grant(store, decode(message)?, call)).await,
             Unary::LeaseRevoke => framed(leases.lease_revoke(store, decode(message)?, call)).await,
             Unary::LeaseTimeToLive => {
-                framed(leases.lease_time_to_live(store, decode(message)?, call)).await
+                let request = decode(message)?;
+                self.read(call, move |call| leases.lease_time_to_live(store, request, call)).await
             }
-            Unary::LeaseLeases => framed(leases.lease_leases(store, call)).await,
+            Unary::LeaseLeases => self.read(call, |call| leases.lease_leases(store, call)).await,
             Unary::MemberList => framed(cluster.member_list(decode(message)?, call)).await,
             Unary::MemberAdd => framed(cluster.member_add(store, decode(message)?, call)).await,
             Unary::MemberRemove => {
@@ -91,13 +103,13 @@ impl<B: Backend> Services<B> {
                 framed(cluster.member_promote(store, decode(message)?, call)).await
             }
             Unary::MoveLeader => framed(cluster.move_leader(decode(message)?, call)).await,
-            Unary::Status => Ok(encode(&maintenance.member_status())),
+            Unary::Status => Ok(kept(&maintenance.member_status())),
             Unary::Alarm => framed(maintenance.alarm(store, decode(message)?, call)).await,
             Unary::Defragment => framed(maintenance.defragment(call)).await,
             Unary::Hash => framed(maintenance.hash(connection, call)).await,
             Unary::HashKv => framed(maintenance.hash_kv(decode(message)?, connection, call)).await,
             Unary::Downgrade => framed(maintenance.downgrade(decode(message)?, call)).await,
-            Unary::Load => Ok(encode(&maintenance.heaviest_load())),
+            Unary::Load => Ok(kept(&maintenance.heaviest_load())),
             Unary::Standby => framed(maintenance.standby(store, decode(message)?, call)).await,
             Unary::Lock => framed(self.locks(token).lock(decode(message)?, call)).await,
             Unary::Unlock => framed(self.locks(token).unlock(decode(message)?, call)).await,
@@ -122,10 +134,26 @@ impl<B: Backend> Services<B> {
             | Unary::RoleDelete
             | Unary::RoleGrantPermission
             | Unary::RoleRevokePermission => {
-                Box::pin(auth.answer_auth(store, method, message, connection, call)).await
+                let answer = Box::pin(auth.answer_auth(store, method, message, connection, call));
+                answer.await.map(Reply::Kept)
             }
-            Unary::HealthCheck => Ok(encode(&health.health_check(&decode(message)?)?)),
+            Unary::HealthCheck => Ok(kept(&health.health_check(&decode(message)?)?)),
         }
+    }
+
+    /// Like [`framed`], for a call that changes nothing and may have a large response.
+    fn read<'a, M: prost::Message, F: Future<Output = Result<M, Status>> + Send>(
+        &'a self,
+        call: Call,
+        handler: impl Fn(Call) -> F + Send + Sync + 'a,
+    ) -> Boxed<'a, Reply> {
+        Box::pin(async move {
+            let frame = encode(&handler(call).await?);
+            let again = || async {
+                Ok(encode(&handler(call.renewed(self.limits().request_timeout)).await?))
+            };
+            Reply::of_read(self.holder(), frame, call, again).await
+        })
     }
 
     /// Handles a streaming call until it ends. An error becomes its status.
@@ -167,22 +195,14 @@ impl<B: Backend> Services<B> {
         match Streaming::of(method).ok_or_else(|| unimplemented(method))? {
             // A watch is served while it waits for a leader, like one that is already open.
             Streaming::Watch => {
-                let holder = Arc::clone(self.holder());
-                let client = Recipient { responses, holder, accepts_pieces: self.accepts_pieces };
-                watches.watch(requests, client, call, credentials).await
+                watches.watch(requests, self.recipient(responses), call, credentials).await
             }
             Streaming::RangeStream => {
-                kv.range_stream(
-                    store,
-                    requests,
-                    responses,
-                    (self.connection_id(), self.holder()),
-                    call,
-                )
-                .await
+                let recipient = self.recipient(responses);
+                kv.range_stream(store, requests, recipient, self.connection_id(), call).await
             }
             Streaming::Snapshot => {
-                Box::pin(maintenance.snapshot(store, requests, responses, self.holder(), call))
+                Box::pin(maintenance.snapshot(store, requests, responses, self.budget(), call))
                     .await
             }
             Streaming::LeaseKeepAlive => {
@@ -198,7 +218,10 @@ impl<B: Backend> Services<B> {
     /// The service for locks and elections, which makes calls with the credentials of this one.
     fn locks(&self, token: Option<&AuthToken>) -> Locks {
         Locks {
-            calls: Arc::new(ClientCalls { services: self.clone(), token: token.cloned() }),
+            calls: Arc::new(ClientCalls {
+                services: self.for_inner_calls(),
+                token: token.cloned(),
+            }),
             request_timeout: self.limits().request_timeout,
             stopping: self.member().stopping(),
         }
@@ -219,8 +242,12 @@ impl<B: Backend> Services<B> {
 /// Boxes the future of a handler, and encodes its response.
 fn framed<'a, M: prost::Message>(
     handler: impl Future<Output = Result<M, Status>> + Send + 'a,
-) -> Boxed<'a, Bytes> {
-    Box::pin(async move { Ok(encode(&handler.await?)) })
+) -> Boxed<'a, Reply> {
+    Box::pin(async move { Ok(kept(&handler.await?)) })
+}
+
+fn kept(response: &impl prost::Message) -> Reply {
+    Reply::Kept(encode(response))
 }
 
 /// Calls on behalf of a client. They pass the same checks as its own.

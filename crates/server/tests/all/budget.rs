@@ -13,14 +13,14 @@ use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
-const MIB: usize = 1 << 20;
+pub const MIB: usize = 1 << 20;
 const PUT: &str = "/etcdserverpb.KV/Put";
 
-fn used_bytes(server: &Server) -> usize {
+pub fn used_bytes(server: &Server) -> usize {
     server.metric("driftless_client_memory_bytes").parse().unwrap()
 }
 
-async fn wait_until(what: &str, mut holds: impl FnMut() -> bool) {
+pub async fn wait_until(what: &str, mut holds: impl FnMut() -> bool) {
     let deadline = Instant::now() + Duration::from_secs(60);
     while !holds() {
         assert!(Instant::now() < deadline, "{what}");
@@ -29,7 +29,7 @@ async fn wait_until(what: &str, mut holds: impl FnMut() -> bool) {
 }
 
 /// Makes a call, and returns the body of its response unread.
-async fn open(client: &SendRequest<Bytes>, path: &str, message: Bytes) -> RecvStream {
+pub async fn open(client: &SendRequest<Bytes>, path: &str, message: Bytes) -> RecvStream {
     let request = http::Request::post(format!("http://x{path}"));
     let request = request.header("content-type", "application/grpc").body(()).unwrap();
     let (response, mut body) =
@@ -39,7 +39,7 @@ async fn open(client: &SendRequest<Bytes>, path: &str, message: Bytes) -> RecvSt
 }
 
 /// Reads up to `bytes_max` of a body. Returns how much it was.
-async fn read(body: &mut RecvStream, bytes_max: usize) -> Result<usize, h2::Error> {
+pub async fn read(body: &mut RecvStream, bytes_max: usize) -> Result<usize, h2::Error> {
     let mut bytes = 0;
     while bytes < bytes_max
         && let Some(piece) = body.data().await
@@ -51,7 +51,7 @@ async fn read(body: &mut RecvStream, bytes_max: usize) -> Result<usize, h2::Erro
     Ok(bytes)
 }
 
-fn fill(server: &Server, keys: usize, value_bytes: usize) {
+pub fn fill(server: &Server, keys: usize, value_bytes: usize) {
     let value = "v".repeat(value_bytes);
     let puts: Vec<_> = (0..keys).map(|key| put_command(&format!("k{key}"), &value)).collect();
     server.backend.apply_now(&puts);
@@ -129,29 +129,4 @@ async fn a_connection_has_only_its_share_of_the_queue_of_writes() {
             assert_eq!(server.backend.most_waiting(), share);
         }
     }
-}
-
-#[tokio::test]
-async fn memory_is_taken_from_a_client_that_does_not_read_and_not_from_a_slow_one() {
-    const RANGE: &str = "/etcdserverpb.KV/Range";
-    let server = start().await;
-    fill(&server, 30, MIB);
-    let list = encode(&range_request("k", "l"));
-    let mut slow = open(&connect(&server, 65_535, 65_535).await, RANGE, list.clone()).await;
-    let mut stalled = Vec::new();
-    let stall = async {
-        for _ in 0..12 {
-            stalled.push(open(&connect(&server, 1_000, 65_535).await, RANGE, list.clone()).await);
-        }
-        wait_until("the budget is kept", || used_bytes(&server) <= 256 * MIB).await;
-    };
-    let (mut stall, mut bytes) = (Box::pin(stall), 0);
-    loop {
-        tokio::select! {
-            () = &mut stall => break,
-            () = sleep(Duration::from_millis(100)) => bytes += read(&mut slow, 32 << 10).await.unwrap(),
-        }
-    }
-    drop(stall);
-    assert!(bytes + read(&mut slow, usize::MAX).await.unwrap() > 30 * MIB);
 }

@@ -25,7 +25,13 @@ async fn exchange(server: &Server, head: &str, body: &[u8]) -> (u16, String, Str
     let answer = String::from_utf8(answer).unwrap();
     let (head, body) = answer.split_once("\r\n\r\n").unwrap();
     let code = head.split(' ').nth(1).unwrap().parse().unwrap();
-    (code, head.to_ascii_lowercase(), body.to_owned())
+    let head = head.to_ascii_lowercase();
+    if !head.contains("transfer-encoding: chunked") {
+        return (code, head, body.to_owned());
+    }
+    // JSON has no such line breaks, so every second line is a chunk.
+    assert!(body.ends_with("\r\n0\r\n\r\n"), "the response is not complete");
+    (code, head, body.split("\r\n").skip(1).step_by(2).collect())
 }
 
 pub async fn post(server: &Server, path: &str, body: &str) -> (u16, Value) {

@@ -584,22 +584,6 @@ async fn a_client_that_reads_nothing_is_disconnected_and_blocks_no_others() {
     assert!(received.len() < 5 * 8_000_000, "the complete response was sent");
 }
 
-/// A client that never opens its flow-control window but answers pings.
-#[tokio::test]
-async fn an_answer_that_is_never_read_is_dropped() {
-    let limits = ConnectionLimits {
-        write_timeout: Duration::from_millis(100),
-        ..ConnectionLimits::default()
-    };
-    let server = start_with(Limits::default(), limits).await;
-    server.put("k", &"x".repeat(1000)).await;
-    let client = connect(&server, 0, 1 << 20).await;
-    let range = encode(&range_request("k", ""));
-    let error = timeout(TIMEOUT, call(&client, RANGE, range, 100)).await.unwrap().unwrap_err();
-    // etcd's Go client would repeat the call after `CANCEL`, even a write.
-    assert_eq!(error.reason(), Some(h2::Reason::ENHANCE_YOUR_CALM));
-}
-
 #[tokio::test]
 async fn errors_are_sent_before_the_connection_is_closed() {
     let server = start().await;

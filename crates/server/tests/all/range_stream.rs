@@ -1,7 +1,7 @@
 //! `KV.RangeStream`: its responses together must be the response of `Range`.
 
 use crate::support::{Server, put_command, range_request, start};
-use driftless_server::pb::{RangeRequest, RangeResponse, SortOrder, SortTarget};
+use driftless_server::pb::{DefragmentRequest, RangeRequest, RangeResponse, SortOrder, SortTarget};
 use prost::Message as _;
 use tonic::Code;
 
@@ -48,8 +48,8 @@ async fn the_merged_responses_are_the_range() {
         assert!(last.header.is_some(), "{request:?}");
         for part in others {
             assert!(part.header.is_none() && part.count == 0 && !part.more && !part.kvs.is_empty());
-            // One value may exceed the size of a part.
-            assert!(part.encoded_len() < 80_000 || part.kvs.len() == 1, "{}", part.kvs.len());
+            // The last value may exceed the size of a part.
+            assert!(part.encoded_len() - part.kvs.last().unwrap().encoded_len() < 80_000);
         }
         // A list of fields is merged by appending, so this is what clients do.
         let merged: Vec<u8> = parts.iter().flat_map(prost::Message::encode_to_vec).collect();
@@ -84,23 +84,20 @@ async fn writes_during_a_stream_are_not_in_it() {
 }
 
 #[tokio::test]
-async fn a_compaction_ends_a_slow_stream() {
+async fn a_compaction_does_not_end_a_slow_stream() {
     let server = start().await;
     let value = "v".repeat(10_000);
     let puts = (0..2_000).map(|n| put_command(&format!("k{n:04}"), &value));
     server.backend.apply_now(&puts.collect::<Vec<_>>());
     let mut stream = server.kv().range_stream(range_request("k", "l")).await.unwrap().into_inner();
-    stream.message().await.unwrap().unwrap();
-    let revision = server.put("k", "").await;
-    server.compact(revision).await;
-    let error = loop {
-        match stream.message().await {
-            Ok(part) => assert!(part.is_some(), "the stream ended without an error"),
-            Err(error) => break error,
-        }
-    };
-    let text = "etcdserver: mvcc: required revision has been compacted";
-    assert_eq!((error.code(), error.message()), (Code::OutOfRange, text));
+    let mut keys = stream.message().await.unwrap().unwrap().range_response.unwrap().kvs.len();
+    server.delete("k", "l").await;
+    server.compact(server.put("k", "").await).await;
+    server.maintenance().defragment(DefragmentRequest {}).await.unwrap();
+    while let Some(part) = stream.message().await.unwrap() {
+        keys += part.range_response.unwrap().kvs.len();
+    }
+    assert_eq!(keys, 2_000);
 }
 
 #[tokio::test]

@@ -3,8 +3,11 @@
 use crate::edge::body::BodyWriter;
 use crate::edge::calls::StreamCall;
 use crate::edge::gateway::Part;
+use crate::edge::memory::Arrival;
 use crate::edge::page::AllowedOrigin;
-use crate::edge::work::{UnaryCall, Work};
+use crate::edge::work::{Sending, UnaryCall, Work};
+use crate::service::Backpressure;
+use crate::service::budget::Kind;
 use driftless_http2::{CallWaker, WokenCalls};
 use std::pin::Pin;
 use std::sync::Arc;
@@ -26,8 +29,8 @@ pub(super) struct Slot<F> {
     pub(super) future: Option<Pin<Box<Option<F>>>>,
     /// Whether the consensus thread may run the call.
     pub(super) is_short: bool,
-    /// Whether the call is a `Range` of gRPC, which a client may repeat.
-    pub(super) is_range: bool,
+    /// Set only for a call that changes nothing. It is dropped if its client stalls while this kind is full.
+    pub(super) droppable_for: Option<Kind>,
     /// How much the window of a large request was enlarged; 0 once the request was processed.
     pub(super) granted: usize,
     /// The memory of the call, while the connection has shown no user.
@@ -43,9 +46,7 @@ pub(super) struct Slot<F> {
 #[derive(Default)]
 pub(super) struct Request {
     pub(super) bytes: usize,
-    /// The bytes that have arrived since the last check.
-    pub(super) arrived: usize,
-    pub(super) stalled_checks: u8,
+    pub(super) arrival: Arrival,
 }
 
 pub(super) enum CallState {
@@ -58,8 +59,10 @@ pub(super) enum CallState {
     Waiting { is_head: bool, work: Box<Work> },
     /// The future of the call is polled.
     Running { is_head: bool },
+    /// A range waits until the client has room for its next part.
+    Sending(Sending),
     /// A streaming call.
-    Streaming { call: StreamCall },
+    Streaming { call: StreamCall, backpressure: Arc<Backpressure> },
     /// A call through the JSON gateway.
     Gateway(Box<GatewayCall>),
 }
@@ -68,6 +71,7 @@ pub(super) enum CallState {
 pub(super) struct GatewayCall {
     pub(super) body: BodyWriter,
     pub(super) parts: mpsc::Receiver<Part>,
+    pub(super) backpressure: Arc<Backpressure>,
     pub(super) origin: AllowedOrigin,
     /// Whether part of the response was sent.
     pub(super) has_begun: bool,
@@ -99,7 +103,7 @@ impl<F> Slot<F> {
             state: CallState::Idle,
             future: None,
             is_short: false,
-            is_range: false,
+            droppable_for: None,
             granted: 0,
             held_bytes: 0,
             spent: Duration::ZERO,

@@ -55,6 +55,11 @@ pub(super) fn store(text: &mut MetricsText, reader: &Reader, metrics: &Metrics, 
         metrics.slow_watchers.load(Relaxed),
     );
     text.counter(
+        "driftless_writes_delayed_for_watchers_total",
+        "Writes that have waited because this member had too little time for its watchers.",
+        metrics.delayed_writes.load(Relaxed),
+    );
+    text.counter(
         "etcd_debugging_mvcc_events_total",
         "Events sent to watches.",
         metrics.events.load(Relaxed),

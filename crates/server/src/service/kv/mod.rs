@@ -1,33 +1,41 @@
 //! `etcdserverpb.KV`.
 
+mod range_body;
 mod range_stream;
 mod writes;
+
+pub(crate) use range_body::RangeBody;
 
 use crate::backend::Backend;
 use crate::convert;
 use crate::grpc::{RangeFrame, encode};
 use crate::service::admission::{Admission, ConnectionId};
-use crate::service::budget::Holder;
+use crate::service::budget::{Budget, Holder, Kind, SMALL_BYTES, UNCOUNTED_BYTES};
 use crate::service::call::{Call, decode, off_thread};
 use crate::service::member::LocalMember;
 use crate::service::member::check_root;
 use crate::service::member::lacks_user;
 use crate::service::member::mismatched;
+use crate::service::reply::Reply;
+use crate::service::write_gate::WriteGate;
 use crate::status::{Code, Status};
 use crate::yielding::yield_to_consensus;
 use bytes::Bytes;
 use driftless_api as pb;
 use driftless_kv::Reader;
-use driftless_kv::internal::{range_while, txn_while};
+use driftless_kv::internal::{PinnedRange, range_while, txn_while};
 use driftless_kv::{
-    Command, PointResponse, RangeRequest, RangeResponse, RequestOp, Response, TxnRequest,
-    TxnResponse,
+    Command, PointResponse, RangeParts, RangeRequest, RequestOp, Response, TxnRequest, TxnResponse,
 };
 use prost::Message;
+use range_body::{Keys, Measurement};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 use tokio::time::Instant;
+
+/// The steps of a [`Measurement`] that need no other thread. They are enough for a page of Kubernetes.
+const SHORT_STEPS: usize = 2;
 
 /// The maximum size of a response, as in etcd.
 const RESPONSE_BYTES_MAX: usize = i32::MAX as usize;
@@ -42,56 +50,124 @@ const ANONYMOUS_TXN_BYTES_MAX: usize = 64 << 10;
 pub(super) struct Kv<B> {
     member: Arc<LocalMember<B>>,
     long_reads: Admission,
+    write_gate: Arc<WriteGate>,
 }
 
 impl<B: Backend> Kv<B> {
-    pub(super) fn new(member: Arc<LocalMember<B>>, long_reads: Admission) -> Self {
-        Self { member, long_reads }
+    pub(super) fn new(
+        member: Arc<LocalMember<B>>,
+        long_reads: Admission,
+        write_gate: Arc<WriteGate>,
+    ) -> Self {
+        Self { member, long_reads, write_gate }
     }
 
-    /// Returns the framed response.
     pub(crate) async fn range(
         &self,
         store: &Reader,
         message: Bytes,
         connection: ConnectionId,
+        holder: &Holder,
         call: Call,
-    ) -> Result<Bytes, Status> {
+    ) -> Result<Reply, Status> {
         let range = convert::range(decode(message)?)?;
         self.prepare_read(range.serializable, range.revision, call).await?;
         self.member.metrics().count_range();
+        if let Some(frame) = self.small_range(store, &range, &holder.budget)? {
+            return Ok(Reply::Kept(holder.budget.hold(Kind::Stream, frame)));
+        }
+        if RangeParts::supports(&range) || range.range_end.is_empty() {
+            return Box::pin(self.range_in_parts(store, range, connection, holder, call)).await;
+        }
+        Box::pin(async move {
+            let read = || self.sorted_range(store, &range, connection, call);
+            Reply::of_read(holder, read().await?, call, read).await
+        })
+        .await
+    }
+
+    /// The framed response, if it is small and needs no other thread.
+    fn small_range(
+        &self,
+        store: &Reader,
+        range: &RangeRequest,
+        budget: &Budget,
+    ) -> Result<Option<Bytes>, Status> {
+        let is_small = |bytes| {
+            bytes <= UNCOUNTED_BYTES || bytes <= SMALL_BYTES && !budget.is_full(Kind::Stream)
+        };
         if range.range_end.is_empty() {
             let encode = |point: PointResponse<'_>| {
                 let header = self.member.header(point.revision);
                 let frame = RangeFrame::of_point(&header, &point);
-                check_response_size(frame.message_bytes()).map(|()| frame.encode())
+                is_small(frame.message_bytes()).then(|| frame.encode())
             };
-            if let Some(frame) = store.point_if_cached(&range, encode) {
-                return frame?;
-            }
-        } else if let Some(response) = store.range_if_short(&range) {
-            return range_frame(&self.member, &response?);
+            return Ok(store.point_if_cached(range, encode).transpose()?.flatten());
         }
-        Box::pin(self.range_off_thread(store, range, connection, call)).await
+        let Some(response) = store.range_if_short(range).transpose()? else { return Ok(None) };
+        let header = self.member.header(response.revision);
+        let frame = RangeFrame::new(&header, &response);
+        Ok(is_small(frame.message_bytes()).then(|| frame.encode()))
     }
 
-    async fn range_off_thread(
+    /// Pins and measures a range in the order of its keys. They are read while the response is sent.
+    async fn range_in_parts(
         &self,
         store: &Reader,
         range: RangeRequest,
         connection: ConnectionId,
+        holder: &Holder,
+        call: Call,
+    ) -> Result<Reply, Status> {
+        let range = PinnedRange::new(store, range)?;
+        let keys = Keys::new(range.clone(), Arc::clone(&holder.budget));
+        let mut measurement = Measurement::new(range);
+        for _ in 0..SHORT_STEPS {
+            measurement.step()?;
+        }
+        if !measurement.has_ended() {
+            let member = Arc::clone(&self.member);
+            let finish = move |is_wanted: &dyn Fn() -> bool| {
+                while !measurement.has_ended() {
+                    yield_to_consensus(member.backend());
+                    if !is_wanted() {
+                        return None;
+                    }
+                    if let Err(status) = measurement.step() {
+                        return Some(Err(status));
+                    }
+                }
+                Some(Ok(measurement))
+            };
+            measurement = self
+                .long_reads
+                .run_while_wanted(connection, call.client_deadline, finish)
+                .await??;
+        }
+        let body = measurement.into_body(keys, |revision| self.member.header(revision))?;
+        Ok(Reply::Range(Box::new(body)))
+    }
+
+    /// The framed response to a range in another order, which needs all keys at once.
+    async fn sorted_range(
+        &self,
+        store: &Reader,
+        range: &RangeRequest,
+        connection: ConnectionId,
         call: Call,
     ) -> Result<Bytes, Status> {
-        // A single value that is on the disk does not wait for the lists of other clients.
-        let is_long = !range.range_end.is_empty();
-        let (member, store) = (Arc::clone(&self.member), store.clone());
-        self.read_off_thread(is_long, connection, call, move |is_wanted| {
+        let (member, store, range) = (Arc::clone(&self.member), store.clone(), range.clone());
+        self.read_off_thread(true, connection, call, move |is_wanted| {
             let proceed = &mut || {
                 yield_to_consensus(member.backend());
                 is_wanted()
             };
             let response = range_while(&store, &range, proceed)?;
-            Some(response.map_err(Status::from).and_then(|it| range_frame(&member, &it)))
+            Some(response.map_err(Status::from).and_then(|response| {
+                let header = member.header(response.revision);
+                let frame = RangeFrame::new(&header, &response);
+                check_response_size(frame.message_bytes()).map(|()| frame.encode())
+            }))
         })
         .await
     }
@@ -117,7 +193,7 @@ impl<B: Backend> Kv<B> {
         message: Bytes,
         holder: &Holder,
         call: Call,
-    ) -> Result<pb::PutResponse, Status> {
+    ) -> Result<Reply, Status> {
         let bytes = message.len();
         let put = convert::put(decode(message)?)?;
         self.check_size(bytes)?;
@@ -125,7 +201,10 @@ impl<B: Backend> Kv<B> {
         match self.write(store, &Command::Put(put), bytes, holder, call).await? {
             Response::Put(response) => {
                 let header = self.member.header(response.revision);
-                Ok(convert::put_response(response, header))
+                Ok(Reply::of_write(
+                    &holder.budget,
+                    encode(&convert::put_response(response, header)),
+                ))
             }
             other => Err(mismatched(&other)),
         }
@@ -137,20 +216,20 @@ impl<B: Backend> Kv<B> {
         message: Bytes,
         holder: &Holder,
         call: Call,
-    ) -> Result<pb::DeleteRangeResponse, Status> {
+    ) -> Result<Reply, Status> {
         let bytes = message.len();
         let delete = convert::delete_range(decode(message)?)?;
         self.check_size(bytes)?;
         match self.write(store, &Command::DeleteRange(delete), bytes, holder, call).await? {
             Response::DeleteRange(response) => {
                 let header = self.member.header(response.revision);
-                Ok(convert::delete_range_response(response, header))
+                let frame = encode(&convert::delete_range_response(response, header));
+                Ok(Reply::of_write(&holder.budget, frame))
             }
             other => Err(mismatched(&other)),
         }
     }
 
-    /// Returns the framed response.
     pub(crate) async fn txn(
         &self,
         store: &Reader,
@@ -158,7 +237,7 @@ impl<B: Backend> Kv<B> {
         connection: ConnectionId,
         holder: &Holder,
         call: Call,
-    ) -> Result<Bytes, Status> {
+    ) -> Result<Reply, Status> {
         let bytes = message.len();
         // A decoded transaction can be a hundred times as large as its message.
         if lacks_user(store)
@@ -176,18 +255,32 @@ impl<B: Backend> Kv<B> {
                 self.member.check_quota()?;
             }
             return match self.write(store, &Command::Txn(txn), bytes, holder, call).await? {
-                Response::Txn(response) => txn_frame(&self.member, response),
+                Response::Txn(response) => {
+                    Ok(Reply::of_write(&holder.budget, txn_frame(&self.member, response)?))
+                }
                 other => Err(mismatched(&other)),
             };
         }
         self.member.metrics().outcomes.reading_txns.fetch_add(1, Relaxed);
         let revision = reads(&txn).map(|range| range.revision).max().unwrap_or(0);
         self.prepare_read(is_serializable(&txn), revision, call).await?;
-        if let Some(response) = store.txn_if_short(&txn) {
-            return read_txn_frame(&self.member, &txn, response?);
+        let read = || self.read_txn(store, &txn, connection, call);
+        Reply::of_read(holder, read().await?, call, read).await
+    }
+
+    /// The framed response to a transaction that only reads.
+    async fn read_txn(
+        &self,
+        store: &Reader,
+        txn: &TxnRequest,
+        connection: ConnectionId,
+        call: Call,
+    ) -> Result<Bytes, Status> {
+        if let Some(response) = store.txn_if_short(txn) {
+            return read_txn_frame(&self.member, txn, response?);
         }
-        let is_long = is_long(&txn);
-        let (member, store) = (Arc::clone(&self.member), store.clone());
+        let is_long = is_long(txn);
+        let (member, store, txn) = (Arc::clone(&self.member), store.clone(), txn.clone());
         self.read_off_thread(is_long, connection, call, move |is_wanted| {
             let response = txn_while(&store, &txn, &mut || is_wanted())?;
             Some(response.map_err(Status::from).and_then(|it| read_txn_frame(&member, &txn, it)))
@@ -240,16 +333,6 @@ impl<B: Backend> Kv<B> {
         }
         Ok(())
     }
-}
-
-fn range_frame(
-    member: &LocalMember<impl Backend>,
-    response: &RangeResponse,
-) -> Result<Bytes, Status> {
-    let header = member.header(response.revision);
-    let frame = RangeFrame::new(&header, response);
-    check_response_size(frame.message_bytes())?;
-    Ok(frame.encode())
 }
 
 fn txn_frame(member: &LocalMember<impl Backend>, response: TxnResponse) -> Result<Bytes, Status> {

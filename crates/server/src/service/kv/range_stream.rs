@@ -1,22 +1,21 @@
 //! `KV.RangeStream`: a range in parts, so that it needs little memory however large it is.
 
-use super::{Kv, check_response_size};
+use super::Kv;
+use super::range_body::Keys;
 use crate::backend::Backend;
 use crate::convert;
-use crate::grpc::encode;
+use crate::grpc::PREFIX_BYTES;
+use crate::grpc::range_frame::{LENGTH_DELIMITED, Length, Sink, put_range_head, put_range_tail};
 use crate::service::admission::ConnectionId;
-use crate::service::budget::Holder;
-use crate::service::call::{Call, Requests, Responses, load, only_request};
+use crate::service::budget::Kind;
+use crate::service::call::{Call, Recipient, Requests, only_request};
+use crate::service::reply::Reply;
 use crate::status::{Code, Status};
-use driftless_api as pb;
-use driftless_kv::Reader;
-use driftless_kv::internal::range_while;
-use driftless_kv::{KeyValue, RangePart, RangeParts, SortOrder};
+use bytes::Bytes;
+use driftless_api::field::range_stream_response::RANGE_RESPONSE;
+use driftless_kv::internal::PinnedRange;
+use driftless_kv::{RangeParts, Reader, SortOrder};
 use std::sync::Arc;
-
-/// The approximate size of a response. Smaller ones cost more for each key, larger ones more memory for
-/// each slow client.
-const PART_BYTES: usize = 64 << 10;
 
 // The texts are those of etcd. Clients then use `Range`.
 const ORDERED: Status =
@@ -30,8 +29,8 @@ impl<B: Backend> Kv<B> {
         &self,
         store: &Reader,
         requests: impl Requests,
-        responses: Responses,
-        (connection, holder): (ConnectionId, &Arc<Holder>),
+        Recipient { responses, holder, accepts_pieces, .. }: Recipient,
+        connection: ConnectionId,
         call: Call,
     ) -> Result<(), Status> {
         let range = convert::range(only_request(requests).await?)?;
@@ -51,55 +50,50 @@ impl<B: Backend> Kv<B> {
         self.member.metrics().count_range();
         if !RangeParts::supports(&range) {
             // A target without an order means ascending. Sorting needs all keys at once.
-            let _turn = holder.waiting_reads.lock().await;
-            let (member, store) = (Arc::clone(&self.member), store.clone());
-            let read = move |is_wanted: &dyn Fn() -> bool| {
-                let whole = range_while(&store, &range, &mut || is_wanted())?;
-                Some(whole.map_err(Status::from).and_then(|whole| {
-                    let header = member.header(whole.revision);
-                    let frame = framed(convert::range_response(whole, header));
-                    check_response_size(frame.len()).map(|()| frame)
-                }))
+            let read = || async {
+                let frame = self.sorted_range(store, &range, connection, call).await?;
+                Ok(framed(&[&frame[PREFIX_BYTES..]], 0))
             };
-            let frame = loop {
-                holder.wait_for_room(usize::MAX).await;
-                let frame = self.read_off_thread(true, connection, call, read.clone()).await?;
-                // Other connections may have taken the room meanwhile.
-                if holder.has_room(frame.len()) {
-                    break frame;
-                }
-            };
-            let _ = responses.send(holder.hold(frame)).await;
+            let reply = Reply::of_read(&holder, read().await?, call, read).await?;
+            let _ = responses.send(reply.into_frame().await?).await;
             return Ok(());
         }
-        let mut parts = store.range_parts(&range, PART_BYTES);
-        loop {
-            holder.wait_for_room(usize::MAX).await;
-            let (response, is_last) = match load(parts.next_part_unloaded()?).await? {
-                RangePart::Keys(kvs) if kvs.is_empty() => {
-                    tokio::task::yield_now().await;
-                    continue;
-                }
-                RangePart::Keys(kvs) => (keys(kvs), false),
-                RangePart::End(end) => {
-                    let header = self.member.header(end.revision);
-                    (convert::range_response(end, header), true)
-                }
-            };
-            if responses.send(holder.hold(framed(response))).await.is_err() || is_last {
-                return Ok(());
+        let mut keys = Keys::new(PinnedRange::new(store, range)?, Arc::clone(&holder.budget));
+        // A part is read when there is room for it.
+        while let Ok(room) = responses.reserve().await {
+            let (mut part, continues_value) = (Vec::new(), keys.is_within_value());
+            let missing_bytes = keys.put_part(&mut part, accepts_pieces).await?;
+            let hold = |part| holder.budget.hold(Kind::Stream, part);
+            if continues_value {
+                room.send(hold(part.into()));
+            } else if let Some(summary) = keys.summary()? {
+                let (mut head, mut tail) = (Vec::new(), Vec::new());
+                put_range_head(&mut head, &self.member.header(summary.revision));
+                put_range_tail(&mut tail, summary.more, summary.count);
+                room.send(hold(framed(&[&head, &part, &tail], 0)));
+                break;
+            } else if !part.is_empty() {
+                room.send(hold(framed(&[&part], missing_bytes)));
             }
             // The next part may be ready at once, but others have their turn.
             tokio::task::yield_now().await;
         }
+        Ok(())
     }
 }
 
-fn framed(response: pb::RangeResponse) -> bytes::Bytes {
-    encode(&pb::RangeStreamResponse { range_response: Some(response) })
-}
-
-fn keys(kvs: Vec<KeyValue>) -> pb::RangeResponse {
-    let kvs = kvs.into_iter().map(convert::key_value).collect();
-    pb::RangeResponse { kvs, ..pb::RangeResponse::default() }
+/// The frame of a `RangeStreamResponse` whose `RangeResponse` has these `fields`, and `missing_bytes` more.
+fn framed(fields: &[&[u8]], missing_bytes: usize) -> Bytes {
+    let field_bytes: usize = fields.iter().map(|field| field.len()).sum();
+    let (tag, inner_bytes) = (RANGE_RESPONSE << 3 | LENGTH_DELIMITED, field_bytes + missing_bytes);
+    let mut length = Length(inner_bytes);
+    length.head(tag, inner_bytes as u64);
+    let mut frame = Vec::with_capacity(PREFIX_BYTES + length.0 - missing_bytes);
+    frame.push(0);
+    frame.extend_from_slice(&(length.0 as u32).to_be_bytes());
+    frame.head(tag, inner_bytes as u64);
+    for field in fields {
+        frame.extend_from_slice(field);
+    }
+    frame.into()
 }

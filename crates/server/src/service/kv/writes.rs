@@ -1,34 +1,45 @@
-//! The share of each connection in the queue of Raft.
+//! What a write waits for before it is proposed. Afterwards, neither it nor its response can be dropped.
 //!
-//! A proposed write cannot be delayed or dropped, and neither can its response. So the writes of a connection
-//! wait before they are proposed, behind those of the same connection only.
+//! It needs room for its response in the [budget](crate::service::budget), a part of its connection's share in
+//! the queue of Raft, and an open [gate](crate::service::write_gate).
 
 use super::Kv;
 use crate::backend::Backend;
 use crate::metrics::{Phase, Waiting};
-use crate::service::budget::{Holder, SMALL_BYTES, WRITES_BYTES};
+use crate::service::admission::until;
+use crate::service::budget::{
+    Budget, Holder, Kind, MEDIUM_BYTES, SHARE_OF_ONE_BYTES, SMALL_BYTES, Size, WRITES_BYTES,
+};
 use crate::service::call::Call;
 use crate::status::Status;
 use bytes::Bytes;
 use driftless::RequestError;
 use driftless_kv::{Command, DeleteRangeRequest, PutRequest, RangeRequest, Reader};
 use driftless_kv::{RequestOp, Response, TxnRequest};
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use tokio::runtime::Handle;
-use tokio::time::timeout_at;
+use tokio::sync::OwnedSemaphorePermit;
+use tokio::time::{Instant, timeout_at};
 
 /// The least that a write counts. A connection has at most 4,096 writes in the queue.
 const SMALL_WRITE_BYTES: usize = 2 << 10;
 
-/// The least that a write with a large response counts.
+/// A larger write keeps its share if its call is cancelled.
+const LARGE_WRITE_BYTES: usize = 64 << 10;
+
+/// The least that a write counts whose response is not small.
 const LARGE_RESPONSE_BYTES: usize = 1 << 20;
 
-/// A response is large with more keys than this, where each 2 KiB count as one more key.
-const SMALL_RESPONSE_KEYS: usize = 128;
+/// The unit of [`Reader::reads_at_most`], which also counts each key as one.
+const BYTES_PER_KEY: usize = 2 << 10;
+
+/// In that unit, a response that the budget does not count. A range itself counts as eight keys.
+const UNCOUNTED_KEYS: usize = 16;
 
 impl<B: Backend> Kv<B> {
-    /// Proposes a command whose request has `bytes`, when the share of its connection allows it.
+    /// Proposes a command whose request has `bytes`.
     pub(super) async fn write(
         &self,
         store: &Reader,
@@ -37,31 +48,82 @@ impl<B: Backend> Kv<B> {
         holder: &Holder,
         call: Call,
     ) -> Result<Response, Status> {
-        let returned = returned_ranges(command);
-        let is_large = !returned.is_empty() && !store.reads_at_most(&returned, SMALL_RESPONSE_KEYS);
+        let response = response_size(store, command, &holder.budget);
+        let is_large = response.is_some_and(|size| size != Size::Small);
         let least = if is_large { LARGE_RESPONSE_BYTES } else { SMALL_WRITE_BYTES };
         let share = bytes.clamp(least, WRITES_BYTES);
-        if share <= SMALL_BYTES
+        if share <= LARGE_WRITE_BYTES
+            && response.is_none()
+            && self.write_gate.is_open()
             && let Ok(_share) = holder.writes.try_acquire_many(share as u32)
         {
             return self.member.propose(store, command, call).await;
         }
         let wait = async {
             let _waiting = Waiting::begin(Phase::Queue);
-            holder.wait_for_room(least).await;
-            Arc::clone(&holder.writes).acquire_many_owned(share as u32).await
+            let mut room = None;
+            // The response may be smaller than the estimate.
+            for size in [Size::Small, Size::Medium, Size::Large] {
+                if Some(size) <= response {
+                    room = Some(holder.reserve(Kind::Write(size), reserved_bytes(size)).await);
+                }
+            }
+            let share = self.wait_for_share(holder, share).await?;
+            if !self.write_gate.is_open() {
+                self.member.metrics().delayed_writes.fetch_add(1, Relaxed);
+                self.write_gate.pass().await;
+            }
+            Some((room, share))
         };
-        let share = Box::pin(timeout_at(call.deadline, wait)).await;
-        let share = share.map_err(|_| call.refusal(RequestError::TimedOut))?;
+        let admission = Box::pin(until(call.client_deadline, wait)).await?;
+        let admission = admission.ok_or_else(|| call.refusal(RequestError::TimedOut))?;
+        // The waiting was not the cluster's fault.
+        let call = call.renewed(self.member.limits().request_timeout);
         let (member, store, command) = (Arc::clone(&self.member), store.clone(), command.clone());
         let mut proposal = Proposal(None);
         let pending = proposal.0.insert(Box::pin(async move {
-            let _share = share;
+            let _admission = admission;
             member.propose(&store, &command, call).await
         }));
         let response = pending.await;
         proposal.0 = None;
         response
+    }
+
+    /// `None` after the timeout of a request, unless the earlier writes have waited at the gate.
+    async fn wait_for_share(&self, holder: &Holder, bytes: usize) -> Option<OwnedSemaphorePermit> {
+        let mut share = pin!(Arc::clone(&holder.writes).acquire_many_owned(bytes as u32));
+        loop {
+            let began = Instant::now();
+            match timeout_at(began + self.member.limits().request_timeout, &mut share).await {
+                Ok(share) => return share.ok(),
+                Err(_) if self.write_gate.was_closed_since(began) => {}
+                Err(_) => return None,
+            }
+        }
+    }
+}
+
+/// The size that the response to a command would have now. `None` if it needs no reservation.
+fn response_size(store: &Reader, command: &Command, budget: &Budget) -> Option<Size> {
+    let returned = returned_ranges(command);
+    let has_at_most = |keys| returned.is_empty() || store.reads_at_most(&returned, keys);
+    if has_at_most(SMALL_BYTES / BYTES_PER_KEY) {
+        let must_wait = budget.is_full(Kind::Write(Size::Small)) && !has_at_most(UNCOUNTED_KEYS);
+        must_wait.then_some(Size::Small)
+    } else if has_at_most(MEDIUM_BYTES / BYTES_PER_KEY) {
+        Some(Size::Medium)
+    } else {
+        Some(Size::Large)
+    }
+}
+
+/// What a write counts in the budget until it has its response.
+fn reserved_bytes(size: Size) -> usize {
+    match size {
+        Size::Small => SMALL_BYTES,
+        Size::Medium => LARGE_RESPONSE_BYTES,
+        Size::Large => 8 * SHARE_OF_ONE_BYTES,
     }
 }
 

@@ -13,7 +13,6 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
-use tokio::time::Instant;
 
 /// How many responses of a watch may wait.
 const QUEUE: usize = 4;
@@ -52,15 +51,8 @@ impl Locks {
         call: Call,
     ) -> Result<M, Status> {
         let message = Bytes::from(request.encode_to_vec());
-        let frame = self.calls.unary(method, message, self.renewed(call)).await?;
+        let frame = self.calls.unary(method, message, call.renewed(self.request_timeout)).await?;
         decode(frame.slice(PREFIX_BYTES..))
-    }
-
-    /// The options for the next step of a call that may take longer than the timeout of a request.
-    fn renewed(&self, call: Call) -> Call {
-        let deadline = Instant::now() + self.request_timeout;
-        let deadline = call.client_deadline.map_or(deadline, |client| client.min(deadline));
-        Call { deadline, ..call }
     }
 
     /// Starts to watch keys, each from `start_revision` on.

@@ -15,7 +15,7 @@ use crate::version::{ETCD_CLUSTER_VERSION, ETCD_VERSION};
 use bytes::Bytes;
 use driftless_api as pb;
 use driftless_kv::StateHash;
-use driftless_kv::internal::is_evacuating;
+use driftless_kv::internal::{is_evacuating, release_ranges};
 use parking_lot::Mutex;
 use standby::STANDBY_NOTE;
 use std::collections::BTreeMap;
@@ -31,6 +31,9 @@ const RECLAIM_INTERVAL: Duration = Duration::from_secs(1);
 const RECLAIM_PAUSE: Duration = Duration::from_millis(2);
 /// Each step holds the lock of the store, so writes get this much more time before the next one.
 const RECLAIM_PAUSE_FOR_WRITES: Duration = Duration::from_millis(50);
+
+/// How much of the writes since its beginning a slow range may keep from being compacted.
+const PINNED_BYTES_MAX: usize = 256 << 20;
 
 /// The maximum number of clients, and of prefixes, in a [`pb::LoadResponse`].
 const LOAD_ROWS: usize = 10;
@@ -114,7 +117,7 @@ impl<B: Backend> Maintenance<B> {
     pub(crate) async fn reclaim_compacted(&self) {
         let reader = self.member.backend().reader();
         loop {
-            self.watches.release_history();
+            self.release_history();
             while reader.sweep() || is_evacuating(reader) {
                 let revision = reader.revision();
                 sleep(RECLAIM_PAUSE).await;
@@ -126,11 +129,18 @@ impl<B: Backend> Maintenance<B> {
         }
     }
 
+    /// Releases the compacted revisions that are pinned without need, or at too high a cost.
+    fn release_history(&self) {
+        self.watches.release_history();
+        let bytes_max = if self.member.is_short_of_space() { 0 } else { PINNED_BYTES_MAX };
+        release_ranges(self.member.backend().reader(), bytes_max);
+    }
+
     /// Releases the memory of compacted revisions. The server does this in the background, but
     /// after this call the memory of an earlier compaction is certainly free.
     pub(crate) async fn defragment(&self, call: Call) -> Result<pb::DefragmentResponse, Status> {
         let reader = self.member.backend().reader().clone();
-        self.watches.release_history();
+        self.release_history();
         let until = call.deadline.into_std();
         off_thread(move || {
             while Instant::now() < until

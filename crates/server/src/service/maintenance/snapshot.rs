@@ -6,7 +6,7 @@
 use super::Maintenance;
 use crate::backend::Backend;
 use crate::grpc::encode;
-use crate::service::budget::Holder;
+use crate::service::budget::{Budget, Kind};
 use crate::service::call::{Call, Requests, Responses, off_thread, only_request};
 use crate::service::tokens::new_token_key;
 use crate::status::{Code, Status};
@@ -17,9 +17,20 @@ use driftless_backup::snapshot_stream::{ClusterData, SnapshotPlan, StreamError};
 use driftless_kv::Reader;
 use std::ops::ControlFlow;
 use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::mpsc::Permit;
+use tokio::time::timeout;
 
 /// The size of the data in a response, as in etcd.
 const BLOB_BYTES: usize = 32 << 10;
+
+/// A client is stalled if it takes no response for this long.
+const STALL_TIME: Duration = Duration::from_secs(60);
+const STALLED: Status = Status::new(
+    Code::Unavailable,
+    "driftless: the snapshot was not completed: the client has read nothing for a minute, and the \
+     member needs the space of compacted revisions",
+);
 
 impl<B: Backend> Maintenance<B> {
     /// Sends the database, then its checksum.
@@ -28,7 +39,7 @@ impl<B: Backend> Maintenance<B> {
         store: &Reader,
         requests: impl Requests,
         responses: Responses,
-        holder: &Arc<Holder>,
+        budget: &Arc<Budget>,
         call: Call,
     ) -> Result<(), Status> {
         let pb::SnapshotRequest {} = only_request(requests).await?;
@@ -67,12 +78,11 @@ impl<B: Backend> Maintenance<B> {
             if *stopping.borrow() {
                 return Err(Status::STOPPED);
             }
-            holder.wait_for_room(usize::MAX).await;
             let part;
             // The thread is free while the client receives the part.
             (part, stream) = off_thread(move || (stream.next_part(), stream)).await?;
             let Some(part) = part?.map(Bytes::from) else { return Ok(()) };
-            let _counted = holder.charge(part.len());
+            let _counted = budget.charge(Kind::Stream, part.len());
             for from in (0..part.len()).step_by(BLOB_BYTES) {
                 let blob = part.slice(from..part.len().min(from + BLOB_BYTES));
                 remaining_bytes -= blob.len() as u64;
@@ -83,9 +93,22 @@ impl<B: Backend> Maintenance<B> {
                     blob,
                     version: ETCD_CLUSTER_VERSION.to_owned(),
                 };
-                if responses.send(holder.hold(encode(&response))).await.is_err() {
-                    return Ok(());
-                }
+                let Some(room) = self.wait_for_client(&responses).await? else { return Ok(()) };
+                room.send(budget.hold(Kind::Stream, encode(&response)));
+            }
+        }
+    }
+
+    /// `None` if the client has gone. One that does not read must not keep a full store from being compacted.
+    async fn wait_for_client<'a>(
+        &self,
+        responses: &'a Responses,
+    ) -> Result<Option<Permit<'a, Bytes>>, Status> {
+        loop {
+            match timeout(STALL_TIME, responses.reserve()).await {
+                Ok(room) => return Ok(room.ok()),
+                Err(_) if self.member.is_short_of_space() => return Err(STALLED),
+                Err(_) => {}
             }
         }
     }

@@ -37,6 +37,13 @@ impl<B: Backend> LocalMember<B> {
         quota != 0 && self.backend().reader().size().in_use_bytes >= quota
     }
 
+    /// Whether the store has nine tenths of its quota, or the disk is nearly full.
+    pub(crate) fn is_short_of_space(&self) -> bool {
+        let quota = self.limits().quota_bytes;
+        quota != 0 && self.backend().reader().size().in_use_bytes >= quota / 10 * 9
+            || self.backend().status().low_space
+    }
+
     /// The reason if writes are refused because space is missing.
     pub(crate) fn refuses_writes(&self) -> Option<OutOfSpace> {
         if self.is_at_quota() {

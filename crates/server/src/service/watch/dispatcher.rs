@@ -3,17 +3,20 @@
 
 use super::event::SharedRevision;
 use super::hub::{Hub, HubShared, Match};
+use super::pace::Pace;
 use super::previous::PreviousVersions;
 use crate::backend::Backend;
 use crate::metrics::Metrics;
-use crate::service::budget::Holder;
+use crate::service::budget::Budget;
 use crate::service::call::load;
+use crate::service::write_gate::WriteGate;
 use crate::status::Status;
 use driftless_kv::{Event, Events, RevisionEvents, Unloaded};
 use std::ops::Range;
 use std::sync::{Arc, Weak};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tokio::sync::Notify;
+use tokio::time::Instant;
 
 /// The approximate size of the events that are read at once.
 const CHUNK_BYTES: usize = 512 << 10;
@@ -27,12 +30,13 @@ const DELIVERIES_PER_TURN: usize = 2 << 10;
 const DISPATCH_TIME_MAX: Duration = Duration::from_millis(20);
 
 /// Creates a hub, and spawns its dispatcher on the current runtime.
-pub(crate) fn start_hub(
+pub(in crate::service) fn start_hub(
     backend: &impl Backend,
     metrics: &Arc<Metrics>,
-    holder: Arc<Holder>,
+    budget: Arc<Budget>,
+    write_gate: Arc<WriteGate>,
 ) -> Hub {
-    let hub = Hub::new(backend, metrics, holder);
+    let hub = Hub::new(backend, metrics, budget, write_gate);
     tokio::spawn(run(Arc::downgrade(&hub.shared), Arc::clone(&hub.shared.new_entries)));
     hub
 }
@@ -43,7 +47,8 @@ async fn run(hub: Weak<HubShared>, new_entries: Arc<Notify>) {
     loop {
         new_entries.notified().await;
         let Some(hub) = hub.upgrade() else { return };
-        let mut dispatcher = Dispatcher { hub: &hub, matches: &mut matches, since: Instant::now() };
+        let turn = Turn { since: Instant::now(), behind: None };
+        let mut dispatcher = Dispatcher { hub: &hub, matches: &mut matches, turn };
         if dispatcher.catch_up().await.is_err() {
             return;
         }
@@ -54,8 +59,14 @@ struct Dispatcher<'a> {
     hub: &'a HubShared,
     /// The matches of the current group of revisions. Reused for its memory.
     matches: &'a mut Vec<Match>,
+    turn: Turn,
+}
+
+struct Turn {
     /// When the other tasks last had their turn.
     since: Instant,
+    /// Set while one pass over the new revisions takes several turns, with the next revision at the last turn.
+    behind: Option<(Pace, i64)>,
 }
 
 /// A revision that has watchers.
@@ -85,9 +96,12 @@ impl Dispatcher<'_> {
             if next > self.hub.reader.revision() {
                 return Ok(());
             }
-            if next > revision || self.since.elapsed() >= DISPATCH_TIME_MAX {
+            if next > revision {
                 tokio::task::yield_now().await;
-                (self.since, revision) = (Instant::now(), self.hub.reader.revision());
+                self.turn = Turn { since: Instant::now(), behind: None };
+                revision = self.hub.reader.revision();
+            } else {
+                self.turn.end_if_long(self.hub).await;
             }
         }
     }
@@ -146,12 +160,28 @@ impl Dispatcher<'_> {
                     *turn_left = DELIVERIES_PER_TURN;
                     state.wakes.send();
                 }
-                if self.since.elapsed() >= DISPATCH_TIME_MAX {
-                    tokio::task::yield_now().await;
-                    self.since = Instant::now();
-                }
+                self.turn.end_if_long(self.hub).await;
             }
         }
         Ok(())
+    }
+}
+
+impl Turn {
+    /// Lets the other tasks run although events are left, and closes the gate for writes if needed.
+    async fn end_if_long(&mut self, hub: &HubShared) {
+        let now = Instant::now();
+        if now - self.since < DISPATCH_TIME_MAX {
+            return;
+        }
+        let (revision, next) = (hub.reader.revision(), hub.next_revision());
+        let (pace, before) =
+            self.behind.get_or_insert_with(|| (Pace::new(self.since, revision), next));
+        let advanced = next - std::mem::replace(before, next);
+        if let Some(time) = pace.step(now, revision, advanced as f64, Duration::ZERO) {
+            hub.write_gate.close_for(time);
+        }
+        tokio::task::yield_now().await;
+        self.since = Instant::now();
     }
 }

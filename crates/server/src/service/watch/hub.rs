@@ -11,7 +11,8 @@ use super::shared_bytes::SharedBytes;
 use super::wakes::{ClientThread, Wakes};
 use crate::backend::Backend;
 use crate::metrics::{Count, Metrics};
-use crate::service::budget::{Holder, SMALL_BYTES};
+use crate::service::budget::{Budget, Kind};
+use crate::service::write_gate::WriteGate;
 use bytes::Bytes;
 use driftless_kv::{EventKind, Events, Follower, Reader, RevisionEvents, Unloaded};
 use parking_lot::Mutex;
@@ -26,7 +27,14 @@ const CHUNK_REVISIONS: usize = 1024;
 
 /// The limits of a stream's queue.
 const QUEUE_EVENTS_MAX: usize = 4096;
-const QUEUE_BYTES_MAX: usize = 1 << 20;
+const QUEUE_BYTES_MAX: usize = 2 << 20;
+/// The limit while memory is short.
+const SHORT_QUEUE_BYTES_MAX: usize = 64 << 10;
+
+/// A stream whose queue stays this long is behind. Events from the history cost three times as much as
+/// shared ones, so writes are slowed down before the queue is full.
+const CROWDED_EVENTS: usize = 1024;
+const CROWDED_BYTES: usize = 256 << 10;
 
 /// A watcher: stream and watch ID.
 type WatcherKey = (u64, i64);
@@ -64,6 +72,8 @@ pub(super) struct Queued {
     pub(super) lagging: Vec<Lagging>,
     /// All events up to this revision have been added to the queue.
     pub(super) through: i64,
+    /// See [`HubStream::is_crowded`].
+    pub(super) was_crowded: bool,
 }
 
 /// A watcher that was removed from the hub.
@@ -84,6 +94,7 @@ pub(super) struct HubShared {
     pub(super) reader: Reader,
     pub(super) metrics: Arc<Metrics>,
     pub(super) bytes: Arc<SharedBytes>,
+    pub(super) write_gate: Arc<WriteGate>,
     pub(super) new_entries: Arc<Notify>,
     /// Lower revisions do not wake the dispatcher. Without watchers, most writes then cost no wake-up.
     wakes_from: Arc<AtomicI64>,
@@ -104,7 +115,7 @@ pub(super) struct Subscriptions {
     index: Index<(WatcherKey, bool)>,
     watchers: BTreeMap<WatcherKey, Watcher>,
     pub(super) wakes: Wakes,
-    holder: Arc<Holder>,
+    budget: Arc<Budget>,
 }
 
 /// An event of a revision in the range of a watcher.
@@ -140,7 +151,8 @@ impl Hub {
     pub(super) fn new<B: Backend>(
         backend: &B,
         metrics: &Arc<Metrics>,
-        holder: Arc<Holder>,
+        budget: Arc<Budget>,
+        write_gate: Arc<WriteGate>,
     ) -> Self {
         let reader = backend.reader().clone();
         let new_entries = Arc::new(Notify::new());
@@ -161,12 +173,13 @@ impl Hub {
             index: Index::new(),
             watchers: BTreeMap::new(),
             wakes: Wakes::default(),
-            holder: Arc::clone(&holder),
+            budget: Arc::clone(&budget),
         };
         let shared = Arc::new(HubShared {
             reader,
             metrics: Arc::clone(metrics),
-            bytes: Arc::new(SharedBytes::new(holder)),
+            bytes: Arc::new(SharedBytes::new(budget)),
+            write_gate,
             new_entries,
             wakes_from,
             dispatched: Notify::new(),
@@ -221,6 +234,10 @@ impl HubStream {
         &self.shared.bytes
     }
 
+    pub(super) fn write_gate(&self) -> &Arc<WriteGate> {
+        &self.shared.write_gate
+    }
+
     /// A unique number, to distribute periodic work over time.
     pub(super) fn number(&self) -> u64 {
         self.id
@@ -267,6 +284,7 @@ impl HubStream {
     pub(super) fn take(&self) -> Queued {
         let mut state = self.shared.state.lock();
         let Some(stream) = state.streams.get_mut(&self.id) else { return Queued::default() };
+        let was_crowded = stream.is_crowded();
         stream.queued_events = 0;
         stream.queued_bytes = 0;
         stream.is_woken = false;
@@ -274,7 +292,13 @@ impl HubStream {
             deliveries: std::mem::take(&mut stream.deliveries),
             lagging: std::mem::take(&mut stream.lagging),
             through: state.next_revision() - 1,
+            was_crowded,
         }
+    }
+
+    /// Whether the queue is long: see [`CROWDED_EVENTS`].
+    pub(super) fn is_crowded(&self) -> bool {
+        self.shared.state.lock().streams.get(&self.id).is_some_and(Stream::is_crowded)
     }
 
     /// Waits until all current events are in the queues.
@@ -311,10 +335,14 @@ impl Lagging {
 }
 
 impl Stream {
-    fn has_room(&self, holder: &Holder) -> bool {
+    fn has_room(&self, budget: &Budget) -> bool {
         self.queued_events < QUEUE_EVENTS_MAX
             && self.queued_bytes < QUEUE_BYTES_MAX
-            && (self.queued_bytes < SMALL_BYTES || !holder.is_exhausted())
+            && (self.queued_bytes < SHORT_QUEUE_BYTES_MAX || !budget.is_full(Kind::Stream))
+    }
+
+    fn is_crowded(&self) -> bool {
+        self.queued_events >= CROWDED_EVENTS || self.queued_bytes >= CROWDED_BYTES
     }
 
     fn wake(&mut self, wakes: &mut Wakes) {
@@ -395,7 +423,7 @@ impl Subscriptions {
             let stream =
                 self.streams.get_mut(&key.0).expect("watchers are removed with their stream");
             stream.wake(&mut self.wakes);
-            if stream.has_room(&self.holder) {
+            if stream.has_room(&self.budget) {
                 let events = events.map(|event| event.field(watcher.prev_kv).clone()).collect();
                 stream.push(Delivery { watch_id: key.1, revision: revision.revision, events });
             } else {

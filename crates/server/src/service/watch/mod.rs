@@ -9,17 +9,17 @@ mod event;
 mod hub;
 mod index;
 mod output;
+mod pace;
 mod previous;
 mod shared_bytes;
 mod stream;
 mod wakes;
 
-pub(crate) use dispatcher::start_hub;
+pub(super) use dispatcher::start_hub;
 pub(crate) use hub::Hub;
-pub(super) use output::Recipient;
 
 use super::auth::{Auth, Credentials};
-use super::call::{Call, Requests};
+use super::call::{Call, Recipient, Requests};
 use super::member::LocalMember;
 use crate::backend::Backend;
 use crate::status::Status;

@@ -7,60 +7,66 @@
 use super::event::response_bytes;
 use super::shared_bytes::SHARED_BYTES_MIN;
 use crate::grpc::put_frame;
-use crate::service::budget::Holder;
-use crate::service::call::{Responses, wait_until_true};
+use crate::service::budget::{Charge, Kind, SHARE_OF_ONE_BYTES, Size};
+use crate::service::call::{Recipient, wait_until_true};
 use crate::status::{Code, Status};
 use bytes::{Bytes, BytesMut};
 use driftless_api as pb;
 use driftless_http2::grpc::put_prefix;
 use prost::Message as _;
-use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::watch;
+use tokio::time::Instant;
 
 /// A buffer of this size is passed on before more responses are added.
 const BUFFER_BYTES: usize = 64 << 10;
 
 pub(super) const CANCELED: Status = Status::new(Code::Canceled, "etcdserver: watch canceled");
 
-/// Smaller buffers do not count in the budget. Only a few wait for each stream.
-const COUNTED_BYTES_MIN: usize = 4 << 10;
+/// The memory of a smaller buffer is used again.
+const REUSED_BYTES_MAX: usize = 4 << 10;
 
-/// The connection of a stream.
-pub(in crate::service) struct Recipient {
-    pub(in crate::service) responses: Responses,
-    pub(in crate::service) holder: Arc<Holder>,
-    /// Whether it accepts a message in several pieces.
-    pub(in crate::service) accepts_pieces: bool,
-}
+/// Even for the fastest client, the thread needs this many rounds of its tasks to send a buffer, to read that
+/// the client wants more, and to take the next one.
+const OWN_ROUNDS: usize = 3;
+
+/// A response that a single revision has made large waits like the other large responses of reads.
+const LARGE: Kind = Kind::Read(Size::Large);
 
 pub(super) struct Output {
     recipient: Recipient,
     stopping: watch::Receiver<bool>,
     buffer: BytesMut,
-    has_waited: bool,
+    client_time: Duration,
 }
 
 impl Output {
     pub(super) fn new(recipient: Recipient, stopping: watch::Receiver<bool>) -> Self {
-        Self { recipient, stopping, buffer: BytesMut::new(), has_waited: false }
+        Self { recipient, stopping, buffer: BytesMut::new(), client_time: Duration::ZERO }
     }
 
-    /// Whether responses have had to wait for the client since the last call.
-    pub(super) fn take_has_waited(&mut self) -> bool {
-        std::mem::take(&mut self.has_waited)
+    /// For how long responses have waited for the client, in all.
+    pub(super) fn client_time(&self) -> Duration {
+        self.client_time
     }
 
-    /// Whether the budget allows a response of this size now.
-    pub(super) fn has_room(&self, bytes: usize) -> bool {
-        self.recipient.holder.has_room(bytes)
+    /// Takes a place for a large response, if one is free. Its events are counted already.
+    pub(super) fn try_reserve(&self) -> Option<Charge> {
+        let budget = &self.recipient.holder.budget;
+        (!budget.is_full(LARGE)).then(|| budget.charge(LARGE, SHARE_OF_ONE_BYTES))
     }
 
-    pub(super) async fn wait_for_room(&mut self, bytes: usize) -> Result<(), Status> {
+    /// Waits for such a place.
+    pub(super) async fn reserve(&mut self) -> Result<Charge, Status> {
         self.flush().await?;
-        tokio::select! {
-            () = self.recipient.holder.wait_for_room(bytes) => Ok(()),
-            () = wait_until_true(&mut self.stopping) => Err(Status::STOPPED),
-        }
+        let began = Instant::now();
+        let place = tokio::select! {
+            place = self.recipient.holder.reserve(LARGE, SHARE_OF_ONE_BYTES) => place,
+            () = wait_until_true(&mut self.stopping) => return Err(Status::STOPPED),
+        };
+        // The member has waited for other clients, and was not short of time.
+        self.client_time += began.elapsed();
+        Ok(place)
     }
 
     /// Adds a response. `events` are encoded fields of it.
@@ -115,16 +121,16 @@ impl Output {
     }
 
     async fn send_piece(&mut self, piece: Bytes) -> Result<(), Status> {
-        self.has_waited |= self.recipient.responses.capacity() == 0;
-        self.recipient.responses.send(piece).await.map_err(|_| CANCELED)
+        self.client_time += send(&self.recipient, piece).await?;
+        Ok(())
     }
 
     fn take_buffer(&mut self) -> Bytes {
-        if self.buffer.len() < COUNTED_BYTES_MIN {
+        if self.buffer.len() < REUSED_BYTES_MAX {
             return self.buffer.split().freeze();
         }
         // An idle stream must not keep the memory of its largest response.
-        self.recipient.holder.hold(std::mem::take(&mut self.buffer).freeze())
+        self.recipient.holder.budget.hold(Kind::Stream, std::mem::take(&mut self.buffer).freeze())
     }
 
     /// Passes all responses to the connection. Waits if the client is slow.
@@ -133,11 +139,28 @@ impl Output {
             return Ok(());
         }
         let frames = self.take_buffer();
-        self.has_waited |= self.recipient.responses.capacity() == 0;
-        tokio::select! {
+        self.client_time += tokio::select! {
             biased;
-            sent = self.recipient.responses.send(frames) => sent.map_err(|_| CANCELED),
-            () = wait_until_true(&mut self.stopping) => Err(Status::STOPPED),
+            sent = send(&self.recipient, frames) => sent?,
+            () = wait_until_true(&mut self.stopping) => return Err(Status::STOPPED),
+        };
+        Ok(())
+    }
+}
+
+/// Passes bytes to the connection. Returns for how long they have waited for the client.
+async fn send(recipient: &Recipient, bytes: Bytes) -> Result<Duration, Status> {
+    let Recipient { responses, holder, backpressure, .. } = recipient;
+    // While memory is short, only one buffer waits for each client.
+    let places = if holder.budget.is_full(Kind::Stream) { responses.max_capacity() } else { 1 };
+    for _ in 0..OWN_ROUNDS {
+        if responses.capacity() < places {
+            tokio::task::yield_now().await;
         }
     }
+    let began = (responses.capacity() < places).then(Instant::now);
+    let mut room = responses.reserve_many(places).await.map_err(|_| CANCELED)?;
+    room.next().expect("a place was reserved").send(bytes);
+    let by_client = |_: &Instant| backpressure.as_ref().is_none_or(|it| it.take());
+    Ok(began.filter(by_client).map_or(Duration::ZERO, |began| began.elapsed()))
 }

@@ -1,7 +1,7 @@
 //! The memory of encoded events. It counts in the [budget](crate::service::budget) once, however many
 //! watchers wait for an event.
 
-use crate::service::budget::{Held, Holder};
+use crate::service::budget::{Budget, Held, Kind};
 use bytes::Bytes;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -12,7 +12,7 @@ pub(super) const SHARED_BYTES_MIN: usize = 16 << 10;
 
 #[derive(Debug)]
 pub(super) struct SharedBytes {
-    pub(super) holder: Arc<Holder>,
+    budget: Arc<Budget>,
     large: Mutex<Large>,
 }
 
@@ -28,13 +28,13 @@ struct Large {
 struct Shared(Arc<Held>);
 
 impl SharedBytes {
-    pub(super) fn new(holder: Arc<Holder>) -> Self {
-        Self { holder, large: Mutex::default() }
+    pub(super) fn new(budget: Arc<Budget>) -> Self {
+        Self { budget, large: Mutex::default() }
     }
 
     /// Returns the same bytes as `event`, in the memory of an equal event if there is one.
     pub(super) fn share(&self, revision: i64, key: &[u8], event: Bytes) -> Bytes {
-        let hold = |event: Bytes| self.holder.charge(event.len()).keep_with(event);
+        let hold = |event: Bytes| self.budget.charge(Kind::Stream, event.len()).keep_with(event);
         if event.len() < SHARED_BYTES_MIN {
             return Bytes::from_owner(hold(event));
         }
@@ -63,12 +63,11 @@ impl AsRef<[u8]> for Shared {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::service::budget::Budget;
 
     #[test]
     fn equal_events_count_once() {
         let budget = Arc::new(Budget::default());
-        let shared = SharedBytes::new(budget.holder());
+        let shared = SharedBytes::new(Arc::clone(&budget));
         let events = [1, 1, 2].map(|it| shared.share(7, b"k", vec![it; SHARED_BYTES_MIN].into()));
         assert_eq!(events.each_ref().map(|event| event[0]), [1, 1, 2]);
         assert_eq!(budget.used_bytes(), 2 * SHARED_BYTES_MIN);

@@ -3,18 +3,19 @@
 use super::Session;
 use super::fast_path::is_short;
 use crate::backend::Backend;
-use crate::edge::calls::{HELD_BYTES, LONG_BYTES, StreamCall, StreamPart};
+use crate::edge::calls::{LONG_BYTES, StreamCall, StreamPart};
 use crate::edge::http2::head::{CallHead, Path};
 use crate::edge::http2::slot::CallState;
-use crate::edge::work::{Answer, UnaryCall, Work};
+use crate::edge::work::{Answer, Sending, UnaryCall, Work};
 use crate::grpc::{self, Kind, Method};
-use crate::service::{Call, Services};
+use crate::service::{Backpressure, Call, Services, budget};
 use crate::status::{Code, Status};
 use bytes::Bytes;
 use driftless_http2::grpc::{Encoding, MessageFormat, UnaryBody};
 use driftless_http2::hpack::ResponseField;
-use driftless_http2::internal::{is_unused, responds_at_once};
+use driftless_http2::internal::{is_unused, take_wait_for_peer};
 use driftless_http2::{HttpMethod, RequestHead, ResponseEnd, StreamKey};
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -36,7 +37,7 @@ where
         head: RequestHead<CallHead>,
         is_ended: bool,
     ) {
-        self.slots[key].is_range = matches!(head.fields.path, Path::Method(Method::Range));
+        self.slots[key].droppable_for = None;
         if head.fields.is_from_gateway {
             // As in etcd: the certificate is that of the gateway, not of its clients.
             self.services = self.services.without_certificate_user();
@@ -78,12 +79,16 @@ where
             }
             Kind::ServerStream | Kind::ClientStream | Kind::Bidirectional => {
                 self.start_grpc_response(key, head.encoding);
-                let mut call =
-                    StreamCall::start(self.services.clone(), method, call, token, format);
+                let backpressure = Arc::<Backpressure>::default();
+                let services = self.services.clone().with_backpressure(Arc::clone(&backpressure));
+                let mut call = StreamCall::start(services, method, call, token, format);
                 if is_ended {
                     call.push(&[], true);
                 }
-                self.slots[key].state = CallState::Streaming { call };
+                self.slots[key].state = CallState::Streaming { call, backpressure };
+                if method == Method::Watch {
+                    self.slots[key].droppable_for = Some(budget::Kind::Stream);
+                }
                 self.poll_call(key);
             }
         }
@@ -110,11 +115,14 @@ where
                     self.connection.respond_with_status(key, &status);
                 }
             },
-            CallState::Streaming { call } => call.push(bytes, is_ended),
+            CallState::Streaming { call, .. } => call.push(bytes, is_ended),
             CallState::Gateway(call) => call.body.push(bytes, is_ended),
             CallState::Waiting { .. } if is_ended => self.run_waiting(key),
             // Nothing needs the data.
-            CallState::Idle | CallState::Waiting { .. } | CallState::Running { .. } => {
+            CallState::Idle
+            | CallState::Waiting { .. }
+            | CallState::Running { .. }
+            | CallState::Sending(_) => {
                 self.connection.release(key, bytes.len());
             }
         }
@@ -133,7 +141,8 @@ where
 
     fn grant_windows(&mut self) {
         // While memory is short, each connection sends one large request at a time.
-        while (is_unused(&self.window_budget) || !self.services.holder().is_exhausted())
+        while (is_unused(&self.window_budget)
+            || !self.services.budget().is_full(budget::Kind::Request))
             && let Some((key, bytes)) = self.window_budget.grant_next()
         {
             self.slots[key].granted = bytes;
@@ -204,36 +213,20 @@ where
                 let is_head = *is_head;
                 slot.state = CallState::Idle;
                 self.release_window(key);
-                match answer {
-                    Answer::Message(mut message) => {
-                        if !responds_at_once(&self.connection, key, message.len()) {
-                            self.holdings.is_waiting = true;
-                            if message.len() <= HELD_BYTES {
-                                message = self.services.holder().hold(message);
-                            }
-                        }
-                        if message.len() > LONG_BYTES {
-                            self.mark_expensive(key);
-                        }
-                        self.connection.respond(key, message);
-                    }
-                    Answer::Compressed(message) => {
-                        self.start_grpc_response(key, Encoding::Gzip);
-                        self.holdings.is_waiting = true;
-                        self.connection.send_data(key, self.services.holder().hold(message));
-                        let end = ResponseEnd::Status(Status::new(Code::Ok, "").into());
-                        self.connection.end_response(key, end);
-                    }
-                    Answer::Refused(status) => {
-                        self.connection.respond_with_status(key, &status.into());
-                    }
-                    Answer::Page(mut page) => {
-                        page.text = self.services.holder().hold(page.text);
-                        self.send_page(key, is_head, page);
-                    }
+                self.send_answer(key, is_head, answer);
+            }
+            CallState::Sending(_) => {
+                if self.connection.is_writable(key)
+                    && let CallState::Sending(sending) =
+                        std::mem::replace(&mut slot.state, CallState::Idle)
+                {
+                    self.run(key, false, Work::NextPart(sending));
                 }
             }
-            CallState::Streaming { call } => {
+            CallState::Streaming { call, backpressure } => {
+                if take_wait_for_peer(&mut self.connection, key) {
+                    backpressure.note();
+                }
                 let read_bytes = call.take_read_bytes();
                 self.connection.release(key, read_bytes);
                 while self.connection.is_writable(key) {
@@ -248,11 +241,59 @@ where
                             let end = ResponseEnd::Status(status.into());
                             return self.connection.end_response(key, end);
                         }
+                        Poll::Ready(StreamPart::Broken) => return self.refuse(key),
                     }
                 }
                 self.holdings.is_waiting = true;
             }
             CallState::Gateway(_) => self.poll_gateway(key),
+        }
+    }
+
+    fn send_answer(&mut self, key: StreamKey, is_head: bool, answer: Answer) {
+        let ok = || ResponseEnd::Status(Status::new(Code::Ok, "").into());
+        match answer {
+            Answer::Message { frame, encoding, droppable_for } => {
+                self.slots[key].droppable_for = droppable_for;
+                self.holdings.is_waiting |= droppable_for.is_some();
+                if frame.len() > LONG_BYTES {
+                    self.mark_expensive(key);
+                }
+                if encoding == Encoding::Identity {
+                    return self.connection.respond(key, frame);
+                }
+                self.start_grpc_response(key, encoding);
+                self.connection.send_data(key, frame);
+                self.connection.end_response(key, ok());
+            }
+            Answer::Range(sending) => {
+                self.mark_expensive(key);
+                self.start_grpc_response(key, Encoding::Identity);
+                self.continue_range(key, sending);
+            }
+            Answer::Part(part, rest) => {
+                self.connection.send_data(key, part);
+                match rest {
+                    Some(sending) => self.continue_range(key, sending),
+                    None => self.connection.end_response(key, ok()),
+                }
+            }
+            Answer::Broken => self.refuse(key),
+            Answer::Refused(status) => self.connection.respond_with_status(key, &status.into()),
+            Answer::Page(mut page) => {
+                page.text = self.services.budget().hold(budget::Kind::Stream, page.text);
+                self.slots[key].droppable_for = Some(budget::Kind::Stream);
+                self.holdings.is_waiting = true;
+                self.send_page(key, is_head, page);
+            }
+        }
+    }
+
+    /// The next part is read in a later turn, or when the client has taken the last one.
+    fn continue_range(&mut self, key: StreamKey, sending: Sending) {
+        self.slots[key].state = CallState::Sending(sending);
+        if self.connection.is_writable(key) {
+            self.slots[key].waker.wake_by_ref();
         }
     }
 

@@ -9,10 +9,12 @@ use crate::edge::http2::slot::{CallState, GatewayCall};
 use crate::edge::page::{JSON, Page};
 use crate::edge::target::Target;
 use crate::edge::work::{Answer, Work};
-use crate::service::Services;
+use crate::service::{Backpressure, Services};
 use crate::status::Status;
 use driftless_http2::hpack::ResponseField;
+use driftless_http2::internal::take_wait_for_peer;
 use driftless_http2::{Connection, HttpMethod, RequestHead, ResponseEnd, StreamKey};
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use tokio::io::{AsyncRead, AsyncWrite};
 
@@ -51,8 +53,10 @@ where
                 if is_ended {
                     body.push(&[], true);
                 }
-                let parts = gateway::start(&self.services, &self.limits, request, reader);
-                let call = GatewayCall { body, parts, origin, has_begun: false };
+                let backpressure = Arc::<Backpressure>::default();
+                let services = self.services.clone().with_backpressure(Arc::clone(&backpressure));
+                let parts = gateway::start(&services, &self.limits, request, reader);
+                let call = GatewayCall { body, parts, backpressure, origin, has_begun: false };
                 self.slots[key].state = CallState::Gateway(Box::new(call));
                 return self.poll_call(key);
             }
@@ -78,10 +82,14 @@ where
         let CallState::Gateway(call) = &mut slot.state else { return };
         call.body.wake_on_read(&context);
         self.connection.release(key, call.body.take_read_bytes());
+        if take_wait_for_peer(&mut self.connection, key) {
+            call.backpressure.note();
+        }
         while self.connection.is_writable(key) {
             let Poll::Ready(part) = call.parts.poll_recv(&mut context) else { return };
             let page = match part {
-                Some(Part::Line(line)) => {
+                Some(Part::Text(text, droppable_for)) => {
+                    slot.droppable_for = droppable_for;
                     slot.spent = std::time::Duration::ZERO;
                     if !std::mem::replace(&mut call.has_begun, true) {
                         let origin = call.origin.take();
@@ -89,10 +97,11 @@ where
                             Page { status: 200, content_type: JSON, origin, ..Page::default() };
                         put_head(&mut self.connection, key, &page, None);
                     }
-                    self.connection.send_data(key, line);
+                    self.connection.send_data(key, text);
                     continue;
                 }
-                // A page is never sent after a line.
+                Some(Part::Broken) => return self.refuse(key),
+                // A page is never sent after a text.
                 Some(Part::Page(_)) | None if call.has_begun => None,
                 Some(Part::Page(page)) => Some(page),
                 None => Some(gateway::error_page(&Status::STOPPED)),
@@ -108,7 +117,6 @@ where
 
     /// Sends a response in plain HTTP, for HEAD without its body.
     pub(super) fn send_page(&mut self, key: StreamKey, is_head: bool, page: Page) {
-        self.holdings.is_waiting = true;
         put_head(&mut self.connection, key, &page, Some(page.text.len()));
         if !is_head {
             self.connection.send_data(key, page.text);

@@ -27,8 +27,6 @@ pub(super) struct Timeouts {
     last_input: Instant,
     ping_since: Option<Instant>,
     header_block_since: Option<Instant>,
-    /// When the responses were last checked for stalled ones.
-    stall_check: Instant,
     timer: Wakeable<Pin<Box<Sleep>>>,
 }
 
@@ -49,7 +47,6 @@ impl Timeouts {
             last_input: now,
             ping_since: None,
             header_block_since: None,
-            stall_check: now,
             timer,
         }
     }
@@ -94,10 +91,6 @@ impl Timeouts {
             self.is_shutdown_unconfirmed = true;
             connection.refuse_new_requests();
         }
-        if is_overdue(Some(self.stall_check), limits.write_timeout) {
-            self.stall_check = self.now;
-            connection.reset_stalled_responses();
-        }
         if self.ping_since.is_none()
             && !limits.ping_interval.is_zero()
             && is_overdue(Some(self.last_input), limits.ping_interval)
@@ -130,7 +123,6 @@ impl Timeouts {
                 .filter(|_| connection.awaits_shutdown_confirmation())
                 .map(|since| after(since, SHUTDOWN_TIMEOUT)),
             self.paused_until.filter(|_| self.is_paused()),
-            Some(after(self.stall_check, limits.write_timeout)),
         ]
         .into_iter()
         .flatten()

@@ -2,15 +2,25 @@
 
 use super::{BATCH_BYTES, Batch, WatchStream, Watcher};
 use crate::backend::Backend;
+use crate::service::budget::Size;
 use crate::service::call::load;
 use crate::service::watch::event::SharedRevision;
+use crate::service::watch::pace::Pace;
 use crate::service::watch::previous::PreviousVersions;
 use crate::status::Status;
 use driftless_api as pb;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 /// After this time, the stream handles requests again, and other tasks have their turn.
 const TURN_TIME: Duration = Duration::from_micros(500);
+
+/// The progress of a stream that is behind.
+pub(super) struct Backlog {
+    pace: Pace,
+    /// The time for which the stream had waited for its client at its last step.
+    client_time: Duration,
+}
 
 impl<B: Backend> WatchStream<'_, B> {
     /// Lets the watchers that lag read a part of their history, one at a time.
@@ -23,7 +33,26 @@ impl<B: Backend> WatchStream<'_, B> {
                 break;
             }
         }
+        if began.is_some() && self.lagging.is_empty() {
+            (self.backlog, self.place) = (None, None);
+        }
         Ok(())
+    }
+
+    /// The stream is behind, and one of the watchers that lag has advanced by this many revisions. Closes the
+    /// gate for writes if needed.
+    pub(super) fn keep_pace(&mut self, revisions: i64) {
+        let (now, revision) = (Instant::now(), self.hub.reader().revision());
+        let client_time = self.output.client_time();
+        let backlog = self
+            .backlog
+            .get_or_insert_with(|| Backlog { pace: Pace::new(now, revision), client_time });
+        let waited =
+            client_time.saturating_sub(std::mem::replace(&mut backlog.client_time, client_time));
+        let advanced = revisions as f64 / self.lagging.len().max(1) as f64;
+        if let Some(time) = backlog.pace.step(now, revision, advanced, waited) {
+            self.hub.write_gate().close_for(time);
+        }
     }
 
     async fn send_history(&mut self, watch_id: i64) -> Result<(), Status> {
@@ -32,10 +61,9 @@ impl<B: Backend> WatchStream<'_, B> {
         else {
             return Ok(());
         };
-        // The batch counts in the budget once it is read, and must not wait for its own memory.
-        let had_room = self.output.has_room(usize::MAX);
+        let from = behind.next;
         let ((key, range_end), reader) = (range.as_request(), self.hub.reader());
-        let events = match reader.range_events_unloaded(key, range_end, behind.next, BATCH_BYTES) {
+        let events = match reader.range_events_unloaded(key, range_end, from, BATCH_BYTES) {
             Ok(events) => load(events).await?,
             Err(compacted) => {
                 return self.cancel_compacted(watch_id, compacted.compact_revision).await;
@@ -62,11 +90,17 @@ impl<B: Backend> WatchStream<'_, B> {
             }
         }
         batch.revision = next - 1;
-        if !had_room && !self.output.has_room(batch.bytes) {
-            // It is read again afterwards.
-            let bytes = std::mem::take(&mut batch).bytes;
-            self.lagging.push_back(watch_id);
-            return self.output.wait_for_room(bytes).await;
+        let mut place = self.place.take();
+        if place.is_none() && Size::of(batch.bytes) == Size::Large {
+            place = self.output.try_reserve();
+            if place.is_none() {
+                // It is read again when there is room.
+                drop((batch, previous));
+                drop(events);
+                self.lagging.push_front(watch_id);
+                self.place = Some(self.output.reserve().await?);
+                return Ok(());
+            }
         }
         self.check_users().await?;
         let Some(watcher) = self.watchers.get_mut(&watch_id) else { return Ok(()) };
@@ -76,6 +110,10 @@ impl<B: Backend> WatchStream<'_, B> {
         } else if let Some(behind) = &mut watcher.behind {
             behind.next = next;
             self.lagging.push_back(watch_id);
+        }
+        // The history from before its creation is not late.
+        if from > watcher.created_at {
+            self.keep_pace(next - from);
         }
         self.send_events(watch_id, batch).await
     }
