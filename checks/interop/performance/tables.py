@@ -1,5 +1,6 @@
 """The tables of docs/operators/performance.md. `.ci/side-by-side` runs this, and lists the arguments and variables."""
 
+import json
 import os
 import shutil
 import signal
@@ -248,6 +249,28 @@ def growth(server: Server, stack: ExitStack) -> Figures:
                 yield Figure(f"{step} | {smaller:,}", float(seconds), group=group)
 
 
+def watchers(server: Server, stack: ExitStack) -> Figures:
+    host = stack.enter_context(machine())
+    client = f"{host.folder}/lag"
+    host.run("go", "-C", str(Path(__file__).parents[1] / "go"), "build", "-o", client, "./lag")
+    with Cluster(server, [host] * 3).running() as cluster:
+        sustained = json.loads(host.run(client, "0", "5", *cluster.endpoints))["accepted_per_second"]
+    for factor in (1.2, 2):
+        with Cluster(server, [host] * 3).running() as cluster:
+            leader = cluster.leader()
+            result = json.loads(host.run(client, str(factor * sustained), "15", *cluster.endpoints))
+        lags = result["lag_seconds"]
+        for figure, value in (
+            ("accepted puts per second", result["accepted_per_second"]),
+            ("failed puts", result["failed_writes"]),
+            ("largest lag at the leader, s", lags.pop(leader)),
+            ("largest lag at a follower, s", max(lags)),
+            ("time to catch up, s", result["catch_up_seconds"]),
+        ):
+            yield Figure(f"{factor} | {figure}", value)
+    yield Figure("The sustained rate is", sustained, unit="puts a second")
+
+
 def restart(server: Server, stack: ExitStack) -> Figures:
     cluster = stack.enter_context(control_plane.cluster_with_tls(server))
     options = "--seconds=10ms", "--warmup=1ms", "--compaction-interval=0"
@@ -289,6 +312,7 @@ TABLES = {
     "written": Table(written, "bytes per put", "mkfs.ext4 -V && losetup --find", repetitions=1),
     "takeover": Table(takeover, "etcd's database", repetitions=1, ratio=""),
     "growth": Table(growth, "CPU time, s | N", "go version", repetitions=1, ratio=""),
+    "watchers": Table(watchers, "offered ÷ sustained | figure", "go version", ratio=""),
     "restart": Table(restart, "", "openssl version", repetitions=1),
 }
 NEEDS = {name: table.needs for name, table in TABLES.items()} | dict.fromkeys(

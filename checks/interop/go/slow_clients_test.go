@@ -1,0 +1,351 @@
+package interop
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"math/rand"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/mvccpb"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.uber.org/zap"
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/proto"
+)
+
+var (
+	slowClients = flag.Int("slow-clients", 48, "the number of clients in TestSlowClients")
+	listBytes   = flag.Int("list-bytes", 8_000_000, "the size of each list in TestSlowClients")
+)
+
+const (
+	// The server ends a stalled read after ten seconds if it needs the memory.
+	clientPause = 13 * time.Second
+	// A slow client needs this long for a list, and the narrow link for the lists of all its clients.
+	slowTime, linkTime = 8 * time.Second, 10 * time.Second
+	callTime           = 4 * time.Minute
+	probeTime          = 10 * time.Second
+)
+
+// A visitor is one generated client, which makes one call with a large response.
+type visitor struct {
+	number                      int
+	call, pace, route, protocol string
+	// It pauses or vanishes after this many bytes.
+	afterBytes int
+	start      time.Duration
+}
+
+// A site is one server with its proxy, and the history of its listed keys.
+type site struct {
+	t              *testing.T
+	address, proxy string
+	client         *clientv3.Client
+	link           *throttle
+	listedKeys     int
+	mutex          sync.Mutex
+	revisionsByKey map[string][]int64
+	answered       map[string]bool
+	slowest        string
+	longest        time.Duration
+	failure        map[string]string
+}
+
+// TestSlowClients runs a generated mix of fast, slow, pausing and vanishing clients, with etcd and then with the program.
+// Every write must be executed once, every list must be that of one revision, and the program must answer what etcd answers.
+func TestSlowClients(t *testing.T) {
+	if _, err := exec.LookPath("haproxy"); err != nil {
+		fmt.Printf("SKIPPED: %s needs haproxy\n", t.Name())
+		t.SkipNow()
+	}
+	servers := startPair(t, "http")
+	visitors := generateVisitors(rand.New(rand.NewSource(*seed)))
+	withEtcd := visit(t, servers.etcd.url, visitors)
+	withProgram := visit(t, servers.driftless.url, visitors)
+	t.Logf("etcd has answered %d calls, and the program %d", len(withEtcd.answered), len(withProgram.answered))
+	for call, failure := range withProgram.failure {
+		if _, failsWithEtcd := withEtcd.failure[call]; !failsWithEtcd {
+			t.Errorf("only etcd answers %s: %s", call, failure)
+		}
+	}
+	if len(withEtcd.answered) < len(visitors)/2 {
+		t.Errorf("the test shows little, because these calls fail with etcd: %v", withEtcd.failure)
+	}
+}
+
+func generateVisitors(random *rand.Rand) (visitors []visitor) {
+	pick := func(choices ...string) string { return choices[random.Intn(len(choices))] }
+	for number := range *slowClients {
+		visitors = append(visitors, visitor{
+			number: number, call: pick("list", "list", "sorted list", "reading txn", "writing txn", "writing txn", "deletion"),
+			pace: pick("fast", "slow", "pausing", "pausing", "vanishing"), route: pick("direct", "proxy", "narrow link"),
+			protocol: pick("gRPC", "gRPC", "JSON"), afterBytes: 1000 + random.Intn(*listBytes/8),
+			start: time.Duration(random.Intn(3000)) * time.Millisecond,
+		})
+	}
+	return visitors
+}
+
+func visit(t *testing.T, url string, visitors []visitor) *site {
+	s := &site{t: t, address: strings.TrimPrefix(url, "http://"), revisionsByKey: map[string][]int64{},
+		answered: map[string]bool{}, failure: map[string]string{},
+		link: &throttle{bytesPerSecond: float64(*slowClients**listBytes/3) / linkTime.Seconds()}}
+	s.client, s.proxy = s.connect(s.address, nil), startProxy(t, s.address)
+	s.listedKeys = s.fill("listed/")
+	for _, v := range visitors {
+		if v.call == "deletion" {
+			s.fill(fmt.Sprintf("deleted/%d/", v.number))
+		}
+	}
+	began := time.Now()
+	var running sync.WaitGroup
+	var hasEnded atomic.Bool
+	for _, v := range visitors {
+		running.Go(func() {
+			time.Sleep(v.start)
+			began := time.Now()
+			err := s.callAs(v)
+			if v.pace != "vanishing" {
+				s.record(fmt.Sprintf("%+v", v), began, err)
+			}
+		})
+	}
+	go func() {
+		running.Wait()
+		hasEnded.Store(true)
+	}()
+	viaProxy := s.connect(s.proxy, nil)
+	for round := 0; !hasEnded.Load(); round++ {
+		s.probe("the direct probes", s.client)
+		s.probe("the probes through the proxy", viaProxy)
+		s.overwriteAndCompact(round)
+		time.Sleep(300 * time.Millisecond)
+	}
+	t.Logf("%s: the last call has ended after %v; the slowest was %s", url, time.Since(began), s.slowest)
+	for _, kv := range must(s.client.Get(t.Context(), "counter/", clientv3.WithPrefix())).Kvs {
+		if kv.Version != 1 {
+			t.Errorf("%s: the transaction that writes %s was executed %d times", url, kv.Key, kv.Version)
+		}
+	}
+	return s
+}
+
+func (s *site) record(call string, began time.Time, err error) {
+	s.mutex.Lock()
+	defer s.mutex.Unlock()
+	if took := time.Since(began); took > s.longest {
+		s.slowest, s.longest = call, took
+	}
+	if err != nil {
+		s.failure[call] = fmt.Sprint(err, ", after ", time.Since(began))
+	} else {
+		s.answered[call] = true
+	}
+}
+
+// startProxy returns the address of haproxy, which carries the calls of all its clients with gRPC on one connection.
+func startProxy(t *testing.T, server string) string {
+	address, file := fmt.Sprint("127.0.0.1:", freePorts(t, 1)[0]), filepath.Join(t.TempDir(), "haproxy.cfg")
+	assume(os.WriteFile(file, fmt.Appendf(nil, `global
+  nbthread 1
+defaults
+  mode http
+  timeout connect 10s
+  timeout client 10m
+  timeout server 10m
+frontend clients
+  bind %s
+  use_backend grpc if { req.hdr(content-type) -m beg application/grpc }
+  default_backend json
+backend grpc
+  http-reuse always
+  server member %[2]s proto h2
+backend json
+  server member %[2]s
+`, address, server), 0o600))
+	c := newCluster(t)
+	c.members = []*member{{command: []string{"haproxy", "-db", "-f", file}, log: filepath.Join(c.dir, "haproxy.log")}}
+	c.start(c.members[0])
+	for end := time.Now().Add(30 * time.Second); !answers("http://"+address+"/version", nil); time.Sleep(20 * time.Millisecond) {
+		if time.Now().After(end) {
+			t.Fatal("haproxy does not answer after 30 s")
+		}
+	}
+	return address
+}
+
+type dialer = func(ctx context.Context, address string) (net.Conn, error)
+
+// connect returns etcd's Go client, with its usual retries.
+func (s *site) connect(address string, dial dialer) *clientv3.Client {
+	config := clientv3.Config{Endpoints: []string{address}, Logger: zap.NewNop()}
+	if dial != nil {
+		config.DialOptions = []grpc.DialOption{grpc.WithContextDialer(dial)}
+	}
+	client := must(clientv3.New(config))
+	s.t.Cleanup(func() { client.Close() })
+	return client
+}
+
+// fill writes small and large values with a total of listBytes, and returns the number of keys.
+func (s *site) fill(prefix string) (keys int) {
+	for left := *listBytes; left > 0; keys++ {
+		size := []int{1_000_000, 50_000, 200_000, 10}[keys%4]
+		s.write(fmt.Sprintf("%s%04d", prefix, keys), size)
+		left -= size
+	}
+	return keys
+}
+
+// write puts a value that consists of the number of its version.
+func (s *site) write(key string, size int) int64 {
+	s.mutex.Lock()
+	defer s.mutex.Unlock()
+	value := bytes.Repeat([]byte{byte(len(s.revisionsByKey[key]) + 1)}, size)
+	revision := must(s.client.Put(s.t.Context(), key, string(value))).Header.Revision
+	s.revisionsByKey[key] = append(s.revisionsByKey[key], revision)
+	return revision
+}
+
+// overwriteAndCompact changes the last keys of the list, which a slow client has not received yet.
+func (s *site) overwriteAndCompact(round int) {
+	revision := s.write(fmt.Sprintf("listed/%04d", s.listedKeys-1-round%4), 300_000)
+	must(s.client.Compact(s.t.Context(), revision))
+}
+
+// probe makes the calls of an ordinary client, which no visitor may delay for long.
+func (s *site) probe(name string, client *clientv3.Client) {
+	began := time.Now()
+	ctx, cancel := context.WithTimeout(s.t.Context(), probeTime)
+	defer cancel()
+	put, err := client.Put(ctx, "probe", strings.Repeat("p", 100_000), clientv3.WithPrevKV())
+	if err == nil {
+		_, err = client.Get(ctx, "listed/0000")
+	}
+	if err == nil && len((<-client.Watch(ctx, "probe", clientv3.WithRev(put.Header.Revision))).Events) == 0 {
+		err = errors.New("the watch gets no event")
+	}
+	s.record(name, began, err)
+}
+
+// callAs makes the call of a visitor, and checks its response.
+func (s *site) callAs(v visitor) error {
+	ctx, cancel := context.WithTimeout(s.t.Context(), callTime)
+	defer cancel()
+	call := s.caller(ctx, v, cancel)
+	list := &pb.RangeRequest{Key: []byte("listed/"), RangeEnd: []byte("listed0")}
+	txn := &pb.TxnRequest{Success: []*pb.RequestOp{{Request: &pb.RequestOp_RequestRange{RequestRange: list}}}}
+	listed, executed, deleted := new(pb.RangeResponse), new(pb.TxnResponse), new(pb.DeleteRangeResponse)
+	switch v.call {
+	case "sorted list":
+		list.SortTarget, list.SortOrder = pb.RangeRequest_MOD, pb.RangeRequest_DESCEND
+		fallthrough
+	case "list":
+		if err := call("range", list, listed); err != nil {
+			return err
+		}
+		s.check(v, listed.Kvs, listed.Header.Revision)
+	case "writing txn":
+		txn.Success = append(txn.Success, putOp(&pb.PutRequest{Key: fmt.Append(nil, "counter/", v.number)}))
+		fallthrough
+	case "reading txn":
+		if err := call("txn", txn, executed); err != nil {
+			return err
+		}
+		s.check(v, executed.Responses[0].GetResponseRange().Kvs, executed.Header.Revision)
+	case "deletion":
+		prefix := fmt.Sprint("deleted/", v.number)
+		if err := call("deleterange", &pb.DeleteRangeRequest{Key: []byte(prefix + "/"), RangeEnd: []byte(prefix + "0"), PrevKv: true}, deleted); err != nil {
+			return err
+		}
+		s.check(v, deleted.PrevKvs, deleted.Header.Revision)
+	}
+	return nil
+}
+
+// check expects all keys, each with the version that it had at this revision.
+func (s *site) check(v visitor, kvs []*mvccpb.KeyValue, revision int64) {
+	s.mutex.Lock()
+	defer s.mutex.Unlock()
+	if len(kvs) != s.listedKeys {
+		s.t.Errorf("%s: %+v gets %d of %d keys", s.address, v, len(kvs), s.listedKeys)
+	}
+	for _, kv := range kvs {
+		var version int64
+		for _, written := range s.revisionsByKey[string(kv.Key)] {
+			if written <= revision {
+				version++
+			}
+		}
+		if kv.Version != version || bytes.Count(kv.Value, []byte{byte(version)}) != len(kv.Value) {
+			s.t.Errorf("%s: %+v does not get version %d of %s", s.address, v, version, kv.Key)
+		}
+	}
+}
+
+// caller returns a function that makes a call of the service KV in the way of a visitor.
+func (s *site) caller(ctx context.Context, v visitor, vanish func()) func(method string, request, response proto.Message) error {
+	address, reader := s.address, &pacedReader{visitor: v, vanish: vanish}
+	switch v.route {
+	case "proxy":
+		address = s.proxy
+	case "narrow link":
+		reader.throttles = append(reader.throttles, s.link)
+	}
+	if v.pace == "slow" {
+		reader.throttles = append(reader.throttles, &throttle{bytesPerSecond: float64(*listBytes) / slowTime.Seconds()})
+	}
+	if v.protocol == "JSON" {
+		return func(method string, request, response proto.Message) error {
+			return callJSON(ctx, reader.dial, "http://"+address+"/v3/kv/"+method, request, response)
+		}
+	}
+	kv := clientv3.RetryKVClient(s.connect(address, reader.dial))
+	return func(_ string, request, response proto.Message) (err error) {
+		var answer proto.Message
+		large := grpc.MaxCallRecvMsgSize(2 * *listBytes)
+		switch request := request.(type) {
+		case *pb.RangeRequest:
+			answer, err = kv.Range(ctx, request, large)
+		case *pb.TxnRequest:
+			answer, err = kv.Txn(ctx, request, large)
+		case *pb.DeleteRangeRequest:
+			answer, err = kv.DeleteRange(ctx, request, large)
+		}
+		if err == nil {
+			proto.Merge(response, answer)
+		}
+		return err
+	}
+}
+
+func callJSON(ctx context.Context, dial dialer, url string, request, response proto.Message) error {
+	transport := &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, address string) (net.Conn, error) {
+		return dial(ctx, address)
+	}}
+	answer, err := transport.RoundTrip(must(http.NewRequestWithContext(ctx, "POST", url, bytes.NewReader(must(protojson.Marshal(request))))))
+	if err != nil {
+		return err
+	}
+	defer answer.Body.Close()
+	text, err := io.ReadAll(answer.Body)
+	if err != nil || answer.StatusCode != http.StatusOK {
+		return fmt.Errorf("%s, %v: %.100s", answer.Status, err, text)
+	}
+	return protojson.Unmarshal(text, response)
+}
