@@ -6,6 +6,7 @@ import (
 	"net"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 )
 
@@ -42,12 +43,18 @@ type pacedConnection struct {
 }
 
 func (r *pacedReader) dial(ctx context.Context, address string) (net.Conn, error) {
-	connection, err := new(net.Dialer).DialContext(ctx, "tcp", address)
+	// On loopback, the kernel would take megabytes on behalf of the client, in segments as large as a small buffer.
+	dialer := net.Dialer{Control: func(_, _ string, connection syscall.RawConn) error {
+		return connection.Control(func(socket uintptr) {
+			assume(syscall.SetsockoptInt(int(socket), syscall.SOL_SOCKET, syscall.SO_RCVBUF, 128<<10))
+			assume(syscall.SetsockoptInt(int(socket), syscall.IPPROTO_TCP, syscall.TCP_MAXSEG, 8000))
+		})
+	}}
+	connection, err := dialer.DialContext(ctx, "tcp", address)
 	if err != nil {
 		return nil, err
 	}
-	// The kernel would take megabytes on behalf of the client.
-	return pacedConnection{connection, r}, connection.(*net.TCPConn).SetReadBuffer(128 << 10)
+	return pacedConnection{connection, r}, nil
 }
 
 func (c pacedConnection) Read(buffer []byte) (int, error) {

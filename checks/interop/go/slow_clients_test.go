@@ -78,13 +78,14 @@ func TestSlowClients(t *testing.T) {
 	withEtcd := visit(t, servers.etcd.url, visitors)
 	withProgram := visit(t, servers.driftless.url, visitors)
 	t.Logf("etcd has answered %d calls, and the program %d", len(withEtcd.answered), len(withProgram.answered))
+	t.Logf("these fail with etcd: %v", withEtcd.failure)
 	for call, failure := range withProgram.failure {
 		if _, failsWithEtcd := withEtcd.failure[call]; !failsWithEtcd {
 			t.Errorf("only etcd answers %s: %s", call, failure)
 		}
 	}
 	if len(withEtcd.answered) < len(visitors)/2 {
-		t.Errorf("the test shows little, because these calls fail with etcd: %v", withEtcd.failure)
+		t.Error("the test shows little, because most calls fail with etcd")
 	}
 }
 

@@ -113,6 +113,7 @@ pub(crate) struct HeaderBlock {
 
 /// The state of a connection. `F` stores the headers of a request that the server needs.
 #[derive(Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent facts")]
 pub struct Connection<F> {
     pub(crate) limits: Limits,
     pub(crate) phase: Phase,

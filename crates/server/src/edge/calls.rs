@@ -44,6 +44,12 @@ pub(super) async fn unary<B: Backend>(
     answer
 }
 
+/// The kind whose shortage ends a stalled streaming call. Renewals and health checks hold little.
+pub(super) fn droppable_for(method: Method) -> Option<Kind> {
+    use Method::{Observe, RangeStream, Snapshot, Watch};
+    matches!(method, Watch | Observe | RangeStream | Snapshot).then_some(Kind::Stream)
+}
+
 /// Ends the timer of a call, also if the client cancels the call.
 struct EndTimer<'a, B: Backend> {
     services: &'a Services<B>,

@@ -11,7 +11,7 @@ use super::long_json::LongJson;
 use super::page::{JSON, Page};
 use crate::backend::Backend;
 use crate::gateway::{Documents, JsonWriter, Message, Route, find_route, to_json, to_protobuf};
-use crate::grpc::{CallMetadata, Kind, Method, OVERHEAD_BYTES_MAX, PREFIX_BYTES};
+use crate::grpc::{CallMetadata, Kind, OVERHEAD_BYTES_MAX, PREFIX_BYTES};
 use crate::metrics::StreamMeter;
 use crate::service::budget::{self, Budget, Holder, UNCOUNTED_BYTES};
 use crate::service::{Call, Reply, Requests, Services, off_thread};
@@ -131,13 +131,19 @@ async fn unary<B: Backend>(
     let call = Call::new(&metadata, services.limits());
     let mut timer = services.begin_timer(begun, route.method, token.as_ref());
     let reply = calls::unary(services, route.method, message, call, token, &mut timer).await?;
-    let _unsent = timer.until_sent();
+    body.long_message = None;
+    let mut unsent = timer.until_sent();
     drop(timer);
     if reply.bytes() <= UNCOUNTED_BYTES {
         let text = response_text(route.response, reply.into_frame().await?, ["", ""]).await?;
         let page = Page { status: 200, content_type: JSON, text, ..Page::default() };
         let _ = parts.send(Part::Page(page)).await;
-    } else if send_in_pieces(route.response, reply, services.budget(), parts).await.is_err() {
+    } else if let Err(status) =
+        send_in_pieces(route.response, reply, services.budget(), parts).await
+    {
+        if let Some(unsent) = &mut unsent {
+            unsent.fail(status.code);
+        }
         let _ = parts.send(Part::Broken).await;
     }
     Ok(())
@@ -194,7 +200,7 @@ async fn stream<B: Backend>(
         services.end_timer(&mut timer, code);
         result
     };
-    let droppable_for = (route.method == Method::Watch).then_some(budget::Kind::Stream);
+    let droppable_for = calls::droppable_for(route.method);
     let forward = async move {
         let mut has_begun = false;
         // If the client has gone, the whole call ends.

@@ -30,7 +30,7 @@ pub(super) enum Work {
 /// A range that is being sent.
 pub(super) struct Sending {
     range: Box<RangeBody>,
-    _unsent: Option<Box<Unsent>>,
+    unsent: Option<Box<Unsent>>,
 }
 
 /// A unary call. The response is compressed like the request.
@@ -75,7 +75,7 @@ pub(super) async fn answer<B: Backend>(services: Services<B>, work: Work) -> Ans
                 Ok(Reply::Kept(frame)) => (frame, None),
                 Ok(Reply::Read(frame, kind)) => (frame, Some(kind)),
                 Ok(Reply::Range(range)) => {
-                    return Answer::Range(Sending { range, _unsent: timer.until_sent() });
+                    return Answer::Range(Sending { range, unsent: timer.until_sent() });
                 }
                 Err(status) => return Answer::Refused(status),
             };
@@ -87,7 +87,12 @@ pub(super) async fn answer<B: Backend>(services: Services<B>, work: Work) -> Ans
         }
         Work::NextPart(mut sending) => match Box::pin(sending.range.next_part()).await {
             Ok(part) => Answer::Part(part, (!sending.range.has_ended()).then_some(sending)),
-            Err(_) => Answer::Broken,
+            Err(status) => {
+                if let Some(unsent) = &mut sending.unsent {
+                    unsent.fail(status.code);
+                }
+                Answer::Broken
+            }
         },
         // Boxed, because the future of every call would otherwise be as large as this one.
         Work::Page { is_read, path, origin, sees_load } => {

@@ -237,6 +237,13 @@ pub(crate) struct Unsent {
     meter: Arc<ClientMeter>,
 }
 
+impl Unsent {
+    /// The response has ended early, with this status.
+    pub(crate) fn fail(&mut self, code: Code) {
+        self.request.code = code;
+    }
+}
+
 impl Drop for Unsent {
     fn drop(&mut self) {
         let (now, slow) = (Instant::now(), &self.meter.metrics.slow_requests);

@@ -39,8 +39,8 @@ pub(crate) const UNREAD_CHECKS: u8 = 10;
 pub(crate) enum Kind {
     /// Each connection sends one large request at a time, and stalled requests are refused.
     Request,
-    /// Watch events and the parts of ranges. None of them waits, but each call keeps fewer or smaller ones.
-    /// Stalled watches are ended.
+    /// Watch events and the parts of ranges. Each call keeps fewer or smaller ones, and only a large revision
+    /// waits. Stalled streaming calls are ended.
     Stream,
     /// The whole response of a call that has changed nothing. Further ones wait, and stalled ones are dropped.
     Read(Size),
@@ -237,7 +237,8 @@ mod tests {
         let kinds =
             [&[Kind::Request, Kind::Stream][..], &sizes.map(Kind::Read), &sizes.map(Kind::Write)];
         let kinds = kinds.concat();
-        let full = || Vec::from_iter(kinds.iter().copied().filter(|kind| budget.is_full(*kind)));
+        let full =
+            || kinds.iter().copied().filter(|kind| budget.is_full(*kind)).collect::<Vec<_>>();
         for &kind in &kinds[1..] {
             let _three = [(); 3].map(|()| budget.charge(kind, 10 * LIMIT_BYTES));
             assert_eq!(full(), []);

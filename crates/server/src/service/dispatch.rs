@@ -88,9 +88,12 @@ impl<B: Backend> Services<B> {
             Unary::LeaseRevoke => framed(leases.lease_revoke(store, decode(message)?, call)).await,
             Unary::LeaseTimeToLive => {
                 let request = decode(message)?;
-                self.read(call, move |call| leases.lease_time_to_live(store, request, call)).await
+                let read = move |call| encoded(leases.lease_time_to_live(store, request, call));
+                self.read(call, read).await
             }
-            Unary::LeaseLeases => self.read(call, |call| leases.lease_leases(store, call)).await,
+            Unary::LeaseLeases => {
+                self.read(call, |call| encoded(leases.lease_leases(store, call))).await
+            }
             Unary::MemberList => framed(cluster.member_list(decode(message)?, call)).await,
             Unary::MemberAdd => framed(cluster.member_add(store, decode(message)?, call)).await,
             Unary::MemberRemove => {
@@ -115,22 +118,26 @@ impl<B: Backend> Services<B> {
             Unary::Unlock => framed(self.locks(token).unlock(decode(message)?, call)).await,
             Unary::Campaign => framed(self.locks(token).campaign(decode(message)?, call)).await,
             Unary::Proclaim => framed(self.locks(token).proclaim(decode(message)?, call)).await,
-            Unary::Leader => framed(self.locks(token).leader(decode(message)?, call)).await,
+            Unary::Leader => {
+                let (locks, request) = (self.locks(token), decode::<pb::LeaderRequest>(message)?);
+                self.read(call, |call| encoded(locks.leader(request.clone(), call))).await
+            }
             Unary::Resign => framed(self.locks(token).resign(decode(message)?, call)).await,
+            Unary::UserGet | Unary::UserList | Unary::RoleGet | Unary::RoleList => {
+                let read =
+                    |call| auth.answer_auth(store, method, message.clone(), connection, call);
+                self.read(call, read).await
+            }
             Unary::AuthEnable
             | Unary::AuthDisable
             | Unary::AuthStatus
             | Unary::Authenticate
             | Unary::UserAdd
-            | Unary::UserGet
-            | Unary::UserList
             | Unary::UserDelete
             | Unary::UserChangePassword
             | Unary::UserGrantRole
             | Unary::UserRevokeRole
             | Unary::RoleAdd
-            | Unary::RoleGet
-            | Unary::RoleList
             | Unary::RoleDelete
             | Unary::RoleGrantPermission
             | Unary::RoleRevokePermission => {
@@ -141,18 +148,15 @@ impl<B: Backend> Services<B> {
         }
     }
 
-    /// Like [`framed`], for a call that changes nothing and may have a large response.
-    fn read<'a, M: prost::Message, F: Future<Output = Result<M, Status>> + Send>(
+    /// Runs the handler of a call that changes nothing, and may have a large response.
+    fn read<'a, F: Future<Output = Result<Bytes, Status>> + Send>(
         &'a self,
         call: Call,
         handler: impl Fn(Call) -> F + Send + Sync + 'a,
     ) -> Boxed<'a, Reply> {
         Box::pin(async move {
-            let frame = encode(&handler(call).await?);
-            let again = || async {
-                Ok(encode(&handler(call.renewed(self.limits().request_timeout)).await?))
-            };
-            Reply::of_read(self.holder(), frame, call, again).await
+            let again = || handler(call.renewed(self.limits().request_timeout));
+            Reply::of_read(self.holder(), handler(call).await?, call, again).await
         })
     }
 
@@ -239,11 +243,17 @@ impl<B: Backend> Services<B> {
     }
 }
 
-/// Boxes the future of a handler, and encodes its response.
+/// Boxes the future of a handler whose response is small, and encodes that.
 fn framed<'a, M: prost::Message>(
     handler: impl Future<Output = Result<M, Status>> + Send + 'a,
 ) -> Boxed<'a, Reply> {
     Box::pin(async move { Ok(kept(&handler.await?)) })
+}
+
+async fn encoded<M: prost::Message>(
+    handler: impl Future<Output = Result<M, Status>>,
+) -> Result<Bytes, Status> {
+    Ok(encode(&handler.await?))
 }
 
 fn kept(response: &impl prost::Message) -> Reply {

@@ -16,6 +16,8 @@ use tokio::time::{Instant, sleep};
 
 /// The oldest writes pass after each such interval.
 const INTERVAL: Duration = Duration::from_millis(10);
+/// The most intervals that are made up for at once.
+const INTERVALS_MAX: f64 = 20.0;
 
 /// Their number at first, and its factors for an interval. It is at least 1, so writes never stop.
 const FIRST_WRITES: f64 = 32.0;
@@ -68,11 +70,15 @@ impl WriteGate {
     async fn admit_writes(self: Arc<Self>) {
         let mut writes = FIRST_WRITES;
         loop {
+            let began = Instant::now();
             sleep(INTERVAL).await;
+            // A saturated thread returns late.
+            let intervals = began.elapsed().div_duration_f64(INTERVAL).min(INTERVALS_MAX);
             let mut state = self.state.lock();
             let is_closed = state.closed_until > Some(Instant::now());
-            writes = (writes * if is_closed { CLOSING_FACTOR } else { OPENING_FACTOR }).max(1.0);
-            let mut left = writes as usize;
+            let factor = if is_closed { CLOSING_FACTOR } else { OPENING_FACTOR };
+            writes = (writes * factor.powf(intervals)).max(1.0);
+            let mut left = (writes * intervals) as usize;
             while left > 0
                 && let Some(write) = state.waiting.pop_front()
             {

@@ -306,7 +306,7 @@ async fn a_stopping_server_ends_waiting_calls() {
 }
 
 #[tokio::test]
-async fn an_abandoned_call_that_joins_late_leaves_the_key_of_its_repetition() {
+async fn an_abandoned_call_that_joins_late_leaves_the_key_of_its_retry() {
     let server = start().await;
     server.grant(7, 60).await;
     server.backend.set_quorum_time(Duration::from_millis(1500));

@@ -88,7 +88,7 @@ async fn a_range_in_parts_has_the_bytes_of_the_whole_response() {
             let value = vec![random.u8(..); bytes].into();
             Command::Put(PutRequest { key, value, lease, ..PutRequest::default() })
         };
-        server.backend.apply_now(&Vec::from_iter((0..4_000).map(&mut put)));
+        server.backend.apply_now(&(0..4_000).map(&mut put).collect::<Vec<_>>());
         server.put("k1", &"large".repeat(100_000)).await;
         let client = connect(&server, 30_000, 65_535).await;
         for _ in 0..12 {
@@ -156,6 +156,27 @@ async fn unread_lists_do_not_keep_a_store_at_its_quota() {
     assert!(!is_complete(json).await);
 }
 
+#[tokio::test]
+async fn a_slow_snapshot_ends_only_when_it_keeps_a_full_store_from_being_compacted() {
+    let limits = Limits { quota_bytes: 10 * MIB as u64, ..Limits::default() };
+    let server = start_with(limits, ConnectionLimits::default()).await;
+    fill(&server, 12, MIB);
+    let client = connect(&server, 65_535, 1 << 30).await;
+    let mut snapshots = Vec::new();
+    for _ in 0..2 {
+        let request = encode(&pb::SnapshotRequest {});
+        let mut snapshot = open(&client, "/etcdserverpb.Maintenance/Snapshot", request).await;
+        read(&mut snapshot, 1).await.unwrap();
+        snapshots.push(snapshot);
+    }
+    assert!(read(&mut snapshots[0], usize::MAX).await.unwrap() > 12 * MIB);
+    server.compact(server.delete("k", "l").await.header.unwrap().revision).await;
+    let is_compacted = || server.backend.reader().size().in_use_bytes < MIB as u64;
+    wait_until("the history is released", is_compacted).await;
+    assert!(read(&mut snapshots[1], usize::MAX).await.unwrap() < MIB);
+    assert_eq!(snapshots[1].trailers().await.unwrap().unwrap()["grpc-status"], "14");
+}
+
 /// One connection, like that of a proxy, leaves more unread than the budget has.
 #[tokio::test]
 async fn memory_is_taken_from_stalled_reads_and_never_from_writes() {
@@ -168,7 +189,7 @@ async fn memory_is_taken_from_stalled_reads_and_never_from_writes() {
         {"request_range":{"key":"aw==","range_end":"bA=="}}]}"#;
     let json = open_json(&server, "kv/txn", json).await;
     let (mut writes, (allow, may_read)) = (JoinSet::new(), tokio::sync::watch::channel(false));
-    for _ in 0..20 {
+    for _ in 0..60 {
         let write = txn([RequestPut(put_request("counter", "")), RequestRange(all.clone())]);
         let (client, mut may_read) = (client.clone(), may_read.clone());
         writes.spawn(async move {
@@ -218,7 +239,27 @@ async fn memory_is_taken_from_stalled_reads_and_never_from_writes() {
     allow.send_replace(true);
     assert!(writes.join_all().await.into_iter().all(|bytes| bytes.unwrap() > 20 * MIB));
     assert!(is_complete(json).await);
-    assert_eq!((version(&server, "counter"), version(&server, "json")), (20, 1));
+    assert_eq!((version(&server, "counter"), version(&server, "json")), (60, 1));
+}
+
+#[tokio::test]
+async fn small_responses_are_bounded_too_and_delay_no_lock() {
+    let server = start().await;
+    fill(&server, 1, 240 << 10);
+    server.grant(7, 600).await;
+    server.backend.set_quorum_time(Duration::from_millis(300));
+    let write =
+        txn([RequestPut(put_request("counter", "")), RequestRange(range_request("k0", ""))]);
+    let (client, mut unread) = (connect(&server, 100, 1 << 30).await, JoinSet::new());
+    for _ in 0..2_000 {
+        let (client, write) = (client.clone(), write.clone());
+        unread.spawn(async move { open(&client, TXN, write).await });
+    }
+    wait_until("the budget is used", || version(&server, "counter") >= 1_000).await;
+    for _ in 0..2 {
+        server.locks().lock(pb::LockRequest { name: "l".into(), lease: 7 }).await.unwrap();
+    }
+    assert!(version(&server, "counter") < 1_200 && used_bytes(&server) < 260 * MIB);
 }
 
 #[tokio::test]

@@ -110,7 +110,7 @@ impl<B: Backend> Cluster<B> {
             // Another member has handled a request with the same URL meanwhile.
             let change = Change::Remove(NodeId(id)).into();
             let rollback = self.member.backend().change_members(change, call.deadline).await;
-            rollback.map_err(|error| refusal(error))?;
+            rollback.map_err(refusal)?;
             return Err(Status::PEER_URL_EXISTS);
         }
         let member = members.iter().find(|member| member.id == id).cloned();
@@ -243,7 +243,7 @@ impl<B: Backend> Cluster<B> {
 
     async fn change(&self, change: MemberChange, call: Call) -> Result<Members, Status> {
         let changed = self.member.backend().change_members(change, call.deadline).await;
-        changed.map_err(|error| refusal(error))
+        changed.map_err(refusal)
     }
 
     /// Created like etcd's IDs, but from a time in nanoseconds instead of seconds.

@@ -70,17 +70,19 @@ impl<B: Backend> Kv<B> {
         holder: &Holder,
         call: Call,
     ) -> Result<Reply, Status> {
+        // A range that is sent in parts keeps its request.
+        let is_short_request = message.len() <= UNCOUNTED_BYTES;
         let range = convert::range(decode(message)?)?;
         self.prepare_read(range.serializable, range.revision, call).await?;
         self.member.metrics().count_range();
         if let Some(frame) = self.small_range(store, &range, &holder.budget)? {
             return Ok(Reply::Kept(holder.budget.hold(Kind::Stream, frame)));
         }
-        if RangeParts::supports(&range) || range.range_end.is_empty() {
+        if is_short_request && (RangeParts::supports(&range) || range.range_end.is_empty()) {
             return Box::pin(self.range_in_parts(store, range, connection, holder, call)).await;
         }
         Box::pin(async move {
-            let read = || self.sorted_range(store, &range, connection, call);
+            let read = || self.whole_range(store, &range, connection, call);
             Reply::of_read(holder, read().await?, call, read).await
         })
         .await
@@ -119,6 +121,7 @@ impl<B: Backend> Kv<B> {
         holder: &Holder,
         call: Call,
     ) -> Result<Reply, Status> {
+        let is_one_key = range.range_end.is_empty();
         let range = PinnedRange::new(store, range)?;
         let keys = Keys::new(range.clone(), Arc::clone(&holder.budget));
         let mut measurement = Measurement::new(range);
@@ -145,11 +148,15 @@ impl<B: Backend> Kv<B> {
                 .await??;
         }
         let body = measurement.into_body(keys, |revision| self.member.header(revision))?;
+        if is_one_key && body.bytes() <= UNCOUNTED_BYTES {
+            // A small value from the disk does not move its connection off the fast path.
+            return body.into_frame().await.map(Reply::Kept);
+        }
         Ok(Reply::Range(Box::new(body)))
     }
 
-    /// The framed response to a range in another order, which needs all keys at once.
-    async fn sorted_range(
+    /// The framed response to a range, built at once. Another order needs that.
+    async fn whole_range(
         &self,
         store: &Reader,
         range: &RangeRequest,

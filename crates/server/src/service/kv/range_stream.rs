@@ -51,11 +51,13 @@ impl<B: Backend> Kv<B> {
         if !RangeParts::supports(&range) {
             // A target without an order means ascending. Sorting needs all keys at once.
             let read = || async {
-                let frame = self.sorted_range(store, &range, connection, call).await?;
+                let frame = self.whole_range(store, &range, connection, call).await?;
                 Ok(framed(&[&frame[PREFIX_BYTES..]], 0))
             };
             let reply = Reply::of_read(&holder, read().await?, call, read).await?;
-            let _ = responses.send(reply.into_frame().await?).await;
+            // It also counts for streams, because their shortage ends this call if it stalls.
+            let _ =
+                responses.send(holder.budget.hold(Kind::Stream, reply.into_frame().await?)).await;
             return Ok(());
         }
         let mut keys = Keys::new(PinnedRange::new(store, range)?, Arc::clone(&holder.budget));

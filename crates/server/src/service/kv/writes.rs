@@ -8,7 +8,8 @@ use crate::backend::Backend;
 use crate::metrics::{Phase, Waiting};
 use crate::service::admission::until;
 use crate::service::budget::{
-    Budget, Holder, Kind, MEDIUM_BYTES, SHARE_OF_ONE_BYTES, SMALL_BYTES, Size, WRITES_BYTES,
+    Holder, Kind, MEDIUM_BYTES, SHARE_OF_ONE_BYTES, SMALL_BYTES, Size, UNCOUNTED_BYTES,
+    WRITES_BYTES,
 };
 use crate::service::call::Call;
 use crate::status::Status;
@@ -35,8 +36,8 @@ const LARGE_RESPONSE_BYTES: usize = 1 << 20;
 /// The unit of [`Reader::reads_at_most`], which also counts each key as one.
 const BYTES_PER_KEY: usize = 2 << 10;
 
-/// In that unit, a response that the budget does not count. A range itself counts as eight keys.
-const UNCOUNTED_KEYS: usize = 16;
+/// In that unit, what each range counts by itself.
+const KEYS_PER_RANGE: usize = 8;
 
 impl<B: Backend> Kv<B> {
     /// Proposes a command whose request has `bytes`.
@@ -48,7 +49,7 @@ impl<B: Backend> Kv<B> {
         holder: &Holder,
         call: Call,
     ) -> Result<Response, Status> {
-        let response = response_size(store, command, &holder.budget);
+        let response = response_size(store, command);
         let is_large = response.is_some_and(|size| size != Size::Small);
         let least = if is_large { LARGE_RESPONSE_BYTES } else { SMALL_WRITE_BYTES };
         let share = bytes.clamp(least, WRITES_BYTES);
@@ -65,6 +66,8 @@ impl<B: Backend> Kv<B> {
             // The response may be smaller than the estimate.
             for size in [Size::Small, Size::Medium, Size::Large] {
                 if Some(size) <= response {
+                    // A write that waits must not hold the room of smaller ones.
+                    drop(room.take());
                     room = Some(holder.reserve(Kind::Write(size), reserved_bytes(size)).await);
                 }
             }
@@ -104,14 +107,17 @@ impl<B: Backend> Kv<B> {
     }
 }
 
-/// The size that the response to a command would have now. `None` if it needs no reservation.
-fn response_size(store: &Reader, command: &Command, budget: &Budget) -> Option<Size> {
+/// The size that the response to a command would have now. `None` if the budget would not count it.
+fn response_size(store: &Reader, command: &Command) -> Option<Size> {
     let returned = returned_ranges(command);
-    let has_at_most = |keys| returned.is_empty() || store.reads_at_most(&returned, keys);
-    if has_at_most(SMALL_BYTES / BYTES_PER_KEY) {
-        let must_wait = budget.is_full(Kind::Write(Size::Small)) && !has_at_most(UNCOUNTED_KEYS);
-        must_wait.then_some(Size::Small)
-    } else if has_at_most(MEDIUM_BYTES / BYTES_PER_KEY) {
+    let has_at_most = |bytes: usize| {
+        store.reads_at_most(&returned, bytes / BYTES_PER_KEY + KEYS_PER_RANGE * returned.len())
+    };
+    if returned.is_empty() || has_at_most(UNCOUNTED_BYTES) {
+        None
+    } else if has_at_most(SMALL_BYTES) {
+        Some(Size::Small)
+    } else if has_at_most(MEDIUM_BYTES) {
         Some(Size::Medium)
     } else {
         Some(Size::Large)

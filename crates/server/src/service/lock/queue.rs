@@ -84,7 +84,6 @@ impl Locks {
             tokio::spawn(async move { locks.join_queue(&name, lease, value, step).await });
         let joining = async { joining.await.map_err(|_| Status::STOPPED)? };
         let (mut place, joined, turn) = until_deadline(call, joining).await?;
-        place.is_left = false;
         let mut stopping = self.stopping.clone();
         let turn = async {
             tokio::select! {
@@ -162,9 +161,7 @@ impl Locks {
             lease,
             revision,
             written,
-            // The client may have given up this call and repeated it. Then the key that this one has found
-            // is that of the repetition, which may own the lock.
-            is_left: turn.is_none(),
+            is_left: false,
         };
         Ok((place, header, turn))
     }
@@ -245,7 +242,7 @@ impl Place {
         }
     }
 
-    /// Deletes the key, unless a later call uses it. Returns whether this was successful.
+    /// Deletes the key, unless another call uses it. Returns whether this was successful.
     fn leave(&self, within: Duration) -> impl Future<Output = bool> + Send + use<> {
         let written = pb::Compare {
             target: pb::CompareTarget::Mod as i32,
@@ -254,11 +251,26 @@ impl Place {
         };
         let delete =
             pb::DeleteRangeRequest { key: self.key.clone(), ..pb::DeleteRangeRequest::default() };
-        let txn = pb::TxnRequest {
-            compare: vec![written],
-            success: vec![op(Request::RequestDeleteRange(delete))],
-            failure: Vec::new(),
-        };
+        let mut delete = op(Request::RequestDeleteRange(delete));
+        if self.written != self.revision {
+            // This call has found the key. It may be an abandoned call that arrived after its retry, which then
+            // owns the lock if no key is older.
+            let pb::RangeRequest { key, range_end, .. } =
+                by_creation(&self.prefix, pb::SortOrder::None);
+            let is_oldest = pb::Compare {
+                result: pb::CompareResult::Greater as i32,
+                range_end,
+                ..created_at(&key, self.revision - 1)
+            };
+            let unless_oldest = pb::TxnRequest {
+                compare: vec![is_oldest],
+                success: Vec::new(),
+                failure: vec![delete],
+            };
+            delete = op(Request::RequestTxn(unless_oldest));
+        }
+        let txn =
+            pb::TxnRequest { compare: vec![written], success: vec![delete], failure: Vec::new() };
         let deadline = Instant::now() + within;
         let call = Call { require_leader: false, ..self.call };
         let locks = self.locks.clone();

@@ -1,9 +1,10 @@
 //! `Maintenance.Snapshot`: a snapshot file in etcd's format, written while it is sent.
 //!
 //! It contains the state of one moment, while more writes are applied. The memory does not depend on the
-//! size of the store, and a slow client only keeps compacted versions from being removed.
+//! size of the store, and a slow client only keeps compacted versions from being removed, until writes need
+//! that space.
 
-use super::Maintenance;
+use super::{Maintenance, RECLAIM_INTERVAL};
 use crate::backend::Backend;
 use crate::grpc::encode;
 use crate::service::budget::{Budget, Kind};
@@ -17,19 +18,15 @@ use driftless_backup::snapshot_stream::{ClusterData, SnapshotPlan, StreamError};
 use driftless_kv::Reader;
 use std::ops::ControlFlow;
 use std::sync::Arc;
-use std::time::Duration;
-use tokio::sync::mpsc::Permit;
-use tokio::time::timeout;
+use tokio::time::sleep;
 
 /// The size of the data in a response, as in etcd.
 const BLOB_BYTES: usize = 32 << 10;
 
-/// A client is stalled if it takes no response for this long.
-const STALL_TIME: Duration = Duration::from_secs(60);
-const STALLED: Status = Status::new(
+const NEEDS_SPACE: Status = Status::new(
     Code::Unavailable,
-    "driftless: the snapshot was not completed: the client has read nothing for a minute, and the \
-     member needs the space of compacted revisions",
+    "driftless: the snapshot was not completed: it kept compacted revisions, and the member \
+     refuses writes for lack of space: download it again",
 );
 
 impl<B: Backend> Maintenance<B> {
@@ -44,6 +41,24 @@ impl<B: Backend> Maintenance<B> {
     ) -> Result<(), Status> {
         let pb::SnapshotRequest {} = only_request(requests).await?;
         self.member.wait_until_complete(call).await?;
+        let compacted = store.compact_revision();
+        let blocks_writes = async {
+            while store.compact_revision() == compacted || self.member.refuses_writes().is_none() {
+                sleep(RECLAIM_INTERVAL).await;
+            }
+        };
+        tokio::select! {
+            sent = self.send_snapshot(store, responses, budget) => sent,
+            () = blocks_writes => Err(NEEDS_SPACE),
+        }
+    }
+
+    async fn send_snapshot(
+        &self,
+        store: &Reader,
+        responses: Responses,
+        budget: &Arc<Budget>,
+    ) -> Result<(), Status> {
         let status = self.member.backend().status();
         let cluster = ClusterData {
             cluster_id: self.member.identity().cluster_id,
@@ -93,22 +108,9 @@ impl<B: Backend> Maintenance<B> {
                     blob,
                     version: ETCD_CLUSTER_VERSION.to_owned(),
                 };
-                let Some(room) = self.wait_for_client(&responses).await? else { return Ok(()) };
-                room.send(budget.hold(Kind::Stream, encode(&response)));
-            }
-        }
-    }
-
-    /// `None` if the client has gone. One that does not read must not keep a full store from being compacted.
-    async fn wait_for_client<'a>(
-        &self,
-        responses: &'a Responses,
-    ) -> Result<Option<Permit<'a, Bytes>>, Status> {
-        loop {
-            match timeout(STALL_TIME, responses.reserve()).await {
-                Ok(room) => return Ok(room.ok()),
-                Err(_) if self.member.is_short_of_space() => return Err(STALLED),
-                Err(_) => {}
+                if responses.send(budget.hold(Kind::Stream, encode(&response))).await.is_err() {
+                    return Ok(());
+                }
             }
         }
     }

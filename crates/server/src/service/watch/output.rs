@@ -7,7 +7,7 @@
 use super::event::response_bytes;
 use super::shared_bytes::SHARED_BYTES_MIN;
 use crate::grpc::put_frame;
-use crate::service::budget::{Charge, Kind, SHARE_OF_ONE_BYTES, Size};
+use crate::service::budget::{Charge, Kind, SHARE_OF_ONE_BYTES};
 use crate::service::call::{Recipient, wait_until_true};
 use crate::status::{Code, Status};
 use bytes::{Bytes, BytesMut};
@@ -30,9 +30,6 @@ const REUSED_BYTES_MAX: usize = 4 << 10;
 /// the client wants more, and to take the next one.
 const OWN_ROUNDS: usize = 3;
 
-/// A response that a single revision has made large waits like the other large responses of reads.
-const LARGE: Kind = Kind::Read(Size::Large);
-
 pub(super) struct Output {
     recipient: Recipient,
     stopping: watch::Receiver<bool>,
@@ -50,10 +47,10 @@ impl Output {
         self.client_time
     }
 
-    /// Takes a place for a large response, if one is free. Its events are counted already.
+    /// Takes a place for a response that a single revision has made large, unless memory is short.
     pub(super) fn try_reserve(&self) -> Option<Charge> {
         let budget = &self.recipient.holder.budget;
-        (!budget.is_full(LARGE)).then(|| budget.charge(LARGE, SHARE_OF_ONE_BYTES))
+        (!budget.is_full(Kind::Stream)).then(|| budget.charge(Kind::Stream, SHARE_OF_ONE_BYTES))
     }
 
     /// Waits for such a place.
@@ -61,7 +58,7 @@ impl Output {
         self.flush().await?;
         let began = Instant::now();
         let place = tokio::select! {
-            place = self.recipient.holder.reserve(LARGE, SHARE_OF_ONE_BYTES) => place,
+            place = self.recipient.holder.reserve(Kind::Stream, SHARE_OF_ONE_BYTES) => place,
             () = wait_until_true(&mut self.stopping) => return Err(Status::STOPPED),
         };
         // The member has waited for other clients, and was not short of time.

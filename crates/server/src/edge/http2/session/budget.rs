@@ -8,7 +8,7 @@ use crate::edge::http2::slot::{CallState, Slot, Wakeable};
 use crate::edge::memory::{Arrival, INPUT_FACTOR};
 use crate::edge::work::{Answer, Work};
 use crate::service::Services;
-use crate::service::budget::{CHECK_INTERVAL, Charge, Kind, UNREAD_CHECKS};
+use crate::service::budget::{CHECK_INTERVAL, Charge, Kind, UNCOUNTED_BYTES, UNREAD_CHECKS};
 use crate::status::Code;
 use driftless_http2::internal::check_unread;
 use driftless_http2::{ErrorCode, StreamKey};
@@ -47,7 +47,11 @@ where
             CallState::Gateway(_) => (request.bytes + bytes).min(LONG_BYTES),
             _ => return true,
         };
+        // A renewal must not fail because writes wait on its connection.
+        let is_short_message =
+            matches!(state, CallState::Streaming { .. }) && held <= UNCOUNTED_BYTES;
         if self.holdings.request_bytes > REQUEST_BYTES_MAX
+            && !is_short_message
             && *granted == 0
             && self.services.budget().has_too_many_requests()
         {

@@ -3,11 +3,11 @@
 use super::Session;
 use super::fast_path::is_short;
 use crate::backend::Backend;
-use crate::edge::calls::{LONG_BYTES, StreamCall, StreamPart};
+use crate::edge::calls::{LONG_BYTES, StreamCall, StreamPart, droppable_for};
 use crate::edge::http2::head::{CallHead, Path};
 use crate::edge::http2::slot::CallState;
 use crate::edge::work::{Answer, Sending, UnaryCall, Work};
-use crate::grpc::{self, Kind, Method};
+use crate::grpc::{self, Kind};
 use crate::service::{Backpressure, Call, Services, budget};
 use crate::status::{Code, Status};
 use bytes::Bytes;
@@ -86,9 +86,7 @@ where
                     call.push(&[], true);
                 }
                 self.slots[key].state = CallState::Streaming { call, backpressure };
-                if method == Method::Watch {
-                    self.slots[key].droppable_for = Some(budget::Kind::Stream);
-                }
+                self.slots[key].droppable_for = droppable_for(method);
                 self.poll_call(key);
             }
         }
