@@ -56,6 +56,7 @@ type member struct {
 
 type run struct {
 	members                   []*member
+	writer                    io.Writer
 	acknowledged              timeline
 	offered, accepted, failed atomic.Int64
 }
@@ -82,7 +83,8 @@ func main() {
 		r.members = append(r.members, startWatchers(endpoint))
 	}
 	end := time.Now().Add(time.Duration(seconds * float64(time.Second)))
-	go r.write(r.startWriter(flag.Args()[2:]), rate, end)
+	r.startWriter(flag.Args()[2:])
+	go r.write(rate, end)
 	outcome := result{LagSeconds: make([]float64, len(r.members))}
 	for isBehind := true; isBehind && time.Since(end) < catchUpTimeMax; time.Sleep(sampleInterval) {
 		if time.Now().Before(end) {
@@ -143,7 +145,7 @@ func (r *run) slowest() int64 {
 }
 
 // write starts each put when it is due, whether earlier ones were answered or not.
-func (r *run) write(writer io.Writer, rate float64, end time.Time) {
+func (r *run) write(rate float64, end time.Time) {
 	began, first := time.Now(), r.slowest()
 	for ; time.Now().Before(end); time.Sleep(writingInterval) {
 		due := int64(rate * time.Since(began).Seconds())
@@ -152,15 +154,16 @@ func (r *run) write(writer io.Writer, rate float64, end time.Time) {
 		}
 		if puts := due - r.offered.Load(); puts > 0 {
 			r.offered.Add(puts)
-			must(writer.Write(make([]byte, puts)))
+			must(r.writer.Write(make([]byte, puts)))
 		}
 	}
 }
 
-// startWriter returns the input of the second process, and counts its results.
-func (r *run) startWriter(endpoints []string) io.Writer {
+// startWriter starts the second process, and counts its results.
+func (r *run) startWriter(endpoints []string) {
 	writer := exec.Command(os.Args[0], append([]string{"-writer"}, endpoints...)...)
-	input, results := must(writer.StdinPipe()), bufio.NewScanner(must(writer.StdoutPipe()))
+	r.writer = must(writer.StdinPipe())
+	results := bufio.NewScanner(must(writer.StdoutPipe()))
 	must(0, writer.Start())
 	go func() {
 		for results.Scan() {
@@ -173,7 +176,6 @@ func (r *run) startWriter(endpoints []string) io.Writer {
 		}
 		log.Fatal("the writer has ended")
 	}()
-	return input
 }
 
 func (t *timeline) add(revision int64) {
