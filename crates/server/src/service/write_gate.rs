@@ -19,10 +19,14 @@ const INTERVAL: Duration = Duration::from_millis(10);
 /// The most intervals that are made up for at once.
 const INTERVALS_MAX: f64 = 20.0;
 
-/// Their number at first, and its factors for an interval. It is at least 1, so writes never stop.
+/// Their number at first, and its factor for an interval while the gate is closed. It is at least 1, so writes
+/// never stop.
 const FIRST_WRITES: f64 = 32.0;
 const CLOSING_FACTOR: f64 = 0.9;
-const OPENING_FACTOR: f64 = 1.03;
+
+/// The gate opens mostly by a fixed step, like the window of TCP. The factor matters only at high rates.
+const OPENING_WRITES: f64 = 0.13;
+const OPENING_FACTOR: f64 = 1.01;
 
 #[derive(Debug, Default)]
 pub(super) struct WriteGate {
@@ -76,9 +80,13 @@ impl WriteGate {
             let intervals = began.elapsed().div_duration_f64(INTERVAL).min(INTERVALS_MAX);
             let mut state = self.state.lock();
             let is_closed = state.closed_until > Some(Instant::now());
-            let factor = if is_closed { CLOSING_FACTOR } else { OPENING_FACTOR };
-            writes = (writes * factor.powf(intervals)).max(1.0);
-            let mut left = (writes * intervals) as usize;
+            writes = if is_closed {
+                (writes * CLOSING_FACTOR.powf(intervals)).max(1.0)
+            } else {
+                // For each turn and not each interval, so a saturated thread opens the gate more slowly.
+                writes * OPENING_FACTOR + OPENING_WRITES
+            };
+            let mut left = writes.max(intervals) as usize;
             while left > 0
                 && let Some(write) = state.waiting.pop_front()
             {
@@ -115,7 +123,7 @@ mod tests {
         assert!(passed.is_sorted_by_key(|(_, second)| second));
         let in_second = |second| passed.iter().filter(|write| write.1 == second).count();
         assert_eq!(in_second(1), 100);
-        assert!((500..1_000).contains(&in_second(2)) && in_second(3) > 8_000);
+        assert!((900..1_300).contains(&in_second(2)) && in_second(3) > 4_000);
         assert!(gate.is_open() && gate.was_closed_since(began));
         assert!(!gate.was_closed_since(Instant::now()));
     }

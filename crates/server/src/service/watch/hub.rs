@@ -27,7 +27,7 @@ const CHUNK_REVISIONS: usize = 1024;
 
 /// The limits of a stream's queue.
 const QUEUE_EVENTS_MAX: usize = 4096;
-const QUEUE_BYTES_MAX: usize = 2 << 20;
+const QUEUE_BYTES_MAX: usize = 4 << 20;
 /// The limit while memory is short.
 const SHORT_QUEUE_BYTES_MAX: usize = 64 << 10;
 
