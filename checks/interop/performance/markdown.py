@@ -5,7 +5,7 @@ from collections.abc import Iterable, Sequence
 from statistics import median
 
 # The headings of the columns that are aligned left.
-TEXT = ("work", "figure", "server", "bytes per put", "CPU time, s")
+TEXT = ("work", "figure", "server", "priority of the clients", "bytes per put", "CPU time, s")
 
 
 def head(headings: Sequence[str]) -> str:

@@ -3,7 +3,7 @@
 
 use super::event::SharedRevision;
 use super::hub::{Hub, HubShared, Match};
-use super::pace::Pace;
+use super::pace::{Pace, Step};
 use super::previous::PreviousVersions;
 use crate::backend::Backend;
 use crate::metrics::Metrics;
@@ -178,7 +178,9 @@ impl Turn {
         let (pace, before) =
             self.behind.get_or_insert_with(|| (Pace::new(self.since, revision), next));
         let advanced = next - std::mem::replace(before, next);
-        if let Some(time) = pace.step(now, revision, advanced as f64, Duration::ZERO) {
+        let step =
+            Step { reached: next - 1, advanced: advanced as f64, client_time: Duration::ZERO };
+        if let Some(time) = pace.step(now, revision, step) {
             hub.write_gate.close_for(time);
         }
         tokio::task::yield_now().await;

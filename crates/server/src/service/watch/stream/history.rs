@@ -5,7 +5,7 @@ use crate::backend::Backend;
 use crate::service::budget::Size;
 use crate::service::call::load;
 use crate::service::watch::event::SharedRevision;
-use crate::service::watch::pace::Pace;
+use crate::service::watch::pace::{Pace, Step};
 use crate::service::watch::previous::PreviousVersions;
 use crate::status::Status;
 use driftless_api as pb;
@@ -39,9 +39,9 @@ impl<B: Backend> WatchStream<'_, B> {
         Ok(())
     }
 
-    /// The stream is behind, and one of the watchers that lag has advanced by this many revisions. Closes the
-    /// gate for writes if needed.
-    pub(super) fn keep_pace(&mut self, revisions: i64) {
+    /// The stream is behind, and a watcher has `reached` a revision. If it lags, it has advanced by this many
+    /// `revisions`. Closes the gate for writes if needed.
+    pub(super) fn keep_pace(&mut self, reached: i64, revisions: i64) {
         let (now, revision) = (Instant::now(), self.hub.reader().revision());
         let client_time = self.output.client_time();
         let backlog = self
@@ -50,7 +50,9 @@ impl<B: Backend> WatchStream<'_, B> {
         let waited =
             client_time.saturating_sub(std::mem::replace(&mut backlog.client_time, client_time));
         let advanced = revisions as f64 / self.lagging.len().max(1) as f64;
-        if let Some(time) = backlog.pace.step(now, revision, advanced, waited) {
+        if let Some(time) =
+            backlog.pace.step(now, revision, Step { reached, advanced, client_time: waited })
+        {
             self.hub.write_gate().close_for(time);
         }
     }
@@ -113,7 +115,7 @@ impl<B: Backend> WatchStream<'_, B> {
         }
         // The history from before its creation is not late.
         if from > watcher.created_at {
-            self.keep_pace(next - from);
+            self.keep_pace(next - 1, next - from);
         }
         self.send_events(watch_id, batch).await
     }

@@ -326,7 +326,7 @@ impl<'a, B: Backend> WatchStream<'a, B> {
     async fn send_queued(&mut self) -> Result<i64, Status> {
         let queued = self.hub.take();
         if queued.was_crowded {
-            self.keep_pace(0);
+            self.keep_pace(queued.deliveries[0].revision - 1, 0);
         }
         self.check_users().await?;
         for lagging in queued.lagging {
@@ -351,7 +351,7 @@ impl<'a, B: Backend> WatchStream<'a, B> {
             self.send_events(watch_id, batch).await?;
         }
         if queued.was_crowded && self.hub.is_crowded() {
-            self.keep_pace(0);
+            self.keep_pace(queued.through, 0);
         } else if self.lagging.is_empty() {
             self.backlog = None;
         }
