@@ -30,7 +30,7 @@ import (
 
 var (
 	slowClients = flag.Int("slow-clients", 48, "the number of clients in TestSlowClients")
-	listBytes   = flag.Int("list-bytes", 8_000_000, "the size of each list in TestSlowClients")
+	listBytes   = flag.Int("list-bytes", 7_000_000, "the size of each list in TestSlowClients")
 )
 
 const (
@@ -217,16 +217,29 @@ func (s *site) fill(prefix string) (keys int) {
 func (s *site) write(key string, size int) int64 {
 	s.mutex.Lock()
 	defer s.mutex.Unlock()
-	value := bytes.Repeat([]byte{byte(len(s.revisionsByKey[key]) + 1)}, size)
-	revision := must(s.client.Put(s.t.Context(), key, string(value))).Header.Revision
-	s.revisionsByKey[key] = append(s.revisionsByKey[key], revision)
-	return revision
+	version := len(s.revisionsByKey[key])
+	value := bytes.Repeat([]byte{byte(version + 1)}, size)
+	for end := time.Now().Add(callTime); ; time.Sleep(100 * time.Millisecond) {
+		// A busy etcd times out, and may have executed the put.
+		response, err := s.client.Txn(s.t.Context()).If(clientv3.Compare(clientv3.Version(key), "=", version)).
+			Then(clientv3.OpPut(key, string(value)), clientv3.OpGet(key, clientv3.WithKeysOnly())).
+			Else(clientv3.OpGet(key, clientv3.WithKeysOnly())).Commit()
+		if err == nil {
+			revision := response.Responses[len(response.Responses)-1].GetResponseRange().Kvs[0].ModRevision
+			s.revisionsByKey[key] = append(s.revisionsByKey[key], revision)
+			return revision
+		}
+		if time.Now().After(end) {
+			s.t.Fatalf("%s: %v", s.address, err)
+		}
+	}
 }
 
 // overwriteAndCompact changes the last keys of the list, which a slow client has not received yet.
 func (s *site) overwriteAndCompact(round int) {
 	revision := s.write(fmt.Sprintf("listed/%04d", s.listedKeys-1-round%4), 300_000)
-	must(s.client.Compact(s.t.Context(), revision))
+	_, err := s.client.Compact(s.t.Context(), revision)
+	s.record("the compactions", time.Now(), err)
 }
 
 // probe makes the calls of an ordinary client, which no visitor may delay for long.

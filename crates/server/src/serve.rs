@@ -339,7 +339,7 @@ fn connection_limits(config: &MemberConfig) -> ConnectionLimits {
         connections_max: connections_possible(),
         streams_max: config.max_concurrent_streams,
         // A client that reads slowly looks blocked for minutes, because TCP opens a full window in large steps.
-        // And haproxy reports a closed connection as cancelled calls, which etcd's Go client repeats.
+        // And a proxy may report a closed connection as cancelled calls, which etcd's Go client repeats.
         write_timeout: Duration::MAX,
         ping_interval: if pings { config.keepalive_interval } else { Duration::ZERO },
         ping_timeout: config.keepalive_timeout,

@@ -6,7 +6,7 @@
 //! |---|---|
 //! | `REFUSED_STREAM`, or a `GOAWAY` that excludes the stream | grpc-go |
 //! | `CANCEL`, `Canceled`, `DeadlineExceeded` | etcd's Go client, until it notices its own deadline |
-//! | any reset, and a closed connection | the same client behind haproxy, which sends `CANCEL` |
+//! | any reset, and a closed connection | the same client behind a proxy that reports it as `CANCEL` |
 //! | "no leader", and the refusals of learners and witnesses | our client |
 
 use crate::budget::{MIB, fill, open, read, used_bytes, wait_until};
