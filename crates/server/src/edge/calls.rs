@@ -73,7 +73,7 @@ pub(super) async fn compress(frame: Bytes) -> Result<Bytes, Status> {
     if is_long { off_thread(compress).await } else { Ok(compress()) }
 }
 
-/// The same bytes, which keep `kept` until their last clone is dropped.
+/// Returns a buffer with these bytes that owns `kept`, until the last clone of the buffer is dropped.
 pub(super) fn keeping(bytes: Bytes, kept: impl Send + 'static) -> Bytes {
     struct Both<T>(Bytes, T);
     impl<T> AsRef<[u8]> for Both<T> {

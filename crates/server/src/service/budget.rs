@@ -12,7 +12,7 @@ use tokio::sync::{Mutex, Notify, Semaphore};
 /// The limit for requests, and also that for all responses together.
 const LIMIT_BYTES: usize = 256 << 20;
 
-/// What each kind of response may hold above that limit.
+/// The memory that each kind of response may hold while all responses exceed their limit.
 const SHARE_BYTES: usize = 32 << 20;
 
 /// The most that one response counts in this share. So no single client uses it up.
@@ -34,7 +34,7 @@ pub(crate) const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// A read is stalled if its client has accepted no byte at this many checks in a row.
 pub(crate) const UNREAD_CHECKS: u8 = 10;
 
-/// What memory is used for, and what happens while that kind [is full](Budget::is_full).
+/// The use of memory. Each variant describes the rule that applies while it [is full](Budget::is_full).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
     /// Each connection sends one large request at a time, and stalled requests are refused.

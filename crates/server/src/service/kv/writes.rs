@@ -1,6 +1,6 @@
-//! What a write waits for before it is proposed. Afterwards, neither it nor its response can be dropped.
+//! The admission of writes. A write waits before its proposal, because its response cannot be dropped later.
 //!
-//! It needs room for its response in the [budget](crate::service::budget), a part of its connection's share in
+//! A write needs room for its response in the [budget](crate::service::budget), a part of its connection's share in
 //! the queue of Raft, and an open [gate](crate::service::write_gate).
 
 use super::Kv;
@@ -124,7 +124,7 @@ fn response_size(store: &Reader, command: &Command) -> Option<Size> {
     }
 }
 
-/// What a write counts in the budget until it has its response.
+/// The bytes that a write reserves in the budget until it has its response.
 fn reserved_bytes(size: Size) -> usize {
     match size {
         Size::Small => SMALL_BYTES,
