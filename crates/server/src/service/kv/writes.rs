@@ -36,7 +36,7 @@ const LARGE_RESPONSE_BYTES: usize = 1 << 20;
 /// The unit of [`Reader::reads_at_most`], which also counts each key as one.
 const BYTES_PER_KEY: usize = 2 << 10;
 
-/// In that unit, what each range counts by itself.
+/// The cost of a range itself, in that unit.
 const KEYS_PER_RANGE: usize = 8;
 
 impl<B: Backend> Kv<B> {

@@ -31,7 +31,7 @@ const QUEUE_BYTES_MAX: usize = 4 << 20;
 /// The limit while memory is short.
 const SHORT_QUEUE_BYTES_MAX: usize = 64 << 10;
 
-/// A stream whose queue stays this long is behind. Events from the history cost three times as much as
+/// A stream whose queue stays this long is behind. Events from the history cost the member more than
 /// shared ones, so writes are slowed down before the queue is full.
 const CROWDED_EVENTS: usize = 1024;
 const CROWDED_BYTES: usize = 256 << 10;
