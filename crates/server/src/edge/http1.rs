@@ -110,7 +110,7 @@ pub(super) async fn stalled(
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
         if output.check() >= UNREAD_CHECKS
-            && droppable_for.lock().is_some_and(|kind| budget.is_full(kind))
+            && droppable_for.lock().is_some_and(|kind| budget.is_needed(kind))
         {
             return;
         }

@@ -42,7 +42,8 @@ pub(crate) enum Kind {
     /// Watch events and the parts of ranges. Each call keeps fewer or smaller ones, and only a large revision
     /// waits. Stalled streaming calls are ended.
     Stream,
-    /// The whole response of a call that has changed nothing. Further ones wait, and stalled ones are dropped.
+    /// The whole response of a call that has changed nothing. Further ones wait, and stalled ones are
+    /// dropped for them.
     Read(Size),
     /// The response of an executed write. Further writes wait before they are proposed.
     Write(Size),
@@ -134,6 +135,12 @@ impl Budget {
                 self.response_bytes.load(SeqCst) > LIMIT_BYTES && self.counted(kind) >= SHARE_BYTES
             }
         }
+    }
+
+    /// Whether the stalled responses of this kind must be ended. Ending a read gains nothing while no call waits.
+    pub(crate) fn is_needed(&self, kind: Kind) -> bool {
+        let is_awaited = || self.queues.iter().any(|queue| queue.try_lock().is_err());
+        self.is_full(kind) && (kind == Kind::Stream || is_awaited())
     }
 
     /// Whether responses hold less than a quarter of their limit.
@@ -257,7 +264,11 @@ mod tests {
         for frees_own_kind in [true, false] {
             let mut own = Vec::from([(); 4].map(|()| budget.charge(LISTS, SHARE_OF_ONE_BYTES)));
             let mut other = vec![budget.charge(Kind::Stream, LIMIT_BYTES)];
-            let free = async { drop(if frees_own_kind { own.pop() } else { other.pop() }) };
+            assert!(!budget.is_needed(LISTS));
+            let free = async {
+                assert!(budget.is_needed(LISTS));
+                drop(if frees_own_kind { own.pop() } else { other.pop() });
+            };
             tokio::join!(biased; holder.reserve(LISTS, 1), free);
         }
         assert_eq!(budget.used_bytes(), 0);

@@ -123,7 +123,7 @@ where
         for (key, checks) in check_unread(&mut self.connection) {
             let Some(kind) = self.slots[key].droppable_for else { continue };
             self.holdings.is_waiting = true;
-            if checks >= UNREAD_CHECKS && self.services.budget().is_full(kind) {
+            if checks >= UNREAD_CHECKS && self.services.budget().is_needed(kind) {
                 self.refuse(key);
             }
         }
