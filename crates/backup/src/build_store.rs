@@ -156,6 +156,7 @@ impl Loader {
             has_unchecked_users: false,
             witnesses: self.supplement.witnesses,
             non_voters: self.supplement.non_voters,
+            removed: Vec::new(),
             token_seed: self.token_seed,
             alarms: self.alarms,
         })

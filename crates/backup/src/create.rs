@@ -8,6 +8,7 @@ use driftless_etcd_files::schema::Member;
 use driftless_kv::{Command, MemberAttributes, MemberIntent, Store};
 use driftless_member::data_dir::{RestoreTarget, successor_id};
 use driftless_member::{ConfigError, InitialCluster, InitialMember, Url};
+use driftless_takeover::internal::restored_cluster_id;
 use std::collections::BTreeMap;
 use std::path::Path;
 
@@ -80,9 +81,14 @@ impl NewCluster {
         self
     }
 
-    /// Makes the members refuse those that were restored under another label.
-    pub(crate) fn with_label(self, label: &str) -> Self {
-        Self { salt: crc32c::crc32c(label.as_bytes()), ..self }
+    /// Makes the members refuse those with another label or another revision, also after a rollback to etcd.
+    pub(crate) fn with_label(self, label: &str, revision: i64) -> Self {
+        let digest = |text: String| crc32c::crc32c(text.as_bytes());
+        let salt = digest(label.to_owned());
+        // The lowest bit keeps the result from being zero.
+        let restore = u64::from(salt) << 32 | u64::from(digest(format!("{revision} {label}"))) | 1;
+        let id = restored_cluster_id(self.id(), restore);
+        Self { salt, ..self.with_id(id) }
     }
 
     /// The cluster ID.
@@ -211,6 +217,10 @@ impl Backup {
         };
         let addresses: BTreeMap<_, _> = members.iter().map(address).collect();
         let (id, membership) = (NodeId(id), cluster.membership());
+        if self.cluster_id == Some(*cluster_id) {
+            let removed = self.removed.iter().map(|id| NodeId(*id));
+            target.restoring.keep_removed(removed.filter(|id| !membership.contains(*id)).collect());
+        }
         let store = if membership.is_witness(id) { &mut Store::new() } else { &mut self.store };
         (target.restoring)
             .complete((*cluster_id).into(), id, membership, &addresses, store, checksum)

@@ -35,6 +35,10 @@ pub struct EtcdMember {
     pub members: Vec<Member>,
     /// The voters after the last entry that is known to be committed, and after each later change.
     pub voters: Vec<Vec<u64>>,
+    /// The members whose removal is known to be committed.
+    removed: Vec<u64>,
+    /// The members of the database, and those that later entries add.
+    named: Vec<u64>,
 }
 
 impl EtcdMember {
@@ -86,13 +90,20 @@ impl EtcdMember {
             member.is_learner &= !promoted.contains(&member.id);
         }
         let mut voters = vec![voters_of(&members)];
+        let mut removed = database.read(driftless_etcd_files::internal::removed_members)?;
+        let mut named: Vec<u64> = members.iter().map(|member| member.id).collect();
         for entry in log.entries.iter().filter(|entry| entry.kind != 0) {
             replay_members(&mut members, std::slice::from_ref(entry))?;
+            named.extend(members.iter().map(|member| member.id));
             if entry.index <= log.hard_state.commit {
                 voters.clear();
+                removed.extend(&named);
+                removed.retain(|id| members.iter().all(|member| member.id != *id));
             }
             voters.push(voters_of(&members));
         }
+        removed.sort_unstable();
+        removed.dedup();
         let last = log.entries.last().map(|entry| (entry.term, entry.index));
         let term = match (meta.term, meta.consistent_index.checked_sub(1)) {
             // etcd 3.4 has the term only in its log.
@@ -103,7 +114,19 @@ impl EtcdMember {
         };
         let last = last.unwrap_or((term.unwrap_or(meta.term), meta.consistent_index));
         let revision = database.read(schema::revision)?;
-        Ok(Self { file, is_in_use, database, meta, revision, log, last, members, voters })
+        Ok(Self {
+            file,
+            is_in_use,
+            database,
+            meta,
+            revision,
+            log,
+            last,
+            members,
+            voters,
+            removed,
+            named,
+        })
     }
 
     /// Whether etcd was running when the files were opened.
@@ -130,7 +153,12 @@ impl EtcdMember {
     /// The log, as the protocol of the takeover needs it.
     pub(crate) fn summary(&self) -> EtcdLog {
         let last = Position { term: self.last.0, index: self.last.1 };
-        EtcdLog { term: self.log.hard_state.term, last, voters: self.voters.clone() }
+        EtcdLog {
+            term: self.log.hard_state.term,
+            last,
+            voters: self.voters.clone(),
+            removed: self.removed.clone(),
+        }
     }
 
     /// Fails if a takeover could lose data of etcd, or could not create the cluster.
@@ -191,6 +219,8 @@ impl EtcdMember {
         // Members with the same log have the same state, however much of it their databases contain.
         StoreBuilder::normalize(&mut backup.store);
         backup.members.clone_from(&self.members);
+        let is_gone = |id: &&u64| self.members.iter().all(|member| member.id != **id);
+        backup.removed = self.removed.iter().chain(&self.named).filter(is_gone).copied().collect();
         backup.cluster_id = Some(metadata.cluster_id);
         (backup.last_term, backup.last_entry) = self.last;
         backup.uncommitted_entries = match backup.members.len() {

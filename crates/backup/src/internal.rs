@@ -5,8 +5,8 @@ use driftless_takeover::internal::EtcdLog;
 use std::path::Path;
 
 /// See `NewCluster::with_label`.
-pub fn with_label(cluster: NewCluster, label: &str) -> NewCluster {
-    cluster.with_label(label)
+pub fn with_label(cluster: NewCluster, label: &str, revision: i64) -> NewCluster {
+    cluster.with_label(label, revision)
 }
 
 /// See `Backup::successor_id`.
@@ -22,4 +22,14 @@ pub fn export(backup: &Backup, path: &Path) -> Result<(), BackupError> {
 /// See `EtcdMember::summary`.
 pub fn log_summary(member: &EtcdMember) -> EtcdLog {
     member.summary()
+}
+
+/// Whether a continuous backup would take a file with this name for one of its own.
+pub fn is_file_of_backup(name: &str) -> bool {
+    let name = name.strip_suffix(".part").unwrap_or(name);
+    let has_numbers = |prefix, suffix| {
+        let numbers = name.strip_prefix(prefix).and_then(|rest| rest.strip_suffix(suffix));
+        numbers.is_some_and(|it| it.split('-').all(|number| number.parse::<u64>().is_ok()))
+    };
+    has_numbers("snapshot-", ".db") || has_numbers("revisions-", ".log")
 }

@@ -50,6 +50,8 @@ pub struct Backup {
     pub(crate) witnesses: Vec<u64>,
     /// The members of Driftless that do not vote, among them future voters.
     pub(crate) non_voters: Vec<u64>,
+    /// The members that the cluster has removed, if this is the data directory of etcd.
+    pub(crate) removed: Vec<u64>,
     /// See [`auth::token_seed`](super::auth::token_seed).
     pub(crate) token_seed: Bytes,
     /// The active alarms.
@@ -97,6 +99,7 @@ impl Backup {
             last_term: 0,
             uncommitted_entries: 0,
             has_unchecked_users: false,
+            removed: Vec::new(),
             witnesses: Vec::new(),
             non_voters: Vec::new(),
             token_seed: Bytes::new(),

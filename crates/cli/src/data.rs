@@ -4,7 +4,7 @@ use crate::failure::Failure;
 use crate::output::print;
 use crate::owner::KeepOwner;
 use clap::{Args, Subcommand};
-use driftless_member::data_dir::{Outcome, Replacement, ReplacementError};
+use driftless_member::data_dir::{Outcome, Refusal, Replacement};
 use std::path::{Path, PathBuf};
 
 /// Set the data of a stopped member aside, or undo that or a restore
@@ -27,7 +27,7 @@ Example:
     /// Put back the data from before `restore --replace` or `data set-aside`
     #[command(after_help = "\
 Stop all members, and run this command for each of them. It keeps the data that was in use. It
-changes nothing on a machine that the restore has not reached.
+changes nothing on a member that the restore has not reached.
 
 Example:
   driftless data undo 2026-12-21 --data-dir /var/lib/driftless")]
@@ -50,17 +50,16 @@ pub(crate) struct DataArguments {
 /// Runs `driftless data`.
 pub(crate) fn run(command: &DataCommand) -> Result<(), Failure> {
     let (DataCommand::SetAside(arguments) | DataCommand::Undo(arguments)) = command;
-    let DataArguments { label, data_dir, wal_dir } = arguments;
+    let DataArguments { data_dir, wal_dir, .. } = arguments;
     let _owner = KeepOwner::of(data_dir, wal_dir.as_deref());
     let text = match command {
         DataCommand::SetAside(_) => set_aside(arguments),
-        DataCommand::Undo(_) if !data_dir.exists() => Ok(never_replaced(data_dir, label)),
         DataCommand::Undo(_) => undo(arguments),
     };
     print(&text.map_err(|error| failure(data_dir, &error))?)
 }
 
-fn set_aside(arguments: &DataArguments) -> Result<String, ReplacementError> {
+fn set_aside(arguments: &DataArguments) -> Result<String, Refusal> {
     let DataArguments { label, data_dir, wal_dir } = arguments;
     let mut replacement = Replacement::open(data_dir, wal_dir.as_deref(), label)?;
     if replacement.begin("`driftless data set-aside`")?.is_some() {
@@ -74,7 +73,7 @@ fn set_aside(arguments: &DataArguments) -> Result<String, ReplacementError> {
     Ok(format!("{result}\n{}", kept("The old data", &replacement)))
 }
 
-fn undo(arguments: &DataArguments) -> Result<String, ReplacementError> {
+fn undo(arguments: &DataArguments) -> Result<String, Refusal> {
     let DataArguments { label, data_dir, wal_dir } = arguments;
     let mut replacement = Replacement::open(data_dir, wal_dir.as_deref(), label)?;
     let shown = data_dir.display();
@@ -85,16 +84,14 @@ fn undo(arguments: &DataArguments) -> Result<String, ReplacementError> {
              again, choose a new label."
         ),
         Outcome::NeverReplaced => {
-            let (text, labels) = (never_replaced(data_dir, label), replacement.other_labels());
+            let labels = replacement.other_labels();
             let labels = if labels.is_empty() { "none".to_owned() } else { labels.join(", ") };
-            return Ok(format!("{text}Labels in this directory: {labels}.\n"));
+            return Ok(format!(
+                "{label} has not replaced the data in {shown}, so that data stays.\nLabels in this directory: {labels}.\n"
+            ));
         }
     };
     Ok(format!("{result}\n{}", kept("The data that was undone", &replacement)))
-}
-
-fn never_replaced(data_dir: &Path, label: &str) -> String {
-    format!("{label} has not replaced the data in {}, so that data stays.\n", data_dir.display())
 }
 
 pub(crate) fn already_finished(data_dir: &Path, label: &str) -> String {
@@ -114,6 +111,6 @@ pub(crate) fn kept(subject: &str, replacement: &Replacement) -> String {
     format!("{subject} is in {}.\n", folders.join(" and "))
 }
 
-pub(crate) fn failure(data_dir: &Path, error: &ReplacementError) -> Failure {
+pub(crate) fn failure(data_dir: &Path, error: &Refusal) -> Failure {
     Failure::new(format!("{}: {error}", data_dir.display()))
 }

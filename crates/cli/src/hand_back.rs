@@ -7,6 +7,7 @@ use clap::Args;
 use driftless_backup::hand_back::{
     ClusterVersion, HandBackError, HandBackOptions, HandedBack, Written, hand_back_with,
 };
+use driftless_member::data_dir::Inventory;
 use std::path::PathBuf;
 
 /// Turn the data directory of a stopped member into that of an etcd member
@@ -53,6 +54,14 @@ pub(crate) fn run(arguments: &HandBackArguments) -> Result<(), Failure> {
     options.cluster_version = arguments.cluster_version;
     options.learners_max = arguments.max_learners;
     options.quota_bytes = arguments.quota_backend_bytes;
+    let risk = Inventory::read(&arguments.dir, None).ok().and_then(|inventory| {
+        Some(format!(
+            "Warning: the restore {} has kept the cluster ID. Do not start etcd on a member that has missed \
+             that restore or its undo: etcd would not keep it out, and could serve its data. Replace that \
+             member first.\n",
+            inventory.restore_with_same_ids()?
+        ))
+    });
     let HandedBack { written, kept } = hand_back_with(&arguments.dir, &options).map_err(failed)?;
     let content = written.map(|Written { owner, revision, committed, last }| {
         format!(
@@ -66,13 +75,16 @@ pub(crate) fn run(arguments: &HandBackArguments) -> Result<(), Failure> {
     let kept: Vec<String> = kept.iter().map(|folder| folder.display().to_string()).collect();
     let kept = (!kept.is_empty()).then(|| {
         let folders = kept.join(" and ");
-        format!("The files of Driftless are in {folders}. Keep them until etcd serves: with them, the member can rejoin Driftless.\n")
+        format!(
+            "The files of Driftless are in {folders}. Keep them until etcd serves on all members.\n"
+        )
     });
     let log = arguments.wal_dir.as_ref().map(|it| format!(", and --wal-dir {}", it.display()));
     print(&format!(
-        "{shown} belongs to etcd\n{}{}Next: start etcd with this member's usual options{}.\n",
+        "{shown} belongs to etcd\n{}{}{}Next: start etcd with this member's usual options{}.\n",
         content.unwrap_or_default(),
         kept.unwrap_or_default(),
+        risk.unwrap_or_default(),
         log.unwrap_or_default(),
     ))
 }

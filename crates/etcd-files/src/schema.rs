@@ -388,6 +388,15 @@ pub fn members(database: &Database<impl ReadAt>) -> Result<Vec<Member>, SchemaEr
     entries(database, MEMBERS)?.map(|entry| member(entry?)).collect()
 }
 
+pub(crate) fn removed_members(database: &Database<impl ReadAt>) -> Result<Vec<u64>, SchemaError> {
+    let id = |entry: Entry| {
+        let id =
+            str::from_utf8(&entry.key).ok().and_then(|text| u64::from_str_radix(text, 16).ok());
+        id.ok_or(SchemaError::Invalid { bucket: MEMBERS_REMOVED, what: "a member ID" })
+    };
+    entries(database, MEMBERS_REMOVED)?.map(|entry| id(entry?)).collect()
+}
+
 /// The voters in the state of Raft. After `etcdutl snapshot restore`, they are those of the old cluster.
 pub fn voters(database: &Database<impl ReadAt>) -> Result<Vec<u64>, SchemaError> {
     let state =

@@ -1,7 +1,7 @@
 //! Checks the log in a data directory without changing it, while the member is stopped.
 
 use driftless::RealDisk;
-use driftless_node::log::{Disk, DiskFile, OpenError, VerifyReport, verify};
+use driftless_node::log::{Disk, DiskFile, Log, OpenError, VerifyReport, verify};
 use rustix::fs::{FlockOperation, flock};
 use std::fs::File;
 use std::io;
@@ -41,6 +41,12 @@ pub(crate) fn problem_of_log_in(files: &Path, folder: &Path) -> Option<String> {
     // The advice after the cause is for a log that is lost.
     let cause = problems.first()?.split(';').next()?;
     end.is_none().then(|| cause.to_owned())
+}
+
+/// The cluster of the node with these files, unless its identity is missing or damaged.
+pub(crate) fn cluster_of(files: &Path) -> Option<u64> {
+    let disk = ReadOnly { directory: files.to_owned(), log: files.to_owned(), _lock: None };
+    Some(Log::owner(&disk).ok()??.cluster_id)
 }
 
 /// A data directory that is only read.

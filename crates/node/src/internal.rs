@@ -1,5 +1,6 @@
 //! The items for the other packages of Driftless. They may change in any version.
 
+pub use crate::apply::restored_state::add_removed;
 pub use crate::node::member_changes::{Readmission, readmissions};
 pub use crate::node::shared::{Memory, SharedNode};
 pub use crate::node::snapshot_turns::is_saving_snapshot;

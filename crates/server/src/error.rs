@@ -305,7 +305,7 @@ pub enum OriginError {
     /// The folder `member` is there without the files of an earlier release that belong to it.
     #[error(
         "{directory}/member belongs to a member whose files were in {directory} itself, and they are \
-         missing: restore the whole directory, or delete {directory}/member to start without data"
+         missing: restore the whole directory, or run `driftless data set-aside` to start without data"
     )]
     FilesMissing {
         /// The data directory.

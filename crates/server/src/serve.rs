@@ -199,10 +199,11 @@ async fn serve_once(
         let limits = Limits { auth, ..limits(&config) };
         Services::new(node.handle(), identity, limits, metrics)
     };
-    let (listed, handle) = (services.clone(), node.handle());
+    let (listed, handle, members) = (services.clone(), node.handle(), node.handle());
     peer_pages.set_sources(Sources {
         members: Box::new(move || listed.member().members()),
         last_term: Box::new(move || handle.status().last.term.0),
+        removed: Box::new(move || members.members().removed.iter().map(|id| id.0).collect()),
     });
     // Other members forward questions to the services of the leader.
     services.backend().answer_requests(services.leader_request_handler());

@@ -43,6 +43,8 @@ pub struct EtcdLog {
     pub last: Position,
     /// The voters of each membership that may be in force. The last is the newest.
     pub voters: Vec<Vec<u64>>,
+    /// The members whose removal is known to be committed.
+    pub removed: Vec<u64>,
 }
 
 /// The promise of a fenced member to the others, beyond the content of etcd's files.

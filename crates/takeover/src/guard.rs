@@ -25,12 +25,17 @@ guards! {
     JoinKnownHistory,
     JoinKeepsRestore,
     JoinLaterTerm,
+    JoinKeepsCommitted,
     JoinWithEarlierFiles,
     RememberTerm,
     RememberLog,
     TranslateOnlyCommitted,
     AppendOnlyToSameLog,
     NoRollbackAfterEarlierRelease,
+    NoDifferentEntry,
+    NoRequestInPeriod,
+    IgnoreRemovedMembers,
+    LabelChangesClusterId,
 }
 
 #[cfg(test)]

@@ -32,7 +32,7 @@ pub mod internal {
     pub use crate::files::{
         EtcdLog, Files, KeptLog, NodeLog, Position, Promise, Rollback, Successor,
     };
-    pub use crate::history::History;
+    pub use crate::history::{History, Mark, restored_cluster_id};
     pub use crate::remedy::{Relation, Remedy};
     pub use crate::view::{Offer, Peer, Report, Stage, Step, View};
 }

@@ -2,7 +2,7 @@
 //! search follows them.
 
 use crate::history::Comparison;
-use crate::view::{Peer, Report, Stage, View};
+use crate::view::{Peer, Report, Stage, View, is_majority};
 
 /// The relation of another member to a waiting member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -15,7 +15,7 @@ pub enum Relation {
     Unreachable,
     /// It runs Driftless, but its handshake has not arrived here.
     NotHeard,
-    /// Its log belongs to another history: one of the two is from before a restore.
+    /// Its log belongs to another history: one of the two is from before a restore, or is a copy.
     OtherHistory,
     /// The logs have no entry in common, so their history cannot be compared.
     UnknownHistory,
@@ -40,6 +40,8 @@ pub enum Remedy {
     Replace,
     /// Start this member with `--force-new-cluster`, if the silent members are lost for good.
     Force(u64),
+    /// The log of this member says that the waiting member was removed: stop the waiting member.
+    RemovedBy(u64),
 }
 
 impl View {
@@ -84,19 +86,32 @@ impl View {
             |(_, it): (u64, &Report)| it.log < it.promise.last || it.promise.needs_all_voters;
         let can_roll_back = |id| waiting().any(|(other, it)| other == id && it.can_roll_back);
         let best = waiting().max_by_key(|(id, it)| (it.promise.last, *id));
+        // So can a voter whose removal is not committed: it cannot lead, and votes for no shorter log.
+        let best_candidate =
+            waiting().filter(|(id, it)| it.may_lead(*id)).map(|(_, it)| it.log).max();
+        let outranks_candidates = |(id, it): (u64, &Report)| {
+            it.voters.iter().any(|voters| voters.contains(&id)) && Some(it.log) > best_candidate
+        };
         // A majority is migrated, and an election cannot end.
         let is_stuck = self.own.is_majority(takes_part)
             && !any(&[Relation::Etcd])
             && !self.is_busy()
-            && (any(&[UnknownHistory]) || waiting().any(has_promised_more));
-        if !self.has_whole_history {
+            && (any(&[UnknownHistory])
+                || waiting().any(has_promised_more)
+                || waiting().any(outranks_candidates));
+        // This member may have missed changes of members.
+        let runs_apart = |id| runs(id) && has(id, &[OtherHistory, UnknownHistory, OtherLog]);
+        let is_left_out = self.own.is_majority(runs_apart)
+            || self.peers.values().any(|peer| {
+                peer.voters().contains(&self.id) && is_majority(peer.voters(), runs_apart)
+            });
+        if let Some(id) = self.removed_by() {
+            Remedy::RemovedBy(id)
+        } else if !self.has_whole_history {
             Remedy::Migrate
         } else if any(&[Unreachable, NotHeard]) {
             Remedy::Connect
-        } else if self
-            .own
-            .is_majority(|id| runs(id) && has(id, &[OtherHistory, UnknownHistory, OtherLog]))
-        {
+        } else if is_left_out {
             Remedy::Replace
         } else if let Some(id) = outdated {
             Remedy::Restart(*id)

@@ -8,6 +8,7 @@ use crate::files::{Files, Position, Promise, Rollback, Successor};
 use crate::guard::Guard;
 use crate::history::{Comparison, History};
 use serde::{Deserialize, Serialize};
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The report of a waiting member to the others. The promise in it is durable.
@@ -23,6 +24,9 @@ pub struct Report {
     pub(crate) log: Position,
     /// See [`EtcdLog::voters`](crate::internal::EtcdLog::voters).
     pub(crate) voters: Vec<Vec<u64>>,
+    /// See [`EtcdLog::removed`](crate::internal::EtcdLog::removed).
+    #[serde(default)]
+    pub(crate) removed: Vec<u64>,
     pub(crate) history: History,
     /// The cluster whose state it has.
     pub(crate) offer: Option<Offer>,
@@ -69,6 +73,8 @@ pub enum Peer {
         offer: Option<Offer>,
         /// The voters, if the node knows them.
         voters: Vec<u64>,
+        /// The members that its cluster has removed.
+        removed: Vec<u64>,
     },
 }
 
@@ -133,6 +139,7 @@ impl View {
             vote: None,
             log: files.log.last,
             voters: files.log.voters.clone(),
+            removed: files.log.removed.clone(),
             history: sample,
             offer,
             rejoins: clusters_with(&|last| last == Some(promise.last)),
@@ -163,6 +170,19 @@ impl View {
         self.peers.get(&id)
     }
 
+    /// Whether the own log has removed another member. That member may have the log of an abandoned majority,
+    /// with the same cluster ID and a later term. etcd ignores it too.
+    pub fn ignores(&self, id: u64) -> bool {
+        !Guard::IgnoreRemovedMembers.check(id == self.id || !self.own.removed.contains(&id))
+    }
+
+    /// A member that knows this one to be removed. etcd stops when it hears that.
+    pub(crate) fn removed_by(&self) -> Option<u64> {
+        let others = self.peers.iter().map(|(id, peer)| (*id, peer.removed()));
+        let mut all = others.chain([(self.id, &self.own.removed[..])]);
+        all.find(|(_, removed)| removed.contains(&self.id)).map(|(id, _)| id)
+    }
+
     /// Whether etcd is locked out.
     pub fn is_fenced(&self) -> bool {
         self.is_fenced
@@ -191,6 +211,9 @@ impl View {
 
     /// Records what runs at the peer URL of another member.
     pub fn set_peer(&mut self, id: u64, peer: Peer) {
+        if self.ignores(id) {
+            return;
+        }
         if matches!(peer, Peer::Silent | Peer::Etcd) {
             self.reached.remove(&id);
         }
@@ -220,6 +243,10 @@ impl View {
 
     /// Takes the next step.
     pub fn advance(&mut self) -> Step {
+        // Any further mark may show a fork.
+        if !self.has_whole_history || self.removed_by().is_some() {
+            return Step::Wait;
+        }
         let (step, term) = match self.cluster_to_join() {
             Some(cluster) => (Step::Join(cluster.clone()), self.own.promise.term),
             None => self.step_of_election().unwrap_or((Step::Wait, 0)),
@@ -284,8 +311,7 @@ impl View {
             // A restore replaces a majority. So a cluster that has a majority without this member is the
             // current one, unless this member is the first to be restored: its log has had no leader then.
             Comparison::Unknown => {
-                self.has_whole_history
-                    && Guard::JoinKnownHistory.check(self.own.is_majority(belongs))
+                Guard::JoinKnownHistory.check(self.own.is_majority(belongs))
                     && Guard::JoinKeepsRestore.check(self.own.log.term > 1)
             }
         }
@@ -328,9 +354,11 @@ impl View {
         if let Some((id, candidate)) = electors.iter().find(deserves_vote) {
             return Some((Step::Vote(*id), candidate.promise.term));
         }
-        // Only the best log stands for election, so that votes rarely split.
+        // Only the best log stands for election, so that votes rarely split. Among equal logs, that of a member
+        // which knows a change of members to be committed needs fewer majorities.
         let candidates = electors.iter().filter(|(id, it)| it.may_lead(**id));
-        let (best, _) = candidates.max_by_key(|(id, it)| (it.log, **id))?;
+        let (best, _) =
+            candidates.max_by_key(|(id, it)| (it.log, Reverse(it.voters.len()), **id))?;
         let can_still_vote = |it: &Report| is_own_ballot(it) || it.promise.term < term;
         let is_open = is_own_ballot(own) && is_elected(&can_still_vote);
         let next_term = electors.values().map(|it| it.promise.term).max()?.checked_add(1)?;
@@ -376,6 +404,7 @@ impl Report {
     pub(crate) fn may_join(&self, offer: &Offer) -> bool {
         let id = offer.cluster.id;
         offer.last_term > 0
+            && Guard::JoinKeepsCommitted.check(!self.history.has_left(&offer.cluster))
             // Its peers would refuse a second data directory.
             && Guard::JoinWithEarlierFiles.check(!self.deleted.contains(&id))
             && (self.rejoins.contains(&id)
@@ -389,7 +418,7 @@ impl Report {
     }
 
     /// Only a voter can be elected in the new cluster, and send its state to the others.
-    fn may_lead(&self, id: u64) -> bool {
+    pub(crate) fn may_lead(&self, id: u64) -> bool {
         self.voters.last().is_some_and(|voters| voters.contains(&id))
     }
 
@@ -412,7 +441,15 @@ impl Peer {
         }
     }
 
-    fn voters(&self) -> &[u64] {
+    fn removed(&self) -> &[u64] {
+        match self {
+            Self::Silent | Self::Etcd => &[],
+            Self::Waiting(report) => &report.removed,
+            Self::Running { removed, .. } => removed,
+        }
+    }
+
+    pub(crate) fn voters(&self) -> &[u64] {
         match self {
             Self::Running { voters, .. } => voters,
             _ => &[],
@@ -420,6 +457,6 @@ impl Peer {
     }
 }
 
-fn is_majority(voters: &[u64], counts: impl Fn(u64) -> bool) -> bool {
+pub(crate) fn is_majority(voters: &[u64], counts: impl Fn(u64) -> bool) -> bool {
     2 * voters.iter().filter(|id| counts(**id)).count() > voters.len()
 }

@@ -26,7 +26,7 @@ use driftless_etcd_files::snapshot::CHECKSUM_BYTES;
 use driftless_etcd_files::wal::writer::{FIRST_FILE, Snapshot, Writer};
 use driftless_etcd_files::wal::{HardState, LogEntry, Metadata};
 use driftless_kv::History;
-use driftless_member::data_dir::{DataDirError, HandBack, ResumeError, Resumed};
+use driftless_member::data_dir::{DataDirError, HandBack, Refusal, ResumeError, Resumed};
 use driftless_member::stopped::{StoppedError, StoppedMember};
 use driftless_takeover::internal as takeover;
 use std::fs::File;
@@ -73,7 +73,8 @@ pub struct Written {
 
 const RETRY: &str = "Start the member with Driftless, wait until it is healthy, stop it, and repeat \
                      the command. If etcd already runs on a majority, replace this member instead: \
-                     `etcdctl member remove`, `etcdctl member add`, and an empty data directory";
+                     `etcdctl member remove`, `etcdctl member add`, and an empty data directory. If neither \
+                     program can have a majority, see \"Rollback\" in docs/operators/migration.md";
 
 /// Why a hand-back failed. Driftless still starts after each error except `Interrupted`.
 #[derive(Debug, thiserror::Error)]
@@ -126,7 +127,11 @@ pub fn hand_back(root: &Path, wal_directory: Option<&Path>) -> Result<HandedBack
 
 /// Converts a data directory for etcd like [`hand_back`], with all options.
 pub fn hand_back_with(root: &Path, options: &HandBackOptions) -> Result<HandedBack, HandBackError> {
-    let change = HandBack::new(root, options.wal_directory.as_deref())?;
+    let change =
+        HandBack::new(root, options.wal_directory.as_deref()).map_err(|error| match error {
+            Refusal::Io(error) => error,
+            refusal => io::Error::other(refusal),
+        })?;
     let directory = match change.resume()? {
         Resumed::Node(directory) => directory,
         resumed => {
@@ -155,7 +160,7 @@ pub fn hand_back_with(root: &Path, options: &HandBackOptions) -> Result<HandedBa
     let fits = |file_bytes| quota::check(&directory, options.quota_bytes, file_bytes);
     let written = write(&mut member, &change, version, fits)?;
     let last = takeover::Position { term: written.last.term.0, index: written.last.index.0 };
-    change.record(last, member.identity().cluster.founding.0)?;
+    change.record(written.committed.index.0, last, member.identity().cluster.founding.0)?;
     // A leader may serve reads by a lease that this member has granted. etcd would vote at once.
     let promise = Duration::from_micros(member.identity().lease_promise_us);
     std::thread::sleep(promise.saturating_sub(stopped_at.elapsed()));

@@ -4,11 +4,12 @@
 //! counterpart in etcd, and an entry without an effect becomes an empty one.
 
 use super::{HandBackError, unsettled};
-use crate::replay::{Header, request};
+use crate::replay::request;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use driftless_api as pb;
 use driftless_api::request_op::Request;
+use driftless_etcd_files::internal::TRANSLATED_END;
 use driftless_kv::auth::AuthCommand;
 use driftless_kv::lease::LeaseCommand;
 use driftless_kv::{Command, Event, EventKind, KeyValue, Reader};
@@ -139,9 +140,17 @@ fn auth_request(command: AuthCommand) -> Option<Vec<u8>> {
 
 /// An `InternalRaftRequest` of the user `root`, who has all permissions while authentication is enabled.
 fn encode(number: u32, message: &impl Message) -> Vec<u8> {
-    let header = Header { user: "root".to_owned(), auth_revision: u64::MAX };
     let mut data = Vec::new();
     prost::encoding::message::encode(number, message, &mut data);
-    prost::encoding::message::encode(request::HEADER, &header, &mut data);
+    data.extend_from_slice(TRANSLATED_END);
     data
+}
+
+#[cfg(test)]
+#[test]
+fn the_end_of_a_translated_request_is_a_header_of_root() {
+    let header = crate::replay::Header { user: "root".to_owned(), auth_revision: u64::MAX };
+    let mut data = Vec::new();
+    prost::encoding::message::encode(request::HEADER, &header, &mut data);
+    assert_eq!(data, TRANSLATED_END);
 }

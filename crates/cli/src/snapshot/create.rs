@@ -9,7 +9,7 @@ use crate::owner::KeepOwner;
 use clap::Args;
 use driftless_backup::RestoreTarget;
 use driftless_backup::{Backup, BackupError, LoadOptions, NewCluster};
-use driftless_member::data_dir::{DataDir, LogDirError, Outcome, Replacement, check_unused};
+use driftless_member::data_dir::{DataDir, Inventory, Outcome, Refusal, Replacement};
 use serde_json::{Value, json};
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
@@ -30,7 +30,8 @@ higher revision: use --bump-revision with more than the number of lost revisions
 --mark-compacted.
 
 With --replace, the command restores the data directory of an existing member, and keeps the old
-data for `driftless data undo`. If it is interrupted, repeat it.
+data for `driftless data undo`. The cluster ID then depends on the label. If the command is
+interrupted, repeat it.
 
 Examples:
   driftless snapshot restore backup.db --data-dir ./restored
@@ -234,11 +235,12 @@ impl RestoreOptions {
         // Before the backup is read, which may take long.
         let cluster = self.member.cluster(&self.name)?;
         if let Some(label) = &self.replace {
-            let cluster = driftless_backup::internal::with_label(cluster, label);
-            return self.replace(label, &cluster, &describe()?, load);
+            return self.replace(label, cluster, &describe()?, load);
         }
-        let refused = |error: LogDirError| Failure::new(error.to_string());
-        self.wal_dir.as_deref().map_or(Ok(()), check_unused).map_err(refused)?;
+        let refused = |error: Refusal| Failure::new(error.to_string());
+        let inventory =
+            Inventory::read(&self.member.directory(&self.name), self.wal_dir.as_deref());
+        inventory.map_err(Refusal::from).and_then(|it| it.check_no_log()).map_err(refused)?;
         let _owner = KeepOwner::of(&self.member.directory(&self.name), self.wal_dir.as_deref());
         let target = self.member.reserve(&self.name)?;
         let backup = load(self.bump_revision, target.directory())?;
@@ -250,11 +252,11 @@ impl RestoreOptions {
         }
     }
 
-    /// Restores in place of existing data. The first start of the member moves the log to `--wal-dir`.
+    /// Restores in place of existing data.
     fn replace(
         &self,
         label: &str,
-        cluster: &NewCluster,
+        cluster: NewCluster,
         backup: &str,
         load: impl FnOnce(u64, &Path) -> Result<Backup, BackupError>,
     ) -> Result<(), Failure> {
@@ -262,14 +264,17 @@ impl RestoreOptions {
         let failed = |error| data::failure(&directory, &error);
         let _owner = KeepOwner::of(&directory, self.wal_dir.as_deref());
         let mut replacement =
-            Replacement::open(&directory, self.wal_dir.as_deref(), label).map_err(failed)?;
+            Replacement::open_or_create(&directory, self.wal_dir.as_deref(), label)
+                .map_err(failed)?;
+        // The ID without the label, as release 0.1.4 has recorded it.
         let (id, bump) = (cluster.id(), self.bump_revision);
         let source = format!("{backup}, as {name} of cluster {id:x}, with --bump-revision {bump}");
         let (mut object, mut text) = (json!({ "data_dir": directory }), String::new());
         if let Some(new) = replacement.begin(&source).map_err(failed)? {
             let target = RestoreTarget::reserve(&new).map_err(BackupError::Create)?;
             let backup = load(bump, target.directory())?;
-            (object, _) = self.member.write(backup, name, cluster, target)?;
+            let cluster = driftless_backup::internal::with_label(cluster, label, backup.revision());
+            (object, _) = self.member.write(backup, name, &cluster, target)?;
             replacement.prepared().map_err(failed)?;
             let (revision, keys) = (&object["revision"], &object["keys"]);
             let checksum = object["checksum"].as_str().unwrap_or_default();

@@ -1,6 +1,7 @@
 //! The real disk: files in a directory that is locked by one process.
 
 use crate::system::{self, Directory, FileExt, Lock, private_file};
+use driftless_node::log::error::is_full;
 use driftless_node::log::{Disk, DiskFile, OpenError};
 use std::fs::{self, File};
 use std::io;
@@ -122,10 +123,14 @@ impl RealDisk {
 
     fn lock(path: &Path) -> Result<Self, OpenError> {
         create_directory(path)?;
-        let lock = Lock::of_file(&path.join(LOCK))?;
-        create_directory(&path.join(SNAPSHOTS))?;
-        let root = Directory::open(path)?;
-        let snapshots = Directory::open(&path.join(SNAPSHOTS))?;
+        let (lock, snapshots) = (path.join(LOCK), path.join(SNAPSHOTS));
+        let lock = Lock::of_file(&lock).map_err(|error| match error {
+            OpenError::Io(error) => naming(&lock)(error).into(),
+            error => error,
+        })?;
+        create_directory(&snapshots).map_err(naming(&snapshots))?;
+        let root = Directory::open(path).map_err(naming(path))?;
+        let snapshots = Directory::open(&snapshots).map_err(naming(&snapshots))?;
         let directory = LockedDirectory { path: path.to_owned(), root, snapshots, _lock: lock };
         Ok(Self { directory: Arc::new(directory), log: None })
     }
@@ -150,9 +155,20 @@ impl RealDisk {
     }
 }
 
+/// Adds the path to an error. Those that the log waits out keep the code of the system.
+fn naming(path: &Path) -> impl Fn(io::Error) -> io::Error {
+    move |error| {
+        if is_full(&error) {
+            error
+        } else {
+            io::Error::new(error.kind(), format!("{}: {error}", path.display()))
+        }
+    }
+}
+
 fn files_in(directory: &Path) -> io::Result<Vec<String>> {
     let mut names = Vec::new();
-    for entry in fs::read_dir(directory)? {
+    for entry in fs::read_dir(directory).map_err(naming(directory))? {
         let entry = entry?;
         if entry.file_type()?.is_file() {
             // The log's files all have valid text as names.
@@ -187,11 +203,13 @@ impl Disk for RealDisk {
     type File = RealFile;
 
     fn open(&self, name: &str) -> io::Result<RealFile> {
-        Ok(RealFile { file: private_file().open(self.at(name))? })
+        let path = self.at(name);
+        Ok(RealFile { file: private_file().open(&path).map_err(naming(&path))? })
     }
 
     fn create(&self, name: &str) -> io::Result<RealFile> {
-        Ok(RealFile { file: private_file().create_new(true).open(self.at(name))? })
+        let path = self.at(name);
+        Ok(RealFile { file: private_file().create_new(true).open(&path).map_err(naming(&path))? })
     }
 
     fn list(&self, directory: &str) -> io::Result<Vec<String>> {

@@ -72,6 +72,7 @@ pub struct Restoring {
     /// The log continues after this position.
     last: Position,
     agreed: Versions,
+    removed: Vec<NodeId>,
 }
 
 impl Restoring {
@@ -92,6 +93,7 @@ impl Restoring {
             is_complete: false,
             last: Position::ZERO,
             agreed: Versions::default(),
+            removed: Vec::new(),
         };
         restoring.remove_files().map_err(failed)?;
         Ok(restoring)
@@ -106,6 +108,11 @@ impl Restoring {
     /// at once. So the members need not agree on versions: those with an older program are refused.
     pub fn continue_after(&mut self, last: Position, machine: u32) {
         (self.last, self.agreed) = (last, Versions { protocol: Version::NEWEST, machine });
+    }
+
+    /// Keeps out the members that the other cluster has removed.
+    pub fn keep_removed(&mut self, removed: Vec<NodeId>) {
+        self.removed = removed;
     }
 
     /// The directory.
@@ -123,7 +130,9 @@ impl Restoring {
         machine: &mut M,
         checksum: u64,
     ) -> Result<(), RestoreMemberError> {
-        let state = restored_state_of(self.last, self.agreed, GROUP, membership, members, checksum);
+        let mut state =
+            restored_state_of(self.last, self.agreed, GROUP, membership, members, checksum);
+        driftless_node::internal::add_removed(&mut state, &self.removed);
         self.complete_with(cluster, node_id, state, machine.snapshot().as_mut())
     }
 

@@ -163,6 +163,13 @@ struct NoEntry {
     data: Option<Bytes>,
 }
 
+/// The first field of `walpb.Snapshot`.
+#[derive(Clone, PartialEq, Eq, Message)]
+struct SnapshotIndex {
+    #[prost(uint64, tag = "1")]
+    index: u64,
+}
+
 /// The content of a write-ahead log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Wal {
@@ -326,7 +333,13 @@ impl Reading {
                 self.wal.hard_state =
                     HardState::decode(data).map_err(|_| "the state is invalid")?;
             }
-            _ => {}
+            _ => {
+                if let (Some(digests), Ok(snapshot)) =
+                    (&mut self.digests, SnapshotIndex::decode(data))
+                {
+                    digests.add_snapshot(snapshot.index, self.wal.hard_state.commit);
+                }
+            }
         }
         Ok(())
     }

@@ -1,4 +1,4 @@
-//! The operations with which a takeover and a hand-back change a data directory. Tests run them on a
+//! The operations that change a data directory. Their errors name the file. Tests run them on a
 //! [simulated disk](super::simulated).
 
 use rustix::fs::{CWD, RenameFlags, renameat_with};
@@ -25,6 +25,29 @@ fn perform<T>(_: Effect<'_>, operation: impl FnOnce() -> io::Result<T>) -> io::R
     operation()
 }
 
+/// Adds the path to an error.
+pub(super) fn naming(path: &Path) -> impl Fn(io::Error) -> io::Error {
+    move |error| io::Error::new(error.kind(), format!("{}: {error}", path.display()))
+}
+
+pub(super) fn is_missing(error: &io::Error) -> bool {
+    matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory)
+}
+
+/// The sorted names in a folder, which may be missing.
+pub(super) fn names_in(folder: &Path) -> io::Result<Vec<String>> {
+    let entries = match fs::read_dir(folder) {
+        Err(error) if is_missing(&error) => return Ok(Vec::new()),
+        entries => entries.map_err(naming(folder))?,
+    };
+    let mut names = Vec::new();
+    for entry in entries {
+        names.extend(entry.map_err(naming(folder))?.file_name().into_string());
+    }
+    names.sort();
+    Ok(names)
+}
+
 pub(super) fn file_options() -> OpenOptions {
     let mut options = OpenOptions::new();
     options.write(true).mode(0o600);
@@ -33,7 +56,7 @@ pub(super) fn file_options() -> OpenOptions {
 
 /// Creates a file that does not exist.
 pub(super) fn create_file(path: &Path) -> io::Result<File> {
-    perform(Effect::Allocates, || file_options().create_new(true).open(path))
+    perform(Effect::Allocates, || file_options().create_new(true).open(path)).map_err(naming(path))
 }
 
 pub(super) fn copy(from: &mut impl io::Read, to: &mut File) -> io::Result<()> {
@@ -43,7 +66,9 @@ pub(super) fn copy(from: &mut impl io::Read, to: &mut File) -> io::Result<()> {
 /// Replaces the content of a file in one step, by way of the file `new`. Its folder is not synced.
 pub(super) fn replace(path: &Path, new: &Path, mut content: &[u8]) -> io::Result<()> {
     let create = || file_options().create(true).truncate(true).open(new);
-    copy(&mut content, &mut perform(Effect::Allocates, create)?)?;
+    let written =
+        perform(Effect::Allocates, create).and_then(|mut file| copy(&mut content, &mut file));
+    written.map_err(naming(new))?;
     sync(new)?;
     rename(new, path)
 }
@@ -53,13 +78,17 @@ pub(super) fn create_directory(path: &Path) -> io::Result<()> {
     let path = std::path::absolute(path)?;
     let missing = path.ancestors().take_while(|path| !path.is_dir()).count();
     if missing > 0 {
-        perform(Effect::Allocates, || DirBuilder::new().recursive(true).mode(0o700).create(&path))?;
+        perform(Effect::Allocates, || DirBuilder::new().recursive(true).mode(0o700).create(&path))
+            .map_err(naming(&path))?;
     }
     path.ancestors().skip(1).take(missing).try_for_each(sync)
 }
 
 pub(super) fn rename(from: &Path, to: &Path) -> io::Result<()> {
-    perform(Effect::Renames, || fs::rename(from, to))
+    perform(Effect::Renames, || fs::rename(from, to)).map_err(|error| {
+        let text = format!("cannot rename {} to {}: {error}", from.display(), to.display());
+        io::Error::new(error.kind(), text)
+    })
 }
 
 /// Exchanges a folder and a file, which may be missing. In between, etcd would start without its
@@ -70,26 +99,27 @@ pub(super) fn exchange(folder: &Path, file: &Path) -> io::Result<()> {
         Err(Errno::INVAL | Errno::NOSYS | Errno::NOTSUP | Errno::NOENT) if folder.exists() => {
             remove(file).and_then(|()| rename(folder, file))
         }
-        exchanged => Ok(exchanged?),
+        exchanged => exchanged.map_err(|error| naming(folder)(error.into())),
     }
 }
 
 /// Removes a file or a folder, if it exists.
 pub(super) fn remove(path: &Path) -> io::Result<()> {
-    match path.symlink_metadata() {
+    let removed = match path.symlink_metadata() {
         Ok(found) if found.is_dir() => perform(Effect::Renames, || fs::remove_dir_all(path)),
         Ok(_) => perform(Effect::Renames, || fs::remove_file(path)),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         Err(error) => Err(error),
-    }
+    };
+    removed.map_err(naming(path))
 }
 
 /// Makes the content of a file durable, or the names in a folder.
 pub(super) fn sync(path: &Path) -> io::Result<()> {
-    sync_open(&File::open(path)?, path)
+    sync_open(&File::open(path).map_err(naming(path))?, path)
 }
 
 /// Syncs an open file.
 pub(super) fn sync_open(file: &File, path: &Path) -> io::Result<()> {
-    perform(Effect::Syncs(path), || file.sync_all())
+    perform(Effect::Syncs(path), || file.sync_all()).map_err(naming(path))
 }

@@ -7,8 +7,9 @@
 //! member/etcd/                    the same folder, once the takeover has ended for this member
 //! ```
 
-use super::disk::{create_directory, exchange, remove, rename, sync};
-use super::{DataDir, DataDirError, ETCD_LOG, GUARD, GUARD_TEXT, MEMBER};
+use super::disk::{create_directory, exchange, names_in, naming, remove, rename, sync};
+use super::inventory::is_file_of_etcd_log;
+use super::{DataDir, DataDirError, ETCD_LOG, GUARD, GUARD_TEXT, Inventory, MEMBER, Stage};
 use driftless::OpenError;
 use driftless_takeover::internal::Position;
 use rustix::fs::{Access, FlockOperation, access, flock};
@@ -19,10 +20,9 @@ use std::path::{Path, PathBuf};
 
 const TAKEOVER: &str = "member/takeover";
 const FENCED_DATABASE: &str = "member/takeover/snap";
-const FENCED_LOG: &str = "member/takeover/wal";
+pub(super) const FENCED_LOG: &str = "member/takeover/wal";
 pub(super) const PROMISE: &str = "member/takeover/vote";
-pub(super) const NEW_PROMISE: &str = "member/takeover/vote.new";
-const KEPT: &str = "member/etcd";
+pub(super) const KEPT: &str = "member/etcd";
 
 /// A data directory whose state is in the files of etcd, or may still return to them.
 pub struct EtcdDir(pub(super) DataDir);
@@ -30,15 +30,12 @@ pub struct EtcdDir(pub(super) DataDir);
 impl EtcdDir {
     /// `None` if the directory has no data, or if its takeover has ended. Completes an interrupted fence.
     pub fn find(root: &Path) -> Result<Option<Self>, DataDirError> {
-        let this = Self(DataDir { root: root.to_owned(), has_released_layout: false });
-        match DataDir::open(root) {
-            Err(DataDirError::EtcdData) if !this.is_fenced() => return Ok(Some(this)),
-            Err(DataDirError::EtcdData) if this.0.at(GUARD).is_dir() => {
-                return Err(DataDirError::MixedData);
-            }
-            Err(DataDirError::EtcdData) => {}
-            Ok(_) if this.is_fenced() && !this.has_ended().map_err(DataDirError::Open)? => {}
-            other => return other.map(|_| None),
+        let this = Self(DataDir::new(root));
+        match DataDir::stage_for_start(root)? {
+            Stage::Etcd => return Ok(Some(this)),
+            Stage::Fencing => {}
+            Stage::Fenced if !this.has_ended().map_err(DataDirError::Open)? => {}
+            stage => return DataDir::open_at(root, stage).map(|_| None),
         }
         let keep_node = |()| if this.0.files().exists() { Ok(()) } else { this.0.keep_node() };
         let completed = this.fence().and_then(keep_node);
@@ -52,10 +49,9 @@ impl EtcdDir {
         Ok(self.has_node()? && node.is_none_or(|node| node.is_committed()))
     }
 
-    /// A directory in which etcd can start. Nothing is changed.
-    pub fn unchanged(root: &Path) -> io::Result<Self> {
-        fs::File::open(root.join(GUARD).join("db"))?;
-        Ok(Self(DataDir { root: root.to_owned(), has_released_layout: false }))
+    /// The directory, if etcd can start in it. Nothing is changed.
+    pub fn unchanged(inventory: &Inventory) -> Option<Self> {
+        (inventory.stage == Stage::Etcd).then(|| Self(DataDir::new(&inventory.root)))
     }
 
     /// Whether etcd cannot start here any more.
@@ -96,9 +92,14 @@ impl EtcdDir {
     /// The folder with etcd's log. `wal_dir` may spell out the default.
     pub fn log(&self, wal_dir: Option<&Path>) -> PathBuf {
         let absolute = |path: &Path| std::path::absolute(path).ok();
-        match wal_dir.filter(|it| absolute(it) != absolute(&self.0.at(ETCD_LOG))) {
-            Some(other) => other.to_owned(),
-            None => self.0.at(if self.is_fenced() { FENCED_LOG } else { ETCD_LOG }),
+        let below_default = |path: &Path| {
+            Some(absolute(path)?.strip_prefix(absolute(&self.0.at(ETCD_LOG))?).ok()?.to_owned())
+        };
+        let default = self.0.at(if self.is_fenced() { FENCED_LOG } else { ETCD_LOG });
+        match wal_dir.map(|path| (path, below_default(path))) {
+            Some((other, None)) => other.to_owned(),
+            Some((_, Some(below))) => default.components().chain(below.components()).collect(),
+            None => default,
         }
     }
 
@@ -157,7 +158,8 @@ impl EtcdDir {
 
     /// Keeps both programs out. Fails while one of them uses etcd's files.
     pub fn lock(&self) -> io::Result<fs::File> {
-        let database = fs::File::open(self.database().join("db"))?;
+        let path = self.database().join("db");
+        let database = fs::File::open(&path).map_err(naming(&path))?;
         flock(&database, FlockOperation::NonBlockingLockExclusive)
             .map_err(|_| io::Error::other("the member is running: stop it first"))?;
         Ok(database)
@@ -202,6 +204,12 @@ impl DataDir {
         self.at(TAKEOVER).exists()
     }
 
+    /// Whether etcd's log was in the data directory before the last takeover.
+    pub(super) fn has_kept_log_of_etcd(&self) -> bool {
+        let log = self.at(KEPT).join("wal");
+        !log.is_symlink() && names_in(&log).is_ok_and(|names| !names.is_empty())
+    }
+
     /// To be called when the member has the state. Ends a takeover, so that the member never returns to
     /// etcd's files. Returns the folders in which they still exist.
     pub fn keep_files_of_etcd(&self, wal_dir: Option<&Path>) -> io::Result<Vec<PathBuf>> {
@@ -218,6 +226,7 @@ impl DataDir {
         // A later restore or hand-back must not find the old log in its place.
         if let (Some(directory), Some(kept_log)) = (wal_dir, &kept_log)
             && kept.exists()
+            && !self.has_kept_log_of_etcd()
             && directory.exists()
         {
             let files = log_files(directory)?;
@@ -234,11 +243,8 @@ impl DataDir {
 }
 
 /// The names of the files of etcd's log.
-fn log_files(directory: &Path) -> io::Result<Vec<PathBuf>> {
-    let names = fs::read_dir(directory)?.map(|file| Ok(PathBuf::from(file?.file_name())));
-    let mut names: Vec<_> = names.collect::<io::Result<_>>()?;
-    names.retain(|name| name.extension().is_some_and(|extension| extension == "wal"));
-    Ok(names)
+fn log_files(directory: &Path) -> io::Result<Vec<String>> {
+    Ok(names_in(directory)?.into_iter().filter(|name| is_file_of_etcd_log(name)).collect())
 }
 
 #[cfg(test)]

@@ -96,7 +96,8 @@ impl Machine {
     /// The steps of `driftless hand-back`, in its order.
     fn hand_back(&mut self) -> io::Result<()> {
         self.told = Told::Nothing;
-        let change = HandBack::new(&self.root, self.wal_dir.as_deref())?;
+        let change =
+            HandBack::new(&self.root, self.wal_dir.as_deref()).map_err(io::Error::other)?;
         match change.resume().map_err(|error| io::Error::other(format!("{error:?}")))? {
             Resumed::Done => {}
             Resumed::Takeover(directory, _lock) => {
@@ -109,7 +110,7 @@ impl Machine {
                 for name in LOG_FILES {
                     disk::copy(&mut &b"new"[..], &mut change.create_wal_file(name)?)?;
                 }
-                change.record(Position::default(), 1)?;
+                change.record(0, Position::default(), 1)?;
                 change.commit()?;
                 change.finish()?;
             }
@@ -224,7 +225,7 @@ fn a_node_has_its_segments_or_no_files_while_they_are_moved_aside_and_back() {
         [files.join("identity"), "wal/driftless/segment-1".into()].map(|it| (it, Some(vec![]))),
     );
     start.insert(files.join("log-folder"), Some(segments.to_str().unwrap().into()));
-    let directory = DataDir { root: machine.root.clone(), has_released_layout: false };
+    let directory = DataDir::new(&machine.root);
     let mut images = BTreeSet::new();
     for after in 0.. {
         machine.boot(&start, Told::Nothing);

@@ -8,9 +8,10 @@
 //! | `member/driftless`, and `driftless` in `--wal-dir`, are renamed to `driftless.old` | neither |
 //! | the file `member/snap` is exchanged with etcd's folder | etcd |
 
-use super::disk::{self, create_directory, create_file, exchange, remove, rename, sync};
-use super::{DataDir, DataDirError, ETCD_LOG, EtcdDir, FILES, GUARD, GUARD_TEXT, MEMBER};
-use driftless::RealDisk;
+use super::disk::{self, create_directory, create_file, exchange, naming, remove, rename, sync};
+use super::{
+    DataDir, DataDirError, ETCD_LOG, EtcdDir, GUARD, GUARD_TEXT, Inventory, MEMBER, Refusal,
+};
 use driftless_takeover::internal::Position;
 use rustix::fs::{FlockOperation, Mode, OFlags, flock, open};
 use std::fs::{self, File};
@@ -67,28 +68,27 @@ impl From<io::Error> for ResumeError {
 pub struct HandBack {
     directory: DataDir,
     wal_directory: PathBuf,
+    /// The `--wal-dir` in which an interrupted takeover may have left etcd's old log.
+    old_wal_directory: Option<PathBuf>,
     /// Keeps out a second hand-back.
     _lock: File,
 }
 
 impl HandBack {
     /// Locks the directory. `wal_directory` is etcd's `--wal-dir`; by default, that of Driftless.
-    pub fn new(root: &Path, wal_directory: Option<&Path>) -> io::Result<Self> {
-        let directory = DataDir { root: root.to_owned(), has_released_layout: false };
-        let lock = File::open(root)?;
+    pub fn new(root: &Path, wal_directory: Option<&Path>) -> Result<Self, Refusal> {
+        let (directory, lock) = (DataDir::new(&std::path::absolute(root)?), File::open(root)?);
         flock(&lock, FlockOperation::NonBlockingLockExclusive)
             .map_err(|_| io::Error::other("another process has locked the directory"))?;
-        let mut this = Self { wal_directory: directory.at(ETCD_LOG), directory, _lock: lock };
-        let files = Some(this.directory.at(FILES)).filter(|files| files.exists());
-        let files = files.or_else(|| this.kept().into_iter().next());
-        let stored = EtcdDir(this.directory.clone()).stored_wal_dir();
-        let segments = files.map(|files| RealDisk::log_folder(&files)).transpose()?.flatten();
-        if let Some(path) =
-            wal_directory.or(stored.as_deref()).or(segments.as_deref().and_then(Path::parent))
-        {
-            path.clone_into(&mut this.wal_directory);
+        let inventory = Inventory::read(root, wal_directory)?;
+        let wal_directory = inventory.check_hand_back()?;
+        let placed = inventory.log_to_place();
+        if placed.is_some() {
+            directory.place_log(placed)?;
         }
-        Ok(this)
+        let named = placed.or(inventory.named.as_ref().map(|it| it.path.as_path()));
+        let old = named.or(inventory.etcd_log.wal_dir.as_deref()).map(Path::to_owned);
+        Ok(Self { directory, wal_directory, old_wal_directory: old, _lock: lock })
     }
 
     /// etcd's database as the last takeover has kept it. It may have been deleted.
@@ -122,13 +122,16 @@ impl HandBack {
         Ok(Resumed::Done)
     }
 
-    /// Records what a later takeover needs: that the node's log ends with `last`, and that etcd's
-    /// continues the history of the cluster with this bootstrap ID.
-    pub fn record(&self, last: Position, bootstrap_id: u64) -> io::Result<()> {
+    /// Records what a later takeover needs: that the node's log is committed up to `commit_index` and ends with
+    /// `last`, and that etcd's continues the history of the cluster with this bootstrap ID.
+    pub fn record(&self, commit_index: u64, last: Position, bootstrap_id: u64) -> io::Result<()> {
         let mut record = self.directory.record()?;
         let mut history = record.cluster.as_ref().map(|it| it.history.clone()).unwrap_or_default();
         // A member that was added after the takeover has no record of it.
         let cluster = record.cluster.as_ref().map_or(bootstrap_id, |cluster| cluster.id);
+        if let Some(cluster) = &record.cluster {
+            history.add_period(cluster, commit_index);
+        }
         history.add_cluster(cluster);
         history.add_cluster(bootstrap_id);
         record.handed_back = Some((last, history));
@@ -139,11 +142,11 @@ impl HandBack {
     /// Creates the empty folders for etcd's files.
     pub fn begin(&self) -> io::Result<()> {
         // A member may have been stopped before it has ended its takeover.
-        if self.directory.is_taking_over() {
-            let is_default = self.wal_directory == self.directory.at(ETCD_LOG);
-            self.directory
-                .keep_files_of_etcd(Some(&*self.wal_directory).filter(|_| !is_default))?;
-        }
+        let is_default = self.wal_directory == self.directory.at(ETCD_LOG);
+        let option =
+            Some(&self.wal_directory).filter(|_| !is_default && self.directory.is_taking_over());
+        self.directory
+            .keep_files_of_etcd(self.old_wal_directory.as_ref().or(option).map(PathBuf::as_path))?;
         for name in [INCOMPLETE, COMPLETE] {
             remove(&self.directory.at(name))?;
         }
@@ -172,7 +175,7 @@ impl HandBack {
         // A mistake in `--wal-dir` shows while Driftless can still start.
         if self.wal_directory != self.directory.at(ETCD_LOG) {
             self.create_wal_directory()?;
-            tempfile::tempfile_in(&self.wal_directory)?;
+            tempfile::tempfile_in(&self.wal_directory).map_err(naming(&self.wal_directory))?;
         }
         self.directory.write(GUARD, GUARD_TEXT)?;
         self.persist(&self.directory.at(INCOMPLETE))?;
@@ -247,7 +250,8 @@ impl HandBack {
     fn persist(&self, path: &Path) -> io::Result<()> {
         let owner = self.directory.at(MEMBER).metadata()?;
         let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::CLOEXEC;
-        let file = File::from(open(path, flags, Mode::empty())?);
+        let file =
+            File::from(open(path, flags, Mode::empty()).map_err(|it| naming(path)(it.into()))?);
         let _ = fchown(&file, Some(owner.uid()), Some(owner.gid()));
         disk::sync_open(&file, path)
     }

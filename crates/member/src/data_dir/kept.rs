@@ -6,7 +6,7 @@
 use super::disk::{rename, sync};
 use super::{DataDir, FILES, MEMBER};
 use driftless::RealDisk;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 const KEPT: &str = "member/driftless.old";
@@ -14,7 +14,12 @@ const KEPT: &str = "member/driftless.old";
 impl DataDir {
     /// The number that [`DataDir::keep_node`] uses next.
     pub(super) fn next_kept_number(&self) -> u64 {
-        self.kept_numbers().last().map_or(0, |last| last + 1)
+        let mut number = self.kept_numbers().last().map_or(0, |last| last + 1);
+        // Data from before a restore or a wipe may have left folders in `--wal-dir`.
+        while self.segments_as(&self.at(FILES), number).is_some_and(|(_, kept)| kept.exists()) {
+            number += 1;
+        }
+        number
     }
 
     /// Moves the files of the node aside, or completes that.
@@ -65,9 +70,12 @@ impl DataDir {
 
     /// The folder in `--wal-dir` from which a node reads these segments, and the one that keeps them.
     fn segments_of(&self, number: u64) -> Option<(PathBuf, PathBuf)> {
-        let folder = self.kept_folder(number);
-        let segments = RealDisk::log_folder(&folder).ok()??;
-        let kept = segments.with_file_name(folder.file_name()?);
+        self.segments_as(&self.kept_folder(number), number)
+    }
+
+    fn segments_as(&self, files: &Path, number: u64) -> Option<(PathBuf, PathBuf)> {
+        let segments = RealDisk::log_folder(files).ok()??;
+        let kept = segments.with_file_name(self.kept_folder(number).file_name()?);
         Some((segments, kept))
     }
 

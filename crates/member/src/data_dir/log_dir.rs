@@ -1,165 +1,182 @@
 //! `--wal-dir`: the segments of the log in a folder outside the data directory.
 //!
-//! The data directory records the folder, so that every tool finds the log, and so that a member
-//! notices a wrong option or a missing volume. The identity and the file `reached` stay in the data
-//! directory. With them, the log refuses segments of another member and outdated ones.
+//! The two folders name each other, so that every tool finds the log, and notices a wrong option, a missing
+//! volume or a copy:
+//!
+//! ```text
+//! member/driftless/log-folder    the path of the folder with the segments
+//! member/driftless/log-id        a random ID of the log
+//! WAL_DIR/driftless/owner        the same ID, and the data directory that has last used the log
+//! ```
+//!
+//! The last two are missing until a member of release 0.1.4 has started again. The identity and the file
+//! `reached` stay in the data directory. With them, the log refuses segments of another member and outdated ones.
 
-use super::disk::{create_directory, file_options, replace, sync};
-use super::{DataDir, IDENTITY, LOCK, MEMBER};
-use crate::read_only::problem_of_log_in;
+use super::decisions::LogStep;
+use super::disk::{
+    self, create_directory, file_options, is_missing, names_in, naming, remove, rename, replace,
+    sync,
+};
+use super::{DataDir, Inventory, LOCK, Refusal, checked};
 use driftless::RealDisk;
 use rustix::fs::{FlockOperation, flock};
-use std::fs::{self, File};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use std::fs::File;
 use std::io;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
 /// The folder in `--wal-dir`, which may also contain files of etcd.
 pub(super) const FOLDER: &str = "driftless";
+/// The same folder, while the segments are copied there.
+pub(super) const STAGED: &str = "driftless.new";
+pub(super) const DATA_SIDE: &str = "log-id";
+pub(super) const LOG_SIDE: &str = "owner";
 
-/// Why the log cannot be in the directory that `--wal-dir` names.
-#[derive(Debug, thiserror::Error)]
-pub enum LogDirError {
-    /// The option is missing.
-    #[error("the log of this member is in {0}: start it with --wal-dir {0}")]
-    OptionDropped(PathBuf),
-    /// The folder has no log.
-    #[error(
-        "--wal-dir: {wanted} does not contain the log of this member, which was last in \
-         {recorded}: mount its volume, correct the option, or move that folder. If the log is \
-         lost, wipe the member with `driftless data set-aside` (docs/operators/recovery.md)"
-    )]
-    Missing {
-        /// The folder according to the option.
-        wanted: PathBuf,
-        /// The folder according to the data directory.
-        recorded: PathBuf,
-    },
-    /// The folder has a log that the data directory does not know.
-    #[error(
-        "--wal-dir: {0} contains a log that does not belong to the data directory: check \
-         --data-dir and its volume. If the member was wiped or restored, delete {0} too"
-    )]
-    Occupied(PathBuf),
-    /// The option has changed, and the log in the new folder cannot be opened.
-    #[error(
-        "--wal-dir: the log in {wanted} is outdated, incomplete or of another member ({problem}); \
-         the log of this member was last in {recorded}"
-    )]
-    Unusable {
-        /// The folder according to the option.
-        wanted: PathBuf,
-        /// The folder according to the data directory.
-        recorded: PathBuf,
-        /// The problem with the log.
-        problem: String,
-    },
-    /// A file operation failed.
-    #[error("--wal-dir: cannot keep the log in {0}: {1}")]
-    Io(PathBuf, io::Error),
+/// The file [`DATA_SIDE`].
+#[derive(Default, PartialEq, Serialize, Deserialize)]
+pub(super) struct DataSide {
+    pub(super) log_id: Option<u64>,
+    /// A `--wal-dir` relative to the folder `member`. Only etcd uses it, after a hand-back.
+    pub(super) wal_dir_inside: Option<PathBuf>,
 }
 
-/// Refuses a `--wal-dir` that contains a log.
-pub fn check_unused(wal_dir: &Path) -> Result<(), LogDirError> {
-    let folder = wal_dir.join(FOLDER);
-    match segments_in(&folder) {
-        Ok(names) if names.is_empty() => Ok(()),
-        Ok(_) => Err(LogDirError::Occupied(folder)),
-        Err(error) => Err(LogDirError::Io(folder, error)),
+/// The file [`LOG_SIDE`].
+#[derive(PartialEq, Serialize, Deserialize)]
+pub(super) struct LogSide {
+    pub(super) log_id: u64,
+    pub(super) data_dir: String,
+}
+
+impl DataSide {
+    pub(super) fn read(files: &Path) -> Option<Self> {
+        read_or_warn(&files.join(DATA_SIDE))
     }
+}
+
+impl LogSide {
+    pub(super) fn read(folder: &Path) -> Option<Self> {
+        read_or_warn(&folder.join(LOG_SIDE))
+    }
+}
+
+/// Without such a record, the path and the log's own checks decide, as in release 0.1.4.
+fn read_or_warn<T: DeserializeOwned>(path: &Path) -> Option<T> {
+    checked::read(path).inspect_err(|error| log::warn!("{error}")).ok()?
+}
+
+/// The `--wal-dir` that the records in this folder name.
+pub(super) fn named_in(files: &Path) -> io::Result<Option<PathBuf>> {
+    match RealDisk::log_folder(files) {
+        Ok(folder) => Ok(folder.map(|it| it.parent().unwrap_or(&it).to_owned())),
+        Err(error) if is_missing(&error) => Ok(None),
+        Err(error) => Err(naming(&files.join(RealDisk::LOG_FOLDER))(error)),
+    }
+}
+
+pub(super) fn segments_in(folder: &Path) -> io::Result<Vec<String>> {
+    Ok(names_in(folder)?.into_iter().filter(|name| RealDisk::is_segment(name)).collect())
 }
 
 impl DataDir {
     /// Makes the log use `wal_dir`, and moves it there if it is in the data directory. To be called
     /// before the log is opened or created. It can be repeated after a crash.
-    pub fn place_log(&self, wal_dir: Option<&Path>) -> Result<(), LogDirError> {
-        let files = self.files();
-        let failed = |error| LogDirError::Io(wal_dir.unwrap_or(&files).to_owned(), error);
-        let member = std::path::absolute(self.at(MEMBER)).map_err(failed)?;
-        let wal_dir = wal_dir.map(std::path::absolute).transpose().map_err(failed)?;
-        // Scripts often spell out etcd's default, `member/wal`, which marks a directory of etcd.
-        let wal_dir = wal_dir.filter(|it| !it.starts_with(&member));
-        let recorded = RealDisk::log_folder(&files).map_err(failed)?;
-        let Some(wal_dir) = wal_dir else {
-            let parent = recorded.as_deref().and_then(Path::parent);
-            return parent.map_or(Ok(()), |it| Err(LogDirError::OptionDropped(it.to_owned())));
-        };
-        if self.has_released_layout {
+    pub fn place_log(&self, wal_dir: Option<&Path>) -> Result<(), Refusal> {
+        if wal_dir.is_some() && self.has_released_layout {
             log::warn!(
                 "--wal-dir: the log stays in the data directory while this member can be rolled back to \
                  an earlier release (docs/operators/upgrades.md)"
             );
             return Ok(());
         }
-        let _lock = lock(&files).map_err(failed)?;
-        let wanted = wal_dir.join(FOLDER);
-        let has_log = || segments_in(&wanted).map(|names| !names.is_empty()).map_err(failed);
-        let staged = wanted.with_extension("new");
-        match recorded {
-            None => {
-                check_unused(&wal_dir)?;
-                copy_segments(&files, &staged).map_err(failed)?;
-                record(&files, &wanted).map_err(failed)?;
-                log::info!("the log of this member is now in {}", wanted.display());
+        let _lock = wal_dir.map(|_| lock(&self.files())).transpose()?;
+        self.place_locked_log(&Inventory::read(&self.root, wal_dir)?)
+    }
+
+    pub(super) fn place_locked_log(&self, inventory: &Inventory) -> Result<(), Refusal> {
+        let (files, step) = (self.files(), inventory.log_step()?);
+        let wal_dir = match step {
+            LogStep::Stay => {
+                let wal_dir_inside =
+                    inventory.given_inside.clone().filter(|it| it != Path::new("wal"));
+                warn_unless_written(update_data_side(
+                    &files,
+                    &DataSide { log_id: None, wal_dir_inside },
+                ));
+                return Ok(());
             }
-            Some(recorded) if recorded == wanted => {}
-            // The operator moves the log: this may be a copy of a data directory, whose original
-            // still needs the recorded folder.
-            Some(recorded) => {
-                if !has_log()? {
-                    return Err(LogDirError::Missing { wanted, recorded });
-                }
-                if let Some(problem) = problem_of_log_in(&files, &wanted) {
-                    return Err(LogDirError::Unusable { wanted, recorded, problem });
-                }
-                record(&files, &wanted).map_err(failed)?;
-            }
+            LogStep::Copy(it) | LogStep::Rename(it) | LogStep::Record(it) => it,
+        };
+        let (folder, staged) = (wal_dir.join(FOLDER), wal_dir.join(STAGED));
+        if matches!(step, LogStep::Copy(_)) {
+            copy_segments(&files, &staged)?;
+            tie(&files, &staged, &inventory.root)?;
         }
-        if !has_log()? && staged.is_dir() {
-            fs::rename(&staged, &wanted).map_err(failed)?;
+        if RealDisk::log_folder(&files)?.as_ref() != Some(&folder) {
+            let path = files.join(RealDisk::LOG_FOLDER);
+            replace(&path, &path.with_extension("new"), folder.as_os_str().as_bytes())?;
+            log::info!("the log of this member is now in {}", folder.display());
         }
-        if !wanted.is_dir() || files.join(IDENTITY).exists() && !has_log()? {
-            return Err(LogDirError::Missing { recorded: wanted.clone(), wanted });
+        sync(&files)?;
+        if matches!(step, LogStep::Record(_)) {
+            warn_unless_written(tie(&files, &folder, &inventory.root));
+        } else {
+            remove(&folder.join(LOG_SIDE))?;
+            rename(&staged, &folder)?;
         }
         // The originals are removed only when the record and the copies are durable.
-        sync(&wal_dir).and_then(|()| sync(&files)).map_err(failed)?;
-        let originals = segments_in(&files).map_err(failed)?;
-        originals.iter().try_for_each(|name| fs::remove_file(files.join(name))).map_err(failed)
+        sync(wal_dir)?;
+        segments_in(&files)?.iter().try_for_each(|name| remove(&files.join(name)))?;
+        Ok(sync(&files)?)
     }
+}
+
+/// A member also starts on a full disk.
+fn warn_unless_written(result: io::Result<()>) {
+    if let Err(error) = result {
+        log::warn!("cannot record the place of the log: {error}");
+    }
+}
+
+/// Gives both folders the same ID, and names the data directory in the folder of the log.
+fn tie(files: &Path, folder: &Path, root: &Path) -> io::Result<()> {
+    let owner = LogSide::read(folder);
+    let known =
+        DataSide::read(files).and_then(|it| it.log_id).or(owner.as_ref().map(|it| it.log_id));
+    let log_id = known.map_or_else(getrandom::u64, Ok)?;
+    update_data_side(files, &DataSide { log_id: Some(log_id), wal_dir_inside: None })?;
+    let wanted = LogSide { log_id, data_dir: root.to_string_lossy().into_owned() };
+    if owner.as_ref() != Some(&wanted) {
+        checked::write(&folder.join(LOG_SIDE), &wanted)?;
+    }
+    sync(folder)
+}
+
+fn update_data_side(files: &Path, wanted: &DataSide) -> io::Result<()> {
+    if DataSide::read(files).unwrap_or_default() != *wanted {
+        checked::write(&files.join(DATA_SIDE), wanted)?;
+    }
+    if *wanted == DataSide::default() { Ok(()) } else { sync(files) }
 }
 
 fn lock(files: &Path) -> io::Result<File> {
     create_directory(files)?;
-    let lock = file_options().create(true).truncate(false).open(files.join(LOCK))?;
+    let path = files.join(LOCK);
+    let lock = file_options().create(true).truncate(false).open(&path).map_err(naming(&path))?;
     flock(&lock, FlockOperation::NonBlockingLockExclusive)
         .map_err(|_| io::Error::other("the data directory is in use by another process"))?;
     Ok(lock)
 }
 
-fn segments_in(folder: &Path) -> io::Result<Vec<String>> {
-    let entries = match fs::read_dir(folder) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
-        entries => entries?,
-    };
-    let mut names = Vec::new();
-    for entry in entries {
-        names.extend(entry?.file_name().into_string().ok().filter(|it| RealDisk::is_segment(it)));
-    }
-    Ok(names)
-}
-
 fn copy_segments(from: &Path, to: &Path) -> io::Result<()> {
+    remove(to)?;
     create_directory(to)?;
-    segments_in(to)?.iter().try_for_each(|name| fs::remove_file(to.join(name)))?;
     for name in segments_in(from)? {
-        fs::copy(from.join(&name), to.join(&name))?;
-        sync(&to.join(&name))?;
+        let (from, to) = (from.join(&name), to.join(&name));
+        let mut original = File::open(&from).map_err(naming(&from))?;
+        disk::copy(&mut original, &mut disk::create_file(&to)?).map_err(naming(&to))?;
+        sync(&to)?;
     }
-    sync(to)
-}
-
-fn record(files: &Path, folder: &Path) -> io::Result<()> {
-    let path = files.join(RealDisk::LOG_FOLDER);
-    replace(&path, &path.with_extension("new"), folder.as_os_str().as_bytes())?;
-    sync(files)
+    Ok(())
 }

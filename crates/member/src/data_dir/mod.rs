@@ -13,6 +13,9 @@
 //! member can go back to such a release. Meanwhile, `member/driftless` is a file that says so, and
 //! the file `upgraded` says that there must be a folder `member`. Both count the starts and stops, so
 //! that an older copy of that folder, which contains no data, is not taken for a restore.
+//!
+//! `inventory.rs` reads these folders, `decisions.rs` says what each command may do with them, and the other
+//! files carry that out.
 
 use disk::{create_directory, file_options, sync};
 use driftless::{OpenError, RealDisk, RestoreMemberError, Restoring};
@@ -20,15 +23,23 @@ use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
+mod checked;
+mod decisions;
 mod disk;
 mod etcd;
 #[cfg(test)]
 mod fault_tests;
 mod hand_back;
+mod inventory;
 mod kept;
 mod log_dir;
+#[cfg(test)]
+mod operator_tests;
 mod owner;
+#[cfg(test)]
+mod programs;
 mod record;
+mod refusal;
 mod replacement;
 #[cfg(test)]
 mod replacement_tests;
@@ -41,10 +52,11 @@ mod tests;
 
 pub use etcd::EtcdDir;
 pub use hand_back::{HandBack, ResumeError, Resumed};
-pub use log_dir::{LogDirError, check_unused};
+pub use inventory::{Inventory, Stage};
 pub use owner::Owner;
 pub use record::Record;
-pub use replacement::{Outcome, Replacement, ReplacementError};
+pub use refusal::Refusal;
+pub use replacement::{Outcome, Replacement};
 pub use room::{Reserved, Room};
 pub use takeover::{ClusterEntry, successor_id};
 
@@ -88,56 +100,59 @@ pub struct DataDir {
 }
 
 impl DataDir {
+    fn new(root: &Path) -> Self {
+        Self { root: root.to_owned(), has_released_layout: false }
+    }
+
     /// Examines the directory, and completes an interrupted move of its files.
     pub fn open(root: &Path) -> Result<Self, DataDirError> {
-        let mut this = Self { root: root.to_owned(), has_released_layout: false };
-        if this.is_handing_back() {
-            return Err(DataDirError::HandingBack);
-        }
-        if let Some(label) = replacement::unfinished_in(root) {
-            log::error!(
-                "the replacement {label} of the data was interrupted: repeat its command, or run \
-                 `driftless data undo {label}`"
-            );
+        Self::open_at(root, Self::stage_for_start(root)?)
+    }
+
+    fn stage_for_start(root: &Path) -> Result<Stage, DataDirError> {
+        let inventory =
+            Inventory::read(root, None).map_err(|error| DataDirError::Open(error.into()))?;
+        if let Some(label) = inventory.unfinished() {
+            log::error!("{}", Refusal::Unfinished(label.to_owned()));
             return Err(DataDirError::Open(OpenError::RestoreInterrupted));
         }
-        let (is_upgraded, files) = (this.at(UPGRADED).exists(), this.at(FILES));
-        if is_upgraded && this.is_moving() {
-            this.move_files().map_err(DataDirError::Open)?;
-            return Self::open(root);
-        }
-        this.has_released_layout = this.has_released_files();
-        let has_etcd = this.at(GUARD).is_dir() || this.has_log_of_etcd();
-        let is_ambiguous = if this.has_released_layout {
-            has_etcd
-                || files.is_dir()
-                || is_upgraded && (!files.exists() || this.count(FILES) < this.count(UPGRADED))
-        } else {
-            has_etcd && files.exists() || files.is_file()
-        };
-        match () {
-            () if is_ambiguous => Err(this.ambiguity()),
-            () if has_etcd => Err(DataDirError::EtcdData),
-            () => Ok(this),
+        Ok(inventory.stage)
+    }
+
+    fn open_at(root: &Path, stage: Stage) -> Result<Self, DataDirError> {
+        let this = Self::new(root);
+        match stage {
+            Stage::Missing | Stage::Empty | Stage::Fenced | Stage::Node => Ok(this),
+            Stage::ReleasedLayout => Ok(Self { has_released_layout: true, ..this }),
+            Stage::MovingFiles => {
+                this.move_files().map_err(DataDirError::Open)?;
+                Self::open(root)
+            }
+            Stage::Etcd | Stage::Fencing => Err(DataDirError::EtcdData),
+            Stage::HandingBack => Err(DataDirError::HandingBack),
+            Stage::Mixed => Err(DataDirError::MixedData),
+            Stage::MemberFolderChanged => Err(DataDirError::MemberFolderChanged),
+            Stage::FilesMissing => Err(DataDirError::FilesMissing),
         }
     }
 
     fn has_log_of_etcd(&self) -> bool {
-        let is_empty = fs::read_dir(self.at(ETCD_LOG)).is_ok_and(|mut it| it.next().is_none());
-        self.at(ETCD_LOG).exists() && !(is_empty && self.at(GUARD).is_file())
+        // The folder may be the `--wal-dir` of another data directory.
+        let is_ours = |name: &String| {
+            name.starts_with(log_dir::FOLDER) || name.starts_with(replacement::PREFIX)
+        };
+        match disk::names_in(&self.at(ETCD_LOG)) {
+            Ok(names) if names.is_empty() => {
+                self.at(ETCD_LOG).exists() && !self.at(GUARD).is_file()
+            }
+            Ok(names) => !names.iter().all(is_ours),
+            Err(_) => true,
+        }
     }
 
     /// Creates the empty folder `member/wal`. Releases up to 0.1.2 refuse the directory afterwards.
     pub fn mark_as_used(&self) -> io::Result<()> {
         create_directory(&self.at(ETCD_LOG))
-    }
-
-    fn ambiguity(self) -> DataDirError {
-        match () {
-            () if self.has_released_layout => DataDirError::MemberFolderChanged,
-            () if self.at(FILES).is_file() => DataDirError::FilesMissing,
-            () => DataDirError::MixedData,
-        }
     }
 
     /// The directory of the log and the snapshots.
@@ -221,20 +236,6 @@ impl DataDir {
         Ok(fs::remove_file(self.at(LOCK))?)
     }
 
-    fn is_moving(&self) -> bool {
-        self.at(MOVING).exists()
-    }
-
-    fn has_released_files(&self) -> bool {
-        let identity = self.at(IDENTITY);
-        let is_newer = fs::read(&identity).is_ok_and(|it| it == identity_of_newer_format());
-        // Without its identity, the log is refused as damaged, and must not be overlooked.
-        let names =
-            fs::read_dir(&self.root).into_iter().flatten().flatten().map(|it| it.file_name());
-        let mut segments = names.filter(|name| name.to_string_lossy().starts_with("segment-"));
-        !is_newer && (identity.exists() || segments.next().is_some())
-    }
-
     /// Creates a small file durably, unless it exists.
     fn write(&self, name: &str, text: &str) -> io::Result<()> {
         let path = self.at(name);
@@ -271,21 +272,17 @@ struct Created {
 impl RestoreTarget {
     /// Reserves a directory that is missing, empty, or left by an interrupted restore.
     pub fn reserve(root: &Path) -> Result<Self, RestoreMemberError> {
-        let directory = DataDir { root: root.to_owned(), has_released_layout: false };
+        let directory = DataDir::new(root);
         let failed = |error| RestoreMemberError::Write { directory: root.to_owned(), error };
-        let has_only = |name: &str, allowed: &[&str]| match fs::read_dir(directory.at(name)) {
-            Ok(entries) => Ok(entries.flatten().all(|entry| {
-                allowed.iter().chain(&["lost+found"]).any(|name| entry.file_name() == *name)
-            })),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(true),
-            Err(error) => Err(failed(error)),
-        };
-        // `fixtures` has the certificates of --auto-tls, which outlive `member` as in etcd.
-        if !has_only("", &[MEMBER, IDENTITY, "fixtures"])?
-            || !has_only(MEMBER, &["snap", "driftless", "wal"])?
-            || directory.has_log_of_etcd()
-            || directory.has_released_files()
-            || directory.at(GUARD).is_dir()
+        let inventory = Inventory::read(root, None).map_err(failed)?;
+        let in_member = disk::names_in(&directory.at(MEMBER)).map_err(failed)?;
+        // `Restoring` accepts the files of a node only if a restore has left them.
+        if !matches!(inventory.stage, Stage::Missing | Stage::Empty | Stage::Node)
+            || inventory.has_other_files
+            || !inventory.replacements.is_empty()
+            || in_member
+                .iter()
+                .any(|it| !["snap", "driftless", "wal", "lost+found"].contains(&it.as_str()))
         {
             return Err(RestoreMemberError::NotEmpty(root.to_owned()));
         }

@@ -77,12 +77,13 @@ impl Owner {
             self.give_entries(&place.existing, &|name| name.starts_with(PREFIX))?;
         }
         let named = self.log_folder.as_ref().map(|place| self.give_created(place)).transpose()?;
-        // The user can write this record, so only segments count in the folder that it names.
+        // The user can write this record, so only the files of a log count in the folder that it names.
         let recorded = RealDisk::log_folder(&self.root.join(FILES)).ok().flatten();
         let recorded = recorded.and_then(|path| open(CWD, path.as_os_str()).ok().flatten());
         let recorded = recorded.filter(|it| it.metadata().is_ok_and(|it| it.uid() == self.user));
+        let is_in_log = |name: &str| RealDisk::is_segment(name) || name == super::log_dir::LOG_SIDE;
         let mut folders = named.flatten().into_iter().chain(recorded);
-        folders.try_for_each(|folder| self.give_entries(&folder, &RealDisk::is_segment))
+        folders.try_for_each(|folder| self.give_entries(&folder, &is_in_log))
     }
 
     /// Returns the directory, unless it is still missing.

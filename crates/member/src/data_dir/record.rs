@@ -1,7 +1,7 @@
 //! The record of a member's takeovers and hand-backs, in `member/origin`.
 
-use super::disk::{self, remove, sync};
-use super::{DataDir, MEMBER};
+use super::disk::{remove, sync};
+use super::{DataDir, MEMBER, checked};
 use driftless_takeover::internal::{History, Position, Successor};
 use serde::{Deserialize, Serialize};
 use std::os::unix::fs::{MetadataExt as _, lchown};
@@ -9,7 +9,6 @@ use std::{fs, io};
 
 const RECORD: &str = "member/origin";
 const QUOTA: &str = "member/driftless/quota";
-const NEW_RECORD: &str = "member/origin.new";
 
 /// The content of the file. It outlives a hand-back, and ends with the folder `member`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -102,23 +101,16 @@ impl Record {
 impl DataDir {
     /// The record of this member. It is empty unless the member has taken part in a migration.
     pub fn record(&self) -> io::Result<Record> {
-        let path = self.at(RECORD);
-        let failed = |cause: &dyn std::fmt::Display| {
+        let record = checked::read_with(&self.at(RECORD), Record::parse).map_err(|error| {
             io::Error::other(format!(
-                "{} {cause}, and a migration or a rollback needs it: see `driftless member replace`",
-                path.display()
+                "{error}, and a migration or a rollback needs it: see `driftless member replace`"
             ))
-        };
-        match fs::read_to_string(&path) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Record::default()),
-            Err(error) => Err(failed(&format_args!("cannot be read ({error})"))),
-            Ok(text) => Record::parse(&text).ok_or_else(|| failed(&"is damaged")),
-        }
+        })?;
+        Ok(record.unwrap_or_default())
     }
 
     pub(super) fn set_record(&self, record: &Record) -> io::Result<()> {
-        let text = serde_json::to_vec(record)?;
-        disk::replace(&self.at(RECORD), &self.at(NEW_RECORD), &text)?;
+        checked::write(&self.at(RECORD), record)?;
         // A hand-back by root may be killed long before it gives its files to the member's user.
         let owner = self.at(MEMBER).metadata()?;
         let _ = lchown(self.at(RECORD), Some(owner.uid()), Some(owner.gid()));

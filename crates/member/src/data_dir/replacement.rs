@@ -4,6 +4,7 @@
 //! ```text
 //! replacement.LABEL.NUMBER.PHASE/source     what the new data was created from
 //! replacement.LABEL.NUMBER.PHASE/wal-dir    the option of that name
+//! replacement.LABEL.NUMBER.PHASE/had-data   an empty file, unless the member had no data before
 //! replacement.LABEL.NUMBER.PHASE/old/       the data from before, while the new data is in use
 //! replacement.LABEL.NUMBER.PHASE/new/       the new data, while it is not in use
 //! WAL_DIR/replacement.LABEL/{old,new}/      the same for the log
@@ -12,25 +13,25 @@
 //! The name of the folder is the whole record of the progress. So only renames follow the preparation,
 //! and an undo needs no disk space. The numbers order the replacements of one directory without a clock.
 
-use super::disk::{copy, create_directory, create_file, remove, rename, sync};
-use super::{ETCD_LOG, FILES, GUARD, LOCK, MEMBER, Owner, UPGRADED, is_file_of_log, log_dir};
-use driftless::RealDisk;
+use super::disk::{copy, create_directory, create_file, names_in, naming, remove, rename, sync};
+use super::inventory::LOCKED_FILES;
+use super::{DataDir, Inventory, Owner, Refusal, Stage};
 use rustix::fs::{FlockOperation, flock};
 use sha1::{Digest as _, Sha1};
-use std::fs::{self, File};
+use std::fs::File;
 use std::io;
-use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
 pub(super) const PREFIX: &str = "replacement.";
-const OLD: &str = "old";
-const NEW: &str = "new";
-const SOURCE: &str = "source";
-const WAL_DIR: &str = "wal-dir";
+pub(super) const OLD: &str = "old";
+pub(super) const NEW: &str = "new";
+pub(super) const SOURCE: &str = "source";
+pub(super) const WAL_DIR: &str = "wal-dir";
+pub(super) const HAD_DATA: &str = "had-data";
 
 /// The progress of a replacement. No member starts during the four phases that move data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Phase {
+pub(super) enum Phase {
     Incomplete,
     Prepared,
     OldOut,
@@ -53,60 +54,12 @@ const PHASES: [(Phase, &str); 8] = [
 ];
 
 /// The name of a replacement's folder.
-#[derive(Clone)]
-struct Record {
-    label: String,
+#[derive(Clone, Debug)]
+pub(super) struct FolderName {
+    pub(super) label: String,
     /// 0 until data is moved.
-    number: u64,
-    phase: Phase,
-}
-
-/// Why a replacement or its undo does not continue.
-#[derive(Debug, thiserror::Error)]
-pub enum ReplacementError {
-    /// A member uses the data.
-    #[error("a member still runs in this directory: stop it, and repeat the command")]
-    Running,
-    /// Another replacement was interrupted.
-    #[error(
-        "the replacement {0} was interrupted: first repeat its command, or run `driftless data undo {0}`"
-    )]
-    Unfinished(String),
-    /// A later replacement is in effect.
-    #[error(
-        "the data was replaced again later, under the label {0}. To return to earlier data, first run \
-         `driftless data undo {0}`. To replace the data again, choose a new label"
-    )]
-    Superseded(String),
-    /// The label was used for other data.
-    #[error(
-        "the label {label} was already used with another source or other options ({recorded}): repeat \
-         that command, run `driftless data undo {label}`, or choose a new label"
-    )]
-    OtherSource {
-        /// The label.
-        label: String,
-        /// The description of that data.
-        recorded: String,
-    },
-    /// The label was used, and its undo has begun.
-    #[error("the replacement {0} was undone: to begin again, choose a new label")]
-    Undone(String),
-    /// The option `--wal-dir` is missing or wrong.
-    #[error("the log of this member is in {0}: repeat the command with --wal-dir {0}")]
-    WalDir(PathBuf),
-    /// The option `--wal-dir` is missing, and only etcd knows its value.
-    #[error("the log of etcd is not in this directory: repeat the command with etcd's --wal-dir")]
-    EtcdWalDir,
-    /// The old data cannot be used without its log.
-    #[error(
-        "the log of the old data is missing in {0}, so nothing was changed. etcd empties its --wal-dir \
-         when it starts without data. Restore that folder, or keep the present data"
-    )]
-    LogMissing(PathBuf),
-    /// A file operation failed.
-    #[error("{0}. Fix the cause, and repeat the command")]
-    Io(#[from] io::Error),
+    pub(super) number: u64,
+    pub(super) phase: Phase,
 }
 
 /// The effect of a call.
@@ -123,22 +76,32 @@ pub enum Outcome {
 /// One replacement in a data directory, which is locked against other replacements and hand-backs.
 pub struct Replacement {
     root: PathBuf,
+    /// The option `--wal-dir`.
+    option: Option<PathBuf>,
+    /// The same, if a log moves there.
     wal_dir: Option<PathBuf>,
-    record: Record,
-    others: Vec<Record>,
+    name: FolderName,
+    others: Vec<FolderName>,
     _lock: File,
 }
 
 impl Replacement {
-    /// Finds the replacement with this label, which must be [valid](Self::parse_label).
-    pub fn open(
+    /// Finds the replacement with this label, which must be [valid](Self::parse_label), in the directory of a
+    /// member.
+    pub fn open(root: &Path, wal_dir: Option<&Path>, label: &str) -> Result<Self, Refusal> {
+        Inventory::read(root, wal_dir)?.check_paths()?;
+        Self::open_or_create(root, wal_dir, label)
+    }
+
+    /// Also accepts the paths of a member that has never run.
+    pub fn open_or_create(
         root: &Path,
         wal_dir: Option<&Path>,
         label: &str,
-    ) -> Result<Self, ReplacementError> {
+    ) -> Result<Self, Refusal> {
         let root = std::path::absolute(root)?;
         create_directory(&root)?;
-        let lock = File::open(&root)?;
+        let lock = File::open(&root).map_err(naming(&root))?;
         flock(&lock, FlockOperation::NonBlockingLockExclusive)
             .map_err(|_| io::Error::other("another process has locked the directory"))?;
         // An earlier call may have been killed before its phase, or the directory, was durable.
@@ -146,12 +109,12 @@ impl Replacement {
         if let Some(parent) = root.parent().filter(|parent| File::open(parent).is_ok()) {
             sync(parent)?;
         }
-        let wal_dir = wal_dir.map(std::path::absolute).transpose()?;
-        let wal_dir = wal_dir.filter(|it| !it.starts_with(root.join(MEMBER)));
-        let (mut own, others): (Vec<_>, _) =
-            records_in(&root)?.into_iter().partition(|it| it.label == label);
-        let new = Record { label: label.to_owned(), number: 0, phase: Phase::Incomplete };
-        Ok(Self { root, wal_dir, record: own.pop().unwrap_or(new), others, _lock: lock })
+        let Inventory { given, replacements, .. } = Inventory::read(&root, wal_dir)?;
+        let names = replacements.into_iter().map(|it| it.name);
+        let (mut own, others): (Vec<_>, _) = names.partition(|it| it.label == label);
+        let new = FolderName { label: label.to_owned(), number: 0, phase: Phase::Incomplete };
+        let (option, wal_dir) = (wal_dir.map(Path::to_owned), given.map(|it| it.path));
+        Ok(Self { root, option, wal_dir, name: own.pop().unwrap_or(new), others, _lock: lock })
     }
 
     /// Accepts a label that can be part of a file name.
@@ -175,24 +138,29 @@ impl Replacement {
 
     /// Returns the data directory in which the caller is to create the new data from `source`, unless an
     /// earlier call has done that. The member may still run.
-    pub fn begin(&mut self, source: &str) -> Result<Option<PathBuf>, ReplacementError> {
-        if self.record.phase == Phase::Undone {
-            return Err(ReplacementError::Undone(self.record.label.clone()));
+    pub fn begin(&mut self, source: &str) -> Result<Option<PathBuf>, Refusal> {
+        let (label, inventory) = (self.name.label.clone(), self.inventory()?);
+        match self.name.phase {
+            Phase::NewOut | Phase::OldIn | Phase::Undone => return Err(Refusal::Undone(label)),
+            Phase::Done => inventory.check_order(&label)?,
+            _ => _ = inventory.check_move(&label)?,
         }
-        self.check()?;
-        let (label, recorded) = (self.record.label.clone(), self.read(SOURCE)?);
-        match self.record.phase {
-            Phase::Incomplete => {}
-            Phase::Prepared if recorded != source || self.read(WAL_DIR)? != self.wal_text() => {}
-            Phase::NewOut | Phase::OldIn => return Err(ReplacementError::Undone(label)),
-            _ if recorded == source => return Ok(None),
-            _ => return Err(ReplacementError::OtherSource { label, recorded }),
+        if let Some(replaced) =
+            inventory.replaced(&label).filter(|_| self.name.phase != Phase::Incomplete)
+        {
+            let content = replaced.content.as_ref().map_err(|it| io::Error::other(it.clone()))?;
+            match self.name.phase {
+                Phase::Prepared if content.source != source || content.wal_dir != self.wal_dir => {}
+                _ if content.source == source => return Ok(None),
+                _ => return Err(Refusal::OtherSource { label, recorded: content.source.clone() }),
+            }
         }
         self.discard()?;
         for side in [OLD, NEW] {
             create_directory(&self.folder().join(side))?;
         }
-        for (name, text) in [(SOURCE, source), (WAL_DIR, &self.wal_text())] {
+        let wal_dir = self.wal_dir.as_deref().map(Path::to_string_lossy).unwrap_or_default();
+        for (name, text) in [(SOURCE, source), (WAL_DIR, &wal_dir)] {
             let path = self.folder().join(name);
             copy(&mut text.as_bytes(), &mut create_file(&path)?)?;
             sync(&path)?;
@@ -202,54 +170,63 @@ impl Replacement {
     }
 
     /// To be called when the new data is durable.
-    pub fn prepared(&mut self) -> Result<(), ReplacementError> {
+    pub fn prepared(&mut self) -> Result<(), Refusal> {
         // The folder `member` may be all that names the owner, and it is about to move.
         Owner::of(&self.root, None).as_ref().map_or(Ok(()), Owner::restore)?;
         Ok(self.advance(Phase::Prepared)?)
     }
 
     /// Puts the prepared data in place of the old data.
-    pub fn finish(&mut self) -> Result<Outcome, ReplacementError> {
-        if self.record.phase == Phase::Done {
+    pub fn finish(&mut self) -> Result<Outcome, Refusal> {
+        if self.name.phase == Phase::Done {
             return Ok(Outcome::AlreadyFinished);
         }
-        let _locks = self.lock_data()?;
-        if self.record.phase == Phase::Prepared {
-            for place in self.places().iter().filter(|place| place.live.is_dir()) {
-                [OLD, NEW].iter().try_for_each(|side| create_directory(&place.kept.join(side)))?;
+        let (inventory, _locks) = self.begin_to_move()?;
+        if self.name.phase == Phase::Prepared {
+            self.create_log_folder()?;
+            remove(&self.folder().join(HAD_DATA))?;
+            if inventory.has_data() {
+                create_file(&self.folder().join(HAD_DATA))?;
             }
             self.advance(Phase::OldOut)?;
         }
-        if self.record.phase == Phase::OldOut {
-            self.places().iter().try_for_each(|place| place.move_out(OLD))?;
+        if self.name.phase == Phase::OldOut {
+            self.move_out(&inventory, OLD)?;
             self.advance(Phase::NewIn)?;
         }
-        assert_eq!(self.record.phase, Phase::NewIn, "`begin` and `prepared` come first");
+        assert_eq!(self.name.phase, Phase::NewIn, "`begin` and `prepared` come first");
         self.places().iter().try_for_each(|place| place.move_in(NEW))?;
+        // From now on, the new data names its log to every command.
+        let wal_dir = self
+            .wal_dir
+            .as_deref()
+            .or(self.option.as_deref().filter(|_| inventory.given.is_none()));
+        let inventory = Inventory::read(&self.root, wal_dir)?;
+        if inventory.stage == Stage::Node {
+            self.places().iter().try_for_each(Place::sync)?;
+            let owner = Owner::of(&self.root, wal_dir);
+            DataDir::new(&self.root).place_locked_log(&inventory)?;
+            owner.as_ref().map_or(Ok(()), Owner::restore)?;
+        }
         self.advance(Phase::Done)?;
         Ok(Outcome::Changed)
     }
 
     /// Puts the old data back, from any phase.
-    pub fn undo(&mut self) -> Result<Outcome, ReplacementError> {
-        match self.record.phase {
+    pub fn undo(&mut self) -> Result<Outcome, Refusal> {
+        match self.name.phase {
             Phase::Incomplete | Phase::Prepared => {
                 self.discard()?;
                 return Ok(Outcome::NeverReplaced);
             }
             Phase::Undone => return Ok(Outcome::AlreadyFinished),
-            _ => self.check()?,
+            _ => {}
         }
-        let _locks = self.lock_data()?;
-        if let (Phase::Done, [data, log]) = (self.record.phase, &self.places()[..])
-            && has_log_elsewhere(&data.kept.join(OLD))
-            && !log.kept.exists()
-        {
-            return Err(ReplacementError::LogMissing(log.kept.clone()));
-        }
-        if matches!(self.record.phase, Phase::NewIn | Phase::Done | Phase::NewOut) {
+        let (inventory, _locks) = self.begin_to_move()?;
+        if matches!(self.name.phase, Phase::NewIn | Phase::Done | Phase::NewOut) {
+            self.create_log_folder()?;
             self.advance(Phase::NewOut)?;
-            self.places().iter().try_for_each(|place| place.move_out(NEW))?;
+            self.move_out(&inventory, NEW)?;
         }
         self.advance(Phase::OldIn)?;
         self.places().iter().try_for_each(|place| place.move_in(OLD))?;
@@ -259,14 +236,13 @@ impl Replacement {
 
     /// The folders with the data that is not in use: the old data, or after an undo the new data.
     pub fn kept(&self) -> Vec<PathBuf> {
-        let side = if self.record.phase == Phase::Undone { NEW } else { OLD };
-        let folders = self.places().into_iter().map(|place| place.kept.join(side));
+        let folders = self.places().into_iter().map(|place| place.kept.join(self.name.kept_side()));
         folders.filter(|folder| names_in(folder).is_ok_and(|it| !it.is_empty())).collect()
     }
 
     /// Whether the new data is in use.
     pub fn is_done(&self) -> bool {
-        self.record.phase == Phase::Done
+        self.name.phase == Phase::Done
     }
 
     /// The labels of the other replacements in this directory.
@@ -274,165 +250,118 @@ impl Replacement {
         self.others.iter().map(|it| it.label.as_str()).collect()
     }
 
-    /// Refuses to move data that another replacement has put in place, or only a part of the data.
-    fn check(&self) -> Result<(), ReplacementError> {
-        if let Some(other) = self.others.iter().find(|it| it.is_moving()) {
-            return Err(ReplacementError::Unfinished(other.label.clone()));
-        }
-        let has_moved = self.record.number > 0;
-        let done = self.others.iter().filter(|it| it.phase == Phase::Done);
-        if let Some(last) = done.max_by_key(|it| it.number)
-            && has_moved
-            && last.number > self.record.number
-        {
-            return Err(ReplacementError::Superseded(last.label.clone()));
-        }
-        let is_etcd = self.root.join(GUARD).is_dir();
-        if !has_moved && self.wal_dir.is_none() && is_etcd && has_log_elsewhere(&self.root) {
-            return Err(ReplacementError::EtcdWalDir);
-        }
-        let given = self.read(WAL_DIR)?;
-        let given = (has_moved && !given.is_empty()).then(|| PathBuf::from(given));
-        // A log that is lost with its disk does not matter.
-        let log = RealDisk::log_folder(&self.root.join(FILES)).ok().flatten();
-        let in_use = log.filter(|it| it.exists()).and_then(|it| Some(it.parent()?.to_owned()));
-        match in_use.or(given) {
-            Some(needed) if self.wal_dir.as_ref() != Some(&needed) => {
-                Err(ReplacementError::WalDir(needed))
-            }
-            _ => Ok(()),
-        }
+    fn inventory(&self) -> io::Result<Inventory> {
+        Inventory::read(&self.root, self.option.as_deref())
     }
 
-    /// Takes the locks that a running member holds, whether it runs Driftless or etcd.
-    fn lock_data(&self) -> Result<Vec<File>, ReplacementError> {
-        let mut paths = vec![self.root.join(LOCK), self.root.join(GUARD).join("db")];
-        paths.extend(self.wal_dir.iter().map(|it| it.join(log_dir::FOLDER)));
-        let mut folders = vec![self.root.join(MEMBER)];
-        while let Some(folder) = folders.pop() {
-            for entry in fs::read_dir(folder).into_iter().flatten() {
-                let entry = entry?;
-                if entry.file_type()?.is_dir() {
-                    folders.push(entry.path());
-                } else if entry.file_name() == LOCK || entry.file_name() == "db" {
-                    paths.push(entry.path());
-                }
-            }
-        }
-        paths.retain(|path| path.is_file() || path.is_dir());
-        paths.sort();
-        paths.dedup();
-        let lock = |path| {
-            let file = File::open(path)?;
+    /// Checks the folders, and takes the locks that a running member holds.
+    fn begin_to_move(&mut self) -> Result<(Inventory, Vec<File>), Refusal> {
+        let inventory = self.inventory()?;
+        let wal_dir = inventory.check_move(&self.name.label)?;
+        inventory.check_stopped(wal_dir)?;
+        self.wal_dir = wal_dir.map(|it| it.path.clone());
+        let lock = |path: PathBuf| {
+            let file = File::open(&path).map_err(naming(&path))?;
             let locked = flock(&file, FlockOperation::NonBlockingLockExclusive);
-            locked.map(|()| file).map_err(|_| ReplacementError::Running)
+            locked.map(|()| file).map_err(|_| Refusal::Running)
         };
-        paths.iter().map(lock).collect()
+        let paths =
+            LOCKED_FILES.iter().map(|name| self.root.join(name)).filter(|path| path.is_file());
+        let locks = paths.map(lock).collect::<Result<_, _>>()?;
+        Ok((inventory, locks))
+    }
+
+    /// While data is moved, this folder shows that the volume of the log is mounted.
+    fn create_log_folder(&self) -> io::Result<()> {
+        let Some(wal_dir) = &self.wal_dir else { return Ok(()) };
+        [OLD, NEW].iter().try_for_each(|side| {
+            create_directory(&log_folder(wal_dir, &self.name.label).join(side))
+        })
+    }
+
+    /// Moves the data that is in place to this side. After a crash, the rest still shows what belongs to it.
+    fn move_out(&self, inventory: &Inventory, side: &str) -> io::Result<()> {
+        let places = self.places();
+        if let (Some(place), Some(given)) = (places.get(1), &inventory.given) {
+            place.move_out(&inventory.names_of_log(given), side)?;
+        }
+        inventory.names_of_data().iter().try_for_each(|names| places[0].move_out(names, side))
     }
 
     /// Deletes new data that was never in use.
     fn discard(&mut self) -> io::Result<()> {
-        assert_eq!(self.record.number, 0, "the folder has no old data");
+        assert_eq!(self.name.number, 0, "the folder has no old data");
         self.advance(Phase::Incomplete)?;
         remove(&self.folder())?;
         sync(&self.root)
     }
 
     fn advance(&mut self, phase: Phase) -> io::Result<()> {
-        let mut next = Record { phase, ..self.record.clone() };
+        let mut next = FolderName { phase, ..self.name.clone() };
         if phase == Phase::OldOut {
             next.number = self.others.iter().map(|it| it.number).max().unwrap_or(0) + 1;
         }
-        if phase != self.record.phase {
+        if phase != self.name.phase {
             // An earlier call may have been killed after it had moved data.
             self.places().iter().try_for_each(Place::sync)?;
-            rename(&self.folder(), &self.root.join(next.name()))?;
-            self.record = next;
+            rename(&self.folder(), &self.root.join(next.text()))?;
+            self.name = next;
         }
         sync(&self.root)
     }
 
+    /// The data directory, and the directory of the log.
     fn places(&self) -> Vec<Place> {
-        let data = Place { live: self.root.clone(), kept: self.folder(), is_data };
-        let log = self.wal_dir.iter().map(|live| {
-            let kept = live.join(format!("{PREFIX}{}", self.record.label));
-            Place { live: live.clone(), kept, is_data: is_log }
-        });
+        let data = Place { live: self.root.clone(), kept: self.folder() };
+        let log = self
+            .wal_dir
+            .iter()
+            .map(|live| Place { live: live.clone(), kept: log_folder(live, &self.name.label) });
         [data].into_iter().chain(log).collect()
     }
 
     fn folder(&self) -> PathBuf {
-        self.root.join(self.record.name())
-    }
-
-    fn wal_text(&self) -> String {
-        self.wal_dir.as_ref().map(|it| it.to_string_lossy().into_owned()).unwrap_or_default()
-    }
-
-    fn read(&self, name: &str) -> io::Result<String> {
-        match fs::read(self.folder().join(name)) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(String::new()),
-            bytes => Ok(String::from_utf8_lossy(&bytes?).into_owned()),
-        }
+        self.root.join(self.name.text())
     }
 }
 
-/// The label of a replacement that was interrupted while it moved the data of this directory.
-pub(super) fn unfinished_in(root: &Path) -> Option<String> {
-    records_in(root).ok()?.into_iter().find(Record::is_moving).map(|it| it.label)
-}
-
-/// Whether the data in this directory, of either program, has its log in a `--wal-dir`.
-fn has_log_elsewhere(root: &Path) -> bool {
-    root.join(GUARD).is_dir() && names_in(&root.join(ETCD_LOG)).is_ok_and(|names| names.is_empty())
-        || root.join(FILES).join(RealDisk::LOG_FOLDER).exists()
+/// The folder in which a replacement keeps logs.
+pub(super) fn log_folder(wal_dir: &Path, label: &str) -> PathBuf {
+    wal_dir.join(format!("{PREFIX}{label}"))
 }
 
 /// The data directory or the directory of the log.
 struct Place {
     live: PathBuf,
     kept: PathBuf,
-    /// Whether an entry of `live` belongs to the state of the member.
-    is_data: fn(&str) -> bool,
-}
-
-/// Earlier releases have their files beside the folder `member`.
-fn is_data(name: &str) -> bool {
-    [MEMBER, LOCK, UPGRADED].contains(&name) || is_file_of_log(name)
-}
-
-/// The log of Driftless, one that is on its way there, and the log of etcd.
-fn is_log(name: &str) -> bool {
-    name.strip_suffix(".new").unwrap_or(name) == log_dir::FOLDER
-        || Path::new(name).extension().is_some_and(|it| it.as_bytes() == b"wal")
 }
 
 impl Place {
-    fn move_out(&self, side: &str) -> io::Result<()> {
-        self.move_data(&self.live, &self.kept.join(side))
+    fn move_out(&self, names: &[String], side: &str) -> io::Result<()> {
+        self.move_data(names, &self.live, &self.kept.join(side))?;
+        self.sync()
     }
 
     fn move_in(&self, side: &str) -> io::Result<()> {
-        self.move_data(&self.kept.join(side), &self.live)
+        let kept = self.kept.join(side);
+        self.move_data(&names_in(&kept)?, &kept, &self.live)
     }
 
-    fn move_data(&self, from: &Path, to: &Path) -> io::Result<()> {
+    fn move_data(&self, names: &[String], from: &Path, to: &Path) -> io::Result<()> {
         // Root must not follow a link that the user of the member has put here.
         if [&self.kept, &self.kept.join(OLD), &self.kept.join(NEW)].iter().any(|it| it.is_symlink())
         {
             return Err(io::Error::other(format!("{} has a symbolic link", self.kept.display())));
         }
-        for name in names_in(from)?.iter().filter(|name| (self.is_data)(name)) {
+        for name in names {
             create_directory(to)?;
             let (from, to) = (from.join(name), to.join(name));
-            let renamed = match to.symlink_metadata() {
-                Ok(_) => Err(io::ErrorKind::AlreadyExists.into()),
-                Err(_) => rename(&from, &to),
-            };
-            renamed.map_err(|error| {
-                let text = format!("cannot rename {} to {}: {error}", from.display(), to.display());
-                io::Error::new(error.kind(), text)
-            })?;
+            if to.symlink_metadata().is_ok() {
+                let text =
+                    format!("cannot move {}, because {} exists", from.display(), to.display());
+                return Err(io::Error::new(io::ErrorKind::AlreadyExists, text));
+            }
+            rename(&from, &to)?;
         }
         Ok(())
     }
@@ -443,8 +372,8 @@ impl Place {
     }
 }
 
-impl Record {
-    fn parse(name: &str) -> Option<Self> {
+impl FolderName {
+    pub(super) fn parse(name: &str) -> Option<Self> {
         let [label, number, phase] = *name.strip_prefix(PREFIX)?.split('.').collect::<Vec<_>>()
         else {
             return None;
@@ -453,30 +382,17 @@ impl Record {
         Some(Self { label: label.to_owned(), number: number.parse().ok()?, phase })
     }
 
-    fn name(&self) -> String {
+    pub(super) fn text(&self) -> String {
         let (_, phase) = PHASES.iter().find(|(it, _)| *it == self.phase).expect("all are listed");
         format!("{PREFIX}{}.{}.{phase}", self.label, self.number)
     }
 
-    fn is_moving(&self) -> bool {
+    /// The side with the data that is not in use.
+    pub(super) fn kept_side(&self) -> &'static str {
+        if self.phase == Phase::Undone { NEW } else { OLD }
+    }
+
+    pub(super) fn is_moving(&self) -> bool {
         matches!(self.phase, Phase::OldOut | Phase::NewIn | Phase::NewOut | Phase::OldIn)
     }
-}
-
-fn records_in(root: &Path) -> io::Result<Vec<Record>> {
-    Ok(names_in(root)?.iter().filter_map(|name| Record::parse(name)).collect())
-}
-
-/// The sorted names in a folder, which may be missing.
-fn names_in(folder: &Path) -> io::Result<Vec<String>> {
-    let entries = match fs::read_dir(folder) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
-        entries => entries?,
-    };
-    let mut names = Vec::new();
-    for entry in entries {
-        names.extend(entry?.file_name().into_string());
-    }
-    names.sort();
-    Ok(names)
 }

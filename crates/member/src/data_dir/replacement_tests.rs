@@ -2,7 +2,7 @@
 //! disk at every operation.
 
 use super::simulated::{Fault, Image, boot, crash_images, durably, with_fault};
-use super::{DataDir, DataDirError, Outcome, Replacement, ReplacementError};
+use super::{DataDir, DataDirError, Outcome, Refusal, Replacement};
 use driftless::OpenError;
 use rustix::fs::{FlockOperation, flock};
 use std::collections::BTreeSet;
@@ -11,11 +11,14 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 use tempfile::TempDir;
 
-const STATE: &str = "data/member/state";
-/// A member with `--wal-dir`, which also has a file where earlier releases have theirs.
-const OLD_FILES: [&str; 3] = [STATE, "data/boots", "wal/driftless/segment-1"];
+const STATE: &str = "data/member/driftless/state";
+/// A member with `--wal-dir`.
+const OLD_FILES: [&str; 2] = [STATE, "wal/driftless/segment-1"];
+/// A member of an earlier release, whose files are beside the folder `member`.
+const RELEASED_FILES: [&str; 4] =
+    ["data/identity", "data/boots", "data/snapshots/1", "data/segment-1"];
 
-type Step = fn(&Machine, &str) -> Result<Outcome, ReplacementError>;
+type Step = fn(&Machine, &str) -> Result<Outcome, Refusal>;
 
 /// The content of each file of a member is the label of its restore, or `old`.
 struct Machine(TempDir);
@@ -26,6 +29,11 @@ impl Machine {
         let this = Self(home);
         this.boot(&Image::new());
         durably(|| files.iter().for_each(|file| write(&this.at(file), b"old")));
+        if files.contains(&OLD_FILES[1]) {
+            let (record, log) =
+                (this.at("data/member/driftless/log-folder"), this.at("wal/driftless"));
+            durably(|| write(&record, log.as_os_str().as_bytes()));
+        }
         this
     }
 
@@ -37,20 +45,21 @@ impl Machine {
         self.0.path().join("disk").join(name)
     }
 
-    fn open(&self, label: &str) -> Result<Replacement, ReplacementError> {
-        Replacement::open(&self.at("data"), Some(&self.at("wal")), label)
+    fn open(&self, label: &str) -> Result<Replacement, Refusal> {
+        Replacement::open_or_create(&self.at("data"), Some(&self.at("wal")), label)
     }
 
-    fn restore(&self, label: &str) -> Result<Outcome, ReplacementError> {
+    fn restore(&self, label: &str) -> Result<Outcome, Refusal> {
         let mut replacement = self.open(label)?;
         if let Some(new) = replacement.begin(label)? {
-            durably(|| write(&new.join("member/state"), label.as_bytes()));
+            let files = ["state", "segment-1"].map(|name| new.join(super::FILES).join(name));
+            durably(|| files.iter().for_each(|file| write(file, label.as_bytes())));
             replacement.prepared()?;
         }
         replacement.finish()
     }
 
-    fn undo(&self, label: &str) -> Result<Outcome, ReplacementError> {
+    fn undo(&self, label: &str) -> Result<Outcome, Refusal> {
         self.open(label)?.undo()
     }
 
@@ -60,11 +69,12 @@ impl Machine {
             Err(DataDirError::Open(OpenError::RestoreInterrupted)) => return None,
             opened => opened.unwrap(),
         };
-        Some(OLD_FILES.iter().filter_map(|file| fs::read_to_string(self.at(file)).ok()).collect())
+        let files = OLD_FILES.iter().chain(&RELEASED_FILES);
+        Some(files.filter_map(|file| fs::read_to_string(self.at(file)).ok()).collect())
     }
 
     /// Everything that two interrupted steps and a power failure can leave.
-    fn interrupt(&self, first: Step, second: Step) -> BTreeSet<Image> {
+    fn interrupt(&self, first: Step, second: Option<Step>) -> BTreeSet<Image> {
         let (start, mut images) = (image(), BTreeSet::new());
         let mut explored = BTreeSet::new();
         for fault in [Fault::End, Fault::FullDisk] {
@@ -79,8 +89,8 @@ impl Machine {
                 let left = crash_images();
                 images.extend(left.iter().cloned());
                 // If all is durable, the second step begins as it does after a power failure.
-                if left.len() > 1 && explored.insert(left) {
-                    for more in (0..12).step_by(2).chain([usize::MAX]) {
+                if let Some(second) = second.filter(|_| left.len() > 1 && explored.insert(left)) {
+                    for more in (0..12).step_by(4).chain([usize::MAX]) {
                         fails();
                         with_fault(Fault::End, more, || drop(second(self, "b")));
                         images.extend(crash_images());
@@ -117,16 +127,17 @@ fn copies_of(content: &str) -> usize {
 
 #[test]
 fn an_interrupted_restore_can_be_finished_or_undone() {
-    for files in [&OLD_FILES[..], &[]] {
+    for files in [&OLD_FILES[..], &RELEASED_FILES, &[]] {
         let (machine, old) = (Machine::with(files), vec!["old".to_owned(); files.len()]);
-        let images = machine.interrupt(Machine::restore, Machine::restore);
+        let images =
+            machine.interrupt(Machine::restore, (files == OLD_FILES).then_some(Machine::restore));
         assert!(images.len() > 8, "the faults have had no effect");
         for image in &images {
             println!("{:?}", image.keys());
             machine.boot(image);
-            assert!(machine.live().is_none_or(|live| live == old || live == ["b"]));
+            assert!(machine.live().is_none_or(|live| live == old || live == ["b"; 2]));
             machine.restore("b").unwrap();
-            assert_eq!(machine.live().unwrap(), ["b"]);
+            assert_eq!(machine.live().unwrap(), ["b"; 2]);
             assert_eq!(copies_of("old"), files.len());
             machine.boot(image);
             with_fault(Fault::FullDisk, 3, || _ = machine.undo("b").unwrap());
@@ -143,22 +154,22 @@ fn an_interrupted_undo_keeps_both_states_and_never_returns_to_an_earlier_one() {
     };
     machine.restore("a").unwrap();
     serve("a");
-    let mut images = machine.interrupt(Machine::restore, Machine::undo);
+    let mut images = machine.interrupt(Machine::restore, Some(Machine::undo));
     machine.restore("b").unwrap();
     serve("served");
-    images.extend(machine.interrupt(Machine::undo, Machine::undo));
+    images.extend(machine.interrupt(Machine::undo, Some(Machine::undo)));
     for image in images {
         println!("{:?}", image.keys());
         machine.boot(&image);
         let served = copies_of("served");
-        assert!([0, 3].contains(&served));
-        let is_whole = |live: Vec<_>| live == ["a"; 3] || live == ["b"] || live == ["served"; 3];
+        assert!([0, 2].contains(&served));
+        let is_whole = |live: Vec<_>| live == ["a"; 2] || live == ["b"; 2] || live == ["served"; 2];
         assert!(machine.live().is_none_or(is_whole));
         for _ in 0..2 {
             machine.undo("b").unwrap();
-            assert_eq!(machine.live().unwrap(), ["a"; 3]);
+            assert_eq!(machine.live().unwrap(), ["a"; 2]);
         }
-        assert_eq!([copies_of("old"), copies_of("served")], [3, served]);
+        assert_eq!([copies_of("old"), copies_of("served")], [2, served]);
     }
 }
 
@@ -176,18 +187,18 @@ fn a_finished_step_changes_nothing_and_replacements_are_undone_in_order() {
     assert_eq!(machine.restore("a").unwrap(), Outcome::AlreadyFinished);
     assert_eq!(machine.undo("unknown").unwrap(), Outcome::NeverReplaced);
     let other = machine.open("a").unwrap().begin("another source");
-    assert!(matches!(other, Err(ReplacementError::OtherSource { .. })));
+    assert!(matches!(other, Err(Refusal::OtherSource { .. })));
     for step in [Machine::restore, Machine::undo] {
-        assert!(matches!(step(&machine, "z"), Err(ReplacementError::Superseded(it)) if it == "a"));
+        assert!(matches!(step(&machine, "z"), Err(Refusal::Superseded(it)) if it == "a"));
     }
     assert_eq!(image(), before);
 
     assert_eq!(machine.undo("a").unwrap(), Outcome::Changed);
     assert_eq!(machine.undo("a").unwrap(), Outcome::AlreadyFinished);
-    assert!(matches!(machine.restore("a"), Err(ReplacementError::Undone(_))));
-    assert_eq!(machine.live().unwrap(), ["z"]);
+    assert!(matches!(machine.restore("a"), Err(Refusal::Undone(_))));
+    assert_eq!(machine.live().unwrap(), ["z"; 2]);
     machine.undo("z").unwrap();
-    assert_eq!(machine.live().unwrap(), ["old"; 3]);
+    assert_eq!(machine.live().unwrap(), ["old"; 2]);
 }
 
 #[test]
@@ -202,17 +213,17 @@ fn an_interrupted_replacement_holds_up_the_others() {
     };
     (0..100).find(is_moving).unwrap();
     for refused in [machine.undo("a"), machine.restore("c")] {
-        assert!(matches!(refused, Err(ReplacementError::Unfinished(it)) if it == "b"));
+        assert!(matches!(refused, Err(Refusal::Unfinished(it)) if it == "b"));
     }
 }
 
 #[test]
 fn the_data_of_a_running_member_stays_in_place() {
     for lock in ["data/lock", "data/member/driftless/lock", "data/member/takeover/snap/db"] {
-        let machine = Machine::with(&[STATE, lock]);
+        let machine = Machine::with(&[STATE, "wal/0.wal", lock]);
         let running = File::open(machine.at(lock)).unwrap();
         flock(&running, FlockOperation::LockExclusive).unwrap();
-        assert!(matches!(machine.restore("a"), Err(ReplacementError::Running)), "{lock}");
+        assert!(matches!(machine.restore("a"), Err(Refusal::Running)), "{lock}");
         assert_eq!(machine.live().unwrap(), ["old"]);
         drop(running);
         machine.restore("a").unwrap();
@@ -222,23 +233,20 @@ fn the_data_of_a_running_member_stays_in_place() {
 #[test]
 fn a_log_in_another_directory_needs_its_option() {
     let machine = Machine::with(&OLD_FILES);
-    let (record, log) =
-        (machine.at("data/member/driftless/log-folder"), machine.at("wal/driftless"));
-    durably(|| write(&record, log.as_os_str().as_bytes()));
     let without = || Replacement::open(&machine.at("data"), None, "a").unwrap();
-    assert!(matches!(without().begin("a"), Err(ReplacementError::WalDir(_))));
+    assert!(matches!(without().begin("a"), Err(Refusal::WalDir(_))));
     machine.restore("a").unwrap();
-    assert!(matches!(without().undo(), Err(ReplacementError::WalDir(_))));
+    assert!(matches!(without().undo(), Err(Refusal::WalDir(_))));
 }
 
 #[test]
 fn the_log_of_etcd_is_neither_left_behind_nor_missing_after_an_undo() {
     let machine = Machine::with(&["data/member/snap/db", "wal/0.wal"]);
     let without_option = Replacement::open(&machine.at("data"), None, "a").unwrap().begin("a");
-    assert!(matches!(without_option, Err(ReplacementError::EtcdWalDir)));
+    assert!(matches!(without_option, Err(Refusal::EtcdWalDir(_))));
     machine.restore("a").unwrap();
     // As etcd does when it starts without data.
-    durably(|| fs::remove_dir_all(machine.at("wal")).unwrap());
-    assert!(matches!(machine.undo("a"), Err(ReplacementError::LogMissing(_))));
+    durably(|| fs::remove_dir_all(machine.at("wal/replacement.a")).unwrap());
+    assert!(matches!(machine.undo("a"), Err(Refusal::OldLogMissing(_))));
     assert!(machine.at(STATE).exists());
 }

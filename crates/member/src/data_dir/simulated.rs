@@ -79,6 +79,13 @@ pub(super) fn perform<T>(
 /// Writes an image to a new folder, which is the simulated disk of this thread from now on.
 pub(super) fn boot(image: &Image, root: &Path) {
     DISK.take();
+    write_image(image, root);
+    DISK.set(Some(Disk { root: root.to_owned(), ..Disk::default() }));
+    durably(|| ());
+}
+
+/// Replaces the content of a folder.
+pub(super) fn write_image(image: &Image, root: &Path) {
     let _ = fs::remove_dir_all(root);
     fs::create_dir(root).unwrap();
     for (path, content) in image {
@@ -87,13 +94,11 @@ pub(super) fn boot(image: &Image, root: &Path) {
             Some(content) => fs::write(root.join(path), content).unwrap(),
         }
     }
-    DISK.set(Some(Disk { root: root.to_owned(), ..Disk::default() }));
-    durably(|| ());
 }
 
 /// Lets `work` change the disk in one durable step, as code does that has its own tests for that.
 pub(super) fn durably<T>(work: impl FnOnce() -> T) -> T {
-    let mut disk = DISK.take().unwrap();
+    let Some(mut disk) = DISK.take() else { return work() };
     let (known, changes): (Vec<_>, _) = (disk.nodes.keys().copied().collect(), disk.history.len());
     let result = work();
     disk.scan();
@@ -114,6 +119,24 @@ pub(super) fn with_fault(fault: Fault, after: usize, work: impl FnOnce()) -> boo
         disk.fault = None;
         std::mem::take(&mut disk.has_struck)
     })
+}
+
+/// All that is below a folder.
+pub(super) fn image_of(root: &Path) -> Image {
+    let (mut image, mut folders) = (Image::new(), vec![root.to_owned()]);
+    while let Some(folder) = folders.pop() {
+        for path in fs::read_dir(folder).into_iter().flatten().map(|entry| entry.unwrap().path()) {
+            image.insert(path.strip_prefix(root).unwrap().to_owned(), fs::read(&path).ok());
+            folders.extend(path.is_dir().then_some(path));
+        }
+    }
+    image
+}
+
+/// Lets the power fail, and ends the simulation. Each bit of `survivors` keeps a change that is not durable.
+pub(super) fn power_off(survivors: u32) {
+    let disk = DISK.take().unwrap();
+    write_image(&disk.image(survivors), &disk.root);
 }
 
 /// Everything that a power failure could leave now.

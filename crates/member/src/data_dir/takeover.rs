@@ -1,8 +1,8 @@
 //! Reads the durable state of the takeover protocol from a data directory, and carries out its steps.
 
-use super::disk::{self, remove};
-use super::etcd::{EtcdDir, NEW_PROMISE, PROMISE};
-use super::{FILES, RestoreTarget};
+use super::disk::remove;
+use super::etcd::{EtcdDir, PROMISE};
+use super::{FILES, RestoreTarget, checked};
 use driftless::raft::{self, GroupId, HardState, Index, Membership, Term};
 use driftless::{NodeId, OpenError, RealDisk, RestoreMemberError, Restoring, owner_of};
 use driftless_node::codec::{BootstrapId, Entries};
@@ -11,8 +11,8 @@ use driftless_takeover::internal::{
     EtcdLog, Files, KeptLog, NodeLog, Position, Promise, Successor,
 };
 use serde::{Deserialize, Serialize};
+use std::io;
 use std::path::{Path, PathBuf};
-use std::{fs, io};
 
 /// The only group of a server.
 const GROUP: GroupId = GroupId(1);
@@ -110,17 +110,13 @@ impl EtcdDir {
     }
 
     fn stored_promise(&self) -> io::Result<Option<StoredPromise>> {
-        let path = self.0.at(PROMISE);
-        let text = match fs::read_to_string(&path) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-            text => text?,
-        };
-        if u64::from_str_radix(text.trim(), 16).is_ok() {
-            let promise = Promise { needs_all_voters: true, ..Promise::default() };
-            return Ok(Some(StoredPromise { promise, wal_dir: None }));
-        }
-        let damaged = |_| io::Error::other(format!("{} is damaged", path.display()));
-        serde_json::from_str(&text).map(Some).map_err(damaged)
+        checked::read_with(&self.0.at(PROMISE), |text| {
+            if u64::from_str_radix(text.trim(), 16).is_ok() {
+                let promise = Promise { needs_all_voters: true, ..Promise::default() };
+                return Some(StoredPromise { promise, wal_dir: None });
+            }
+            serde_json::from_str(text).ok()
+        })
     }
 
     /// Stores the promise durably. `wal_dir` is etcd's option.
@@ -128,8 +124,7 @@ impl EtcdDir {
         assert!(self.is_fenced(), "only a member that cannot run as etcd may promise");
         let wal_dir = wal_dir.filter(|_| self.log(wal_dir) != self.log(None));
         let wal_dir = wal_dir.map(std::path::absolute).transpose()?;
-        let text = serde_json::to_vec(&StoredPromise { promise, wal_dir })?;
-        disk::replace(&self.0.at(PROMISE), &self.0.at(NEW_PROMISE), &text)?;
+        checked::write(&self.0.at(PROMISE), &StoredPromise { promise, wal_dir })?;
         self.sync()
     }
 

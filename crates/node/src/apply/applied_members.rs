@@ -55,6 +55,11 @@ impl AppliedMembers {
         &self.tally
     }
 
+    /// Adds members that the cluster has removed before its first snapshot.
+    pub(crate) fn add_removed(&mut self, removed: &[NodeId]) {
+        self.removed.extend(removed);
+    }
+
     pub(crate) fn is_founded(&self) -> bool {
         self.founded
     }

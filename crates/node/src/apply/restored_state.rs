@@ -105,3 +105,11 @@ pub fn restored_state_of(
     let sidecar = sidecar::encode(&Sessions::default(), &applied_members);
     RestoredState { meta, sidecar, record, cluster }
 }
+
+/// Adds the members that another program has removed from the cluster, so that they stay out.
+pub fn add_removed(state: &mut RestoredState, removed: &[NodeId]) {
+    let decoded = sidecar::decode(&state.sidecar).ok().flatten();
+    let (sessions, mut members) = decoded.expect("a restored state has a sidecar");
+    members.add_removed(removed);
+    state.sidecar = sidecar::encode(&sessions, &members);
+}

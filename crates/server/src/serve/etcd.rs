@@ -86,7 +86,9 @@ pub(super) fn keep_files(config: &MemberConfig, data_dir: &DataDir) {
     match data_dir.keep_files_of_etcd(config.wal_dir.as_deref()) {
         Ok(kept) => {
             for folder in kept.iter().map(|folder| folder.display()) {
-                log::info!("the files of etcd are kept in {folder}: remove it when you like");
+                log::info!(
+                    "the files of etcd are kept in {folder}, and this member no longer reads them"
+                );
             }
         }
         Err(error) => log::warn!("cannot move the files of etcd aside: {error}"),

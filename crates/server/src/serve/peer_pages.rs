@@ -21,6 +21,7 @@ pub(super) struct Sources {
     pub(super) members: Box<dyn Fn() -> Vec<pb::Member> + Send + Sync>,
     /// The term of the last entry.
     pub(super) last_term: Box<dyn Fn() -> u64 + Send + Sync>,
+    pub(super) removed: Box<dyn Fn() -> Vec<u64> + Send + Sync>,
 }
 
 /// Answers HTTP requests on the peer port.
@@ -81,7 +82,10 @@ impl PeerPages {
             (&Method::GET, "/version") => json().body(self.version_page()),
             (&Method::GET, ORIGIN_PATH) if self.record.cluster.is_some() => {
                 let last_term = self.sources.get().map_or(0, |sources| (sources.last_term)());
-                let page = serde_json::to_string(&OriginPage { record: &self.record, last_term });
+                let removed =
+                    self.sources.get().map(|sources| (sources.removed)()).unwrap_or_default();
+                let page =
+                    serde_json::to_string(&OriginPage { record: &self.record, last_term, removed });
                 json().body(page.expect("it has only text and numbers"))
             }
             (&Method::GET, "/members") => {

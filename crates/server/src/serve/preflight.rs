@@ -10,10 +10,9 @@ use crate::takeover::messages::{CATCH_UP, USE_TCP, name};
 use crate::takeover::peers::{Peer, PeerReport, has_http_proxy, probe, report_of};
 use driftless::Tls;
 use driftless_backup::{BackupError, EtcdMember};
-use driftless_member::data_dir::EtcdDir;
+use driftless_member::data_dir::{EtcdDir, Inventory, Stage};
 use driftless_takeover::internal::{self as protocol, Files, Promise, Relation, View};
 use std::fmt::Write as _;
-use std::io::ErrorKind;
 
 /// etcd reuses the pages of its database, so a read beside it can fail although nothing is damaged.
 const ATTEMPTS: usize = 3;
@@ -54,25 +53,15 @@ pub(crate) fn preflight(config: &MemberConfig) -> Findings {
     let mut findings = Findings { notes: config.warnings.clone(), ..Findings::default() };
     let tls = findings.check(MemberTls::load_existing(config));
     findings.check(config.auth.load().map_err(ServeError::Config));
-    let directory = match EtcdDir::unchanged(&config.data_dir) {
+    let directory = match directory_of_etcd(config) {
         Ok(directory) => directory,
-        Err(error) if error.kind() == ErrorKind::NotADirectory => {
-            let directory = config.data_dir.display();
-            findings.obstacles.push(format!(
-                "{directory} already belongs to Driftless: there is nothing to replace"
-            ));
-            return findings;
-        }
-        Err(error) => {
-            findings.obstacles.push(format!(
-                "{} has no data of etcd that this user can read ({error}): use etcd's options, \
-                 environment, working directory and user",
-                config.data_dir.display()
-            ));
+        Err(obstacle) => {
+            findings.obstacles.push(obstacle);
             return findings;
         }
     };
-    findings.check(check_folders(config, &directory));
+    let warning = findings.check(check_folders(config, &directory));
+    findings.notes.extend(warning.flatten());
     let log = directory.log(config.wal_dir.as_deref());
     let opened = retried(|| EtcdMember::open_beside_etcd(&directory.database(), &log));
     let Some(files) = findings.check(opened.map_err(|error| failed(config, error))) else {
@@ -136,6 +125,22 @@ pub(crate) fn preflight(config: &MemberConfig) -> Findings {
     findings
 }
 
+fn directory_of_etcd(config: &MemberConfig) -> Result<EtcdDir, String> {
+    let shown = config.data_dir.display();
+    let no_data = |why: &dyn std::fmt::Display| {
+        format!(
+            "{shown} has no data of etcd that this user can read ({why}): use etcd's options, \
+             environment, working directory and user"
+        )
+    };
+    let inventory = Inventory::read(&config.data_dir, None).map_err(|error| no_data(&error))?;
+    EtcdDir::unchanged(&inventory).ok_or_else(|| match inventory.stage {
+        Stage::Missing => no_data(&"it does not exist"),
+        Stage::Empty => no_data(&"it has no member"),
+        _ => format!("{shown} already belongs to Driftless: there is nothing to replace"),
+    })
+}
+
 /// Checks the peer URLs of all members, and that those which wait can take over together with this one.
 async fn check_paths(
     config: &MemberConfig,
@@ -194,7 +199,7 @@ fn view_with_history(config: &MemberConfig, directory: &EtcdDir, etcd: &EtcdMemb
     let (log, stored) = (driftless_backup::internal::log_summary(etcd), Promise::default());
     let files = Files { log, is_fenced: false, stored, node: None, kept: Vec::new() };
     let mut view = first_view(directory, etcd, &files);
-    view.extend_history(|history| history.add_entries(marks_of_log(config, directory).flatten()));
+    view.extend_history(|history| history.add_log(marks_of_log(config, directory).flatten()));
     view
 }
 

@@ -5,13 +5,15 @@ use crate::backend::Backend;
 use crate::config::{ConfigError, MemberConfig};
 use crate::error::ServeError;
 use driftless::{NoSurvivor, OpenError, RecoverError, Recovered, StartError, Version, recover};
-use driftless_member::data_dir::{DataDir, LogDirError};
+use driftless_member::data_dir::{DataDir, Refusal};
 use std::io;
 use std::time::Duration;
 
 pub(super) fn prepare_log(config: &MemberConfig, data_dir: &DataDir) -> Result<(), ServeError> {
-    data_dir.place_log(config.wal_dir.as_deref()).map_err(|error| match &error {
-        LogDirError::Io(..) => ServeError::System(io::Error::other(error)),
+    data_dir.place_log(config.wal_dir.as_deref()).map_err(|error| match error {
+        Refusal::Io(error) => {
+            ServeError::System(io::Error::new(error.kind(), format!("--wal-dir: {error}")))
+        }
         _ => ServeError::Config(ConfigError::Contradiction(error.to_string())),
     })?;
     if config.force_new_cluster { force_new_cluster(config, data_dir) } else { Ok(()) }

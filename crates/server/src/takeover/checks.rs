@@ -4,17 +4,25 @@ use crate::config::{ConfigError, MemberConfig};
 use crate::error::{OriginError, ServeError};
 use driftless::{OpenError, StartError};
 use driftless_backup::{BackupError, EtcdMember};
-use driftless_etcd_files::internal::digests;
-use driftless_member::data_dir::{EtcdDir, Room, check_unused};
-use driftless_takeover::internal::{Files, History, View};
+use driftless_etcd_files::internal::{Digest, digests};
+use driftless_member::data_dir::{EtcdDir, Inventory, Room};
+use driftless_takeover::internal::{Files, History, Mark, View};
 use std::io;
 
-/// Fails unless the member's options and folders allow the takeover.
-pub(crate) fn check_folders(config: &MemberConfig, directory: &EtcdDir) -> Result<(), ServeError> {
-    let is_new = !directory.has_node().map_err(|error| cannot_open(config, error))?;
-    let unused = config.wal_dir.as_deref().filter(|_| is_new).map_or(Ok(()), check_unused);
-    unused.map_err(|error| ServeError::Config(ConfigError::Contradiction(error.to_string())))?;
-    directory.check_movable().map_err(|error| cannot_write(config, error))
+/// Fails unless the member's options and folders allow the takeover. Returns a warning about them.
+pub(crate) fn check_folders(
+    config: &MemberConfig,
+    directory: &EtcdDir,
+) -> Result<Option<String>, ServeError> {
+    let inventory = Inventory::read(&config.data_dir, config.wal_dir.as_deref());
+    let inventory = inventory.map_err(|error| cannot_open(config, error.into()))?;
+    if !directory.has_node().map_err(|error| cannot_open(config, error))? {
+        let unused = inventory.check_no_log();
+        unused
+            .map_err(|error| ServeError::Config(ConfigError::Contradiction(error.to_string())))?;
+    }
+    directory.check_movable().map_err(|error| cannot_write(config, error))?;
+    Ok(inventory.warning_of_takeover())
 }
 
 /// Fails unless this program understands all of etcd's files. It does not read the keys.
@@ -37,16 +45,23 @@ pub(crate) fn first_view(directory: &EtcdDir, etcd: &EtcdMember, files: &Files) 
     View::new(etcd.log.metadata.node_id, files, history)
 }
 
-/// The digests of the requests in etcd's log, in batches, the newest first.
+/// The marks of the entries in etcd's log, in batches, the newest first.
 pub(crate) fn marks_of_log(
     config: &MemberConfig,
     directory: &EtcdDir,
-) -> impl Iterator<Item = Vec<(u64, u64)>> + use<> {
-    let mut logs = vec![directory.log(config.wal_dir.as_deref())];
+) -> impl Iterator<Item = Vec<(u64, Mark)>> + use<> {
+    let mut logs = vec![digests(&directory.log(config.wal_dir.as_deref()), false)];
     if directory.record().lacks_earlier_marks() {
-        logs.extend(directory.earlier_logs(config.wal_dir.as_deref()));
+        // The donor's log may have replaced their other entries.
+        let earlier = directory.earlier_logs(config.wal_dir.as_deref());
+        logs.extend(earlier.iter().map(|log| digests(log, true)));
     }
-    logs.into_iter().flat_map(|log| digests(&log))
+    let mark = |(index, digest)| match digest {
+        Digest::Request(digest) => (index, Mark::Request(digest)),
+        Digest::Translated(digest) => (index, Mark::Translated(digest)),
+        Digest::Other => (index, Mark::Other),
+    };
+    logs.into_iter().flatten().map(move |batch| batch.into_iter().map(mark).collect())
 }
 
 /// The space for a state of this size: its snapshot, and its values unless they have a file already.

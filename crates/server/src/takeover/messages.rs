@@ -102,6 +102,14 @@ impl Takeover<'_> {
                 right data, replace this member. Otherwise, stop those members"
                     .to_owned()
             }
+            Remedy::RemovedBy(id) => {
+                let name = self.name(id);
+                return format!(
+                    "this member was removed from the cluster, according to the log of {name}: stop it. To use \
+                     this machine again, set its data aside, and add it as a new member. If {name} has files from \
+                     before a restore, stop {name} instead. See {MANUAL}"
+                );
+            }
             Remedy::Force(id) => format!(
                 "Start Driftless on the members that do not answer. If they are lost for good, stop all \
                  others, and start {} with --force-new-cluster",
@@ -123,7 +131,7 @@ impl Takeover<'_> {
             Relation::Migrated => "is migrated",
             Relation::NotHeard => "is migrated, but has not reached this member's peer URL",
             Relation::OtherHistory => {
-                "runs Driftless with another history (one of the two has files from before a restore)"
+                "runs Driftless with another history (one of the two has files from before a restore, or a copy that was put back)"
             }
             Relation::UnknownHistory => {
                 "runs Driftless with a log that has no entry in common with that of this member"

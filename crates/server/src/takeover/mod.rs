@@ -14,7 +14,7 @@ mod sockets;
 pub(crate) use peers::{Peer, probe};
 
 use crate::config::MemberConfig;
-use crate::edge::{ClientPort, Encryption};
+use crate::edge::ClientPort;
 use crate::error::ServeError;
 use checks::{cannot_open, cannot_write, check_files, check_folders, failed, space_reservation};
 use driftless::Tls;
@@ -23,7 +23,7 @@ use driftless_backup::{Backup, BackupError, EtcdMember};
 use driftless_etcd_files::schema::Member;
 use driftless_member::data_dir::{ClusterEntry, EtcdDir, Reserved};
 use driftless_takeover::internal::{
-    self as protocol, NodeLog, Promise, Remedy, Step, Successor, View,
+    self as protocol, Mark, NodeLog, Promise, Remedy, Step, Successor, View,
 };
 use messages::Messages;
 use pages::Pages;
@@ -92,16 +92,13 @@ pub(crate) async fn take_over(
     let clients = takeover.clients.subscribe();
     let (pages, connections_max) = (takeover.pages.subscribe(), ports.connections_max / 2);
     let page = move |path: &str, _: &[u8]| pages.borrow().respond(path);
-    // A client with TLS may ask for metrics. etcd has the same pages at its client port.
-    let is_plain = |port: &&ClientPort| matches!(port.encryption, Encryption::None);
-    let (probes, encrypted): (Vec<_>, Vec<_>) = ports.operators.iter().partition(is_plain);
     let mut served: Vec<Pin<Box<dyn Future<Output = ()> + Send + '_>>> = Vec::new();
-    for port in probes {
+    for port in ports.operators {
         let page = page.clone();
-        let serve = move |connection| sockets::serve_page(connection, false, page.clone());
+        let serve = move |connection| sockets::serve_page(connection, true, page.clone());
         served.push(Box::pin(sockets::serve_connections(port, serve)));
     }
-    for port in ports.clients.iter().chain(encrypted) {
+    for port in ports.clients {
         served.push(Box::pin(sockets::forward(
             port,
             clients.clone(),
@@ -163,7 +160,9 @@ impl<'a> Takeover<'a> {
         // The state that this member reports must survive a power failure, although etcd may have been
         // killed.
         EtcdDir::sync_log(&log).map_err(|error| cannot_write(config, error))?;
-        check_folders(config, &directory)?;
+        if let Some(warning) = check_folders(config, &directory)? {
+            log::warn!("{warning}");
+        }
         let (cluster_id, id) = (files.log.metadata.cluster_id, files.log.metadata.node_id);
         if config.force_new_cluster {
             files.members.retain(|member| member.id == id);
@@ -277,7 +276,7 @@ impl<'a> Takeover<'a> {
                 Some(news) = news.recv() => self.learn(news),
                 batch = marks.recv(), if !has_all_marks => {
                     has_all_marks = batch.is_none();
-                    self.view.extend_history(|history| history.add_entries(batch.unwrap_or_default()));
+                    self.view.extend_history(|history| history.add_log(batch.unwrap_or_default()));
                 }
                 () = sleep_until(load_at), if loading.is_none() && state.is_none() => {
                     let (files, values) = (Arc::clone(&self.files), self.directory.member());
@@ -301,8 +300,8 @@ impl<'a> Takeover<'a> {
         }
     }
 
-    /// Reads the marks of etcd's log in the background. The first batch usually decides.
-    fn read_marks(&self) -> mpsc::Receiver<Vec<(u64, u64)>> {
+    /// Reads the marks of etcd's log in the background.
+    fn read_marks(&self) -> mpsc::Receiver<Vec<(u64, Mark)>> {
         let (sender, receiver) = mpsc::channel(1);
         let mut batches = checks::marks_of_log(self.config, &self.directory);
         spawn_blocking(move || batches.try_for_each(|batch| sender.blocking_send(batch)));

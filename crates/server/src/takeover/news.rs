@@ -23,16 +23,18 @@ impl Takeover<'_> {
                 }
                 return;
             }
-            PeerEvent::Report(report) if report.id == self.id => return,
+            PeerEvent::Report(report) if report.id == self.id || self.view.ignores(report.id) => {
+                return;
+            }
             PeerEvent::Report(report) => {
                 self.learn_members(report.members);
                 (report.id, protocol::Peer::Waiting(Box::new(report.report)))
             }
-            PeerEvent::Running(id, offer, members) => {
+            PeerEvent::Running { id, offer, members, removed } => {
                 let voters = members.iter().filter(|it| !it.is_learner).map(|it| it.id).collect();
                 self.learn_members(members);
                 self.view.set_reached(id, true);
-                (id, protocol::Peer::Running { offer, voters })
+                (id, protocol::Peer::Running { offer, voters, removed })
             }
             PeerEvent::Etcd(id, client_urls) => {
                 self.members.entry(id).and_modify(|member| member.client_urls = client_urls);
@@ -56,6 +58,7 @@ impl Takeover<'_> {
         for member in members {
             let is_excluded = self.config.force_new_cluster && member.id != self.id;
             if is_excluded
+                || self.view.ignores(member.id)
                 || self.members.len() >= MEMBERS_MAX
                 || self.members.contains_key(&member.id)
             {

@@ -59,6 +59,16 @@ pub(crate) struct OriginPage<'a> {
     pub(crate) record: &'a Record,
     /// The term of its last entry.
     pub(crate) last_term: u64,
+    /// The members that its cluster has removed.
+    pub(crate) removed: Vec<u64>,
+}
+
+/// The fields of an [`OriginPage`] that earlier releases lack.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Current {
+    last_term: Option<u64>,
+    removed: Vec<u64>,
 }
 
 /// News about a member.
@@ -67,7 +77,12 @@ pub(super) enum PeerEvent {
     /// It runs etcd, with these client URLs. The own log may lack them.
     Etcd(u64, Vec<String>),
     /// It runs a node, which knows these members.
-    Running(u64, Option<Offer>, Vec<Member>),
+    Running {
+        id: u64,
+        offer: Option<Offer>,
+        members: Vec<Member>,
+        removed: Vec<u64>,
+    },
     /// It does not answer, for this reason.
     Silent(u64, String),
     /// The result of a handshake with it.
@@ -228,12 +243,11 @@ async fn ask_once(id: u64, url: &str, tls: &Tls, own: &PeerReport) -> io::Result
         };
     }
     let found = shake_hands(url, tls, own.cluster_id, own.id).await?;
-    let page = origin_page(url, tls).await?;
-    let offer = page.and_then(|(record, last_term)| {
-        let cluster = record.cluster?;
-        // Release 0.1.3 does not state the term.
-        Some(Offer { last_term: last_term.unwrap_or(cluster.first.term), cluster })
-    });
+    let (record, Current { last_term, removed }) = origin_page(url, tls).await?.unwrap_or_default();
+    // Release 0.1.3 does not state the term.
+    let offer = record
+        .cluster
+        .map(|cluster| Offer { last_term: last_term.unwrap_or(cluster.first.term), cluster });
     let members = found.members.members.into_iter().map(|(id, member)| Member {
         id: id.0,
         peer_urls: member.address.as_deref().map(crate::service::urls_of).unwrap_or_default(),
@@ -241,7 +255,7 @@ async fn ask_once(id: u64, url: &str, tls: &Tls, own: &PeerReport) -> io::Result
         name: String::new(),
         client_urls: Vec::new(),
     });
-    Ok(PeerEvent::Running(id, offer, members.collect()))
+    Ok(PeerEvent::Running { id, offer, members: members.collect(), removed })
 }
 
 /// Exchanges the first frames of a peer connection, with the code with which a node opens one.
@@ -256,11 +270,9 @@ async fn shake_hands(url: &str, tls: &Tls, cluster_id: u64, own: u64) -> io::Res
     }
 }
 
-/// The record of a running member, and the term of its last entry.
-async fn origin_page(url: &str, tls: &Tls) -> io::Result<Option<(Record, Option<u64>)>> {
+async fn origin_page(url: &str, tls: &Tls) -> io::Result<Option<(Record, Current)>> {
     let page = get(url, tls, ORIGIN_PATH).await?.unwrap_or_default();
-    let fields: serde_json::Value = serde_json::from_str(&page).unwrap_or_default();
-    Ok(Record::parse(&page).map(|record| (record, fields["last_term"].as_u64())))
+    Ok(Record::parse(&page).zip(serde_json::from_str(&page).ok()))
 }
 
 /// The first answer at one of these URLs, or the last failure.

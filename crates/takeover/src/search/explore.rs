@@ -1,6 +1,8 @@
 //! The two searches: all states within small bounds, and long random walks.
 
-use super::machine::Program;
+use super::forks::Fork;
+use super::log::{contains, ids_of};
+use super::machine::{Leader, Program};
 use super::operator::check_ways_out;
 use super::violation::Violation;
 use super::world::{Action, World};
@@ -20,6 +22,9 @@ pub(super) enum Scope {
     /// The operator acts as in `Disks`, and also cuts links, takes new copies of files, and lets
     /// elections fail.
     Everything,
+    /// The operator acts as in `Everything`, and also restores with a label, undoes that, puts back copies on a
+    /// majority, forces a new cluster, and adds and removes members.
+    Forks,
     /// The operator starts etcd or release 0.1.3, kills, hands back and restores.
     Release,
     /// The operator starts etcd, release 0.1.3 or this release, kills, hands back and deletes kept files.
@@ -91,12 +96,15 @@ pub(super) fn walk(start: &World, scope: Scope, seed: u64) -> Result<(), Failure
             Action::HandBack(_) | Action::HandBackWithRelease(_) | Action::StartEtcd(_) => {
                 12 * u8::from(is_operator)
             }
-            Action::Restore(_) if world.machines.iter().any(|it| it.disk.history() == 1) => {
+            Action::Restore(_) | Action::RestoreWithLabel(_)
+                if world.machines.iter().any(|it| it.disk.history() == 1) =>
+            {
                 8 * u8::from(is_operator)
             }
-            Action::Kill(_) | Action::CopyFiles(_) | Action::FailToCreate(_) => {
-                4 * u8::from(is_operator)
-            }
+            Action::Kill(_)
+            | Action::CopyFiles
+            | Action::FailToCreate(_)
+            | Action::ToggleMember(..) => 4 * u8::from(is_operator),
             action if action.is_of_operator() => u8::from(is_operator),
             _ if is_operator => 0,
             Action::Elect(..) | Action::Write(_) | Action::Purge(_) => 3,
@@ -157,7 +165,7 @@ fn is_in_scope(world: &World) -> bool {
         let mut terms = disk.node.iter().map(|node| node.log.term).chain([disk.etcd.term]);
         terms.all(|term| u64::from(term) < TERM_MAX) && disk.promise.term < TERM_MAX
     };
-    let is_restoring = world.ids().all(is_unharmed);
+    let is_restoring = ids_of(world.used).all(is_unharmed);
     (is_restoring || world.current_history().is_some()) && world.ids().all(is_short)
 }
 
@@ -175,35 +183,68 @@ fn actions(world: &World, scope: Scope) -> Vec<Action> {
         if scope == Scope::Upgrade {
             actions.push(Action::DeleteKeptFiles(id));
         }
-        if scope == Scope::Everything {
+        if matches!(scope, Scope::Everything | Scope::Forks) {
             actions.extend(others.clone().map(|other| Action::ToggleCut(id, other)));
+            actions.push(Action::CopyFiles);
+            actions.extend(world.is_creating(id).then_some(Action::FailToCreate(id)));
+            actions.extend(machine.log().map(|_| Action::RaiseTerm(id)));
         }
-        if matches!(scope, Scope::Disks | Scope::Everything | Scope::Release) {
+        let is_restored = contains(world.restored_voters(), id);
+        if scope != Scope::Upgrade && is_restored && world.may_fork(Fork::Etcdutl) {
             actions.push(Action::Restore(id));
         }
-        if matches!(scope, Scope::Disks | Scope::Everything) {
+        if matches!(scope, Scope::Disks | Scope::Everything | Scope::Forks) {
             let faults = [Action::BringBackOldFiles, Action::LoseDisk, Action::DeleteKeptFiles];
             actions.extend(faults.map(|fault| fault(id)));
             actions.extend((machine.program == Program::Etcd).then_some(Action::Purge(id)));
         }
-        if scope == Scope::Everything {
-            actions.push(Action::CopyFiles(id));
-            actions.extend(world.is_creating(id).then_some(Action::FailToCreate(id)));
-            actions.extend(machine.log().map(|_| Action::RaiseTerm(id)));
+        if scope == Scope::Forks {
+            actions.extend(forks(world, id));
         }
         if matches!(machine.program, Program::Waiting(_) | Program::WaitingInRelease(_)) {
             actions.extend(others.map(|other| Action::Ask(id, other)).chain([Action::Advance(id)]));
         } else if machine.leader.is_some() {
-            let followers = world.ids().filter(|other| world.are_connected(id, *other));
-            actions.extend(followers.map(|other| Action::Replicate(id, other)));
+            actions.extend(world.followers(id).map(|other| Action::Replicate(id, other)));
             actions.push(Action::Write(id));
         } else {
-            let (supporters, size) = (world.supporters(id), world.machines.len() as u32 / 2 + 1);
+            let (supporters, size) = (world.supporters(id), machine.voters().count_ones() / 2 + 1);
             let is_quorum =
-                |it: &u8| it & supporters == *it && it >> id & 1 == 1 && it.count_ones() == size;
+                |it: &u8| it & supporters == *it && contains(*it, id) && it.count_ones() == size;
             actions
                 .extend((0..=supporters).filter(is_quorum).map(|voters| Action::Elect(id, voters)));
         }
+    }
+    actions
+}
+
+/// The actions of [`Scope::Forks`] at one member.
+fn forks(world: &World, id: usize) -> Vec<Action> {
+    let (machine, mut actions) = (&world.machines[id], Vec::new());
+    let is_unharmed = |id: usize| !world.machines[id].is_lost && !world.machines[id].is_outdated;
+    match &machine.replaced {
+        Some(old) if old.cluster_id != machine.disk.cluster_id => actions.push(Action::Undo(id)),
+        None if world.may_fork(Fork::Label)
+            && is_unharmed(id)
+            && contains(world.restored_voters(), id) =>
+        {
+            actions.push(Action::RestoreWithLabel(id));
+        }
+        _ => {}
+    }
+    if world.fork.is_none() && ids_of(world.used).all(is_unharmed) && contains(world.used, id) {
+        actions.push(Action::PutBackCopies(id));
+    }
+    if world.may_force(id) {
+        actions.push(Action::ForceDriftless(id));
+        actions.extend((!machine.disk.is_fenced).then_some(Action::ForceEtcd(id)));
+    }
+    let is_idle =
+        |leader: Leader| machine.log().is_some_and(|log| log.entries.len() == leader.commit.into());
+    let is_abandoned = world.fork == Some(Fork::Forced) && machine.disk.history() == 0;
+    if machine.leader.is_some_and(is_idle) && !is_abandoned {
+        let may_change =
+            |other: &usize| *other != id && contains(machine.voters() | !world.used, *other);
+        actions.extend(world.ids().filter(may_change).map(|other| Action::ToggleMember(id, other)));
     }
     actions
 }

@@ -4,23 +4,15 @@
 //! `server/src/takeover` and `backup/src/hand_back`.
 
 use super::agreement_0_1_3 as released;
+use super::log::{Kind, Log, Members, ids_of, voters_after};
 use super::violation::Violation;
 use crate::internal::{
-    EtcdLog, Files, History, KeptLog, NodeLog, Peer, Position, Promise, Rollback, Successor, View,
+    EtcdLog, Files, History, KeptLog, Mark, NodeLog, Peer, Promise, Rollback, Successor, View,
 };
 use std::rc::Rc;
 
-/// The state of Raft in either program. Each entry is a write, and is identified by its history, its
-/// term and its index.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub(super) struct Log {
-    /// 0 is the original history, and 1 the restored one.
-    pub(super) history: u8,
-    pub(super) term: u8,
-    /// The term of each entry.
-    pub(super) entries: Vec<u8>,
-    pub(super) commit: u8,
-}
+/// The cluster ID that follows from the initial members.
+pub(super) const CLUSTER_ID: u64 = 7;
 
 /// The files of a node of Driftless.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -31,6 +23,9 @@ pub(super) struct Node {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Disk {
+    pub(super) cluster_id: u64,
+    /// Whether the node has begun without a takeover: after a restore, or as a new member.
+    pub(super) is_native: bool,
     pub(super) etcd: Log,
     /// The number of entries that only etcd's database has, and not its write-ahead log.
     pub(super) purged: u8,
@@ -66,8 +61,8 @@ pub(super) enum Program {
 /// The state of a leader that is not on its disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Leader {
-    /// The members that have its last entry, as bits.
-    pub(super) acknowledged: u8,
+    /// The members that have its last entry.
+    pub(super) acknowledged: Members,
     pub(super) commit: u8,
 }
 
@@ -78,17 +73,12 @@ pub(super) struct Machine {
     pub(super) leader: Option<Leader>,
     /// The old files that the operator can bring back.
     pub(super) copy: Rc<Disk>,
+    /// The files from before a restore with a label, also after its undo.
+    pub(super) replaced: Option<Rc<Disk>>,
     /// It has been brought back with old files.
     pub(super) is_outdated: bool,
-    /// Its disk is empty, and it never runs again.
+    /// Its disk is empty, and it does not run unless it is added as a new member.
     pub(super) is_lost: bool,
-}
-
-impl Log {
-    pub(super) fn last(&self) -> Position {
-        let term = self.entries.last().copied().unwrap_or(0);
-        Position { term: term.into(), index: self.entries.len() as u64 }
-    }
 }
 
 impl Node {
@@ -98,15 +88,14 @@ impl Node {
 
     /// The node of a donor.
     pub(super) fn created(cluster: Successor, etcd: &Log) -> Self {
-        let term = cluster.first.term as u8;
-        let entries = [&etcd.entries[..], &[term]].concat();
-        let log = Log { history: etcd.history, term, commit: entries.len() as u8, entries };
+        let mut log = Log { term: cluster.first.term as u8, ..etcd.clone() };
+        log.push_committed(Kind::Empty);
         Self { cluster: Rc::new(cluster), log }
     }
 }
 
 /// The model derives the ID of a cluster from its history and its term, which determine it.
-pub(super) fn cluster_id(history: u8, term: u64) -> u64 {
+pub(super) fn successor_id(history: u8, term: u64) -> u64 {
     u64::from(history) << 8 | term
 }
 
@@ -116,20 +105,40 @@ pub(super) fn history_of(cluster: &Successor) -> u8 {
 
 /// The ID of a cluster of release 0.1.3. The model keeps the history in the field for the revision.
 pub(super) fn released_id(origin: released::Origin) -> u64 {
-    1 << 16 | cluster_id((origin.revision as u64 - origin.index) as u8, origin.term + 1)
+    1 << 16 | successor_id((origin.revision as u64 - origin.index) as u8, origin.term + 1)
 }
 
 impl Disk {
-    /// A restored log has one entry of term 1.
-    pub(super) fn restored() -> Self {
-        Self { etcd: Log { history: 1, term: 1, entries: vec![1], commit: 1 }, ..Self::default() }
+    pub(super) fn of_etcd(etcd: Log) -> Self {
+        Self { cluster_id: CLUSTER_ID, etcd, ..Self::default() }
+    }
+
+    pub(super) fn native(cluster_id: u64, node: Node) -> Self {
+        Self { cluster_id, is_native: true, is_fenced: true, node: Some(node), ..Self::default() }
     }
 
     pub(super) fn history(&self) -> u8 {
-        self.node.as_ref().map_or(self.etcd.history, |node| history_of(&node.cluster))
+        self.node.as_ref().map_or(self.etcd.history, |node| node.log.history)
     }
 
-    pub(super) fn files(&self, count: usize) -> Files {
+    pub(super) fn set_history(&mut self, history: u8) {
+        self.etcd.history = history;
+        let kept = self.kept.iter_mut().filter_map(|(_, node)| node.as_mut());
+        kept.chain(&mut self.node).for_each(|node| node.log.history = history);
+    }
+
+    /// Whether the member runs its node without a look at etcd's files.
+    pub(super) fn has_ended(&self) -> bool {
+        self.is_native || self.node.as_ref().is_some_and(Node::is_committed)
+    }
+
+    /// The log that `--force-new-cluster` continues.
+    pub(super) fn best_log(&self) -> &Log {
+        let node = self.node.as_ref().map(|node| &node.log);
+        node.filter(|log| self.has_ended() || log.last() > self.etcd.last()).unwrap_or(&self.etcd)
+    }
+
+    pub(super) fn files(&self) -> Files {
         let (etcd, released) = (&self.etcd, &self.released);
         let node = self.node.as_ref().map(|Node { cluster, log }| NodeLog {
             cluster: Successor::clone(cluster),
@@ -148,17 +157,31 @@ impl Disk {
             cluster: *cluster,
             last: node.as_ref().map(|node| node.log.last()),
         });
-        let voters = vec![(0..count as u64).collect()];
-        let log = EtcdLog { term: etcd.term.into(), last: etcd.last(), voters };
+        let mut voters =
+            vec![list(voters_after(etcd.committed())), list(voters_after(&etcd.entries))];
+        voters.dedup();
+        let removed = list(etcd.removed());
+        let log = EtcdLog { term: etcd.term.into(), last: etcd.last(), voters, removed };
         Files { log, is_fenced: self.is_fenced, stored, node, kept: kept.collect() }
     }
 
     pub(super) fn marks(&self) -> History {
+        self.marks_until(self.etcd.entries.len())
+    }
+
+    pub(super) fn marks_until(&self, count: usize) -> History {
         let Log { history, entries, commit, .. } = &self.etcd;
         let mut marks = History::new((*commit).into());
-        let digest = |index: u64, term: u8| cluster_id(*history, term.into()) << 8 | index;
-        let requests = (1..).zip(entries).skip(self.purged.into()).filter(|(_, term)| **term > 1);
-        marks.add_entries(requests.map(|(index, term)| (index, digest(index, *term))));
+        let in_log = (1..).zip(&entries[..count]).skip(self.purged.into());
+        marks.add_log(in_log.map(|(index, entry)| {
+            let digest = successor_id(entry.history, entry.term.into()) << 8 | index;
+            let mark = match entry.kind {
+                Kind::Request => Mark::Request(digest),
+                Kind::Command => Mark::Translated(digest | 1 << 32),
+                Kind::Empty | Kind::Voters(_) => Mark::Other,
+            };
+            (index, mark)
+        }));
         if self.etcd.last().term <= 1 {
             marks.add_restored_state((*history).into());
         }
@@ -181,28 +204,43 @@ impl Disk {
     }
 
     /// Makes the files of this cluster those of the node. Returns whether they are new.
-    pub(super) fn join(&mut self, cluster: Successor) -> bool {
+    pub(super) fn join(&mut self, cluster: Successor, history: u8) -> bool {
         self.keep_node();
         let at = self.kept.iter().position(|(id, node)| *id == cluster.id && node.is_some());
         let earlier = at.and_then(|at| self.kept.remove(at).1);
         let is_new = earlier.is_none();
-        let empty = Log { history: history_of(&cluster), ..Log::default() };
+        let empty = Log { history, ..Log::default() };
         let mut log = earlier.map_or(empty, |node| node.log);
         log.term = log.term.max(self.promise.term as u8);
         self.node = Some(Node { cluster: Rc::new(cluster), log });
         is_new
     }
 
+    /// Whether the node does not know its members for sure. etcd's files cannot express that.
+    pub(super) fn is_unsettled(&self) -> bool {
+        self.node.as_ref().is_some_and(|node| {
+            self.is_native && node.log.commit == 0 || node.log.is_changing_members()
+        })
+    }
+
     /// `driftless hand-back`. Returns whether etcd can start.
-    pub(super) fn hand_back(&mut self, count: usize) -> Result<bool, Violation> {
+    pub(super) fn hand_back(&mut self) -> Result<bool, Violation> {
         if !self.is_fenced {
             return Ok(true);
         }
-        match self.files(count).rollback() {
+        let rollback = if self.is_native { Rollback::Translate } else { self.files().rollback() };
+        match rollback {
             Rollback::Refuse => return Ok(false),
+            Rollback::Translate | Rollback::Reopen { appends: true, .. } if self.is_unsettled() => {
+                return Ok(false);
+            }
             Rollback::Translate => {
-                let cluster = &self.node.as_ref().unwrap().cluster;
-                self.inherited = cluster.history.clone();
+                let Node { cluster, log } = self.node.as_ref().unwrap();
+                self.inherited = History::default();
+                if !self.is_native {
+                    self.inherited.inherit(&cluster.history);
+                    self.inherited.add_period(cluster, log.commit.into());
+                }
                 self.inherited.add_cluster(cluster.id);
                 self.translate();
             }
@@ -222,7 +260,7 @@ impl Disk {
         }
         self.keep_node();
         self.store(Promise::default());
-        self.is_fenced = false;
+        (self.is_fenced, self.is_native) = (false, false);
         Ok(true)
     }
 
@@ -233,7 +271,19 @@ impl Disk {
     }
 }
 
+pub(super) fn list(members: Members) -> Vec<u64> {
+    ids_of(members).map(|id| id as u64).collect()
+}
+
 impl Machine {
+    /// The voters whose majority the program needs. etcd uses a membership once it is committed.
+    pub(super) fn voters(&self) -> Members {
+        let Some(log) = self.log() else { return 0 };
+        let commit = self.leader.map_or(log.commit, |leader| leader.commit);
+        let until = if self.program == Program::Etcd { commit.into() } else { log.entries.len() };
+        voters_after(&log.entries[..until])
+    }
+
     /// The log of the program that takes part in Raft.
     pub(super) fn log(&self) -> Option<&Log> {
         match self.program {
@@ -264,10 +314,13 @@ impl Machine {
     }
 
     pub(super) fn start_driftless(&mut self, id: usize, count: usize) {
-        if self.disk.node.as_ref().is_some_and(Node::is_committed) {
+        if self.disk.has_ended() {
             return self.run(Program::Node);
         }
-        let mut view = View::new(id as u64, &self.disk.files(count), self.disk.marks());
+        if self.disk.etcd.entries.is_empty() {
+            return self.run(Program::None);
+        }
+        let mut view = View::new(id as u64, &self.disk.files(), self.disk.marks());
         (0..count).filter(|it| *it != id).for_each(|it| view.set_peer(it as u64, Peer::Silent));
         view.set_loaded();
         view.set_has_whole_history();

@@ -1,10 +1,12 @@
 //! Explores the takeover and the rollback with an operator who may do anything at any moment.
 //!
-//! `world.rs` has the model, its invariants and the excluded cases. From each state, `operator.rs` checks
+//! `world.rs` has the model and its invariants, and `forks.rs` the second history. From each state, `operator.rs` checks
 //! that the commands in the messages lead out of it.
 
 mod agreement_0_1_3;
 mod explore;
+mod forks;
+mod log;
 mod machine;
 mod operator;
 mod release;
@@ -15,8 +17,9 @@ use crate::guard::{ALL, REMOVED};
 use explore::{Budget, Failure, Scope, shrink, visit_all, walk};
 use violation::Violation;
 use world::Action::{
-    self, Advance, Ask, Elect, HandBackWithRelease, LoseDisk, Replicate, Restore, StartDriftless,
-    StartEtcd, StartRelease, Write,
+    self, Advance, Ask, Elect, ForceEtcd, HandBack, HandBackWithRelease, Kill, LoseDisk, Purge,
+    PutBackCopies, Replicate, Restore, RestoreWithLabel, StartDriftless, StartEtcd, StartRelease,
+    Write,
 };
 use world::World;
 
@@ -69,6 +72,13 @@ fn walk_everywhere(scope: Scope, seeds: std::ops::Range<u64>) -> Result<(), Fail
     if !matches!(scope, Scope::Release | Scope::Upgrade) {
         starts.extend(stages());
     }
+    if scope == Scope::Forks {
+        starts = starts
+            .into_iter()
+            .filter(|it| it.proxies.is_empty())
+            .map(|it| it.with_spares(1))
+            .collect();
+    }
     seeds.into_iter().try_for_each(|seed| {
         let start = &starts[seed as usize % starts.len()];
         walk(start, scope, seed).map_err(|failure| {
@@ -87,7 +97,32 @@ fn visit_detours() -> Result<(), Failure> {
         ELECTION.map(|it| if let StartDriftless(id) = it { StartRelease(id) } else { it });
     let candidacy =
         [StartDriftless(1), StartDriftless(2), Ask(1, 2), Ask(2, 1), Advance(2), Advance(2)];
-    let detours: [(&[&[Action]], Scope); 5] = [
+    let ask_each_other = [StartDriftless(0), StartDriftless(1), Ask(0, 1), Ask(1, 0), Ask(0, 1)];
+    // Members 0 and 2 get their first files back, and write with etcd.
+    let put_back = [
+        PutBackCopies(1),
+        StartEtcd(0),
+        StartEtcd(2),
+        Elect(0, 0b101),
+        Replicate(0, 2),
+        Replicate(0, 0),
+    ];
+    let in_later_term = [Elect(1, 0b011), Replicate(1, 0), Replicate(1, 0)];
+    let labelled = [RestoreWithLabel(0), RestoreWithLabel(2), HandBack(0), StartEtcd(0)];
+    let detours: [(&[&[Action]], Scope); 11] = [
+        // Member 2 is about to stand for election, and members 0 and 1 can still elect a leader of etcd.
+        (
+            &[&[Elect(2, 0b101), Replicate(2, 0), Replicate(2, 0), Purge(0)], &candidacy[..5]],
+            Scope::Disks,
+        ),
+        // Member 1 is left over with etcd's files, with a node, or after a hand-back.
+        (&[&in_later_term, &in_later_term, &put_back, &ask_each_other], Scope::Disks),
+        (&[&migrated, &in_later_term, &put_back, &[StartDriftless(0)]], Scope::Disks),
+        (&[&migrated, &in_later_term, &put_back, &[HandBack(1)], &ask_each_other], Scope::Disks),
+        // Member 1 has missed a restore, and is handed back too.
+        (&[&labelled], Scope::Disks),
+        // Member 2 has removed the others, which are migrated.
+        (&[&migrated, &[ForceEtcd(2), Kill(0), StartDriftless(2)]], Scope::Disks),
         // Member 2 is a candidate, but etcd has committed a further write meanwhile.
         (&[&candidacy, &[StartEtcd(1), Write(0), Replicate(0, 1)]], Scope::Disks),
         // Member 0 does not know that its entry is committed.
@@ -123,6 +158,11 @@ fn visit_everywhere(scope: Scope, budget: Budget) {
 #[test]
 fn no_walk_loses_a_write_or_strands_the_operator() {
     walk_everywhere(Scope::Everything, 0..1000).unwrap();
+}
+
+#[test]
+fn no_walk_with_a_fork_or_with_changes_of_members_loses_a_write_or_strands_the_operator() {
+    walk_everywhere(Scope::Forks, 0..2000).unwrap();
 }
 
 #[test]
@@ -173,7 +213,7 @@ mod suites {
     #[test]
     #[ignore = "takes several minutes"]
     fn many_walks() {
-        for scope in [Scope::Everything, Scope::Disks, Scope::Upgrade] {
+        for scope in [Scope::Everything, Scope::Forks, Scope::Disks, Scope::Upgrade] {
             walk_everywhere(scope, 0..20_000).unwrap();
         }
     }

@@ -41,7 +41,7 @@ impl World {
             Some(node) if node.log.entries.is_empty() => {}
             Some(node) => {
                 (disk.released.are_unusable, disk.released.vote) = (!node.is_committed(), None);
-                disk.inherited = disk.marks();
+                disk.inherited = disk.marks_until(disk.etcd.commit.into());
                 disk.translate();
                 disk.keep_node();
                 disk.is_fenced = false;
@@ -86,13 +86,14 @@ impl World {
                 self.machines[id].disk.node = Some(Node::created(cluster, &etcd));
             }
             Step::Join(origin) => {
-                self.check_history(id, (origin.revision as u64 - origin.index) as u8)?;
+                let history = (origin.revision as u64 - origin.index) as u8;
+                self.check_history(id, history)?;
                 let cluster = self.set_origin(id, origin);
                 // This release always creates a new directory, which the cluster refuses the second time.
                 if self.machines[id].disk.kept.iter().any(|(kept, _)| *kept == cluster.id) {
                     return Err(Violation::SecondDirectory);
                 }
-                self.machines[id].disk.join(cluster);
+                self.machines[id].disk.join(cluster, history);
             }
         }
         let (count, machine) = (self.machines.len(), &mut self.machines[id]);

@@ -2,15 +2,17 @@
 //!
 //! Raft itself is checked elsewhere, so an election and the repair of a follower are one step each.
 //!
-//! Two cases are excluded, because etcd alone fails in them:
-//!
-//! 1. A member with old files completes a majority, and that majority lacks a committed entry, or acts in a
-//!    term that an election has already passed.
-//! 2. Members of etcd from before and after a restore reach each other.
+//! [`forks`](super::forks) lists the cases in which the operator may mix two histories. One further case is
+//! excluded, because etcd alone fails in it: a member with old files completes a majority, and that majority
+//! lacks a committed entry, or acts in a term that an election has already passed.
 
-use super::machine::{Disk, Leader, Log, Machine, Node, Program, cluster_id, history_of};
+use super::forks::Fork;
+use super::log::{
+    Entry, Kind, Log, Members, contains, ids_of, is_majority, named_in, voters_after,
+};
+use super::machine::{Disk, Leader, Machine, Node, Program, history_of, list, successor_id};
 use super::violation::Violation;
-use crate::internal::{Offer, Peer, Step, Successor};
+use crate::internal::{Offer, Peer, Report, Step, Successor};
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
@@ -24,8 +26,17 @@ pub(super) enum Action {
     HandBack(usize),
     HandBackWithRelease(usize),
     DeleteKeptFiles(usize),
+    /// With `etcdutl`.
     Restore(usize),
-    CopyFiles(usize),
+    RestoreWithLabel(usize),
+    Undo(usize),
+    CopyFiles,
+    /// On all members except this one.
+    PutBackCopies(usize),
+    ForceEtcd(usize),
+    ForceDriftless(usize),
+    /// The leader adds the second member, or removes it.
+    ToggleMember(usize, usize),
     BringBackOldFiles(usize),
     LoseDisk(usize),
     /// The donor has offered its cluster, but ends before its files are complete.
@@ -33,8 +44,8 @@ pub(super) enum Action {
     /// The first member can no longer open connections to the second, or can again.
     ToggleCut(usize, usize),
     // Either program.
-    /// The member wins an election with these voters, as bits.
-    Elect(usize, u8),
+    /// The member wins an election with these voters.
+    Elect(usize, Members),
     /// The member loses an election.
     RaiseTerm(usize),
     Write(usize),
@@ -54,48 +65,75 @@ pub(super) struct World {
     /// The directions in which only HTTP passes, for good.
     pub(super) proxies: BTreeSet<(usize, usize)>,
     /// The committed entries of each history.
-    pub(super) committed: [Vec<u8>; 2],
+    pub(super) committed: [Vec<Entry>; 2],
     /// The terms of each history that have had a winner, as bits.
     pub(super) won: [u128; 2],
     /// The clusters, and the members that have created a data directory for them.
     pub(super) joined: BTreeSet<(u64, usize)>,
+    pub(super) fork: Option<Fork>,
+    /// `committed` and `won` of the original history, when the directories were copied.
+    pub(super) copied: (Vec<Entry>, u128),
+    /// The machines that are members or have been.
+    pub(super) used: Members,
 }
 
 impl World {
     /// A cluster of etcd with one write, whose leader is the first member.
     pub(super) fn new(count: usize) -> Self {
-        let etcd = Log { history: 0, term: 2, entries: vec![1, 2], commit: 2 };
-        let disk = Disk { etcd, ..Disk::default() };
-        let copy = Rc::new(disk.clone());
-        let machine = Machine { disk, copy, program: Program::Etcd, ..Machine::default() };
+        let used = (1 << count) - 1;
+        let mut etcd = Log { term: 2, ..Log::initial(0, used) };
+        etcd.push_committed(Kind::Request);
+        let disk = Disk::of_etcd(etcd.clone());
+        let machine = Machine { disk, program: Program::Etcd, ..Machine::default() };
         let mut machines = vec![machine; count];
-        machines[0].leader = Some(Leader { acknowledged: (1 << count) - 1, commit: 2 });
-        let (cuts, proxies, joined) = Default::default();
-        Self { machines, cuts, proxies, committed: [vec![1, 2], vec![1]], won: [1 << 2, 0], joined }
+        machines[0].leader = Some(Leader { acknowledged: used, commit: 2 });
+        let (cuts, proxies, joined, copied) = Default::default();
+        let (committed, won) = ([etcd.entries, Vec::new()], [1 << 2, 0]);
+        let mut world =
+            Self { machines, cuts, proxies, committed, won, joined, fork: None, copied, used };
+        world.copy_files();
+        world
+    }
+
+    /// Adds machines that can become members.
+    pub(super) fn with_spares(mut self, count: usize) -> Self {
+        self.machines.extend(vec![Machine { is_lost: true, ..Machine::default() }; count]);
+        self
     }
 
     pub(super) fn ids(&self) -> std::ops::Range<usize> {
         0..self.machines.len()
     }
 
-    pub(super) fn is_majority(&self, counts: impl Fn(usize) -> bool) -> bool {
-        2 * self.ids().filter(|id| counts(*id)).count() > self.machines.len()
+    /// The committed voters of a history.
+    pub(super) fn voters(&self, history: u8) -> Members {
+        voters_after(&self.committed[usize::from(history)])
+    }
+
+    pub(super) fn is_majority(&self, history: u8, counts: impl Fn(usize) -> bool) -> bool {
+        is_majority(self.voters(history), counts)
+    }
+
+    pub(super) fn is_removed(&self, id: usize, history: u8) -> bool {
+        let committed = &self.committed[usize::from(history)];
+        contains(named_in(committed) & !voters_after(committed), id)
     }
 
     /// Whether the machine has the current files of this history.
     pub(super) fn is_intact(&self, id: usize, history: u8) -> bool {
         let machine = &self.machines[id];
         // A member from before a restore has those files until its takeover ends.
-        let has_ended = machine.disk.node.as_ref().is_some_and(Node::is_committed);
         !machine.is_lost
             && !machine.is_outdated
             && machine.disk.history() == history
-            && (has_ended || machine.disk.etcd.history == history)
+            && (machine.disk.has_ended() || machine.disk.etcd.history == history)
     }
 
     /// The history of which a majority has intact disks.
     pub(super) fn current_history(&self) -> Option<u8> {
-        (0..2).find(|history| self.is_majority(|id| self.is_intact(id, *history)))
+        let is_abandoned = |history| history == 0 && self.fork == Some(Fork::Forced);
+        let has_majority = |history| self.is_majority(history, |id| self.is_intact(id, history));
+        (0..2).find(|history| !is_abandoned(*history) && has_majority(*history))
     }
 
     /// Whether the member is a donor whose node has done nothing yet.
@@ -106,7 +144,7 @@ impl World {
                 == (cluster.first, cluster.first.term, cluster.first.term)
                 && disk.kept.iter().all(|(kept, _)| *kept != cluster.id)
         };
-        *program == Program::Node && disk.node.as_ref().is_some_and(is_new)
+        *program == Program::Node && !disk.is_native && disk.node.as_ref().is_some_and(is_new)
     }
 
     /// Whether frames of Driftless pass in this direction.
@@ -117,28 +155,43 @@ impl World {
     /// Whether two members exchange messages of Raft. One direction is enough for etcd.
     pub(super) fn are_connected(&self, a: usize, b: usize) -> bool {
         let (first, second) = (&self.machines[a], &self.machines[b]);
+        let has_removed =
+            |it: &Machine, id| it.log().is_some_and(|log| contains(log.removed(), id));
+        if first.disk.cluster_id != second.disk.cluster_id
+            || has_removed(first, b)
+            || has_removed(second, a)
+        {
+            return false;
+        }
         match (first.cluster(), second.cluster()) {
             (Some(own), Some(other)) => {
                 own.id == other.id && self.has_path(a, b) && self.has_path(b, a)
             }
             _ => {
                 [first, second].iter().all(|it| it.program == Program::Etcd)
-                    && first.disk.history() == second.disk.history()
                     && !(self.cuts.contains(&(a, b)) && self.cuts.contains(&(b, a)))
             }
         }
     }
 
-    /// The members that would vote for this one, as bits.
-    pub(super) fn supporters(&self, id: usize) -> u8 {
-        let Some(own) = self.machines[id].log().filter(|it| !it.entries.is_empty()) else {
+    /// The followers that a leader reaches, and the leader itself.
+    pub(super) fn followers(&self, id: usize) -> impl Iterator<Item = usize> + Clone {
+        let machine = &self.machines[id];
+        let members = machine.voters() | machine.log().map_or(0, |log| voters_after(&log.entries));
+        ids_of(members).filter(move |other| self.are_connected(id, *other))
+    }
+
+    /// The voters that would vote for this member.
+    pub(super) fn supporters(&self, id: usize) -> Members {
+        let voters = self.machines[id].voters();
+        let Some(own) = self.machines[id].log().filter(|_| contains(voters, id)) else {
             return 0;
         };
         let votes = |other: &usize| {
             self.are_connected(id, *other)
                 && self.machines[*other].log().is_some_and(|log| log.last() <= own.last())
         };
-        self.ids().filter(votes).map(|other| 1 << other).sum()
+        ids_of(voters).filter(votes).map(|other| 1 << other).sum()
     }
 
     pub(super) fn apply(&mut self, action: Action) -> Result<(), Violation> {
@@ -155,14 +208,14 @@ impl World {
                     self.machines[id].disk.kept.iter_mut().for_each(|kept| kept.1 = None);
                 }
             }
-            Action::Restore(id) => {
-                let is_repeated =
-                    self.machines[id].disk.history() == 1 || self.machines[id].is_outdated;
-                self.replace_disk(id, Disk::restored(), is_repeated);
-            }
-            Action::CopyFiles(id) => {
-                self.machines[id].copy = Rc::new(self.machines[id].disk.clone());
-            }
+            Action::Restore(id) => self.restore_with_etcdutl(id),
+            Action::RestoreWithLabel(id) => self.restore_with_label(id),
+            Action::Undo(id) => self.undo(id),
+            Action::CopyFiles => self.copy_files(),
+            Action::PutBackCopies(except) => self.put_back_copies(except),
+            Action::ForceEtcd(id) => self.force_etcd(id),
+            Action::ForceDriftless(id) => self.force_driftless(id),
+            Action::ToggleMember(id, member) => self.toggle_member(id, member)?,
             Action::BringBackOldFiles(id) => {
                 self.replace_disk(id, Disk::clone(&self.machines[id].copy), true);
             }
@@ -178,11 +231,11 @@ impl World {
                 self.machines[id].log_mut().term += 1;
                 self.machines[id].leader = None;
             }
-            Action::Write(id) => self.append(id)?,
+            Action::Write(id) => self.write(id)?,
             Action::Replicate(id, follower) => self.replicate(id, follower)?,
             Action::Purge(id) => {
                 let disk = &mut self.machines[id].disk;
-                disk.purged = disk.purged.max(disk.etcd.commit - 1);
+                disk.purged = disk.purged.max(disk.etcd.commit.saturating_sub(1));
             }
             Action::FailToCreate(id) => {
                 let machine = &mut self.machines[id];
@@ -199,20 +252,41 @@ impl World {
     }
 
     pub(super) fn hand_back(&mut self, id: usize) -> Result<bool, Violation> {
-        let count = self.machines.len();
         self.machines[id].run(Program::None);
-        self.machines[id].disk.hand_back(count)
+        self.machines[id].disk.hand_back()
     }
 
-    fn replace_disk(&mut self, id: usize, disk: Disk, is_outdated: bool) {
+    pub(super) fn replace_disk(&mut self, id: usize, disk: Disk, is_outdated: bool) {
         let machine = &mut self.machines[id];
         machine.run(Program::None);
         (machine.disk, machine.is_outdated) = (disk, is_outdated);
         self.joined.retain(|(_, member)| *member != id);
     }
 
-    fn elect(&mut self, id: usize, voters: u8) -> Result<(), Violation> {
-        let ids = self.ids().filter(|voter| voters >> voter & 1 == 1);
+    fn toggle_member(&mut self, id: usize, member: usize) -> Result<(), Violation> {
+        // The leader has committed all of its entries, and stores that with the next one.
+        self.replicate(id, id)?;
+        let leader = &self.machines[id];
+        let (voters, cluster_id) = (leader.voters(), leader.disk.cluster_id);
+        if !contains(self.used, member) {
+            let log = Log { history: leader.disk.history(), ..Log::default() };
+            let disk = match leader.cluster() {
+                Some(cluster) => {
+                    Disk::native(cluster_id, Node { cluster: Rc::new(cluster.clone()), log })
+                }
+                None => Disk { cluster_id, ..Disk::of_etcd(log) },
+            };
+            self.joined.extend(leader.cluster().map(|cluster| (cluster.id, member)));
+            let (copy, program) = (Rc::new(disk.clone()), leader.program.clone());
+            self.machines[member] = Machine { disk, program, copy, ..Machine::default() };
+            self.used |= 1 << member;
+        }
+        self.append(id, Kind::Voters(voters ^ 1 << member))
+    }
+
+    fn elect(&mut self, id: usize, voters: Members) -> Result<(), Violation> {
+        self.check_contact(voters)?;
+        let ids = ids_of(voters);
         let terms = ids.clone().filter_map(|voter| Some(self.machines[voter].log()?.term));
         let term = terms.max().unwrap() + 1;
         self.win(&self.machines[id].log().unwrap().clone(), term, voters)?;
@@ -222,13 +296,13 @@ impl World {
         }
         let commit = self.machines[id].log_mut().commit;
         self.machines[id].leader = Some(Leader { acknowledged: 0, commit });
-        self.append(id)
+        self.write(id)
     }
 
     /// Checks the winner of an election, in either program or between them.
-    fn win(&mut self, log: &Log, term: u8, voters: u8) -> Result<(), Violation> {
+    fn win(&mut self, log: &Log, term: u8, voters: Members) -> Result<(), Violation> {
         let (won, lacks_write) = (self.won[usize::from(log.history)], self.lacks_write(log, term));
-        if self.needs_old_files(voters) && (lacks_write || won >> term != 0) {
+        if self.needs_old_files(log, voters) && (lacks_write || won >> term != 0) {
             return Err(Violation::Excluded);
         }
         self.won[usize::from(log.history)] |= 1 << term;
@@ -242,20 +316,27 @@ impl World {
     /// Whether the log lacks an entry that was committed before this term.
     pub(super) fn lacks_write(&self, log: &Log, term: u8) -> bool {
         let committed = &self.committed[usize::from(log.history)];
-        committed.last() < Some(&term) && !log.entries.starts_with(committed)
+        committed.last().map(|entry| entry.term) < Some(term) && !log.entries.starts_with(committed)
     }
 
-    fn needs_old_files(&self, members: u8) -> bool {
-        let counts = |id: usize| members >> id & 1 == 1;
-        self.is_majority(counts)
-            && !self.is_majority(|id| counts(id) && !self.machines[id].is_outdated)
+    fn needs_old_files(&self, log: &Log, members: Members) -> bool {
+        [log.committed(), &log.entries].map(voters_after).into_iter().any(|voters| {
+            is_majority(voters, |id| contains(members, id))
+                && !is_majority(voters, |id| {
+                    contains(members, id) && !self.machines[id].is_outdated
+                })
+        })
     }
 
-    fn append(&mut self, id: usize) -> Result<(), Violation> {
+    fn write(&mut self, id: usize) -> Result<(), Violation> {
+        let is_etcd = self.machines[id].program == Program::Etcd;
+        self.append(id, if is_etcd { Kind::Request } else { Kind::Command })
+    }
+
+    fn append(&mut self, id: usize, kind: Kind) -> Result<(), Violation> {
         let machine = &mut self.machines[id];
         machine.leader.as_mut().unwrap().acknowledged = 0;
-        let log = machine.log_mut();
-        log.entries.push(log.term);
+        machine.log_mut().push(kind);
         self.acknowledge(id, id)
     }
 
@@ -265,6 +346,7 @@ impl World {
         if id == follower {
             return Ok(());
         }
+        self.check_contact(1 << id | 1 << follower)?;
         let own = self.machines[id].log().unwrap().clone();
         let first = self.machines[id].cluster().map(|cluster| cluster.first.index as u8);
         let log = self.machines[follower].log_mut();
@@ -273,7 +355,7 @@ impl World {
             self.machines[id].leader = None;
             return Ok(());
         }
-        if !own.entries.starts_with(&log.entries[..log.commit.into()]) {
+        if !own.entries.starts_with(log.committed()) {
             return Err(Violation::MixedLogs);
         }
         // The snapshot arrives before the entries.
@@ -290,9 +372,9 @@ impl World {
         leader.acknowledged |= 1 << follower;
         let log = self.machines[id].log().unwrap();
         let history = usize::from(log.history);
-        if self.is_majority(|member| leader.acknowledged >> member & 1 == 1) {
+        if is_majority(self.machines[id].voters(), |member| contains(leader.acknowledged, member)) {
             let is_superseded = self.won[history] >> log.term > 1;
-            if is_superseded && self.needs_old_files(leader.acknowledged) {
+            if is_superseded && self.needs_old_files(log, leader.acknowledged) {
                 return Err(Violation::Excluded);
             }
             leader.commit = log.entries.len() as u8;
@@ -313,9 +395,10 @@ impl World {
         };
         let (question, is_reached) = (Box::new(own.report().clone()), self.has_path(id, other));
         let is_dialled = self.machines[other].program == Program::Node && self.has_path(other, id);
+        let cluster_id = self.machines[id].disk.cluster_id;
         let Machine { program, disk, .. } = &mut self.machines[other];
         let peer = match program {
-            _ if self.cuts.contains(&(id, other)) => Peer::Silent,
+            _ if self.cuts.contains(&(id, other)) || disk.cluster_id != cluster_id => Peer::Silent,
             // No step depends on whether etcd answers.
             Program::None | Program::Etcd | Program::WaitingInRelease(_) => Peer::Silent,
             Program::Waiting(view) => {
@@ -330,7 +413,12 @@ impl World {
                 let Node { cluster, log } = disk.node.as_ref().unwrap();
                 let offer =
                     Offer { cluster: Successor::clone(cluster), last_term: log.last().term };
-                Peer::Running { offer: Some(offer), voters: Vec::new() }
+                let voters = list(voters_after(log.committed()));
+                Peer::Running {
+                    offer: (!disk.is_native).then_some(offer),
+                    voters,
+                    removed: list(log.removed()),
+                }
             }
         };
         let Program::Waiting(view) = &mut self.machines[id].program else { unreachable!() };
@@ -352,11 +440,12 @@ impl World {
             Step::Wait => {}
             Step::Fence => self.fence(id)?,
             Step::Vote(candidate) => {
-                let marks = view.waiting(candidate).map(|report| &report.history);
-                if marks.is_some_and(|marks| {
-                    view.history.compare(marks) != crate::history::Comparison::Same
-                }) {
-                    self.check_history(id, self.machines[candidate as usize].disk.history())?;
+                // The candidate may have other files by now.
+                let Machine { program, disk, .. } = &self.machines[candidate as usize];
+                let is_current =
+                    |it: &Report| matches!(program, Program::Waiting(now) if now.report() == it);
+                if view.waiting(candidate).is_some_and(is_current) {
+                    self.check_history(id, disk.etcd.history)?;
                 }
                 self.machines[id].disk.store(promise);
             }
@@ -364,9 +453,11 @@ impl World {
                 let voters = view.electors().filter(|(_, it)| {
                     (it.promise.term, it.vote) == (promise.term, Some(id as u64))
                 });
+                let voters: Members = voters.map(|(id, _)| 1 << id).sum();
+                ids_of(voters).try_for_each(|voter| self.check_voter(id, voter))?;
                 let etcd = self.machines[id].disk.etcd.clone();
-                self.win(&etcd, promise.term as u8, voters.map(|(id, _)| 1 << id).sum())?;
-                cluster.id = cluster_id(history, promise.term);
+                self.win(&etcd, promise.term as u8, voters)?;
+                cluster.id = successor_id(history, promise.term);
                 self.joined.insert((cluster.id, id));
                 let machine = &mut self.machines[id];
                 machine.disk.store(promise);
@@ -375,11 +466,28 @@ impl World {
                 machine.run(Program::Node);
             }
             Step::Join(cluster) => {
-                self.check_history(id, history_of(&cluster))?;
+                // A cluster may be older than a fork that keeps the log, and then belongs to both sides.
+                let is_shared = self.fork == Some(Fork::Copies)
+                    || self.committed[1].get(cluster.first.index as usize - 1).is_some_and(
+                        |entry| {
+                            (entry.kind, successor_id(entry.history, entry.term.into()))
+                                == (Kind::Empty, cluster.id)
+                        },
+                    );
+                let joined = if is_shared { history } else { history_of(&cluster) };
+                self.check_history(id, joined)?;
+                let Disk { etcd, purged, .. } = &self.machines[id].disk;
+                let has_mark = etcd.last_request() > usize::from(*purged);
+                if joined == history
+                    && has_mark
+                    && etcd.last_request() as u64 >= cluster.first.index
+                {
+                    return Err(Violation::LostWrite);
+                }
                 let was_member = !self.joined.insert((cluster.id, id));
                 let machine = &mut self.machines[id];
                 machine.disk.store(promise);
-                if machine.disk.join(cluster) && was_member {
+                if machine.disk.join(cluster, joined) && was_member {
                     return Err(Violation::SecondDirectory);
                 }
                 machine.run(Program::Node);
@@ -391,13 +499,8 @@ impl World {
     pub(super) fn fence(&mut self, id: usize) -> Result<(), Violation> {
         self.machines[id].disk.is_fenced = true;
         let is_direct = |from, to| !self.proxies.contains(&(from, to));
-        let has_paths = self.is_majority(|other| is_direct(id, other) && is_direct(other, id));
+        let voters = voters_after(&self.machines[id].disk.etcd.entries);
+        let has_paths = is_majority(voters, |other| is_direct(id, other) && is_direct(other, id));
         if has_paths { Ok(()) } else { Err(Violation::FencedWithoutPath) }
-    }
-
-    /// A member may leave its history only for one that has a majority without it.
-    pub(super) fn check_history(&self, id: usize, history: u8) -> Result<(), Violation> {
-        let has_it = |id: usize| self.machines[id].disk.history() == history;
-        if has_it(id) || self.is_majority(has_it) { Ok(()) } else { Err(Violation::MixedHistories) }
     }
 }

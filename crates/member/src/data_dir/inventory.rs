@@ -1,0 +1,362 @@
+//! [`Inventory`]: the content of a member's folders.
+//!
+//! Each command reads it once, and [`decisions`](super::decisions) derives the command's steps and its
+//! advice from it. Reading changes nothing, and damage in the member's files does not make it fail.
+
+use super::disk::{is_missing, names_in, naming};
+use super::etcd::{FENCED_LOG, KEPT};
+use super::log_dir::{self, DataSide, LogSide};
+use super::replacement::{self, FolderName, HAD_DATA, NEW, OLD, PREFIX, SOURCE, WAL_DIR};
+use super::{
+    DataDir, ETCD_LOG, EtcdDir, FILES, GUARD, IDENTITY, LOCK, MEMBER, MOVING, UPGRADED, checked,
+    identity_of_newer_format, is_file_of_log,
+};
+use crate::read_only::{cluster_of, problem_of_log_in};
+use driftless::RealDisk;
+use rustix::fs::{FlockOperation, fcntl_lock, flock};
+use rustix::io::Errno;
+use std::fs::{self, File};
+use std::io;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+
+/// A running member locks one of these files, whether it runs Driftless or etcd.
+pub(super) const LOCKED_FILES: [&str; 4] =
+    [LOCK, "member/driftless/lock", "member/snap/db", "member/takeover/snap/db"];
+
+/// The content of a data directory and of the folders of its log.
+#[derive(Debug)]
+pub struct Inventory {
+    /// An absolute path.
+    pub(super) root: PathBuf,
+    /// The program to which the data belongs.
+    pub stage: Stage,
+    /// The cluster of the node, if it has a readable identity.
+    pub(super) cluster_id: Option<u64>,
+    pub(super) has_identity: bool,
+    pub(super) is_in_use: bool,
+    /// The entries of the directory that are the member's state.
+    pub(super) own_names: Vec<String>,
+    /// Whether the directory has files of the operator or of another program.
+    pub(super) has_other_files: bool,
+    /// The directory of the node's log, if the records name one.
+    pub(super) named: Option<WalDir>,
+    /// The option `--wal-dir`, unless it is inside the folder `member`.
+    pub(super) given: Option<WalDir>,
+    /// The option otherwise, relative to that folder.
+    pub(super) given_inside: Option<PathBuf>,
+    pub(super) etcd_log: EtcdLog,
+    pub(super) replacements: Vec<Replaced>,
+}
+
+/// The state of a data directory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Stage {
+    /// The directory does not exist.
+    Missing,
+    /// It has no data of a member.
+    Empty,
+    /// etcd can start.
+    Etcd,
+    /// A takeover has locked etcd out, and must still move etcd's log.
+    Fencing,
+    /// A takeover has locked etcd out, and has not moved etcd's files aside.
+    Fenced,
+    /// Driftless has its files in the folder `member`.
+    Node,
+    /// Driftless has its files where releases before 0.1.2 have them.
+    ReleasedLayout,
+    /// The move of those files into the folder `member` was interrupted.
+    MovingFiles,
+    /// A hand-back was interrupted.
+    HandingBack,
+    /// It has data of both programs.
+    Mixed,
+    /// It has the released layout, and the folder `member` does not match those files.
+    MemberFolderChanged,
+    /// The folder `member` points to files of the released layout that do not exist.
+    FilesMissing,
+}
+
+/// The place of etcd's log, now or before the takeover.
+#[derive(Debug, Default)]
+pub(super) struct EtcdLog {
+    /// Whether etcd has, or has had, its log in a `--wal-dir`.
+    pub(super) is_outside: bool,
+    /// That option, if the records have it.
+    pub(super) wal_dir: Option<PathBuf>,
+    /// The target of `member/wal`, if that is a link.
+    pub(super) link: Option<PathBuf>,
+}
+
+/// The content of a `--wal-dir`.
+#[derive(Clone, Debug)]
+pub(super) struct WalDir {
+    /// An absolute path.
+    pub(super) path: PathBuf,
+    pub(super) exists: bool,
+    /// Whether the records name this directory, by any path.
+    pub(super) is_named: bool,
+    pub(super) log: NodeLog,
+    pub(super) is_in_use: bool,
+    pub(super) names: Vec<String>,
+    /// The logs that replacements keep here.
+    pub(super) set_aside: Vec<SetAside>,
+}
+
+/// The content of the folder `driftless` in a `--wal-dir`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum NodeLog {
+    /// The folder does not exist.
+    Missing,
+    /// It has no segments.
+    Empty,
+    Own,
+    /// This other data directory has last used the log. If the records name it, the two are copies.
+    UsedBy(PathBuf),
+    /// The log belongs to other data, whose directory is unknown or gone.
+    Unknown,
+    /// The records name another folder, and this log does not open, for this reason.
+    Unusable(String),
+}
+
+/// A folder in which a replacement keeps a log.
+#[derive(Clone, Debug)]
+pub(super) struct SetAside {
+    pub(super) path: PathBuf,
+    /// Whether it has the log of the data that is in place.
+    pub(super) is_own: bool,
+}
+
+/// The folder of a replacement.
+#[derive(Debug)]
+pub(super) struct Replaced {
+    pub(super) name: FolderName,
+    /// An error concerns only the commands with this label.
+    pub(super) content: Result<ReplacedContent, String>,
+}
+
+#[derive(Debug)]
+pub(super) struct ReplacedContent {
+    /// The description of the new data.
+    pub(super) source: String,
+    pub(super) wal_dir: Option<PathBuf>,
+    /// Whether that directory has the folder of this replacement.
+    pub(super) has_log_folder: bool,
+    pub(super) is_old_deleted: bool,
+    pub(super) has_old_log_outside: bool,
+    /// The cluster of the data that is not in use.
+    pub(super) kept_cluster_id: Option<u64>,
+}
+
+impl Inventory {
+    /// Reads a data directory, the option `--wal-dir`, and the folder that the records name.
+    pub fn read(root: &Path, wal_dir: Option<&Path>) -> io::Result<Self> {
+        let root = std::path::absolute(root)?;
+        let directory = DataDir::new(&root);
+        let (names, stage) = (names_in(&root)?, stage_of(&directory)?);
+        let files = files_of(&directory, stage);
+        let mut named = log_dir::named_in(&files)?;
+        let mut etcd_log = etcd_log_of(&directory, stage, &files)?;
+        if stage == Stage::HandingBack
+            && !directory.at(FILES).exists()
+            && directory.last_kept().len() > 1
+        {
+            // The hand-back has already moved the log aside.
+            etcd_log.wal_dir = named.take();
+        }
+        let wal_dir = wal_dir.map(std::path::absolute).transpose()?;
+        let inside = |path: &Path| Some(path.strip_prefix(root.join(MEMBER)).ok()?.to_owned());
+        let given_inside = wal_dir.as_deref().and_then(inside);
+        let given = wal_dir.filter(|_| given_inside.is_none());
+        let read = |path: &Path| read_wal_dir(path, &root, &files, named.as_deref());
+        let has_files_in_root = matches!(
+            stage,
+            Stage::ReleasedLayout | Stage::MovingFiles | Stage::MemberFolderChanged
+        );
+        let is_own = |name: &String| {
+            [MEMBER, LOCK, UPGRADED, IDENTITY].contains(&name.as_str())
+                || has_files_in_root && is_file_of_log(name)
+        };
+        let (own_names, others): (Vec<_>, Vec<_>) = names.into_iter().partition(is_own);
+        let replacements = others.iter().filter_map(|name| FolderName::parse(name));
+        let replacements = replacements.map(|name| Replaced {
+            content: read_replaced(&root, &name).map_err(|error| error.to_string()),
+            name,
+        });
+        // `fixtures` has the certificates of --auto-tls, which outlive `member` as in etcd.
+        let is_other =
+            |name: &String| name != "lost+found" && name != "fixtures" && !name.starts_with(PREFIX);
+        Ok(Self {
+            stage,
+            cluster_id: cluster_of(&files),
+            has_identity: files.join(IDENTITY).exists(),
+            is_in_use: LOCKED_FILES.iter().any(|name| is_locked(&root.join(name))),
+            own_names,
+            has_other_files: others.iter().any(is_other),
+            named: named.as_deref().map(read).transpose()?,
+            given: given.as_deref().map(read).transpose()?,
+            given_inside,
+            etcd_log,
+            replacements: replacements.collect(),
+            root,
+        })
+    }
+}
+
+fn stage_of(directory: &DataDir) -> io::Result<Stage> {
+    let at = |name| directory.at(name);
+    match directory.root.metadata() {
+        Err(error) if is_missing(&error) => return Ok(Stage::Missing),
+        found => found.map_err(naming(&directory.root))?,
+    };
+    // A folder that cannot be read must not look empty.
+    names_in(&at(MEMBER))?;
+    let (files, is_upgraded) = (at(FILES), at(UPGRADED).exists());
+    let has_etcd = at(GUARD).is_dir() || directory.has_log_of_etcd();
+    let is_fenced = EtcdDir(directory.clone()).is_fenced();
+    // A start that was refused leaves these names.
+    let is_data = |name: &String| ![LOCK, "snapshots", log_dir::DATA_SIDE].contains(&name.as_str());
+    Ok(match () {
+        () if directory.is_handing_back() => Stage::HandingBack,
+        () if is_upgraded && at(MOVING).exists() => Stage::MovingFiles,
+        () if has_released_files(&directory.root)? => {
+            let is_outdated =
+                || !files.exists() || directory.count(FILES) < directory.count(UPGRADED);
+            let is_changed = has_etcd || files.is_dir() || is_upgraded && is_outdated();
+            if is_changed { Stage::MemberFolderChanged } else { Stage::ReleasedLayout }
+        }
+        () if files.is_file() => Stage::FilesMissing,
+        () if has_etcd && (files.exists() || is_fenced && at(GUARD).is_dir()) => Stage::Mixed,
+        () if has_etcd && is_fenced => Stage::Fencing,
+        () if has_etcd => Stage::Etcd,
+        () if is_fenced => Stage::Fenced,
+        () if names_in(&files)?.iter().any(is_data) => Stage::Node,
+        () => Stage::Empty,
+    })
+}
+
+fn has_released_files(root: &Path) -> io::Result<bool> {
+    let is_newer = fs::read(root.join(IDENTITY)).is_ok_and(|it| it == identity_of_newer_format());
+    // Without its identity, the log is refused as damaged, and must not be overlooked.
+    Ok(!is_newer
+        && names_in(root)?.iter().any(|name| name == IDENTITY || name.starts_with("segment-")))
+}
+
+/// The folder with the records of the node.
+fn files_of(directory: &DataDir, stage: Stage) -> PathBuf {
+    let files = directory.at(FILES);
+    match stage {
+        Stage::ReleasedLayout => directory.root.clone(),
+        Stage::HandingBack if !files.exists() => {
+            directory.last_kept().into_iter().next().unwrap_or(files)
+        }
+        _ => files,
+    }
+}
+
+fn etcd_log_of(directory: &DataDir, stage: Stage, files: &Path) -> io::Result<EtcdLog> {
+    let link = directory.at(ETCD_LOG).read_link().ok().filter(|_| stage == Stage::Etcd);
+    let is_outside = match stage {
+        Stage::Etcd => names_in(&directory.at(ETCD_LOG))?.is_empty(),
+        Stage::Fenced => names_in(&directory.at(FENCED_LOG))?.is_empty(),
+        Stage::Node => directory.at(KEPT).exists() && !directory.has_kept_log_of_etcd(),
+        Stage::HandingBack => true,
+        _ => false,
+    };
+    let inside = DataSide::read(files).and_then(|record| record.wal_dir_inside);
+    let inside = inside.map(|path| directory.at(MEMBER).join(path));
+    let promised = (stage == Stage::Fenced).then(|| EtcdDir(directory.clone()).stored_wal_dir());
+    Ok(EtcdLog { is_outside, wal_dir: promised.flatten().or(inside), link })
+}
+
+/// `named` is the directory that the records in `files` name.
+fn read_wal_dir(
+    path: &Path,
+    root: &Path,
+    files: &Path,
+    named: Option<&Path>,
+) -> io::Result<WalDir> {
+    let (names, folder) = (names_in(path)?, path.join(log_dir::FOLDER));
+    let is_named = named.is_some_and(|named| is_same(named, path));
+    let (own_id, owner) = (DataSide::read(files).and_then(|it| it.log_id), LogSide::read(&folder));
+    let has_other_id = owner.as_ref().zip(own_id).is_some_and(|(owner, id)| owner.log_id != id);
+    let still_uses_log = |user: &PathBuf| {
+        let its_log = log_dir::named_in(&user.join(FILES)).ok().flatten();
+        !is_same(user, root) && its_log.is_some_and(|it| is_same(&it, path))
+    };
+    let user = owner.map(|it| PathBuf::from(it.data_dir)).filter(still_uses_log);
+    let log = match user {
+        _ if !folder.is_dir() => NodeLog::Missing,
+        Some(user) => NodeLog::UsedBy(user),
+        None if log_dir::segments_in(&folder)?.is_empty() => NodeLog::Empty,
+        None if named.is_none() || has_other_id => NodeLog::Unknown,
+        None if is_named => NodeLog::Own,
+        None => problem_of_log_in(files, &folder).map_or(NodeLog::Own, NodeLog::Unusable),
+    };
+    let newest = names.iter().rfind(|name| is_file_of_etcd_log(name));
+    let is_in_use =
+        is_locked(&folder) || newest.is_some_and(|name| is_locked_by_etcd(&path.join(name)));
+    let kept = names.iter().filter(|name| name.starts_with(PREFIX));
+    let kept = kept.flat_map(|name| [OLD, NEW].map(|side| path.join(name).join(side)));
+    let set_aside =
+        kept.filter(|it| !names_in(it).is_ok_and(|names| names.is_empty())).map(|path| {
+            let id = LogSide::read(&path.join(log_dir::FOLDER)).map(|it| it.log_id);
+            SetAside { path, is_own: id.is_some() && id == own_id }
+        });
+    let set_aside = set_aside.collect();
+    Ok(WalDir {
+        path: path.to_owned(),
+        exists: path.is_dir(),
+        is_named,
+        log,
+        is_in_use,
+        names,
+        set_aside,
+    })
+}
+
+fn read_replaced(root: &Path, name: &FolderName) -> io::Result<ReplacedContent> {
+    let folder = root.join(name.text());
+    let read = |name| checked::read_text(&folder.join(name));
+    let wal_dir = Some(read(WAL_DIR)?).filter(|text| !text.is_empty()).map(PathBuf::from);
+    let old = DataDir::new(&folder.join(OLD));
+    let (stage, files) = (stage_of(&old)?, old.at(FILES));
+    let needs_etcd_log = matches!(stage, Stage::Etcd | Stage::Fenced)
+        && etcd_log_of(&old, stage, &files)?.is_outside;
+    Ok(ReplacedContent {
+        source: read(SOURCE)?,
+        has_log_folder: wal_dir
+            .as_ref()
+            .is_some_and(|it| replacement::log_folder(it, &name.label).exists()),
+        wal_dir,
+        is_old_deleted: stage == Stage::Missing
+            || stage == Stage::Empty && folder.join(HAD_DATA).exists(),
+        has_old_log_outside: needs_etcd_log || log_dir::named_in(&files)?.is_some(),
+        kept_cluster_id: cluster_of(&RealDisk::locate(&folder.join(name.kept_side()))),
+    })
+}
+
+pub(super) fn is_file_of_etcd_log(name: &str) -> bool {
+    Path::new(name).extension().is_some_and(|extension| extension == "wal")
+}
+
+fn is_same(one: &Path, other: &Path) -> bool {
+    let inode = |path: &Path| path.metadata().ok().map(|it| (it.dev(), it.ino()));
+    one == other || inode(one).is_some() && inode(one) == inode(other)
+}
+
+fn is_locked(path: &Path) -> bool {
+    let Ok(file) = File::open(path) else { return false };
+    let locked = flock(&file, FlockOperation::NonBlockingLockShared);
+    // Closing would not unlock it while a new child process has a copy of the descriptor.
+    let _ = flock(&file, FlockOperation::Unlock);
+    locked == Err(Errno::WOULDBLOCK)
+}
+
+/// etcd locks the newest file of its log, with `fcntl` where it can.
+fn is_locked_by_etcd(path: &Path) -> bool {
+    let lock = |file: File| fcntl_lock(file, FlockOperation::NonBlockingLockShared);
+    matches!(File::open(path).map(lock), Ok(Err(Errno::WOULDBLOCK | Errno::ACCESS)))
+        || is_locked(path)
+}
