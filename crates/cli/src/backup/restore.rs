@@ -7,6 +7,7 @@ use crate::output::{notify, print};
 use crate::snapshot::RestoreOptions;
 use clap::Args;
 use driftless_backup::continuous::{BackupDirectory, Moment, MomentError};
+use driftless_backup::internal::is_file_of_backup;
 use driftless_backup::{Backup, BackupError};
 use std::path::{Path, PathBuf};
 
@@ -71,6 +72,11 @@ pub(super) fn run(RestoreArguments { source, options }: &RestoreArguments) -> Re
 pub(super) fn export(ExportArguments { source, file }: &ExportArguments) -> Result<(), Failure> {
     let (backup, moment) = source.find()?;
     let beside = std::path::absolute(file).context(file.display())?.with_file_name(".");
+    let name = file.file_name().unwrap_or_default().to_string_lossy();
+    if is_file_of_backup(&name) && beside.canonicalize().ok() == backup.path().canonicalize().ok() {
+        let text = "has the name of a file of the backup: choose another name or another directory";
+        return Err(Failure::new(format!("{} {text}", file.display())));
+    }
     driftless_backup::internal::export(&source.load(&backup, moment, 0, &beside)?, file)?;
     print(&format!("{} has {}\n", file.display(), describe(&moment)))
 }
