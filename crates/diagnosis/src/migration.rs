@@ -35,12 +35,15 @@ pub struct StatusPage {
     /// The programs that this member has found at the peer ports.
     #[serde(default)]
     pub programs: Programs,
+    /// The IDs of the members that the cluster has removed; `None` before release 0.1.5.
+    #[serde(default)]
+    pub removed: Option<Vec<String>>,
 }
 
 impl StatusPage {
     /// A page with these fields.
     pub fn new(report: StatusReport, programs: Programs) -> Self {
-        Self { report, programs }
+        Self { report, programs, removed: None }
     }
 }
 

@@ -26,7 +26,8 @@ const JOIN_THEIR_CLUSTER: &str = "if that majority was handed back to etcd and m
 
 /// For members of two clusters, as long as it is unknown which one is wrong.
 const FIND_WRONG_SIDE: &str = "members of two clusters are configured as peers: check their \
-                               options, and how they were restored. A member that was added needs \
+                               options. If this member has missed a restore or its undo, run that \
+                               command here. A member that was added needs \
                                --initial-cluster-state existing at its first start. If some \
                                members were handed back to etcd and migrated again, stop this one, \
                                run `driftless hand-back` on it, and start it again. `driftless \

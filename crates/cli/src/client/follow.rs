@@ -20,7 +20,7 @@ Without --switch, the command runs until it is stopped, and reports when a switc
 stopped and repeated at any time.
 
 To switch: stop the clients of the source, run the command with --switch, and start the clients with the
-addresses of the new cluster. docs/operators/migration.md describes each step.
+addresses of the new cluster. docs/operators/other-machines.md describes each step.
 
 --user and the TLS options apply to both clusters. The source must be etcd 3.5 or newer, or Driftless.
 

@@ -16,6 +16,7 @@ mod follow;
 mod full_disk;
 mod habits;
 mod hand_back;
+mod histories;
 mod hung_member;
 mod in_place_of_etcd;
 mod leader_changes;

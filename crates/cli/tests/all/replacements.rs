@@ -43,7 +43,12 @@ fn a_moment_replaces_the_data_and_the_log_of_a_member_until_it_is_undone() {
     refuses(&cluster, "backup set-aside backup a", "another process");
     signal(backup.pid(), Signal::TERM);
     assert!(backup.ended().success());
+    fs::write(at(&cluster, "backup/notes"), "").unwrap();
+    refuses(&cluster, "backup set-aside n1 a", "none of a backup");
+    refuses(&cluster, "backup set-aside typo a", "cannot read");
+    refuses(&cluster, "backup export backup backup/revisions-00000001.log", "a file of the backup");
     says(&cluster, "backup set-aside backup/ a", "The old backup is in");
+    assert!(fs::exists(at(&cluster, "backup/notes")).unwrap());
     says(&cluster, "backup set-aside backup a", "nothing was changed");
     says(&cluster, "backup export backup.a a.db --revision 2", "revision 2 ");
 
@@ -93,7 +98,7 @@ fn members_of_two_restores_of_one_snapshot_refuse_each_other() {
         says(&cluster, &format!("snapshot restore a.db {member} --replace={label}"), "has the");
         cluster.restart(name, &[]);
     }
-    cluster.process("n1").expect("the two clusters do not mix");
+    cluster.process("n1").expect("it belongs to another cluster");
 }
 
 #[test]
@@ -114,6 +119,7 @@ fn a_replacement_continues_after_the_removal_and_keeps_the_new_member() {
     refuses(&cluster, &replace("n2", &old, &cluster.peer_url("n3")), "has this peer URL");
     refuses(&cluster, &replace("n2", &old, "127.0.0.1"), "nothing was changed");
     refuses(&cluster, &format!("{line} --learner"), "--learner");
+    refuses(&cluster, &replace("n2", "f00d", &url), "never had a member f00d");
     says(&cluster, &line, "added n2");
     says(&cluster, &line, "already made");
 
@@ -134,6 +140,30 @@ fn a_replacement_continues_after_the_removal_and_keeps_the_new_member() {
     cluster.expect_ready("n2");
     assert_eq!(id(&cluster, 1), new);
     says(&cluster, &format!("get key --endpoints={}", cluster.endpoint("n2")), "kept");
+}
+
+#[test]
+fn a_mistyped_path_fails_and_a_file_that_cannot_be_read_is_named() {
+    let mut cluster = Cluster::of_one();
+    cluster.stop("n1");
+    for command in ["data set-aside a", "data undo a"] {
+        refuses(&cluster, &format!("{command} --data-dir=typo"), "typo does not exist");
+        refuses(
+            &cluster,
+            &format!("{command} --data-dir=n1 --wal-dir=typo"),
+            "typo does not exist",
+        );
+        refuses(&cluster, &format!("{command} --data-dir=n1/member"), "no data of a member");
+    }
+    assert!(!fs::exists(at(&cluster, "typo")).unwrap());
+    for name in ["boots", "lock", "identity"] {
+        let file = cluster.files("n1").join(name);
+        let content = fs::read(&file).unwrap();
+        // Root can read any file, but cannot open a folder for writing.
+        fs::remove_file(&file).and_then(|()| fs::create_dir(&file)).unwrap();
+        refuses(&cluster, "hand-back n1", name);
+        fs::remove_dir(&file).and_then(|()| fs::write(&file, content)).unwrap();
+    }
 }
 
 fn at(cluster: &Cluster, name: &str) -> String {

@@ -143,7 +143,10 @@ impl<B: Backend> Diagnosis<B> {
             is_redacted: !sees_load,
             history: since.map(|since| self.history.lock().after(since)).unwrap_or_default(),
         };
-        StatusPage::new(report, programs)
+        let mut page = StatusPage::new(report, programs);
+        let removed = self.member.backend().members().removed;
+        page.removed = Some(removed.iter().map(|id| format!("{:x}", id.0)).collect());
+        page
     }
 }
 

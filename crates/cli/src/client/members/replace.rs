@@ -1,10 +1,11 @@
 //! `member replace`: removes a lost member and adds its successor, from wherever an earlier call ended.
 //!
-//! The list of members is the only record of the progress. The successor has the name of the old member
+//! The lists of members and of removed members are the only record of the progress. The successor has the name of the old member
 //! and may have its URLs, so only the ID tells the two apart.
 
 use super::{AddArguments, add, all_json, display_name};
 use crate::client::inspect::{is_witness, member_json};
+use crate::client::status::survey::survey;
 use crate::failure::Failure;
 use crate::hexadecimal;
 use crate::output::{notify, print, print_json};
@@ -66,6 +67,12 @@ async fn attempt(ReplaceArguments { old_id, new }: &ReplaceArguments) -> Result<
     }
     let members = agreed_members(&cluster).await?;
     let old = members.iter().find(|it| it.id == *old_id);
+    let survey = survey(&new.connection, &cluster).await?;
+    if old.is_none() && survey.was_removed(*old_id) == Some(false) {
+        return refused(format!(
+            "the cluster has never had a member {old_id:x}. `driftless member list` shows the IDs"
+        ));
+    }
     let has_url = |member: &pb::Member| share_address(&member.peer_urls, &urls);
     for other in members.iter().filter(|it| it.id != *old_id) {
         let shown = display_name(other);
@@ -88,7 +95,7 @@ async fn attempt(ReplaceArguments { old_id, new }: &ReplaceArguments) -> Result<
             return refused(format!("the member with this ID is {shown}, and not {name}"));
         } else if (old.is_learner, is_witness(old)) != (new.learner, new.witness) {
             return refused(format!("give --learner or --witness if and only if {shown} is one"));
-        } else if is_running(&cluster, old).await {
+        } else if survey.is_waiting(old.id) || is_running(&cluster, old).await {
             return refused(format!("{shown} is running. Check the ID, or stop that member"));
         }
         let request = pb::MemberRemoveRequest { id: old.id };

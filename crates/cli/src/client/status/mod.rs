@@ -4,7 +4,7 @@ mod answer;
 mod load;
 mod may_stop;
 mod programs;
-mod survey;
+pub(super) mod survey;
 mod text;
 
 use super::Connection;
@@ -63,7 +63,7 @@ pub(super) async fn run(arguments: &StatusArguments) -> Result<(), Failure> {
             .await;
     }
     let cluster = arguments.connection.cluster()?;
-    let Survey { answers, mut members, programs, strangers } =
+    let Survey { answers, mut members, programs, strangers, .. } =
         survey(&arguments.connection, &cluster).await?;
     let mut verdict = judge_with(&mut members, &programs);
     for endpoint in strangers {

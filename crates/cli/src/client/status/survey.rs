@@ -14,6 +14,7 @@ use driftless_api::client::{LoadClient, MaintenanceClient};
 use driftless_client::{Cluster, Connector, Endpoint, accepts_connections, describe};
 use driftless_diagnosis::internal::{Program, Programs, StatusPage};
 use driftless_diagnosis::{Contact, Facts, Log, Member, Share, StatusReport};
+use std::cmp::Reverse;
 use std::io::ErrorKind;
 use std::time::Duration;
 use tokio::task::JoinSet;
@@ -31,7 +32,7 @@ struct Caller {
     timeout: Duration,
 }
 
-pub(super) struct Survey {
+pub(in crate::client) struct Survey {
     /// The answer of each member.
     pub(super) answers: Vec<Answer>,
     /// The state of each member, combined from all answers.
@@ -39,17 +40,22 @@ pub(super) struct Survey {
     pub(super) programs: Programs,
     /// The endpoints at which a member of another cluster has answered.
     pub(super) strangers: Vec<Endpoint>,
+    /// The page that has said which cluster is meant.
+    page: Option<StatusPage>,
 }
 
-pub(super) async fn survey(connection: &Connection, cluster: &Cluster) -> Result<Survey, Failure> {
+pub(in crate::client) async fn survey(
+    connection: &Connection,
+    cluster: &Cluster,
+) -> Result<Survey, Failure> {
     let caller = Caller { connector: cluster.connector().clone(), timeout: cluster.timeout() };
-    let began = Instant::now();
-    let first = first_report(&caller, cluster.endpoints(), ANSWER_TIMEOUT).await;
+    let first = best_report(&caller, cluster.endpoints(), ANSWER_TIMEOUT).await;
     // Far from the cluster, everything takes longer.
-    let answer_timeout = match first {
-        Some(_) => ANSWER_TIMEOUT.max(began.elapsed() * 4).min(cluster.timeout()),
+    let answer_timeout = match &first {
+        Some(first) => ANSWER_TIMEOUT.max(first.took * 4).min(cluster.timeout()),
         None => cluster.timeout(),
     };
+    let first = first.map(|first| (first.endpoint, first.page));
     let members = match &first {
         // The call may need a user, but the verdict does not.
         Some((endpoint, StatusPage { report, .. })) if serves(report) && knows_leader(report) => {
@@ -61,8 +67,8 @@ pub(super) async fn survey(connection: &Connection, cluster: &Cluster) -> Result
         None => {
             // A member that does not serve yet answers no calls, so its late page is the only list.
             let late = async {
-                let first = first_report(&caller, cluster.endpoints(), cluster.timeout()).await;
-                first.map(|(_, page)| page.report).filter(|report| !serves(report))
+                let first = best_report(&caller, cluster.endpoints(), cluster.timeout()).await;
+                first.map(|first| first.page.report).filter(|report| !serves(report))
             };
             tokio::select! {
                 members = member_list(cluster, "status") => members?,
@@ -95,33 +101,73 @@ pub(super) async fn survey(connection: &Connection, cluster: &Cluster) -> Result
     }
     strangers.sort_by(|one, other| one.as_str().cmp(other.as_str()));
     let own_pages = || answers.iter().filter_map(|it| it.page.as_ref());
-    let first = || first.iter().map(|it| &it.1);
+    let page = first.map(|(_, page)| page);
+    let first = || page.iter();
     let mut programs = programs::reported(first().chain(own_pages()));
     programs::complete(&mut programs, &answers, &caller.connector, answer_timeout).await;
     let is_ours = |it: &&StatusReport| programs.get(&it.observer) != Some(&Program::OtherCluster);
     let reports = || own_pages().chain(first()).map(|page| &page.report).filter(is_ours);
     let members = answers.iter().map(|answer| known(answer, reports())).collect();
-    Ok(Survey { answers, members, programs, strangers })
+    Ok(Survey { answers, members, programs, strangers, page })
 }
 
-/// The first report that arrives from a voter with data. Others do not list the members.
-async fn first_report(
+impl Survey {
+    /// Whether a member waits with the data of etcd. Another member answers at its client URL meanwhile.
+    pub(in crate::client) fn is_waiting(&self, id: u64) -> bool {
+        let id = format!("{id:x}");
+        let says_so = |page: &StatusPage| page.programs.get(&id) == Some(&Program::Waiting);
+        let own_page = self
+            .answers
+            .iter()
+            .filter_map(|it| it.page.as_ref())
+            .find(|it| it.report.observer == id);
+        self.programs.get(&id) == Some(&Program::Waiting) || own_page.is_some_and(says_so)
+    }
+
+    /// Whether the cluster has removed a member. `None` if no member tells, as with etcd.
+    pub(in crate::client) fn was_removed(&self, id: u64) -> Option<bool> {
+        let lists = self.answers.iter().map(|it| &it.page).chain([&self.page]);
+        let lists = lists.filter_map(|page| page.as_ref()?.removed.as_ref());
+        lists.map(|removed| removed.contains(&format!("{id:x}"))).max()
+    }
+}
+
+/// The page of an endpoint.
+struct Received {
+    endpoint: Endpoint,
+    page: StatusPage,
+    took: Duration,
+}
+
+/// The report that says which cluster is meant: one that most endpoints agree with, and among those the one
+/// of the first endpoint. Only voters with data list the members.
+async fn best_report(
     caller: &Caller,
     endpoints: &[Endpoint],
     within: Duration,
-) -> Option<(Endpoint, StatusPage)> {
-    let mut asking = reports(caller, endpoints);
-    let first = async {
-        while let Some(answer) = asking.join_next().await {
-            if let Ok(Some((endpoint, page))) = answer
-                && observer(&page.report).is_some_and(|it| it.votes && !it.is_witness)
-            {
-                return Some((endpoint, page));
-            }
-        }
-        None
+) -> Option<Received> {
+    let (began, mut asking) = (Instant::now(), reports(caller, endpoints));
+    let (mut end, mut received) = (began + within, Vec::<Received>::new());
+    let agreeing = |all: &[Received], with: &Received| {
+        let leader = leader_of(&with.page.report);
+        all.iter().filter(|it| leader.is_some() && leader_of(&it.page.report) == leader).count()
     };
-    timeout(within, first).await.ok()?
+    while let Ok(Some(answer)) = timeout_at(end, asking.join_next()).await {
+        if let Ok(Some((endpoint, page))) = answer
+            && observer(&page.report).is_some_and(|it| it.votes && !it.is_witness)
+        {
+            received.push(Received { endpoint, page, took: began.elapsed() });
+            end = end.min(Instant::now() + ANSWER_TIMEOUT);
+        }
+        if received.iter().any(|it| 2 * agreeing(&received, it) > endpoints.len()) {
+            break;
+        }
+    }
+    let position = |it: &Received| endpoints.iter().position(|endpoint| *endpoint == it.endpoint);
+    let rank =
+        |at: &usize| (agreeing(&received, &received[*at]), Reverse(position(&received[*at])));
+    let best = (0..received.len()).max_by_key(rank)?;
+    Some(received.swap_remove(best))
 }
 
 fn reports(caller: &Caller, endpoints: &[Endpoint]) -> JoinSet<Option<(Endpoint, StatusPage)>> {
@@ -146,7 +192,13 @@ fn serves(report: &StatusReport) -> bool {
 
 /// Without a leader, a login waits until its timeout.
 fn knows_leader(report: &StatusReport) -> bool {
-    observer(report).and_then(|it| it.facts.as_ref()).is_some_and(|facts| facts.leader.is_some())
+    leader_of(report).is_some()
+}
+
+/// The leader that the reporting member follows, and its term.
+fn leader_of(report: &StatusReport) -> Option<(&str, u64)> {
+    let facts = observer(report)?.facts.as_ref()?;
+    Some((facts.leader.as_deref()?, facts.term))
 }
 
 fn listed(member: &Member) -> pb::Member {

@@ -50,8 +50,8 @@ const INVALID_TARGET: Status =
     Status::new(Code::InvalidArgument, "etcdserver: invalid downgrade target version");
 const UPGRADE_COMPLETE: Status = Status::new(
     Code::InvalidArgument,
-    "etcdserver: invalid downgrade target version: all members run this release and have agreed on \
-     its versions (see `driftless status`), which earlier releases cannot read",
+    "etcdserver: invalid downgrade target version: the members have agreed on the newest versions \
+     of the protocol and the store (see `driftless status`), which only releases with these versions can read",
 );
 const UNKNOWN_ACTION: Status = Status::new(Code::Unknown, "etcdserver: unknown method");
 
