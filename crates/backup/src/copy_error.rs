@@ -26,7 +26,7 @@ pub enum CopyError {
     /// The directory is a backup of another cluster.
     #[error(
         "{} is a backup of cluster {recorded:x}, and the endpoints belong to cluster {found:x}: \
-         choose another directory",
+         check the endpoints. After a restore, run `driftless backup set-aside`, or choose another directory",
         path.display()
     )]
     BackupOfOtherCluster { path: PathBuf, recorded: u64, found: u64 },

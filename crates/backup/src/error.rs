@@ -24,7 +24,7 @@ pub enum BackupError {
     /// The file does not match its checksum.
     #[error(
         "{} is damaged: it does not match its checksum. Use another snapshot. In a continuous backup, \
-         delete this one to use the one before",
+         move this one away to use the one before",
         .0.display()
     )]
     Damaged(PathBuf),

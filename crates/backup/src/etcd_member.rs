@@ -38,7 +38,7 @@ pub struct EtcdMember {
     /// The members whose removal is known to be committed.
     removed: Vec<u64>,
     /// The members of the database, and those that later entries add.
-    named: Vec<u64>,
+    all_ids: Vec<u64>,
 }
 
 impl EtcdMember {
@@ -91,13 +91,15 @@ impl EtcdMember {
         }
         let mut voters = vec![voters_of(&members)];
         let mut removed = database.read(driftless_etcd_files::internal::removed_members)?;
-        let mut named: Vec<u64> = members.iter().map(|member| member.id).collect();
+        let mut all_ids: Vec<u64> = members.iter().map(|member| member.id).collect();
+        // A restore with an old etcd keeps the removed members, and may use their IDs again.
+        removed.retain(|id| !all_ids.contains(id));
         for entry in log.entries.iter().filter(|entry| entry.kind != 0) {
             replay_members(&mut members, std::slice::from_ref(entry))?;
-            named.extend(members.iter().map(|member| member.id));
+            all_ids.extend(members.iter().map(|member| member.id));
             if entry.index <= log.hard_state.commit {
                 voters.clear();
-                removed.extend(&named);
+                removed.extend(&all_ids);
                 removed.retain(|id| members.iter().all(|member| member.id != *id));
             }
             voters.push(voters_of(&members));
@@ -125,7 +127,7 @@ impl EtcdMember {
             members,
             voters,
             removed,
-            named,
+            all_ids,
         })
     }
 
@@ -220,7 +222,8 @@ impl EtcdMember {
         StoreBuilder::normalize(&mut backup.store);
         backup.members.clone_from(&self.members);
         let is_gone = |id: &&u64| self.members.iter().all(|member| member.id != **id);
-        backup.removed = self.removed.iter().chain(&self.named).filter(is_gone).copied().collect();
+        backup.removed =
+            self.removed.iter().chain(&self.all_ids).filter(is_gone).copied().collect();
         backup.cluster_id = Some(metadata.cluster_id);
         (backup.last_term, backup.last_entry) = self.last;
         backup.uncommitted_entries = match backup.members.len() {

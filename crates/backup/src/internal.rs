@@ -24,12 +24,7 @@ pub fn log_summary(member: &EtcdMember) -> EtcdLog {
     member.summary()
 }
 
-/// Whether a continuous backup would take a file with this name for one of its own.
+/// See `continuous::directory::is_own_file`.
 pub fn is_file_of_backup(name: &str) -> bool {
-    let name = name.strip_suffix(".part").unwrap_or(name);
-    let has_numbers = |prefix, suffix| {
-        let numbers = name.strip_prefix(prefix).and_then(|rest| rest.strip_suffix(suffix));
-        numbers.is_some_and(|it| it.split('-').all(|number| number.parse::<u64>().is_ok()))
-    };
-    has_numbers("snapshot-", ".db") || has_numbers("revisions-", ".log")
+    crate::continuous::directory::is_own_file(name)
 }

@@ -43,9 +43,11 @@ pub(crate) fn run(arguments: &HandBackArguments) -> Result<(), Failure> {
     let shown = arguments.dir.display();
     let failed = |error| match error {
         HandBackError::Interrupted(_) => Failure::new(format!("{shown}: {error}")),
-        _ if !arguments.dir.join("member").is_dir() => Failure::new(format!(
-            "{shown} was not handed back: {error}. Name the member's --data-dir, which has a folder `member`"
-        )),
+        HandBackError::Open(_) | HandBackError::Io(_) if !arguments.dir.join("member").is_dir() => {
+            Failure::new(format!(
+                "{shown} was not handed back: {error}. Name the member's --data-dir, which has a folder `member`"
+            ))
+        }
         error => Failure::new(format!("{shown} was not handed back: {error}")),
     };
     let _owner = KeepOwner::of(&arguments.dir, arguments.wal_dir.as_deref());

@@ -19,8 +19,8 @@ const ENABLE_READMISSION: &str = "a member with a different data directory than 
 /// For a member that is outvoted by another cluster. No other member gets a hint that discards data.
 const JOIN_THEIR_CLUSTER: &str = "if that majority was handed back to etcd and migrated again, stop this member, \
                                   run `driftless hand-back` on it, and start it again. Otherwise, \
-                                  to continue with the data of that majority, move this member's \
-                                  --data-dir away, and start it with an empty one and \
+                                  to continue with the data of that majority, run `driftless \
+                                  data set-aside` here, and start this member with \
                                   --initial-cluster-state existing. If their cluster already had \
                                   this member, see \"A member that lost its disk\" in docs/operators/recovery.md";
 

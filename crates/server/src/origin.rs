@@ -130,6 +130,14 @@ async fn bootstrapping(config: &Options<'_>) -> Result<Origin, OriginError> {
     };
     let origin = initial_member(config, start_mode);
     match running {
+        // After a restore with a label, the cluster ID does not follow from the options.
+        Some(found)
+            if config.replace_lost_disk
+                && found.cluster_id.0 != origin.identity.cluster_id
+                && found.member == Some(NodeId(origin.identity.member_id)) =>
+        {
+            Ok(from_cluster(config, &found, NodeId(origin.identity.member_id), start_mode))
+        }
         Some(LookupResult { cluster_id, member: Some(member), .. })
             if cluster_id.0 != origin.identity.cluster_id =>
         {

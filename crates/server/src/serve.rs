@@ -190,6 +190,9 @@ async fn serve_once(
     let first_snapshot = taken_over.map(|it| (it.first_index, it.creation_time));
     // A member also starts on a full disk.
     let _ = data_dir.set_quota(config.quota_backend_bytes.map_or(-1, u64::cast_signed));
+    if let Err(error) = data_dir.record_log(config.wal_dir.as_deref()) {
+        log::warn!("cannot record the place of the log: {error}");
+    }
     let runtimes = client_threads.runtimes();
     log_peer_addresses(&node.handle());
     let attributes = attributes(&config, identity.member_id);

@@ -147,9 +147,11 @@ impl History {
         let has_equal = other.marks.iter().any(is_equal);
         let has_different = other.marks.iter().any(is_different);
         let is_in_period = self.has_period_with(other) || other.has_period_with(self);
+        // A sample of release 0.1.4 states no request, and may have entries that a snapshot has replaced.
+        let outweighs = has_different && other.last_request > 0;
         if !Guard::NoRequestInPeriod.check(!is_in_period) {
             Comparison::Different
-        } else if has_equal && Guard::NoDifferentEntry.check(!has_different) {
+        } else if has_equal && Guard::NoDifferentEntry.check(!outweighs) {
             Comparison::Same
         } else if has_different {
             Comparison::Different

@@ -86,7 +86,7 @@ impl View {
             |(_, it): (u64, &Report)| it.log < it.promise.last || it.promise.needs_all_voters;
         let can_roll_back = |id| waiting().any(|(other, it)| other == id && it.can_roll_back);
         let best = waiting().max_by_key(|(id, it)| (it.promise.last, *id));
-        // So can a voter whose removal is not committed: it cannot lead, and votes for no shorter log.
+        // A voter whose removal is not committed cannot lead, and votes for no shorter log.
         let best_candidate =
             waiting().filter(|(id, it)| it.may_lead(*id)).map(|(_, it)| it.log).max();
         let outranks_candidates = |(id, it): (u64, &Report)| {

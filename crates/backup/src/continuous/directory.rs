@@ -82,6 +82,23 @@ impl From<BackupError> for MomentError {
     }
 }
 
+/// Whether a backup takes a file with this name for one of its own, complete or not.
+pub(crate) fn is_own_file(name: &str) -> bool {
+    let name = name.strip_suffix(".part").unwrap_or(name);
+    moment_in(name).is_some() || log_number_in(name).is_some()
+}
+
+fn moment_in(name: &str) -> Option<Moment> {
+    let (revision, time_ms) =
+        name.strip_prefix("snapshot-")?.strip_suffix(".db")?.split_once('-')?;
+    let moment = Moment { revision: revision.parse().ok()?, time_ms: time_ms.parse().ok()? };
+    (moment.revision < i64::MAX).then_some(moment)
+}
+
+fn log_number_in(name: &str) -> Option<u64> {
+    name.strip_prefix("revisions-")?.strip_suffix(".log")?.parse().ok()
+}
+
 #[derive(Debug)]
 pub(super) struct SnapshotFile {
     pub(super) path: PathBuf,
@@ -171,18 +188,11 @@ impl BackupDirectory {
 
     fn add(&mut self, path: PathBuf) -> Result<(), BackupError> {
         let name = path.file_name().and_then(OsStr::to_str).unwrap_or_default();
-        let snapshot = name.strip_prefix("snapshot-").and_then(|name| {
-            let (revision, time_ms) = name.strip_suffix(".db")?.split_once('-')?;
-            Some(Moment { revision: revision.parse().ok()?, time_ms: time_ms.parse().ok()? })
-        });
-        if let Some(moment) = snapshot.filter(|moment| moment.revision < i64::MAX) {
+        if let Some(moment) = moment_in(name) {
             self.snapshots.push(SnapshotFile { path, moment });
             return Ok(());
         }
-        let number = name.strip_prefix("revisions-").and_then(|name| name.strip_suffix(".log"));
-        let Some(number) = number.and_then(|number| number.parse::<u64>().ok()) else {
-            return Ok(());
-        };
+        let Some(number) = log_number_in(name) else { return Ok(()) };
         self.next_log_number = self.next_log_number.max(number.saturating_add(1));
         match LogReader::open(&path) {
             Ok(reader) => {

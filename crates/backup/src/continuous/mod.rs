@@ -6,7 +6,7 @@
 
 mod appender;
 mod digest;
-mod directory;
+pub(crate) mod directory;
 mod frame;
 mod log;
 mod notes;

@@ -35,6 +35,7 @@ pub(crate) struct RunArguments {
 
 pub(super) fn run(arguments: &RunArguments) -> Result<(), Failure> {
     let RunArguments { directory, snapshot_every, keep, connection } = arguments;
+    super::set_aside::check_not_interrupted(directory)?;
     let cluster = connection.cluster()?;
     let report = |event| report(event, connection.json);
     let daemon = BackupDaemon::new(directory, &report).snapshot_every(*snapshot_every).keep(*keep);

@@ -40,7 +40,6 @@ pub(super) fn run(arguments: &SetAsideArguments) -> Result<(), Failure> {
     let shown = directory.display();
     let failed = format!("cannot set the backup in {shown} aside");
     if let Some(kept) = [&beside, &inside].into_iter().find(|it| it.exists()) {
-        check_is_backup(kept)?;
         sync(&kept.with_file_name(".")).context(failed)?;
         return print(&format!(
             "{} already exists, so nothing was changed. To set the backup aside again, choose a new \
@@ -48,9 +47,14 @@ pub(super) fn run(arguments: &SetAsideArguments) -> Result<(), Failure> {
             kept.display()
         ));
     }
-    check_is_backup(&directory)?;
-    let _reserved = BackupDirectory::reserve(&directory)?;
     let staged = directory.join(format!("{PREFIX}{label}.new"));
+    if !staged.exists() {
+        check_not_interrupted(&directory)?;
+        if !has_backup(&directory)? {
+            return print(&format!("{shown} has no new backup, so nothing was changed.\n"));
+        }
+    }
+    let _reserved = BackupDirectory::reserve(&directory)?;
     stage(&directory, &staged).context(&failed)?;
     let kept = match rustix::fs::rename(&staged, &beside) {
         Err(Errno::XDEV | Errno::ACCESS | Errno::ROFS) => {
@@ -66,19 +70,44 @@ pub(super) fn run(arguments: &SetAsideArguments) -> Result<(), Failure> {
     ))
 }
 
-/// Accepts the directory of a backup, also one that has not saved anything yet.
-fn check_is_backup(directory: &Path) -> Result<(), Failure> {
+/// Fails for a directory with only other files, and for an empty one that has never had a backup.
+fn has_backup(directory: &Path) -> Result<bool, Failure> {
     let mut names = names_in(directory).context(format!("cannot read {}", directory.display()))?;
+    if names.iter().any(|name| is_file_of_backup(name)) {
+        return Ok(true);
+    }
     names.retain(|name| name != "lost+found");
-    if names.is_empty()
-        || names.iter().any(|name| is_file_of_backup(name) || name.starts_with(PREFIX))
+    let (own, parent) = (
+        directory.file_name().unwrap_or_default().to_string_lossy(),
+        directory.with_file_name("."),
+    );
+    let is_kept = |name: &String| {
+        let has_files = || {
+            names_in(&parent.join(name)).is_ok_and(|all| all.iter().any(|it| is_file_of_backup(it)))
+        };
+        name.starts_with(&format!("{own}.")) && has_files()
+    };
+    if names.iter().any(|name| name.starts_with(PREFIX))
+        || names_in(&parent).is_ok_and(|all| all.iter().any(is_kept))
     {
-        return Ok(());
+        return Ok(false);
     }
     Err(Failure::new(format!(
-        "{} has other files, and none of a backup, so nothing was changed: check the path",
+        "{} has no files of a backup, so nothing was changed: check the path and its volume",
         directory.display()
     )))
+}
+
+/// The files of a new backup would have the same names as those that are half moved.
+pub(super) fn check_not_interrupted(directory: &Path) -> Result<(), Failure> {
+    let names = names_in(directory).unwrap_or_default();
+    match names.iter().find_map(|name| name.strip_prefix(PREFIX)?.strip_suffix(".new")) {
+        Some(label) => Err(Failure::new(format!(
+            "`driftless backup set-aside {} {label}` was interrupted: repeat it",
+            directory.display()
+        ))),
+        None => Ok(()),
+    }
 }
 
 /// Moves the files of the backup to a folder with the same owner. The operator's own files stay.
@@ -90,6 +119,9 @@ fn stage(directory: &Path, staged: &Path) -> io::Result<()> {
     let owner = directory.metadata()?;
     let _ = lchown(staged, Some(owner.uid()), Some(owner.gid()));
     for name in names_in(directory)?.iter().filter(|name| is_file_of_backup(name)) {
+        if staged.join(name).exists() {
+            return Err(io::Error::other(format!("{} has another file {name}", staged.display())));
+        }
         fs::rename(directory.join(name), staged.join(name))?;
     }
     sync(staged).and_then(|()| sync(directory))

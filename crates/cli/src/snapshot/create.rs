@@ -247,7 +247,10 @@ impl RestoreOptions {
         self.member.create(backup, &self.name, &cluster, target)?;
         // If this is interrupted, the first start of the member moves the log.
         match (&self.wal_dir, DataDir::open(&self.member.directory(&self.name))) {
-            (Some(wal_dir), Ok(restored)) => restored.place_log(Some(wal_dir)).map_err(refused),
+            (Some(wal_dir), Ok(restored)) => {
+                restored.place_log(Some(wal_dir)).map_err(refused)?;
+                restored.record_log(Some(wal_dir)).map_err(|error| refused(error.into()))
+            }
             _ => Ok(()),
         }
     }

@@ -106,7 +106,9 @@ fn etcd_keeps_out_a_member_that_has_missed_a_restore_with_a_label() {
         return;
     }
     let mut migration = Migration::new(3, false);
-    NAMES.iter().for_each(|name| migration.start("driftless", name, &[]));
+    for name in NAMES {
+        migration.start("driftless", name, &[]);
+    }
     let (old_id, _) = migration.members("n1");
     let file = migration.cluster.home.path().join("before.db").display().to_string();
     succeeded(&driftless([
@@ -218,15 +220,21 @@ fn the_verdict_names_the_member_that_has_missed_a_rollback_in_any_order_of_the_e
         return;
     }
     let mut migration = Migration::new(3, false);
-    NAMES.iter().for_each(|name| migration.start("driftless", name, &[]));
+    for name in NAMES {
+        migration.start("driftless", name, &[]);
+    }
     migration.etcdctl("n3", &["put", "key", "v"]);
     for name in ["n1", "n2"] {
         migration.hand_back(name);
         migration.start("etcd", name, &[]);
     }
     migration.etcdctl("n1", &["put", "key", "v"]);
-    ["n1", "n2"].iter().for_each(|name| migration.migrate(name, &[]));
-    ["n1", "n2"].iter().for_each(|name| drop(migration.etcdctl(name, &["put", "key", "v"])));
+    for name in ["n1", "n2"] {
+        migration.migrate(name, &[]);
+    }
+    for name in ["n1", "n2"] {
+        migration.etcdctl(name, &["put", "key", "v"]);
+    }
     let verdict = |names: [&str; 3]| {
         let endpoints = names.map(|name| migration.cluster.endpoint(name)).join(",");
         String::from_utf8(driftless(["status", "--endpoints", &endpoints]).stdout).unwrap()

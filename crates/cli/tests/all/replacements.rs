@@ -44,12 +44,17 @@ fn a_moment_replaces_the_data_and_the_log_of_a_member_until_it_is_undone() {
     signal(backup.pid(), Signal::TERM);
     assert!(backup.ended().success());
     fs::write(at(&cluster, "backup/notes"), "").unwrap();
-    refuses(&cluster, "backup set-aside n1 a", "none of a backup");
+    refuses(&cluster, "backup set-aside n1 a", "no files of a backup");
     refuses(&cluster, "backup set-aside typo a", "cannot read");
     refuses(&cluster, "backup export backup backup/revisions-00000001.log", "a file of the backup");
     says(&cluster, "backup set-aside backup/ a", "The old backup is in");
     assert!(fs::exists(at(&cluster, "backup/notes")).unwrap());
     says(&cluster, "backup set-aside backup a", "nothing was changed");
+    says(&cluster, "backup set-aside backup b", "no new backup");
+    fs::create_dir_all(at(&cluster, "unmounted")).unwrap();
+    refuses(&cluster, "backup set-aside unmounted a", "its volume");
+    fs::create_dir(at(&cluster, "backup/set-aside.c.new")).unwrap();
+    refuses(&cluster, "backup run backup", "was interrupted");
     says(&cluster, "backup export backup.a a.db --revision 2", "revision 2 ");
 
     let member = format!("--name=n1 --data-dir=n1 --initial-cluster={all}");
@@ -99,6 +104,28 @@ fn members_of_two_restores_of_one_snapshot_refuse_each_other() {
         cluster.restart(name, &[]);
     }
     cluster.process("n1").expect("it belongs to another cluster");
+}
+
+#[test]
+fn a_member_that_loses_its_disk_after_a_restore_returns_with_its_usual_options() {
+    let mut cluster = Cluster::of_three();
+    cluster.exec(&["put", "key", "kept"]);
+    says(&cluster, "snapshot save a.db", "a.db");
+    cluster.running.clear();
+    let all = cluster.initial_cluster(3);
+    for name in ["n1", "n2", "n3"] {
+        let member = format!(
+            "--name={name} --data-dir={name} --initial-cluster={all} --initial-cluster-token=members"
+        );
+        says(&cluster, &format!("snapshot restore a.db {member} --replace=a"), "has the");
+        cluster.start(name, "new", &all, &["--readmit-lost-disks"]);
+    }
+    cluster.expect_ready("n3");
+    cluster.kill("n3");
+    says(&cluster, "data set-aside b --data-dir=n3", "The old data");
+    cluster.start("n3", "new", &all, &["--replace-lost-disk"]);
+    cluster.expect_ready("n3");
+    says(&cluster, &format!("get key --endpoints={}", cluster.endpoint("n3")), "kept");
 }
 
 #[test]

@@ -4,7 +4,7 @@ use super::inventory::{
     Inventory, NodeLog, Replaced, ReplacedContent, Stage, WalDir, is_file_of_etcd_log,
 };
 use super::log_dir::{FOLDER, STAGED};
-use super::replacement::{OLD, Phase, log_folder};
+use super::replacement::{FolderName, OLD, Phase, log_folder};
 use super::{ETCD_LOG, IDENTITY, MEMBER, Refusal, UPGRADED};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -17,7 +17,7 @@ pub(super) enum LogStep<'a> {
     Copy(&'a Path),
     /// The copies are complete and recorded, and must still get their name.
     Rename(&'a Path),
-    /// The log is there. The records must name each other.
+    /// The log is there, and the data directory must name it.
     Record(&'a Path),
 }
 
@@ -41,7 +41,7 @@ impl Inventory {
                 Ok(LogStep::Record(&given.path))
             }
             // An operator who moves a data directory may keep the original.
-            NodeLog::UsedBy(_) if given.is_named => Ok(LogStep::Record(&given.path)),
+            NodeLog::SharedWith(_) => Ok(LogStep::Record(&given.path)),
             _ => given.check_own(named).map(|()| LogStep::Record(&given.path)),
         }
     }
@@ -108,6 +108,7 @@ impl Inventory {
     /// not keep out a member that has missed that restore, or its undo.
     pub fn restore_with_same_ids(&self) -> Option<&str> {
         let id = self.cluster_id?;
+        // That release has recorded the ID only in this text.
         let has_same_id = |content: &ReplacedContent| {
             content.source.contains(&format!(" of cluster {id:x},"))
                 && content.kept_cluster_id.is_none_or(|it| it == id)
@@ -125,25 +126,29 @@ impl Inventory {
 
 /// Replacements and their undo.
 impl Inventory {
-    /// Whether the directory has the state of a member, whole or damaged.
-    pub(super) fn has_data(&self) -> bool {
-        !matches!(self.stage, Stage::Missing | Stage::Empty)
-    }
-
     /// Refuses paths that are probably mistyped.
     pub(super) fn check_paths(&self) -> Result<(), Refusal> {
+        self.check_data_dir()?;
         match &self.given {
-            _ if self.stage == Stage::Missing => Err(Refusal::NoDirectory(self.root.clone())),
-            _ if self.has_other_files
-                && !self.own_names.iter().any(|it| it == MEMBER)
-                && !self.has_data()
-                && self.replacements.is_empty() =>
-            {
-                Err(Refusal::NoMember)
-            }
             Some(given) if !given.exists && self.named.is_none() => {
                 Err(Refusal::NoDirectory(given.path.clone()))
             }
+            _ => Ok(()),
+        }
+    }
+
+    /// A restore may create its directories, unless it would take a log that may be another member's.
+    pub(super) fn check_paths_of_restore(&self) -> Result<(), Refusal> {
+        let takes_log = self.given.as_ref().is_some_and(|it| it.log == NodeLog::Orphaned);
+        if takes_log { self.check_data_dir() } else { Ok(()) }
+    }
+
+    fn check_data_dir(&self) -> Result<(), Refusal> {
+        let has_had_member =
+            self.own_names.iter().any(|it| it == MEMBER) || !self.replacements.is_empty();
+        match self.stage {
+            Stage::Missing => Err(Refusal::NoDirectory(self.root.clone())),
+            Stage::Empty if self.has_other_files && !has_had_member => Err(Refusal::NoMember),
             _ => Ok(()),
         }
     }
@@ -172,87 +177,107 @@ impl Inventory {
         self.check_order(label)?;
         let Some(Replaced { name, content }) = self.replaced(label).filter(|it| it.name.number > 0)
         else {
-            self.check_log_moves_too()?;
-            let kept = self.given.iter().flat_map(|it| it.set_aside_under(label)).next();
-            return kept
-                .map_or(Ok(self.given.as_ref()), |it| Err(Refusal::LabelHasLog(it.to_owned())));
+            return self.check_beginning(label);
         };
         let content = content.as_ref().map_err(|error| io::Error::other(error.clone()))?;
         if name.is_moving() {
-            let needed = content.wal_dir.as_ref().or(self.named.as_ref().map(|it| &it.path));
-            return needed.map(|needed| self.kept_logs(needed, label, content)).transpose();
+            self.check_continuation(label, content)
+        } else {
+            self.check_undo(name, content)
         }
+    }
+
+    fn check_beginning(&self, label: &str) -> Result<Option<&WalDir>, Refusal> {
+        self.check_log_of_node()?;
+        self.check_log_of_etcd()?;
+        match self.given.iter().flat_map(|it| it.set_aside_under(label)).next() {
+            Some(folder) => Err(Refusal::LabelHasLog(folder.to_owned())),
+            None => Ok(self.given.as_ref()),
+        }
+    }
+
+    fn check_continuation(
+        &self,
+        label: &str,
+        content: &ReplacedContent,
+    ) -> Result<Option<&WalDir>, Refusal> {
+        let named = self.named.as_ref().map(|it| &it.path);
+        let Some(needed) = content.wal_dir.as_ref().or(named) else { return Ok(None) };
+        let wal_dir = self.place_of_kept_logs(needed, label, content)?;
+        wal_dir.check_is_mounted(label).map(|()| Some(wal_dir))
+    }
+
+    fn check_undo(
+        &self,
+        name: &FolderName,
+        content: &ReplacedContent,
+    ) -> Result<Option<&WalDir>, Refusal> {
         if content.is_old_deleted {
             return Err(Refusal::OldDataMissing(self.root.join(name.text()).join(OLD)));
         }
-        self.check_log_moves_too()?;
+        self.check_log_of_node()?;
+        self.check_log_of_etcd()?;
         let Some(needed) = &content.wal_dir else { return Ok(self.given.as_ref()) };
-        let kept = self.kept_logs(needed, label, content);
-        if let Some(given) =
-            self.given.as_ref().filter(|it| kept.is_ok() || it.is_named || it.path == *needed)
-        {
-            let old = log_folder(&given.path, label).join(OLD);
-            if content.has_old_log_outside && given.set_aside_under(label).all(|it| it != old) {
-                return Err(Refusal::OldLogMissing(old));
-            }
-            if kept.is_err() {
-                return Err(Refusal::VolumeMissing(log_folder(&given.path, label)));
-            }
+        let wal_dir = self.place_of_kept_logs(needed, &name.label, content)?;
+        let old = log_folder(&wal_dir.path, &name.label).join(OLD);
+        if content.has_old_log_outside && wal_dir.set_aside.iter().all(|it| it.path != old) {
+            return Err(Refusal::OldLogMissing(old));
         }
-        kept.map(Some)
+        wal_dir.check_is_mounted(&name.label).map(|()| Some(wal_dir))
     }
 
-    /// The option, if it has the folder in which this replacement keeps logs. The operator may have moved that.
-    fn kept_logs(
+    /// The option, if it is the `--wal-dir` of this replacement, or the place to which the operator has moved that.
+    fn place_of_kept_logs(
         &self,
         needed: &Path,
         label: &str,
         content: &ReplacedContent,
     ) -> Result<&WalDir, Refusal> {
-        let folder = log_folder(needed, label);
-        let has_folder = |given: &WalDir| given.names.iter().any(|name| folder.ends_with(name));
-        match &self.given {
-            Some(given) if given.path == needed && !has_folder(given) => {
-                Err(Refusal::VolumeMissing(folder))
-            }
-            Some(given) if given.path == needed || given.is_named && has_folder(given) => Ok(given),
-            Some(given)
-                if has_folder(given)
-                    && !content.has_log_folder
-                    && !matches!(given.log, NodeLog::UsedBy(_)) =>
-            {
-                Ok(given)
-            }
-            _ => Err(Refusal::WalDir(needed.to_owned())),
-        }
+        let is_new_place = |it: &WalDir| {
+            !content.has_log_folder
+                && it.check_is_mounted(label).is_ok()
+                && !matches!(it.log, NodeLog::UsedBy(_))
+        };
+        let given =
+            self.given.as_ref().filter(|it| it.path == needed || it.is_named || is_new_place(it));
+        given.ok_or_else(|| Refusal::WalDir(needed.to_owned()))
     }
 
-    /// An empty folder `driftless` is the operator's statement that the log is lost.
-    fn check_log_moves_too(&self) -> Result<(), Refusal> {
-        match (&self.named, &self.given) {
-            (Some(_), _) if self.moved_log().is_some() => {}
-            (Some(named), given) => {
-                match named.check_own(named) {
-                    Err(Refusal::LogMissing { .. }) if named.has(FOLDER) || named.has(STAGED) => {}
-                    Err(Refusal::LogMissing { .. }) => {
-                        return Err(Refusal::VolumeMissing(named.folder()));
-                    }
-                    checked => checked?,
-                }
-                if !given.as_ref().is_some_and(|it| it.is_named) {
-                    return Err(Refusal::WalDir(named.path.clone()));
-                }
+    /// The log must move with its data. An empty folder `driftless` is the operator's statement that it is lost.
+    fn check_log_of_node(&self) -> Result<(), Refusal> {
+        let named = match (&self.named, &self.given) {
+            (None, Some(given)) if given.log == NodeLog::Orphaned => return Ok(()),
+            (None, _) => return self.check_no_log(),
+            (Some(_), _) if self.moved_log().is_some() => return Ok(()),
+            // The record may be damaged.
+            (Some(named), Some(given)) if !named.exists && given.log == NodeLog::Empty => {
+                return Ok(());
             }
-            // The member has lost its data directory, and not its log.
-            (None, Some(given)) if !self.has_data() && given.log == NodeLog::Unknown => {}
-            (None, _) => self.check_no_log()?,
+            (Some(named), _) => named,
+        };
+        match named.check_own(named) {
+            Err(Refusal::LogMissing { .. }) if named.has(FOLDER) || named.has(STAGED) => {}
+            Err(Refusal::LogMissing { .. }) => {
+                let given =
+                    self.given.as_ref().filter(|it| !named.exists && it.log == NodeLog::Missing);
+                return Err(Refusal::VolumeMissing(given.unwrap_or(named).folder()));
+            }
+            checked => checked?,
         }
+        let is_given = self.given.as_ref().is_some_and(|it| it.is_named);
+        if is_given { Ok(()) } else { Err(Refusal::WalDir(named.path.clone())) }
+    }
+
+    fn check_log_of_etcd(&self) -> Result<(), Refusal> {
         if !self.needs_etcd_log_outside() || self.given_inside.is_some() {
             return Ok(());
         }
         match (&self.given, &self.etcd_log.wal_dir) {
             (None, Some(promised)) => Err(Refusal::WalDir(promised.clone())),
             (None, None) => Err(Refusal::EtcdWalDir(self.root.join(ETCD_LOG))),
+            (Some(given @ WalDir { handed_back_in: Some(data_dir), .. }), _) => {
+                Err(Refusal::LogOfOther { folder: given.path.clone(), data_dir: data_dir.clone() })
+            }
             (Some(given), _) if given.has(FOLDER) || given.etcd_files().next().is_some() => Ok(()),
             (Some(given), _) => Err(Refusal::VolumeMissing(given.folder())),
         }
@@ -273,23 +298,17 @@ impl Inventory {
 
     /// The entries of a `--wal-dir` that belong to the data in place.
     pub(super) fn names_of_log(&self, wal_dir: &WalDir) -> Vec<String> {
-        let has_own_folder = match wal_dir.log {
-            NodeLog::Own | NodeLog::Empty => true,
-            NodeLog::Unknown => !self.has_data(),
-            NodeLog::Missing | NodeLog::UsedBy(_) | NodeLog::Unusable(_) => false,
-        };
-        let has_etcd_log =
-            self.needs_etcd_log_outside() || self.etcd_log.is_outside && self.has_had(wal_dir);
+        let has_own_folder =
+            matches!(wal_dir.log, NodeLog::Own | NodeLog::Empty | NodeLog::Orphaned);
+        // An interrupted takeover or hand-back leaves files of etcd beside the node's log.
+        let is_recorded = wal_dir.is_named || self.etcd_log.wal_dir.as_ref() == Some(&wal_dir.path);
+        let has_etcd_log = self.needs_etcd_log_outside() || self.etcd_log.is_outside && is_recorded;
         let is_own = |name: &&String| {
             *name == FOLDER && has_own_folder
                 || *name == STAGED
                 || has_etcd_log && is_file_of_etcd_log(name)
         };
         wal_dir.names.iter().filter(is_own).cloned().collect()
-    }
-
-    fn has_had(&self, wal_dir: &WalDir) -> bool {
-        wal_dir.is_named || self.etcd_log.wal_dir.as_ref() == Some(&wal_dir.path)
     }
 
     /// The entries of the data directory in two groups. The second one shows that the log and the first one are
@@ -321,6 +340,13 @@ impl WalDir {
         self.set_aside.iter().map(|it| it.path.as_path()).filter(move |it| it.starts_with(&folder))
     }
 
+    /// A replacement creates its folder here before it moves data.
+    fn check_is_mounted(&self, label: &str) -> Result<(), Refusal> {
+        let folder = log_folder(&self.path, label);
+        let has_folder = self.names.iter().any(|name| folder.ends_with(name));
+        if has_folder { Ok(()) } else { Err(Refusal::VolumeMissing(folder)) }
+    }
+
     fn used_by(&self, data_dir: &Path) -> Refusal {
         Refusal::LogOfOther { folder: self.folder(), data_dir: data_dir.to_owned() }
     }
@@ -330,12 +356,14 @@ impl WalDir {
         let (wanted, recorded) = (self.folder(), named.folder());
         Err(match (&self.log, self.set_aside.iter().find(|it| it.is_own)) {
             (NodeLog::Own, _) => return Ok(()),
-            (NodeLog::UsedBy(data_dir), _) => self.used_by(data_dir),
+            (NodeLog::SharedWith(data_dir) | NodeLog::UsedBy(data_dir), _) => {
+                self.used_by(data_dir)
+            }
             (_, Some(kept)) => {
                 Refusal::LogSetAside { found: kept.path.join(FOLDER), folder: wanted }
             }
             (NodeLog::Missing | NodeLog::Empty, None) => Refusal::LogMissing { wanted, recorded },
-            (NodeLog::Unknown, None) => Refusal::UnknownLog(wanted),
+            (NodeLog::Orphaned | NodeLog::Unknown, None) => Refusal::UnknownLog(wanted),
             (NodeLog::Unusable(problem), None) => {
                 Refusal::LogUnusable { wanted, recorded, problem: problem.clone() }
             }

@@ -4,9 +4,10 @@
 //! advice from it. Reading changes nothing, and damage in the member's files does not make it fail.
 
 use super::disk::{is_missing, names_in, naming};
-use super::etcd::{FENCED_LOG, KEPT};
+use super::etcd::{FENCED_LOG, KEPT, PROMISE};
 use super::log_dir::{self, DataSide, LogSide};
 use super::replacement::{self, FolderName, HAD_DATA, NEW, OLD, PREFIX, SOURCE, WAL_DIR};
+use super::takeover::promised_wal_dir;
 use super::{
     DataDir, ETCD_LOG, EtcdDir, FILES, GUARD, IDENTITY, LOCK, MEMBER, MOVING, UPGRADED, checked,
     identity_of_newer_format, is_file_of_log,
@@ -43,7 +44,7 @@ pub struct Inventory {
     pub(super) named: Option<WalDir>,
     /// The option `--wal-dir`, unless it is inside the folder `member`.
     pub(super) given: Option<WalDir>,
-    /// The option otherwise, relative to that folder.
+    /// A `--wal-dir` inside the folder `member`, relative to that folder.
     pub(super) given_inside: Option<PathBuf>,
     pub(super) etcd_log: EtcdLog,
     pub(super) replacements: Vec<Replaced>,
@@ -98,6 +99,8 @@ pub(super) struct WalDir {
     /// Whether the records name this directory, by any path.
     pub(super) is_named: bool,
     pub(super) log: NodeLog,
+    /// Another data directory whose hand-back has written etcd's log here.
+    pub(super) handed_back_in: Option<PathBuf>,
     pub(super) is_in_use: bool,
     pub(super) names: Vec<String>,
     /// The logs that replacements keep here.
@@ -112,8 +115,12 @@ pub(super) enum NodeLog {
     /// It has no segments.
     Empty,
     Own,
-    /// This other data directory has last used the log. If the records name it, the two are copies.
+    /// The records name the log, but this copy of the data directory has last used it.
+    SharedWith(PathBuf),
+    /// The log belongs to this other data directory.
     UsedBy(PathBuf),
+    /// The data directory has no data, and the log names no other directory.
+    Orphaned,
     /// The log belongs to other data, whose directory is unknown or gone.
     Unknown,
     /// The records name another folder, and this log does not open, for this reason.
@@ -149,6 +156,13 @@ pub(super) struct ReplacedContent {
     pub(super) kept_cluster_id: Option<u64>,
 }
 
+impl Stage {
+    /// Whether the directory has the state of a member, whole or damaged.
+    pub(super) fn has_data(self) -> bool {
+        !matches!(self, Self::Missing | Self::Empty)
+    }
+}
+
 impl Inventory {
     /// Reads a data directory, the option `--wal-dir`, and the folder that the records name.
     pub fn read(root: &Path, wal_dir: Option<&Path>) -> io::Result<Self> {
@@ -169,14 +183,21 @@ impl Inventory {
         let inside = |path: &Path| Some(path.strip_prefix(root.join(MEMBER)).ok()?.to_owned());
         let given_inside = wal_dir.as_deref().and_then(inside);
         let given = wal_dir.filter(|_| given_inside.is_none());
-        let read = |path: &Path| read_wal_dir(path, &root, &files, named.as_deref());
+        let records = Records {
+            root: &root,
+            files: &files,
+            has_data: stage.has_data(),
+            named: named.as_deref(),
+            log_id: DataSide::read(&files).and_then(|it| it.log_id),
+        };
+        let read = |path: &Path| records.read_wal_dir(path);
         let has_files_in_root = matches!(
             stage,
             Stage::ReleasedLayout | Stage::MovingFiles | Stage::MemberFolderChanged
         );
         let is_own = |name: &String| {
-            [MEMBER, LOCK, UPGRADED, IDENTITY].contains(&name.as_str())
-                || has_files_in_root && is_file_of_log(name)
+            [MEMBER, UPGRADED, IDENTITY].contains(&name.as_str())
+                || has_files_in_root && (name == LOCK || is_file_of_log(name))
         };
         let (own_names, others): (Vec<_>, Vec<_>) = names.into_iter().partition(is_own);
         let replacements = others.iter().filter_map(|name| FolderName::parse(name));
@@ -185,8 +206,10 @@ impl Inventory {
             name,
         });
         // `fixtures` has the certificates of --auto-tls, which outlive `member` as in etcd.
-        let is_other =
-            |name: &String| name != "lost+found" && name != "fixtures" && !name.starts_with(PREFIX);
+        let is_other = |name: &String| {
+            let has_log = given.as_ref().is_some_and(|it| it.starts_with(root.join(name)));
+            name != "lost+found" && name != "fixtures" && !name.starts_with(PREFIX) && !has_log
+        };
         Ok(Self {
             stage,
             cluster_id: cluster_of(&files),
@@ -266,54 +289,80 @@ fn etcd_log_of(directory: &DataDir, stage: Stage, files: &Path) -> io::Result<Et
     };
     let inside = DataSide::read(files).and_then(|record| record.wal_dir_inside);
     let inside = inside.map(|path| directory.at(MEMBER).join(path));
-    let promised = (stage == Stage::Fenced).then(|| EtcdDir(directory.clone()).stored_wal_dir());
-    Ok(EtcdLog { is_outside, wal_dir: promised.flatten().or(inside), link })
+    let promised = match stage {
+        Stage::Fenced => promised_wal_dir(&directory.at(PROMISE)),
+        // An option inside `member` may have been dropped since.
+        Stage::Node | Stage::HandingBack => promised_wal_dir(&directory.at(KEPT).join("vote"))
+            .filter(|it| !it.starts_with(directory.at(MEMBER))),
+        _ => None,
+    };
+    Ok(EtcdLog { is_outside, wal_dir: inside.or(promised), link })
 }
 
-/// `named` is the directory that the records in `files` name.
-fn read_wal_dir(
-    path: &Path,
-    root: &Path,
-    files: &Path,
-    named: Option<&Path>,
-) -> io::Result<WalDir> {
-    let (names, folder) = (names_in(path)?, path.join(log_dir::FOLDER));
-    let is_named = named.is_some_and(|named| is_same(named, path));
-    let (own_id, owner) = (DataSide::read(files).and_then(|it| it.log_id), LogSide::read(&folder));
-    let has_other_id = owner.as_ref().zip(own_id).is_some_and(|(owner, id)| owner.log_id != id);
-    let still_uses_log = |user: &PathBuf| {
-        let its_log = log_dir::named_in(&user.join(FILES)).ok().flatten();
-        !is_same(user, root) && its_log.is_some_and(|it| is_same(&it, path))
-    };
-    let user = owner.map(|it| PathBuf::from(it.data_dir)).filter(still_uses_log);
-    let log = match user {
-        _ if !folder.is_dir() => NodeLog::Missing,
-        Some(user) => NodeLog::UsedBy(user),
-        None if log_dir::segments_in(&folder)?.is_empty() => NodeLog::Empty,
-        None if named.is_none() || has_other_id => NodeLog::Unknown,
-        None if is_named => NodeLog::Own,
-        None => problem_of_log_in(files, &folder).map_or(NodeLog::Own, NodeLog::Unusable),
-    };
-    let newest = names.iter().rfind(|name| is_file_of_etcd_log(name));
-    let is_in_use =
-        is_locked(&folder) || newest.is_some_and(|name| is_locked_by_etcd(&path.join(name)));
-    let kept = names.iter().filter(|name| name.starts_with(PREFIX));
-    let kept = kept.flat_map(|name| [OLD, NEW].map(|side| path.join(name).join(side)));
-    let set_aside =
-        kept.filter(|it| !names_in(it).is_ok_and(|names| names.is_empty())).map(|path| {
-            let id = LogSide::read(&path.join(log_dir::FOLDER)).map(|it| it.log_id);
-            SetAside { path, is_own: id.is_some() && id == own_id }
-        });
-    let set_aside = set_aside.collect();
-    Ok(WalDir {
-        path: path.to_owned(),
-        exists: path.is_dir(),
-        is_named,
-        log,
-        is_in_use,
-        names,
-        set_aside,
-    })
+/// The records of a member that tie a log to it.
+struct Records<'a> {
+    root: &'a Path,
+    files: &'a Path,
+    has_data: bool,
+    named: Option<&'a Path>,
+    log_id: Option<u64>,
+}
+
+impl Records<'_> {
+    fn read_wal_dir(&self, path: &Path) -> io::Result<WalDir> {
+        let names = names_in(path)?;
+        let is_named = self.named.is_some_and(|named| is_same(named, path));
+        let newest = names.iter().rfind(|name| is_file_of_etcd_log(name));
+        let is_in_use = is_locked(&path.join(log_dir::FOLDER))
+            || newest.is_some_and(|name| is_locked_by_etcd(&path.join(name)));
+        let kept = names.iter().filter(|name| name.starts_with(PREFIX));
+        let kept = kept.flat_map(|name| [OLD, NEW].map(|side| path.join(name).join(side)));
+        let set_aside =
+            kept.filter(|it| !names_in(it).is_ok_and(|names| names.is_empty())).map(|path| {
+                let id = LogSide::read(&path.join(log_dir::FOLDER)).map(|it| it.log_id);
+                SetAside { path, is_own: id.is_some() && id == self.log_id }
+            });
+        let mut handed_back = names.iter().filter(|name| name.starts_with("driftless.old"));
+        Ok(WalDir {
+            path: path.to_owned(),
+            exists: path.is_dir(),
+            is_named,
+            log: self.read_log(path, is_named)?,
+            handed_back_in: handed_back
+                .find_map(|name| self.other_user(&path.join(name), &format!("{MEMBER}/{name}"))),
+            is_in_use,
+            set_aside: set_aside.collect(),
+            names,
+        })
+    }
+
+    fn read_log(&self, wal_dir: &Path, is_named: bool) -> io::Result<NodeLog> {
+        let folder = wal_dir.join(log_dir::FOLDER);
+        let owner = LogSide::read(&folder);
+        let has_other_id =
+            owner.as_ref().zip(self.log_id).is_some_and(|(owner, id)| owner.log_id != id);
+        let was_used_here = owner.is_none_or(|it| is_same(Path::new(&it.data_dir), self.root));
+        Ok(match self.other_user(&folder, FILES) {
+            _ if !folder.is_dir() => NodeLog::Missing,
+            Some(user) if is_named && !has_other_id => NodeLog::SharedWith(user),
+            Some(user) => NodeLog::UsedBy(user),
+            None if log_dir::segments_in(&folder)?.is_empty() => NodeLog::Empty,
+            None if !self.has_data && was_used_here => NodeLog::Orphaned,
+            None if self.named.is_none() || has_other_id => NodeLog::Unknown,
+            None if is_named => NodeLog::Own,
+            None => problem_of_log_in(self.files, &folder).map_or(NodeLog::Own, NodeLog::Unusable),
+        })
+    }
+
+    /// The data directory that has last used the log in `folder`, if that is another one, and its folder `files`
+    /// still names the log.
+    fn other_user(&self, folder: &Path, files: &str) -> Option<PathBuf> {
+        let LogSide { log_id, data_dir } = LogSide::read(folder)?;
+        let (user, wal_dir) = (PathBuf::from(data_dir), folder.parent()?);
+        let names_log = is_same(&log_dir::named_in(&user.join(files)).ok()??, wal_dir)
+            && DataSide::read(&user.join(files))?.log_id == Some(log_id);
+        (names_log && !is_same(&user, self.root)).then_some(user)
+    }
 }
 
 fn read_replaced(root: &Path, name: &FolderName) -> io::Result<ReplacedContent> {

@@ -69,6 +69,10 @@ fn read_or_warn<T: DeserializeOwned>(path: &Path) -> Option<T> {
 /// The `--wal-dir` that the records in this folder name.
 pub(super) fn named_in(files: &Path) -> io::Result<Option<PathBuf>> {
     match RealDisk::log_folder(files) {
+        // A damaged record names a folder that does not exist.
+        Ok(Some(folder)) if !folder.is_absolute() || folder.as_os_str().as_bytes().contains(&0) => {
+            Ok(Some(files.join(format!("{} (this file is damaged)", RealDisk::LOG_FOLDER))))
+        }
         Ok(folder) => Ok(folder.map(|it| it.parent().unwrap_or(&it).to_owned())),
         Err(error) if is_missing(&error) => Ok(None),
         Err(error) => Err(naming(&files.join(RealDisk::LOG_FOLDER))(error)),
@@ -91,22 +95,15 @@ impl DataDir {
             return Ok(());
         }
         let _lock = wal_dir.map(|_| lock(&self.files())).transpose()?;
-        self.place_locked_log(&Inventory::read(&self.root, wal_dir)?)
+        self.move_log(&Inventory::read(&self.root, wal_dir)?)
     }
 
-    pub(super) fn place_locked_log(&self, inventory: &Inventory) -> Result<(), Refusal> {
+    /// Takes the [`LogStep`]. No member may run.
+    pub(super) fn move_log(&self, inventory: &Inventory) -> Result<(), Refusal> {
         let (files, step) = (self.files(), inventory.log_step()?);
-        let wal_dir = match step {
-            LogStep::Stay => {
-                let wal_dir_inside =
-                    inventory.given_inside.clone().filter(|it| it != Path::new("wal"));
-                warn_unless_written(update_data_side(
-                    &files,
-                    &DataSide { log_id: None, wal_dir_inside },
-                ));
-                return Ok(());
-            }
-            LogStep::Copy(it) | LogStep::Rename(it) | LogStep::Record(it) => it,
+        let (LogStep::Copy(wal_dir) | LogStep::Rename(wal_dir) | LogStep::Record(wal_dir)) = step
+        else {
+            return Ok(());
         };
         let (folder, staged) = (wal_dir.join(FOLDER), wal_dir.join(STAGED));
         if matches!(step, LogStep::Copy(_)) {
@@ -119,9 +116,7 @@ impl DataDir {
             log::info!("the log of this member is now in {}", folder.display());
         }
         sync(&files)?;
-        if matches!(step, LogStep::Record(_)) {
-            warn_unless_written(tie(&files, &folder, &inventory.root));
-        } else {
+        if !matches!(step, LogStep::Record(_)) {
             remove(&folder.join(LOG_SIDE))?;
             rename(&staged, &folder)?;
         }
@@ -130,12 +125,17 @@ impl DataDir {
         segments_in(&files)?.iter().try_for_each(|name| remove(&files.join(name)))?;
         Ok(sync(&files)?)
     }
-}
 
-/// A member also starts on a full disk.
-fn warn_unless_written(result: io::Result<()>) {
-    if let Err(error) = result {
-        log::warn!("cannot record the place of the log: {error}");
+    /// Updates the records that only other commands need. To be called when the log has opened, because that
+    /// shows it to be this member's.
+    pub fn record_log(&self, wal_dir: Option<&Path>) -> io::Result<()> {
+        let inventory = Inventory::read(&self.root, wal_dir)?;
+        if let Some(named) = &inventory.named {
+            return tie(&self.files(), &named.path.join(FOLDER), &inventory.root);
+        }
+        let wal_dir_inside =
+            inventory.given_inside.filter(|it| it != Path::new("wal") && !self.has_released_layout);
+        update_data_side(&self.files(), &DataSide { log_id: None, wal_dir_inside })
     }
 }
 

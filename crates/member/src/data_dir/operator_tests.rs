@@ -6,7 +6,7 @@
 use super::programs::{ETCD_SEGMENT, Failure, Paths, State, generation_in, write};
 use super::replacement::Phase;
 use super::simulated::{Fault, Image, boot, image_of, power_off, with_fault, write_image};
-use super::{DataDirError, Inventory, Outcome, Refusal, Stage};
+use super::{DataDir, DataDirError, Inventory, Outcome, Refusal, Stage};
 use fastrand::Rng;
 use rustix::fs::{FlockOperation, flock};
 use std::collections::BTreeMap;
@@ -69,7 +69,9 @@ impl Operator {
             Some("wal"),
         ];
         let usual = paths("data", random.choice(places).unwrap());
-        OPERATORS_FILES.iter().for_each(|file| write(&disk.join(file), "own"));
+        for file in OPERATORS_FILES {
+            write(&disk.join(file), "own");
+        }
         paths("other", Some("other-wal")).serve(1000).unwrap();
         paths("etcd", Some("etcd-wal")).create_etcd(State { generation: 1001, writes: 0 });
         if random.bool() {
@@ -181,9 +183,12 @@ impl Operator {
             Mistake::OnCopy => {
                 paths.root = at("copy");
                 write_image(&image_of(&self.usual.root), &paths.root);
+                // A start that fails before it opens the log.
+                let _ = DataDir::open(&paths.root)
+                    .map(|it| it.place_log(self.usual.wal_dir.as_deref()));
             }
             Mistake::Unmounted(name) => {
-                fs::rename(at(name), at("volume")).and_then(|()| fs::create_dir(at(name))).unwrap()
+                fs::rename(at(name), at("volume")).and_then(|()| fs::create_dir(at(name))).unwrap();
             }
         }
         if fault.is_some() {
@@ -285,7 +290,7 @@ impl Operator {
                 self.inventory().unfinished().map(|label| Command::Undo(label.parse().unwrap()));
             match failure {
                 Failure::Unusable(DataDirError::HandingBack) => {
-                    assert!(self.follow_messages(Command::HandBack))
+                    assert!(self.follow_messages(Command::HandBack));
                 }
                 Failure::Unusable(DataDirError::Open(_))
                 | Failure::Refused(Refusal::Unfinished(_)) => {

@@ -142,6 +142,7 @@ impl Paths {
             disk::sync(&self.root.join(super::MEMBER))?;
             create_node(&self.root, State { generation, writes: 0 });
         }
+        directory.record_log(self.wal_dir())?;
         directory.keep_files_of_etcd(self.wal_dir())?;
         directory.mark_as_used()?;
         Ok(self.run_on(&segment_of(&self.root)))

@@ -9,7 +9,7 @@ use std::path::PathBuf;
 pub enum Refusal {
     /// A path of the command does not exist.
     #[error(
-        "{0} does not exist: check the path and its volume. On a new machine, create the directory"
+        "{0} does not exist: check the path and its volume. If it is meant to be new, create it"
     )]
     NoDirectory(PathBuf),
     /// The data directory has only other files.
@@ -22,7 +22,7 @@ pub enum Refusal {
     #[error("--wal-dir: a running program has its log in {0}: check --data-dir and --wal-dir")]
     LogInUse(PathBuf),
     /// The option `--wal-dir` is missing or wrong.
-    #[error("the log of this member is in {0}: use --wal-dir {0}")]
+    #[error("the log of this member is in {0}, according to its data directory: use --wal-dir {0}")]
     WalDir(PathBuf),
     /// The option `--wal-dir` is missing, and only etcd knows its value.
     #[error(
@@ -32,9 +32,10 @@ pub enum Refusal {
     EtcdWalDir(PathBuf),
     /// The member needs its log, and the folder has none.
     #[error(
-        "--wal-dir: {wanted} does not contain the log of this member, which was last in \
-         {recorded}: mount its volume, correct the option, or move that folder. If the log is \
-         lost, wipe the member with `driftless data set-aside` (docs/operators/recovery.md)"
+        "--wal-dir: {wanted} does not contain the log of this member{}: mount its volume, or correct the \
+         option. A command on a copy of the data directory may have renamed the log there: move it back. \
+         If the log is lost, wipe the member with `driftless data set-aside` (docs/operators/recovery.md)",
+        if wanted == recorded { String::new() } else { format!(", which was last in {}", recorded.display()) }
     )]
     LogMissing {
         /// The folder according to the option.
@@ -69,8 +70,8 @@ pub enum Refusal {
     /// The log belongs to another data directory.
     #[error(
         "--wal-dir: the log in {folder} belongs to the member in {data_dir}: check the paths. A copy of a \
-         data directory needs a copy of the log, and its own --wal-dir. If the member has moved, rename \
-         {data_dir}"
+         data directory needs a copy of the log, and its own --wal-dir. Only if {data_dir} is an \
+         outdated copy of this member, rename it"
     )]
     LogOfOther {
         /// The folder with the log.

@@ -28,6 +28,8 @@ pub(super) const NEW: &str = "new";
 pub(super) const SOURCE: &str = "source";
 pub(super) const WAL_DIR: &str = "wal-dir";
 pub(super) const HAD_DATA: &str = "had-data";
+/// Data that release 0.1.4 has prepared lacks this, and is prepared again, because it has another cluster ID.
+const SOURCE_END: &str = ", since release 0.1.5";
 
 /// The progress of a replacement. No member starts during the four phases that move data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -90,7 +92,7 @@ impl Replacement {
     /// member.
     pub fn open(root: &Path, wal_dir: Option<&Path>, label: &str) -> Result<Self, Refusal> {
         Inventory::read(root, wal_dir)?.check_paths()?;
-        Self::open_or_create(root, wal_dir, label)
+        Self::lock(root, wal_dir, label)
     }
 
     /// Also accepts the paths of a member that has never run.
@@ -99,6 +101,11 @@ impl Replacement {
         wal_dir: Option<&Path>,
         label: &str,
     ) -> Result<Self, Refusal> {
+        Inventory::read(root, wal_dir)?.check_paths_of_restore()?;
+        Self::lock(root, wal_dir, label)
+    }
+
+    fn lock(root: &Path, wal_dir: Option<&Path>, label: &str) -> Result<Self, Refusal> {
         let root = std::path::absolute(root)?;
         create_directory(&root)?;
         let lock = File::open(&root).map_err(naming(&root))?;
@@ -140,6 +147,7 @@ impl Replacement {
     /// earlier call has done that. The member may still run.
     pub fn begin(&mut self, source: &str) -> Result<Option<PathBuf>, Refusal> {
         let (label, inventory) = (self.name.label.clone(), self.inventory()?);
+        let (released_source, source) = (source, &format!("{source}{SOURCE_END}"));
         match self.name.phase {
             Phase::NewOut | Phase::OldIn | Phase::Undone => return Err(Refusal::Undone(label)),
             Phase::Done => inventory.check_order(&label)?,
@@ -150,8 +158,11 @@ impl Replacement {
         {
             let content = replaced.content.as_ref().map_err(|it| io::Error::other(it.clone()))?;
             match self.name.phase {
-                Phase::Prepared if content.source != source || content.wal_dir != self.wal_dir => {}
-                _ if content.source == source => return Ok(None),
+                Phase::Prepared if content.source != *source || content.wal_dir != self.wal_dir => {
+                }
+                _ if content.source == *source || content.source == released_source => {
+                    return Ok(None);
+                }
                 _ => return Err(Refusal::OtherSource { label, recorded: content.source.clone() }),
             }
         }
@@ -160,7 +171,7 @@ impl Replacement {
             create_directory(&self.folder().join(side))?;
         }
         let wal_dir = self.wal_dir.as_deref().map(Path::to_string_lossy).unwrap_or_default();
-        for (name, text) in [(SOURCE, source), (WAL_DIR, &wal_dir)] {
+        for (name, text) in [(SOURCE, source.as_str()), (WAL_DIR, &wal_dir)] {
             let path = self.folder().join(name);
             copy(&mut text.as_bytes(), &mut create_file(&path)?)?;
             sync(&path)?;
@@ -185,7 +196,7 @@ impl Replacement {
         if self.name.phase == Phase::Prepared {
             self.create_log_folder()?;
             remove(&self.folder().join(HAD_DATA))?;
-            if inventory.has_data() {
+            if inventory.stage.has_data() {
                 create_file(&self.folder().join(HAD_DATA))?;
             }
             self.advance(Phase::OldOut)?;
@@ -205,7 +216,9 @@ impl Replacement {
         if inventory.stage == Stage::Node {
             self.places().iter().try_for_each(Place::sync)?;
             let owner = Owner::of(&self.root, wal_dir);
-            DataDir::new(&self.root).place_locked_log(&inventory)?;
+            let restored = DataDir::new(&self.root);
+            restored.move_log(&inventory)?;
+            restored.record_log(wal_dir)?;
             owner.as_ref().map_or(Ok(()), Owner::restore)?;
         }
         self.advance(Phase::Done)?;

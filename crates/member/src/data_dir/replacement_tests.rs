@@ -250,3 +250,20 @@ fn the_log_of_etcd_is_neither_left_behind_nor_missing_after_an_undo() {
     assert!(matches!(machine.undo("a"), Err(Refusal::OldLogMissing(_))));
     assert!(machine.at(STATE).exists());
 }
+
+#[test]
+fn data_with_a_damaged_record_of_its_log_can_be_set_aside() {
+    let machine = Machine::with(&OLD_FILES);
+    durably(|| write(&machine.at("data/member/driftless/log-folder"), &[0; 20]));
+    durably(|| fs::rename(machine.at("wal/driftless"), machine.at("wal/renamed")).unwrap());
+    let Err(Refusal::VolumeMissing(folder)) = machine.restore("a") else { panic!("no refusal") };
+    durably(|| fs::create_dir(folder).unwrap());
+    assert_eq!(machine.restore("a").unwrap(), Outcome::Changed);
+}
+
+#[test]
+fn a_mistyped_directory_does_not_take_a_log_of_release_0_1_4() {
+    let machine = Machine::with(&OLD_FILES);
+    let opened = Replacement::open_or_create(&machine.at("typo"), Some(&machine.at("wal")), "a");
+    assert!(matches!(opened, Err(Refusal::NoDirectory(_))));
+}

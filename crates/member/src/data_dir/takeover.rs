@@ -45,7 +45,8 @@ impl EtcdDir {
     /// Reads the state of the protocol. `log` is the content of [`EtcdDir::log`].
     pub fn files(&self, log: EtcdLog) -> Result<Files, OpenError> {
         let (record, node) = (self.record_with_kept()?, self.node_log(log.last)?);
-        let mut stored = self.stored_promise()?.map(|it| it.promise).unwrap_or_default();
+        let mut stored =
+            read_promise(&self.0.at(PROMISE))?.map(|it| it.promise).unwrap_or_default();
         let mut kept: Vec<_> = (record.kept.iter())
             .map(|kept| {
                 let exists = kept.number.is_some_and(|number| self.0.is_kept(number));
@@ -102,21 +103,6 @@ impl EtcdDir {
     /// Whether the member has promised anything that etcd's files do not contain.
     pub fn has_promised(&self) -> Result<bool, OpenError> {
         Ok(self.0.at(PROMISE).exists() || self.has_node()?)
-    }
-
-    /// etcd's `--wal-dir`, if a promise was stored with one.
-    pub(super) fn stored_wal_dir(&self) -> Option<PathBuf> {
-        self.stored_promise().ok()??.wal_dir
-    }
-
-    fn stored_promise(&self) -> io::Result<Option<StoredPromise>> {
-        checked::read_with(&self.0.at(PROMISE), |text| {
-            if u64::from_str_radix(text.trim(), 16).is_ok() {
-                let promise = Promise { needs_all_voters: true, ..Promise::default() };
-                return Some(StoredPromise { promise, wal_dir: None });
-            }
-            serde_json::from_str(text).ok()
-        })
     }
 
     /// Stores the promise durably. `wal_dir` is etcd's option.
@@ -198,6 +184,21 @@ impl EtcdDir {
         }
         Ok(())
     }
+}
+
+/// etcd's `--wal-dir`, if the promise in this file was stored with one.
+pub(super) fn promised_wal_dir(path: &Path) -> Option<PathBuf> {
+    read_promise(path).ok()??.wal_dir
+}
+
+fn read_promise(path: &Path) -> io::Result<Option<StoredPromise>> {
+    checked::read_with(path, |text| {
+        if u64::from_str_radix(text.trim(), 16).is_ok() {
+            let promise = Promise { needs_all_voters: true, ..Promise::default() };
+            return Some(StoredPromise { promise, wal_dir: None });
+        }
+        serde_json::from_str(text).ok()
+    })
 }
 
 fn open_log(files: &Path) -> Result<(Log<RealDisk>, Recovered), OpenError> {

@@ -148,7 +148,7 @@ async fn best_report(
 ) -> Option<Received> {
     let (began, mut asking) = (Instant::now(), reports(caller, endpoints));
     let (mut end, mut received) = (began + within, Vec::<Received>::new());
-    let agreeing = |all: &[Received], with: &Received| {
+    let with_leader_of = |all: &[Received], with: &Received| {
         let leader = leader_of(&with.page.report);
         all.iter().filter(|it| leader.is_some() && leader_of(&it.page.report) == leader).count()
     };
@@ -159,15 +159,27 @@ async fn best_report(
             received.push(Received { endpoint, page, took: began.elapsed() });
             end = end.min(Instant::now() + ANSWER_TIMEOUT);
         }
-        if received.iter().any(|it| 2 * agreeing(&received, it) > endpoints.len()) {
+        if received.iter().any(|it| 2 * with_leader_of(&received, it) > endpoints.len()) {
             break;
         }
     }
     let position = |it: &Received| endpoints.iter().position(|endpoint| *endpoint == it.endpoint);
-    let rank =
-        |at: &usize| (agreeing(&received, &received[*at]), Reverse(position(&received[*at])));
+    let rank = |at: &usize| {
+        let own = &received[*at];
+        let agreeing = received
+            .iter()
+            .filter(|it| accepts(&own.page, &it.page) && accepts(&it.page, &own.page));
+        (agreeing.count(), with_leader_of(&received, own), Reverse(position(own)))
+    };
     let best = (0..received.len()).max_by_key(rank)?;
     Some(received.swap_remove(best))
+}
+
+/// Whether the member with this page counts the other one among the members of its cluster.
+fn accepts(page: &StatusPage, other: &StatusPage) -> bool {
+    let id = &other.report.observer;
+    page.report.members.iter().any(|member| member.id == *id)
+        && page.programs.get(id) != Some(&Program::OtherCluster)
 }
 
 fn reports(caller: &Caller, endpoints: &[Endpoint]) -> JoinSet<Option<(Endpoint, StatusPage)>> {
