@@ -95,7 +95,13 @@ impl DataDir {
             return Ok(());
         }
         let _lock = wal_dir.map(|_| lock(&self.files())).transpose()?;
-        self.move_log(&Inventory::read(&self.root, wal_dir)?)
+        let inventory = Inventory::read(&self.root, wal_dir)?;
+        self.move_log(&inventory)?;
+        // A hand-back needs this option from the moment at which the member has data.
+        if inventory.given_inside.is_some() && !inventory.has_identity {
+            self.record_log(wal_dir)?;
+        }
+        Ok(())
     }
 
     /// Takes the [`LogStep`]. No member may run.
