@@ -49,6 +49,8 @@ struct Operator {
     /// The generation that each label has replaced.
     replaced: BTreeMap<u32, Option<u32>>,
     neighbours: [Image; 4],
+    /// Whether a mistake may have left a log that the data directory does not know.
+    may_have_stray_log: bool,
     /// The last label, generation, or suffix of a renamed folder.
     number: u32,
 }
@@ -87,6 +89,7 @@ impl Operator {
             acknowledged: [(0, 1)].into(),
             replaced: BTreeMap::new(),
             neighbours,
+            may_have_stray_log: false,
             number: 0,
         }
     }
@@ -123,6 +126,8 @@ impl Operator {
         let fault = fault.map(|fault| (fault, self.random.usize(..70)));
         let result = self.run(command, mistake, fault);
         println!("{command:?}, {mistake:?}, {fault:?}: {result:?}");
+        self.may_have_stray_log |= matches!(command, Command::Replace(_))
+            && matches!(mistake, Mistake::DataDir(_) | Mistake::Unmounted("data"));
         let names_nothing = matches!(mistake, Mistake::DataDir(_)) && !is_restore(command);
         assert!(!names_nothing || result.is_err(), "a mistyped path is taken for success");
     }
@@ -152,7 +157,9 @@ impl Operator {
                 Mistake::Unmounted("wal"),
                 Mistake::Unmounted("wal"),
             ]);
-            mistakes.extend(["typo-wal", "other-wal", "etcd-wal"].map(Mistake::WalDir));
+            mistakes.extend(
+                ["typo-wal", "other-wal", "etcd-wal", "etcd-wal", "etcd-wal"].map(Mistake::WalDir),
+            );
         }
         mistakes.extend(is_settled.then_some(Mistake::Unmounted("data")));
         self.random.choice(mistakes).filter(|_| self.random.u8(..5) < 2).unwrap_or(Mistake::None)
@@ -256,6 +263,7 @@ impl Operator {
         if let Some(generation) = generation_in(&root).filter(|_| self.random.bool()) {
             println!("deletes {}", root.display());
             self.acknowledged.remove(&generation);
+            self.may_have_stray_log = true;
             fs::remove_dir_all(root.join("member")).unwrap();
         }
     }
@@ -299,7 +307,7 @@ impl Operator {
                 Failure::Refused(Refusal::OldDataMissing(_)) => return false,
                 Failure::Refused(
                     Refusal::UnknownLog(path) | Refusal::LogOfOther { data_dir: path, .. },
-                ) => self.rename(&path),
+                ) if self.may_have_stray_log => self.rename(&path),
                 Failure::Refused(Refusal::LogSetAside { found, folder }) => {
                     self.rename(&folder);
                     fs::rename(found, folder).unwrap();
