@@ -223,7 +223,14 @@ fn the_verdict_names_the_member_that_has_missed_a_rollback_in_any_order_of_the_e
     for name in NAMES {
         migration.start("driftless", name, &[]);
     }
-    migration.etcdctl("n3", &["put", "key", "v"]);
+    let has_name = |member: &serde_json::Value| member["clientURLs"].is_array();
+    eventually("all are published", || {
+        migration.members("n1").1.iter().all(has_name).then_some(())
+    });
+    // A member stores its commit index with the next entry.
+    for name in NAMES.repeat(2) {
+        migration.etcdctl(name, &["put", "key", "v"]);
+    }
     for name in ["n1", "n2"] {
         migration.hand_back(name);
         migration.start("etcd", name, &[]);

@@ -52,7 +52,7 @@ fn a_member_starts_only_with_its_current_log() {
         fs::copy(file.path(), copy.join("driftless").join(file.file_name())).unwrap();
     }
 
-    is_refused(&mut cluster, &[], "start it with --wal-dir");
+    is_refused(&mut cluster, &[], "use --wal-dir");
     is_refused(&mut cluster, &["--wal-dir", text(&moved)], "does not contain the log");
     fs::rename(&wal, &moved).unwrap();
     is_refused(&mut cluster, &["--wal-dir", text(&wal)], "mount its volume");

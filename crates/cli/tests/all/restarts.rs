@@ -50,14 +50,14 @@ fn only_the_wrongly_restored_member_is_advised_to_discard_its_data() {
     fs::remove_dir_all(cluster.data_dir("n3").join("member")).unwrap();
     restore(&cluster, &file, ("n3", &all), &cluster.data_dir("n3"));
     cluster.start("n3", "new", &all, &[]);
-    cluster.process("n3").expect("start it with an empty one");
+    cluster.process("n3").expect("run `driftless data set-aside` here");
     for name in ["n1", "n2"] {
         let process = cluster.process(name);
         process.expect("members of two clusters");
         process.kill();
         process.ended();
         let log = process.output.join("\n");
-        assert!(!log.contains("empty"), "{log}");
+        assert!(!log.contains("empty") && !log.contains("set-aside"), "{log}");
     }
 }
 
