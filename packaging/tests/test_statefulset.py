@@ -106,13 +106,13 @@ def test_a_statefulset_is_started_upgraded_and_restored(shell, tmp_path):
     assert shell("kubectl get pods -o 'jsonpath={..spec.containers[*].image}'").count(":later-") == 4
 
     revision = json.loads(driftless("put last write --json"))["revision"]
-    check, functions, restore = page("Restore from the backup")
+    check, functions, restore, start = page("Restore from the backup")
     eventually(lambda: f"revision {revision} " in shell(check))
     # A moment that the backup lacks is noticed before a member is stopped.
     with pytest.raises(Failed):
         shell(functions, "moment=(--revision=999999)", restore)
     writes.check()
-    shell(functions, restore, "kubectl apply -f driftless.yaml", *verify)
+    shell(functions, restore, start, *verify)
     writes.check()
     revision = json.loads(driftless("put after restore --json"))["revision"]
     assert revision > 1_000_000_000
