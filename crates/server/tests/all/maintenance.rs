@@ -32,7 +32,7 @@ async fn members_can_return_to_the_previous_release_until_all_run_this_one() {
         server.backend.agree_on_store(4);
         let status = downgrade(&server, action, "3.6.0").await.unwrap_err();
         assert_eq!(status.code(), Code::InvalidArgument);
-        let text = "etcdserver: invalid downgrade target version: all members run this release";
+        let text = "etcdserver: invalid downgrade target version: the members have agreed on";
         assert!(status.message().starts_with(text), "{status:?}");
     }
     assert_eq!(downgrade(&server, DowngradeAction::Cancel, "").await.unwrap(), "3.7");
