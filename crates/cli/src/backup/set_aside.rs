@@ -70,13 +70,12 @@ pub(super) fn run(arguments: &SetAsideArguments) -> Result<(), Failure> {
     ))
 }
 
-/// Fails for a directory with only other files, and for an empty one that has never had a backup.
+/// Fails for a directory without a backup, unless an earlier one was set aside from it.
 fn has_backup(directory: &Path) -> Result<bool, Failure> {
-    let mut names = names_in(directory).context(format!("cannot read {}", directory.display()))?;
+    let names = names_in(directory).context(format!("cannot read {}", directory.display()))?;
     if names.iter().any(|name| is_file_of_backup(name)) {
         return Ok(true);
     }
-    names.retain(|name| name != "lost+found");
     let (own, parent) = (
         directory.file_name().unwrap_or_default().to_string_lossy(),
         directory.with_file_name("."),

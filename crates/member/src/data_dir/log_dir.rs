@@ -9,7 +9,7 @@
 //! WAL_DIR/driftless/owner        the same ID, and the data directory that has last used the log
 //! ```
 //!
-//! The last two are missing until a member of release 0.1.4 has started again. The identity and the file
+//! Release 0.1.4 has written only the first file; the next start adds the others. The identity and the file
 //! `reached` stay in the data directory. With them, the log refuses segments of another member and outdated ones.
 
 use super::decisions::LogStep;
@@ -29,7 +29,7 @@ use std::path::{Path, PathBuf};
 
 /// The folder in `--wal-dir`, which may also contain files of etcd.
 pub(super) const FOLDER: &str = "driftless";
-/// The same folder, while the segments are copied there.
+/// The name of the log's folder while the segments are copied into it.
 pub(super) const STAGED: &str = "driftless.new";
 pub(super) const DATA_SIDE: &str = "log-id";
 pub(super) const LOG_SIDE: &str = "owner";

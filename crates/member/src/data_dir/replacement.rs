@@ -28,7 +28,8 @@ pub(super) const NEW: &str = "new";
 pub(super) const SOURCE: &str = "source";
 pub(super) const WAL_DIR: &str = "wal-dir";
 pub(super) const HAD_DATA: &str = "had-data";
-/// Data that release 0.1.4 has prepared lacks this, and is prepared again, because it has another cluster ID.
+/// The end of the file `source`. Data that release 0.1.4 has prepared lacks it, and is prepared again, because
+/// that data has another cluster ID.
 const SOURCE_END: &str = ", since release 0.1.5";
 
 /// The progress of a replacement. No member starts during the four phases that move data.
@@ -80,7 +81,7 @@ pub struct Replacement {
     root: PathBuf,
     /// The option `--wal-dir`.
     option: Option<PathBuf>,
-    /// The same, if a log moves there.
+    /// The directory in which this replacement moves logs, as an absolute path.
     wal_dir: Option<PathBuf>,
     name: FolderName,
     others: Vec<FolderName>,

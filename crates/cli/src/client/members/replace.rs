@@ -1,7 +1,7 @@
 //! `member replace`: removes a lost member and adds its successor, from wherever an earlier call ended.
 //!
-//! The lists of members and of removed members are the only record of the progress. The successor has the name of the old member
-//! and may have its URLs, so only the ID tells the two apart.
+//! The lists of members and of removed members are the only record of the progress. The successor has the
+//! name of the old member and may have its URLs, so only the ID tells the two apart.
 
 use super::{AddArguments, add, all_json, display_name};
 use crate::client::inspect::{is_witness, member_json};
