@@ -59,7 +59,7 @@ pub mod internal {
     pub use crate::feed::{Cursor, Delivery, Emitted, EventBudget};
     pub use crate::panics::{current_command, panic_message, refusal_for_panic};
     pub use crate::remote::caller::{Caller, Done, Wish};
-    pub use crate::remote::port::{Budget, Host, Limits, Port, Stage, TICK_INTERVAL, Ticket};
+    pub use crate::remote::port::{Budget, Limits, Port, PortMember, Stage, TICK_INTERVAL, Ticket};
     pub use crate::remote::wire;
     pub use crate::replica::Step;
     pub use crate::state::{explain, is_answering, share_events};

@@ -10,7 +10,9 @@ use driftless_node::Members;
 use driftless_node::codec::Versions;
 use driftless_node::raft::{NodeId, Time};
 use driftless_typed::internal::{Admitted, ClientAddress, Cursor, Origin, admit, unavailable};
-use driftless_typed::internal::{Host, Limits, Port, Stage, TICK_INTERVAL, Ticket, is_answering};
+use driftless_typed::internal::{
+    Limits, Port, PortMember, Stage, TICK_INTERVAL, Ticket, is_answering,
+};
 use driftless_typed::{App, CallError, Typed};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -256,7 +258,7 @@ impl<A: App> Drop for Open<'_, A> {
     }
 }
 
-impl<A: App> Host for Member<'_, A> {
+impl<A: App> PortMember for Member<'_, A> {
     fn ids(&self) -> (NodeId, Option<NodeId>) {
         let status = self.service.handle.status();
         (status.node_id, status.leader)

@@ -20,8 +20,8 @@ use driftless_node::raft::{NodeId, Time};
 use driftless_node::{Answer, ClientRequest, Event, Members, Node, RequestToken};
 use driftless_typed::CallError;
 use driftless_typed::internal::{
-    Admitted, Budget, ClientAddress, Cursor, Host, Limits, Origin, Port, Stage, TICK_INTERVAL,
-    Ticket,
+    Admitted, Budget, ClientAddress, Cursor, Limits, Origin, Port, PortMember, Stage,
+    TICK_INTERVAL, Ticket,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -84,7 +84,7 @@ struct SimHost<'a, M: StateMachine> {
     ended: Vec<u64>,
 }
 
-impl<M: StateMachine> Host for SimHost<'_, M> {
+impl<M: StateMachine> PortMember for SimHost<'_, M> {
     fn ids(&self) -> (NodeId, Option<NodeId>) {
         (self.id, self.node.status().leader)
     }

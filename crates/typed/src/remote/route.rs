@@ -33,12 +33,13 @@ impl Route {
         if self.round.is_empty() {
             let mut addresses = self.given.clone();
             for (_, address) in &self.learnt {
-                if !addresses.iter().any(|known| host(known) == host(address)) {
+                if !addresses.iter().any(|known| without_scheme(known) == without_scheme(address)) {
                     addresses.push(address.clone());
                 }
             }
-            let last = self.last.as_deref().map(host);
-            let position = addresses.iter().position(|address| Some(host(address)) == last);
+            let last = self.last.as_deref().map(without_scheme);
+            let position =
+                addresses.iter().position(|address| Some(without_scheme(address)) == last);
             addresses.rotate_left(position.map_or(0, |position| position + 1));
             self.round = addresses.into();
         }
@@ -91,8 +92,12 @@ impl Route {
     /// The host at the last address has named the members. Those that have not failed are tried next.
     pub(super) fn redirect(&mut self, welcome: &Welcome) {
         for (_, address) in &welcome.members {
-            if self.errors.iter().all(|(failed, _)| host(failed) != host(address)) {
-                self.round.retain(|other| host(other) != host(address));
+            if self
+                .errors
+                .iter()
+                .all(|(failed, _)| without_scheme(failed) != without_scheme(address))
+            {
+                self.round.retain(|other| without_scheme(other) != without_scheme(address));
                 self.round.push_front(address.clone());
             }
         }
@@ -116,7 +121,7 @@ impl Route {
     }
 }
 
-/// An address without its scheme.
-fn host(address: &str) -> &str {
+/// A member may announce with a scheme the address that the client was given without one.
+fn without_scheme(address: &str) -> &str {
     address.split_once("://").map_or(address, |(_, rest)| rest).trim_end_matches('/')
 }

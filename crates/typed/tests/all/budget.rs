@@ -7,7 +7,9 @@ use driftless_node::Members;
 use driftless_node::codec::Versions;
 use driftless_node::raft::{NodeId, Time};
 use driftless_typed::internal::wire::{self, Request};
-use driftless_typed::internal::{Admitted, Budget, ClientAddress, Cursor, Host, Limits, Origin};
+use driftless_typed::internal::{
+    Admitted, Budget, ClientAddress, Cursor, Limits, Origin, PortMember,
+};
 use driftless_typed::internal::{Port, Ticket};
 use driftless_typed::{App, CallError, Context, Events, Typed};
 use serde::{Deserialize, Serialize};
@@ -39,7 +41,7 @@ struct Member {
     barriers: Vec<Ticket>,
 }
 
-impl Host for Member {
+impl PortMember for Member {
     fn ids(&self) -> (NodeId, Option<NodeId>) {
         (NodeId(1), None)
     }

@@ -39,7 +39,7 @@ const ANNOUNCE_WAIT: Duration = Duration::from_secs(5);
 const PENDING_UNIT_BYTES: usize = 4 << 10;
 
 /// The member of a port.
-pub trait Host {
+pub trait PortMember {
     /// The ID of the member, and that of its leader.
     fn ids(&self) -> (NodeId, Option<NodeId>);
     /// The members, as far as this member has applied the log.
@@ -198,25 +198,25 @@ impl Port {
     }
 
     /// The bytes to write to a connection. The next call confirms that they are written.
-    pub fn take_output(&mut self, now: Time, id: u64, host: &mut impl Host) -> Bytes {
+    pub fn take_output(&mut self, now: Time, id: u64, member: &mut impl PortMember) -> Bytes {
         let Some(connection) = self.connections.get_mut(&id) else { return Bytes::new() };
         connection.output.confirm();
-        self.read_on(now, id, host);
-        self.share_budget(now, host);
-        self.deliver_to(now, id, host);
+        self.read_on(now, id, member);
+        self.share_budget(now, member);
+        self.deliver_to(now, id, member);
         self.connections.get_mut(&id).map(|it| it.output.take()).unwrap_or_default()
     }
 
     /// Continues with the input of a connection that has room again.
-    fn read_on(&mut self, now: Time, id: u64, host: &mut impl Host) {
+    fn read_on(&mut self, now: Time, id: u64, member: &mut impl PortMember) {
         if self.connections.get(&id).is_some_and(|it| it.is_paused && it.has_room(&self.budget)) {
-            host.wake(id);
-            self.received(now, id, &[], host);
+            member.wake(id);
+            self.received(now, id, &[], member);
         }
     }
 
     /// Bytes have arrived on a connection.
-    pub fn received(&mut self, now: Time, id: u64, bytes: &[u8], host: &mut impl Host) {
+    pub fn received(&mut self, now: Time, id: u64, bytes: &[u8], member: &mut impl PortMember) {
         self.connections.entry(id).and_modify(|it| it.input.extend_from_slice(bytes));
         let bytes_max = self.request_bytes_max();
         while let Some(connection) = self.connections.get_mut(&id) {
@@ -228,15 +228,15 @@ impl Port {
                 let Some(hello) = Frame::take(&mut connection.input, wire::hello(0).len()) else {
                     return;
                 };
-                self.greet(id, &hello, host);
+                self.greet(id, &hello, member);
                 continue;
             }
             match Frame::take(&mut connection.input, bytes_max + wire::REQUEST_HEADER_BYTES) {
                 None => return,
-                Some(Frame::Whole(number, body)) => self.begin(now, id, number, &body, host),
+                Some(Frame::Whole(number, body)) => self.begin(now, id, number, &body, member),
                 Some(Frame::TooLarge(number, bytes)) => {
                     let (bytes, bytes_max) = (bytes as u64, bytes_max as u64);
-                    self.refuse(id, number, CallError::TooLarge { bytes, bytes_max }, host);
+                    self.refuse(id, number, CallError::TooLarge { bytes, bytes_max }, member);
                 }
             }
         }
@@ -248,7 +248,7 @@ impl Port {
         now: Time,
         ticket: Ticket,
         answer: Result<Bytes, RequestError>,
-        host: &mut impl Host,
+        member: &mut impl PortMember,
     ) {
         let pending = &mut self.pending[ticket.0];
         let from = pending.from.filter(|(id, _)| self.connections.contains_key(id));
@@ -263,64 +263,64 @@ impl Port {
             }
             (Next::RunQueries, _) => {
                 self.queries.is_catching_up = false;
-                host.wake_queries();
+                member.wake_queries();
                 Ok(Bytes::new())
             }
             (_, Err(error)) => Err(read_error(error)),
             (Next::Query(query), Ok(_)) => {
-                let Some((id, _)) = from else { return self.finish(now, ticket, None, host) };
+                let Some((id, _)) = from else { return self.finish(now, ticket, None, member) };
                 self.queries.add(id, ticket, query);
-                return host.wake_queries();
+                return member.wake_queries();
             }
-            (Next::Position, Ok(_)) => Ok(delivered(&host.cursor(&[], None).take())),
+            (Next::Position, Ok(_)) => Ok(delivered(&member.cursor(&[], None).take())),
             (Next::Wait(after, mark, topic), Ok(_)) => {
-                self.finish(now, ticket, None, host);
+                self.finish(now, ticket, None, member);
                 let Some(from) = from else { return };
-                let mut cursor = host.cursor(&topic, Some(after));
+                let mut cursor = member.cursor(&topic, Some(after));
                 cursor.require_mark(mark);
                 for (id, number) in self.waiters.add(now, from, cursor, topic.len()) {
-                    self.send(id, number, failed(&CallError::Busy), host);
+                    self.send(id, number, failed(&CallError::Busy), member);
                 }
-                return self.deliver_to(now, from.0, host);
+                return self.deliver_to(now, from.0, member);
             }
             (Next::Propose(command), Ok(_)) => {
                 let until = pending.deadline.min(now.after(micros(AGREEMENT_WAIT)));
-                return self.propose_when_agreed(now, (ticket, command, until), host);
+                return self.propose_when_agreed(now, (ticket, command, until), member);
             }
         };
-        self.finish(now, ticket, Some(result), host);
+        self.finish(now, ticket, Some(result), member);
     }
 
     /// Ends old waiters and queries, retries the commands that came early, announces the address of this
     /// member, and tells the connections those of all members.
-    pub fn tick(&mut self, now: Time, host: &mut impl Host) {
-        self.reclaim_budget(now, host);
-        self.tick_queries(now, host);
-        self.deliver(now, host);
+    pub fn tick(&mut self, now: Time, member: &mut impl PortMember) {
+        self.reclaim_budget(now, member);
+        self.tick_queries(now, member);
+        self.deliver(now, member);
         for early in std::mem::take(&mut self.early) {
-            self.propose_when_agreed(now, early, host);
+            self.propose_when_agreed(now, early, member);
         }
-        let ((id, _), members) = (host.ids(), host.members());
+        let ((id, _), members) = (member.ids(), member.members());
         if let Some(me) = members.members.get(&id).filter(|me| me.kind != MemberKind::Witness)
             && let Some(peer_address) = me.address.clone()
             && !self.is_announcing
         {
-            let address = host.client_address(&peer_address);
+            let address = member.client_address(&peer_address);
             let own = ClientAddress { member: id.0, peer_address, address };
-            if host.announced(id).as_ref() != Some(&own) {
+            if member.announced(id).as_ref() != Some(&own) {
                 self.is_announcing = true;
                 let deadline = now.after(micros(ANNOUNCE_WAIT));
                 let pending = Pending { from: None, bytes: 0, deadline, next: Next::EndAnnouncing };
                 let ticket = Ticket(self.pending.insert(pending));
-                host.request(ticket, Some(Entry::Announce(own).encode()), deadline);
+                member.request(ticket, Some(Entry::Announce(own).encode()), deadline);
             }
         }
-        let addresses = addresses(host);
+        let addresses = addresses(member);
         if addresses != self.addresses {
             self.addresses = addresses;
-            let welcome = self.welcome(host);
+            let welcome = self.welcome(member);
             let served = self.connections.iter_mut().filter(|(_, it)| it.stage == Stage::Serving);
-            served.for_each(|(id, it)| it.send(*id, WELCOME, welcome.clone(), host));
+            served.for_each(|(id, it)| it.send(*id, WELCOME, welcome.clone(), member));
         }
     }
 
@@ -328,7 +328,7 @@ impl Port {
         self.limits.command_bytes_max.saturating_sub(Entry::HEADER_BYTES_MAX)
     }
 
-    fn greet(&mut self, id: u64, hello: &Frame, host: &mut impl Host) {
+    fn greet(&mut self, id: u64, hello: &Frame, member: &mut impl PortMember) {
         let cluster =
             if let Frame::Whole(WELCOME, it) = hello { wire::cluster_in(it) } else { None };
         let limit = self.limits.connections_max;
@@ -345,25 +345,25 @@ impl Port {
                 unavailable(format!("the member has reached its limit of {limit} connections"), false)
             }
             Some(_) => {
-                let welcome = self.welcome(host);
+                let welcome = self.welcome(member);
                 let connection = self.connections.get_mut(&id).expect("it has sent a hello");
                 connection.stage = Stage::Serving;
-                return connection.send(id, WELCOME, welcome, host);
+                return connection.send(id, WELCOME, welcome, member);
             }
         };
-        self.refuse(id, WELCOME, refusal, host);
+        self.refuse(id, WELCOME, refusal, member);
     }
 
     fn served(&self) -> usize {
         self.connections.values().filter(|it| it.stage == Stage::Serving).count()
     }
 
-    fn welcome(&self, host: &impl Host) -> Bytes {
-        let (member, leader) = host.ids();
+    fn welcome(&self, member: &impl PortMember) -> Bytes {
+        let (id, leader) = member.ids();
         let welcome = Welcome {
-            member: member.0,
+            member: id.0,
             leader: leader.map(|leader| leader.0),
-            members: addresses(host),
+            members: addresses(member),
             request_bytes_max: self.request_bytes_max(),
             session_timeout: self.limits.session_timeout,
             opens_plain: true,
@@ -374,24 +374,31 @@ impl Port {
     }
 
     /// Sends an error, and ends the connection.
-    fn refuse(&mut self, id: u64, number: u32, error: CallError, host: &mut impl Host) {
+    fn refuse(&mut self, id: u64, number: u32, error: CallError, member: &mut impl PortMember) {
         let connection = self.connections.get_mut(&id).expect("it has sent a frame");
-        connection.send(id, number, failed(&error), host);
+        connection.send(id, number, failed(&error), member);
         connection.stage = Stage::Refused(error);
     }
 
-    fn begin(&mut self, now: Time, id: u64, number: u32, body: &Bytes, host: &mut impl Host) {
-        let planned = self.plan(body, host);
+    fn begin(
+        &mut self,
+        now: Time,
+        id: u64,
+        number: u32,
+        body: &Bytes,
+        member: &mut impl PortMember,
+    ) {
+        let planned = self.plan(body, member);
         let units = self.units(body.len());
         let connection = self.connections.get_mut(&id).expect("it has sent a frame");
         match planned {
-            Err(error) => connection.send(id, number, failed(&error), host),
+            Err(error) => connection.send(id, number, failed(&error), member),
             Ok((entry, next, wait)) => {
                 let (bytes, deadline) = (body.len(), now.after(micros(wait.min(WAIT_MAX))));
                 connection.window.add(bytes);
                 self.pending_units += units;
                 let pending = Pending { from: Some((id, number)), bytes, deadline, next };
-                host.request(Ticket(self.pending.insert(pending)), entry, deadline);
+                member.request(Ticket(self.pending.insert(pending)), entry, deadline);
             }
         }
     }
@@ -400,7 +407,7 @@ impl Port {
     fn plan(
         &self,
         body: &Bytes,
-        host: &impl Host,
+        member: &impl PortMember,
     ) -> Result<(Option<Bytes>, Next, Duration), CallError> {
         if self.pending_units + self.units(body.len()) > self.limits.pending_max as usize {
             return Err(CallError::Busy);
@@ -413,15 +420,15 @@ impl Port {
             Request::Position => (None, Next::Position, wait),
             Request::Wait(after, mark, _) => (None, Next::Wait(after, mark, value), wait),
             Request::Call(origin, _) => {
-                let command = host.admit(value, origin)?;
-                match command.entry(host.agreed()) {
+                let command = member.admit(value, origin)?;
+                match command.entry(member.agreed()) {
                     Ok(entry) => (Some(entry), Next::Reply, wait),
                     // This member may be behind, or the members may have started just now.
                     Err(_) => (None, Next::Propose(command), wait),
                 }
             }
             Request::Open | Request::OpenPlain => {
-                let makes_room = host.agreed().protocol >= Version::EXACT_VALUES;
+                let makes_room = member.agreed().protocol >= Version::EXACT_VALUES;
                 let open = Entry::Open {
                     timeout_us: micros(self.limits.session_timeout),
                     sessions_max: self.limits.sessions_max,
@@ -441,14 +448,14 @@ impl Port {
         &mut self,
         now: Time,
         (ticket, command, until): (Ticket, Admitted, Time),
-        host: &mut impl Host,
+        member: &mut impl PortMember,
     ) {
-        match command.entry(host.agreed()) {
-            Ok(entry) => host.request(ticket, Some(entry), self.pending[ticket.0].deadline),
+        match command.entry(member.agreed()) {
+            Ok(entry) => member.request(ticket, Some(entry), self.pending[ticket.0].deadline),
             Err(_) if now.after(micros(TICK_INTERVAL)) < until => {
                 self.early.push((ticket, command, until));
             }
-            Err(error) => self.finish(now, ticket, Some(Err(error)), host),
+            Err(error) => self.finish(now, ticket, Some(Err(error)), member),
         }
     }
 
@@ -458,7 +465,7 @@ impl Port {
         now: Time,
         ticket: Ticket,
         result: Option<Result<Bytes, CallError>>,
-        host: &mut impl Host,
+        member: &mut impl PortMember,
     ) {
         let Pending { from, bytes, .. } = self.pending.remove(ticket.0);
         let Some((id, number)) = from else { return };
@@ -467,14 +474,14 @@ impl Port {
             let result = result.map(|result| result.unwrap_or_else(|error| failed(&error)));
             connection.window.remove(bytes, result.as_ref().map_or(0, Bytes::len));
             if let Some(result) = result {
-                connection.send(id, number, result, host);
+                connection.send(id, number, result, member);
             }
-            self.read_on(now, id, host);
+            self.read_on(now, id, member);
         }
     }
 
-    fn send(&mut self, id: u64, number: u32, result: Bytes, host: &mut impl Host) {
-        self.connections.entry(id).and_modify(|it| it.send(id, number, result, host));
+    fn send(&mut self, id: u64, number: u32, result: Bytes, member: &mut impl PortMember) {
+        self.connections.entry(id).and_modify(|it| it.send(id, number, result, member));
     }
 }
 
@@ -485,9 +492,9 @@ impl Connection {
             && !(self.output.is_long() && budget.is_half_full())
     }
 
-    fn send(&mut self, id: u64, number: u32, result: Bytes, host: &mut impl Host) {
+    fn send(&mut self, id: u64, number: u32, result: Bytes, member: &mut impl PortMember) {
         if self.output.bytes() == 0 {
-            host.wake(id);
+            member.wake(id);
         }
         self.output.push(number, result);
     }
@@ -503,10 +510,10 @@ fn delivered(delivery: &Delivery) -> Bytes {
 }
 
 /// The members that listen for clients, with their addresses.
-fn addresses(host: &impl Host) -> Vec<(u64, String)> {
-    let current = host.members().members.into_iter().filter_map(|(id, member)| {
-        let known = host.announced(id)?;
-        (member.address? == known.peer_address).then_some((id.0, known.address))
+fn addresses(member: &impl PortMember) -> Vec<(u64, String)> {
+    let current = member.members().members.into_iter().filter_map(|(id, peer)| {
+        let known = member.announced(id)?;
+        (peer.address? == known.peer_address).then_some((id.0, known.address))
     });
     current.collect()
 }

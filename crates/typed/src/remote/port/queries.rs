@@ -3,7 +3,7 @@
 //! The connection whose queries have run for the shortest time is next. Commands wait while a query runs,
 //! so the member applies those that were committed meanwhile before it runs further queries.
 
-use super::{Connection, Host, Next, Pending, Port, Ticket, WELCOME, too_large};
+use super::{Connection, Next, Pending, Port, PortMember, Ticket, WELCOME, too_large};
 use crate::error::{CallError, unavailable};
 use bytes::Bytes;
 use driftless_node::raft::Time;
@@ -70,8 +70,8 @@ impl Queries {
 
 impl Port {
     /// The query to run now. Pass its result to [`Port::query_done`]. After `None`, wait for
-    /// [`Host::wake_queries`].
-    pub fn next_query(&mut self, now: Time, host: &mut impl Host) -> Option<Bytes> {
+    /// [`PortMember::wake_queries`].
+    pub fn next_query(&mut self, now: Time, member: &mut impl PortMember) -> Option<Bytes> {
         loop {
             let queries = &mut self.queries;
             if queries.running.is_some() || queries.is_catching_up {
@@ -87,7 +87,7 @@ impl Port {
                 (queries.turn_us, queries.is_catching_up) = (0, true);
                 let (deadline, next) = (now.after(CATCH_UP_US), Next::RunQueries);
                 let pending = Pending { from: None, bytes: 0, deadline, next };
-                host.request(Ticket(self.pending.insert(pending)), None, deadline);
+                member.request(Ticket(self.pending.insert(pending)), None, deadline);
                 return None;
             }
             queries.level_us = queries.level_us.max(used_us);
@@ -96,7 +96,7 @@ impl Port {
                 (queries.running, queries.may_run) = (Some((ticket, id, now)), false);
                 return Some(query);
             }
-            self.finish(now, ticket, Some(Err(CallError::Busy)), host);
+            self.finish(now, ticket, Some(Err(CallError::Busy)), member);
         }
     }
 
@@ -105,7 +105,7 @@ impl Port {
         &mut self,
         now: Time,
         answer: Result<Bytes, CallError>,
-        host: &mut impl Host,
+        member: &mut impl PortMember,
     ) {
         let (ticket, id, began) = self.queries.running.take().expect("a query has begun");
         let took_us = now.since(began).max(1);
@@ -117,20 +117,20 @@ impl Port {
             Some(why) => Err(CallError::Invalid(why)),
             None => Ok(answer),
         });
-        self.finish(now, ticket, Some(answer), host);
+        self.finish(now, ticket, Some(answer), member);
     }
 
     /// Returns the queries that have waited for as long as their clients allow. A client that still wants
     /// the answer asks again.
-    pub(super) fn tick_queries(&mut self, now: Time, host: &mut impl Host) {
+    pub(super) fn tick_queries(&mut self, now: Time, member: &mut impl PortMember) {
         let long = self.queries.running.filter(|(_, _, began)| now.since(*began) >= LONG_US);
         // A client expects a result by the deadline, and then needs a sign of life.
         if let Some((ticket, id, _)) = self.queries.running
             && (long.is_some() || self.pending[ticket.0].deadline <= now)
-            && host.is_answering()
+            && member.is_answering()
             && self.connections.get(&id).is_some_and(|it| it.output.bytes() == 0)
         {
-            self.send(id, WELCOME, self.welcome(host), host);
+            self.send(id, WELCOME, self.welcome(member), member);
         }
         let error = long.map_or(CallError::Busy, |_| unavailable("another query runs", false));
         for (_, id) in self.queries.order.clone() {
@@ -141,7 +141,7 @@ impl Port {
                 expired
             });
             for (ticket, _) in expired {
-                self.finish(now, ticket, Some(Err(error.clone())), host);
+                self.finish(now, ticket, Some(Err(error.clone())), member);
             }
         }
     }

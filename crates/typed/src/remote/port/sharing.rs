@@ -2,7 +2,7 @@
 //! connections end because they keep it from the others.
 
 use super::output::Waiting;
-use super::{Host, Port, delivered};
+use super::{Port, PortMember, delivered};
 use driftless_node::raft::Time;
 
 /// While commands wait for the budget, a connection ends if its client reads nothing for this long.
@@ -14,13 +14,13 @@ const HELD_UP_TICKS_MAX: u32 = 30;
 
 impl Port {
     /// Answers the waiters that have events, or whose time is over.
-    pub fn deliver(&mut self, now: Time, host: &mut impl Host) {
+    pub fn deliver(&mut self, now: Time, member: &mut impl PortMember) {
         for id in self.waiters.collect(now) {
-            self.deliver_to(now, id, host);
+            self.deliver_to(now, id, member);
         }
     }
 
-    pub(super) fn deliver_to(&mut self, now: Time, id: u64, host: &mut impl Host) {
+    pub(super) fn deliver_to(&mut self, now: Time, id: u64, member: &mut impl PortMember) {
         let Some(connection) = self.connections.get_mut(&id) else { return };
         while !connection.output.is_long()
             && let Some(bytes) = self.waiters.due_bytes(id)
@@ -30,22 +30,22 @@ impl Port {
                 return self.starved.extend(is_new.then_some(id));
             }
             if let Some((number, delivery)) = self.waiters.take(now, id) {
-                connection.send(id, number, delivered(&delivery), host);
+                connection.send(id, number, delivered(&delivery), member);
             }
         }
     }
 
     /// Gives the room in the budget to the queries and the events that wait for it, in turns.
-    pub(super) fn share_budget(&mut self, now: Time, host: &mut impl Host) {
+    pub(super) fn share_budget(&mut self, now: Time, member: &mut impl PortMember) {
         if !self.budget.is_half_full() && self.queries.is_waiting() {
             self.queries.note_room();
-            host.wake_queries();
+            member.wake_queries();
         }
         while !self.budget.is_half_full()
             && let Some(id) = self.starved.pop_front()
         {
             self.connections.entry(id).and_modify(|it| it.is_starved = false);
-            self.deliver_to(now, id, host);
+            self.deliver_to(now, id, member);
         }
     }
 
@@ -60,7 +60,7 @@ impl Port {
 
     /// Ends connections that keep the budget from others: the largest first, and no more than necessary.
     /// Their clients ask again, so a slow one would never finish if its transfer ended each time.
-    pub(super) fn reclaim_budget(&mut self, now: Time, host: &mut impl Host) {
+    pub(super) fn reclaim_budget(&mut self, now: Time, member: &mut impl PortMember) {
         self.waiting = None;
         let (is_full, is_wanted) = (self.budget.is_full(), self.is_wanted());
         let mut offenders = Vec::new();
@@ -80,9 +80,9 @@ impl Port {
             && let Some((_, id)) = offenders.pop()
         {
             self.close(id);
-            host.hang_up(id);
+            member.hang_up(id);
         }
-        self.share_budget(now, host);
+        self.share_budget(now, member);
         self.waiting = self.waits().then(|| Waiting::new(&self.budget));
     }
 }
