@@ -18,6 +18,7 @@
 //! | `feed.rs` | the recent events, for subscribers (ADR 12) |
 //! | `encoding/` | the rules for what is stored and what is equal |
 //! | `remote/` | the client with its retries, and the port, which `driftless` and `driftless-sim` drive |
+//! | `remote/hosts/` | the streams between a client and a host of many groups, and their routing |
 //!
 //! The ADRs are in `docs/contributors/adr/`.
 
@@ -59,6 +60,11 @@ pub mod internal {
     pub use crate::feed::{Cursor, Delivery, Emitted, EventBudget};
     pub use crate::panics::{current_command, panic_message, refusal_for_panic};
     pub use crate::remote::caller::{Caller, Done, Wish};
+    pub use crate::remote::hosts::acceptor::{AcceptedStream, Acceptor};
+    pub use crate::remote::hosts::caller_cache::CallerCache;
+    pub use crate::remote::hosts::known_hosts::KnownHosts;
+    pub use crate::remote::hosts::multiplexer::{InvalidFrame, Multiplexer, StreamId, StreamRead};
+    pub use crate::remote::hosts::routing::{GroupLookup, Routing, redirection, route_stream};
     pub use crate::remote::port::{Budget, Limits, Port, PortMember, Stage, TICK_INTERVAL, Ticket};
     pub use crate::remote::wire;
     pub use crate::replica::Step;

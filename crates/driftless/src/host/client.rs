@@ -1,28 +1,22 @@
-//! The client of a cluster of hosts, for other processes.
+//! The client of a cluster of hosts, for other processes: its tasks and sockets. [`KnownHosts`] and the
+//! [`Caller`] of each group make its decisions.
 
-use super::streams::{Incoming, Streams};
+use super::streams::Connection;
 use crate::cluster_id::ClusterId;
 use crate::handle::TIMEOUT;
 use crate::net::address;
 use crate::net::security::Security;
 use crate::typed::client::{Client, checked};
-use crate::typed::connection::{CallerTask, Opened, open};
+use crate::typed::connection::{CallerTask, Opened, Opening, Stream, open};
 use driftless_host::internal::DIRECTORY;
-use driftless_node::raft::GroupId;
-use driftless_typed::internal::{Caller, Wish};
+use driftless_node::raft::{GroupId, Time};
+use driftless_typed::internal::{Caller, CallerCache, KnownHosts, Wish};
 use driftless_typed::{App, CallError};
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::fmt;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
-
-/// In the addresses of a group's client, this stands for a random host.
-const ANY_HOST: &str = "another host";
-
-/// The caller of a group is dropped after one or two such periods without a lookup, unless a `Client`
-/// has it. Groups come and go.
-const PERIOD: Duration = Duration::from_secs(600);
+use std::time::Instant;
 
 /// A client of [`Host`](crate::Host)s that [listen for clients](crate::Groups::listen_for_clients). It
 /// returns a [`Client`] for any group, and follows the group when it moves.
@@ -30,29 +24,31 @@ const PERIOD: Duration = Duration::from_secs(600);
 /// Clones and the clients of all groups share one connection to each host.
 #[derive(Clone)]
 pub struct HostClient {
-    hosts: Arc<Hosts>,
-    groups: Arc<Mutex<Callers>>,
+    connections: Arc<ConnectionPool>,
+    /// A `Client` keeps its caller alive after the cache has dropped it.
+    callers: Arc<Mutex<CallerCache<Arc<CallerTask>>>>,
+    /// The instant at which the time of the cache is 0.
+    began: Instant,
 }
 
-/// The callers of the groups that were used in this period, and in the one before.
-#[derive(Default)]
-struct Callers {
-    current: HashMap<GroupId, Arc<CallerTask>>,
-    previous: HashMap<GroupId, Arc<CallerTask>>,
-    period_began: Option<Instant>,
-}
-
-struct Hosts {
+/// The connections that the callers of all groups share. They end when the last caller has ended.
+///
+/// Invariant: each address has at most one connection that is not shut down.
+struct ConnectionPool {
     cluster: ClusterId,
-    given: Vec<String>,
     security: Option<Arc<dyn Security>>,
-    /// The addresses that the host of the newest connection has named.
-    learnt: Arc<Mutex<Vec<String>>>,
-    connections: Mutex<HashMap<String, Arc<tokio::sync::Mutex<Option<Connection>>>>>,
+    known_hosts: Arc<Mutex<KnownHosts>>,
+    /// By the address without its scheme.
+    slots: Mutex<HashMap<String, Arc<ConnectionSlot>>>,
 }
+
+/// A caller holds this lock while it connects, so that the callers of other groups wait for its socket.
+type ConnectionSlot = tokio::sync::Mutex<Option<PooledConnection>>;
 
 /// Dropping it closes the socket.
-struct Connection(Arc<Streams>);
+struct PooledConnection {
+    connection: Arc<Connection>,
+}
 
 impl HostClient {
     /// Connects to the cluster with this name. `addresses` has the client address of a host, or several
@@ -80,83 +76,94 @@ impl HostClient {
         addresses: &str,
         security: Option<Arc<dyn Security>>,
     ) -> Result<Self, CallError> {
-        let (given, (learnt, connections)) =
-            (checked(addresses, security.as_deref())?, Default::default());
-        let hosts = Arc::new(Hosts { cluster, given, security, learnt, connections });
-        hosts.caller(DIRECTORY, hosts.given.clone())?.fulfil(Wish::Connection, TIMEOUT).await?;
-        Ok(Self { hosts, groups: Arc::default() })
+        let given = checked(addresses, security.as_deref())?;
+        let known_hosts = KnownHosts::new(cluster.0, given);
+        let first_caller = known_hosts.first_caller();
+        let connections = Arc::new(ConnectionPool {
+            cluster,
+            security,
+            known_hosts: Arc::new(Mutex::new(known_hosts)),
+            slots: Mutex::default(),
+        });
+        // Every host answers for the directory, so this checks the addresses and the cluster's name.
+        let task = connections.start_caller(DIRECTORY, first_caller)?;
+        task.fulfil(Wish::Connection, TIMEOUT).await?;
+        Ok(Self { connections, callers: Arc::default(), began: Instant::now() })
     }
 
     /// The client of a group whose state machine is `Typed<A>`. This is only a lookup, so it can precede
     /// every call. A call fails if the group does not exist.
     pub fn group<A: App>(&self, group: GroupId) -> Client<A> {
-        let new = || {
-            let mut addresses = self.hosts.given.clone();
-            let first = group.0 as usize % addresses.len().max(1);
-            addresses.rotate_left(first);
-            addresses.push(ANY_HOST.to_owned());
-            Arc::new(self.hosts.caller(group, addresses).expect("`connect` has started the thread"))
+        let start_caller = || {
+            let caller = self.connections.known_hosts.lock().caller(group);
+            let task = self.connections.start_caller(group, caller);
+            Arc::new(task.expect("`connect` has started the thread"))
         };
-        let Callers { current, previous, period_began } = &mut *self.groups.lock();
-        if period_began.take_if(|began| began.elapsed() > PERIOD).is_some() {
-            *previous = std::mem::take(current);
-        }
-        period_began.get_or_insert_with(Instant::now);
-        let caller =
-            current.entry(group).or_insert_with(|| previous.remove(&group).unwrap_or_else(new));
-        Client::of(caller.clone())
+        let mut callers = self.callers.lock();
+        let now = Time(self.began.elapsed().as_micros() as u64);
+        Client::of(callers.get_or_create(now, group, start_caller).clone())
     }
 }
 
-impl Hosts {
-    fn caller(
+impl ConnectionPool {
+    /// Starts the task of `caller`, which gets a stream to `group` whenever it asks for a socket.
+    fn start_caller(
         self: &Arc<Self>,
         group: GroupId,
-        addresses: Vec<String>,
+        caller: Caller,
     ) -> Result<CallerTask, CallError> {
-        let hosts = self.clone();
-        let dial =
-            move |address: &str| Box::pin(hosts.clone().open(address.to_owned(), group)) as _;
-        CallerTask::start(Caller::new(self.cluster.0, addresses).of_group(), Box::new(dial))
+        let pool = self.clone();
+        let dial = move |address: &str| -> Opening {
+            let address = pool.known_hosts.lock().resolve(address, fastrand::u64(..)).to_owned();
+            Box::pin(pool.clone().open_stream(address, group))
+        };
+        CallerTask::start(caller, Box::new(dial))
     }
 
     /// Opens a stream to `group` at the host with this address.
-    async fn open(self: Arc<Self>, mut address: String, group: GroupId) -> Opened {
-        if address == ANY_HOST {
-            address = fastrand::choice(self.learnt.lock().iter()).unwrap_or(&self.given[0]).clone();
-        }
-        let host = address::parse(&address).next().map(|it| it.host.to_owned()).unwrap_or_default();
-        let slot = self.connections.lock().entry(host).or_default().clone();
+    async fn open_stream(self: Arc<Self>, address: String, group: GroupId) -> Opened {
+        let slot = self.slot(&address);
         let mut slot = slot.lock().await;
-        if let Some(Connection(streams)) = slot.as_ref().filter(|it| !it.0.is_closed()) {
-            return Ok(Box::new(streams.open(self.cluster.0, group.0)));
+        if let Some(PooledConnection { connection }) = &*slot
+            && !connection.is_shut_down()
+        {
+            return Ok(Box::new(connection.open(self.cluster.0, group)));
         }
-        let (socket, streams) =
-            (open(address, self.security.clone()).await?, Arc::new(Streams::default()));
-        let (stream, learnt) = (streams.open(self.cluster.0, group.0), self.learnt.clone());
-        *slot = Some(Connection(streams.clone()));
-        tokio::spawn(async move {
-            let handle = |incoming| match incoming {
-                Incoming::Hosts(all) => {
-                    *learnt.lock() = address::parse(&all).map(|it| it.text.into()).collect();
-                }
-                Incoming::Plain(refusal) => streams.refuse_all(&refusal),
-                Incoming::Open(..) => {}
-            };
-            streams.run(socket, handle).await
-        });
+        let socket = open(address, self.security.clone()).await?;
+        let connection = Arc::new(Connection::default());
+        let stream = connection.open(self.cluster.0, group);
+        *slot = Some(PooledConnection { connection: connection.clone() });
+        tokio::spawn(run_connection(connection, socket, self.known_hosts.clone()));
         Ok(Box::new(stream))
+    }
+
+    fn slot(&self, address: &str) -> Arc<ConnectionSlot> {
+        let endpoint = address::parse(address).next().map_or("", |address| address.host);
+        self.slots.lock().entry(endpoint.to_owned()).or_default().clone()
     }
 }
 
-impl Drop for Connection {
+/// The task of a socket. It has no reference to the pool, because dropping the pool must end it.
+async fn run_connection(
+    connection: Arc<Connection>,
+    socket: Box<dyn Stream>,
+    known_hosts: Arc<Mutex<KnownHosts>>,
+) {
+    let handle_frames =
+        || connection.with_multiplexer(|multiplexer| known_hosts.lock().handle_frames(multiplexer));
+    // After an error, each caller sees the end of its stream, and fails over.
+    let _ = connection.run(socket, handle_frames).await;
+}
+
+impl Drop for PooledConnection {
     fn drop(&mut self) {
-        self.0.close();
+        self.connection.shut_down();
     }
 }
 
 impl fmt::Debug for HostClient {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("HostClient").field("addresses", &self.hosts.given).finish_non_exhaustive()
+        let addresses = self.connections.known_hosts.lock().given().to_vec();
+        f.debug_struct("HostClient").field("addresses", &addresses).finish_non_exhaustive()
     }
 }

@@ -2,7 +2,7 @@
 //! while the group has clients, or else names the hosts of the group.
 
 use super::pool::Pool;
-use super::streams::{self, Incoming, Substream};
+use super::streams::{Connection, Substream};
 use super::{GroupError, Host, hosts_of};
 use crate::handle::Handle;
 use crate::typed::connection::Stream;
@@ -10,17 +10,16 @@ use crate::typed::listener::{OpenPort, accept};
 use crate::typed::service::{GREETING_TIMEOUT, Service};
 use driftless_host::internal::{DIRECTORY, Directory, host_of};
 use driftless_node::raft::{GroupId, NodeId};
-use driftless_typed::internal::wire::answer_of_host;
-use driftless_typed::internal::{Limits, unavailable};
-use driftless_typed::{App, CallError, Typed};
+use driftless_typed::internal::{
+    AcceptedStream, Acceptor, GroupLookup, Limits, Routing, redirection, route_stream,
+};
+use driftless_typed::{App, Typed};
 use parking_lot::Mutex;
 use std::any::Any;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::time::Duration;
 use tokio::io::AsyncWriteExt;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::task::JoinSet;
@@ -28,8 +27,6 @@ use tokio::time::{sleep, timeout};
 
 /// The most streams of all clients. A client has one for each group that it has used in the last seconds.
 const STREAMS_MAX: usize = 100_000;
-/// How long a stream waits for a host or a member that is starting, before its client tries another host.
-const START_WAIT: Duration = Duration::from_millis(400);
 
 /// The streams for one group.
 pub(super) type GroupStreams = mpsc::UnboundedReceiver<(Substream, OwnedSemaphorePermit)>;
@@ -68,7 +65,7 @@ pub(super) struct GroupService(Arc<Port>, GroupId);
 /// Serves the port until the future is dropped. `of` is a [`PortOfHost`].
 pub(super) fn serve(of: &dyn Any, open: OpenPort) -> Pin<Box<dyn Future<Output = ()> + Send>> {
     let mut of = of.downcast_ref::<PortOfHost>().expect("the host's own value").clone();
-    of.host = of.host.with_timeout(START_WAIT);
+    of.host = of.host.with_timeout(GroupLookup::WAIT);
     let limits = Limits {
         connections_max: STREAMS_MAX,
         ..open.options.limits(open.cluster, open.command_bytes_max)
@@ -84,29 +81,26 @@ pub(super) fn serve(of: &dyn Any, open: OpenPort) -> Pin<Box<dyn Future<Output =
 
 impl Port {
     async fn converse(self: Arc<Self>, socket: Box<dyn Stream>) -> io::Result<()> {
-        let (streams, has_spoken) = (Arc::new(streams::Streams::default()), AtomicBool::new(false));
-        let running = streams.run(socket, |incoming| match incoming {
-            Incoming::Open(stream, cluster, group) => {
-                if !has_spoken.swap(true, Relaxed) && cluster == self.limits.cluster {
-                    let hosts = self.of.host.hosts().members.into_keys();
-                    let addresses: Vec<_> =
-                        hosts.filter_map(|id| self.of.hosted.client_address(id)).collect();
-                    streams.send_hosts(&addresses.join(","));
-                }
+        let connection = Arc::new(Connection::default());
+        let acceptor = Mutex::new(Acceptor::new(self.limits.cluster));
+        let all_hosts = || {
+            let hosts = self.of.host.hosts().members.into_keys();
+            hosts.filter_map(|id| self.of.hosted.client_address(id)).collect()
+        };
+        let running = connection.run(socket, || {
+            while let Some(accepted) = connection
+                .with_multiplexer(|multiplexer| acceptor.lock().accept(multiplexer, all_hosts))?
+            {
+                let stream = connection.own_stream(accepted.id);
                 if let Ok(permit) = self.permits.clone().try_acquire_owned() {
-                    tokio::spawn(self.clone().route((stream, permit), cluster, GroupId(group)));
+                    tokio::spawn(self.clone().route((stream, permit), accepted));
                 }
             }
-            Incoming::Plain(_) => {
-                let why = "this is a host of many groups: connect with `HostClient`";
-                streams.send_plain(&answer_of_host(Err(CallError::Refused(why.into()))));
-                streams.close();
-            }
-            Incoming::Hosts(_) => {}
+            Ok(())
         });
         let says_nothing = async {
             sleep(GREETING_TIMEOUT).await;
-            !has_spoken.load(Relaxed)
+            !acceptor.lock().has_accepted()
         };
         tokio::select! { ended = running => ended, true = says_nothing => Ok(()) }
     }
@@ -114,46 +108,50 @@ impl Port {
     async fn route(
         self: Arc<Self>,
         mut opened: (Substream, OwnedSemaphorePermit),
-        cluster: u64,
-        group: GroupId,
+        accepted: AcceptedStream,
     ) {
-        let answer = match self.of.host.kinds.of(group).and_then(|kind| kind.serve) {
-            _ if cluster != self.limits.cluster => {
-                Err(CallError::Refused("the host belongs to a cluster with another name".into()))
+        let group = accepted.group;
+        let serve = self.of.host.kinds.of(group).and_then(|kind| kind.serve);
+        let mut member = None;
+        let lookup = if !accepted.cluster_matches {
+            GroupLookup::OtherCluster
+        } else if group == DIRECTORY {
+            GroupLookup::Directory
+        } else {
+            match self.of.host.member(group).await {
+                Ok(_) if serve.is_none() => GroupLookup::UntypedMember,
+                Ok(handle) => {
+                    member = Some(handle);
+                    GroupLookup::TypedMember
+                }
+                Err(GroupError::Elsewhere(..) | GroupError::NotStarted(..)) => {
+                    GroupLookup::Elsewhere { hosts: self.addresses_of(group) }
+                }
+                Err(GroupError::Request(_)) => GroupLookup::NotCurrent,
+                Err(error) => GroupLookup::NoSuchGroup { why: error.to_string() },
             }
-            _ if group == DIRECTORY => Ok(None),
-            serve => match (self.of.host.member(group).await, serve) {
-                (Ok(handle), Some(serve)) => {
-                    let mut services = self.services.lock();
-                    let service = services.entry(group).or_insert_with(|| {
-                        let (sender, streams) = mpsc::unbounded_channel();
-                        tokio::spawn(serve(&*handle, GroupService(self.clone(), group), streams));
-                        sender
-                    });
-                    return drop(service.send(opened));
-                }
-                (Ok(_), None) => {
-                    Err(CallError::Refused(format!("group {} has no typed state machine", group.0)))
-                }
-                (Err(GroupError::Elsewhere(..) | GroupError::NotStarted(..)), _) => {
-                    Ok(Some(self.others(group)))
-                }
-                (Err(GroupError::Request(_)), _) => Err(unavailable(
-                    "the host is starting, or reaches no majority of the hosts",
-                    false,
-                )),
-                (Err(error), _) => Err(CallError::Refused(error.to_string())),
-            },
         };
-        let _ = timeout(GREETING_TIMEOUT, opened.0.write_all(&answer_of_host(answer))).await;
+        match route_stream(self.of.host.id(), group, lookup) {
+            Routing::Serve => {
+                let (handle, serve) = member.zip(serve).expect("only a typed member serves");
+                let mut services = self.services.lock();
+                let service = services.entry(group).or_insert_with(|| {
+                    let (sender, streams) = mpsc::unbounded_channel();
+                    tokio::spawn(serve(&*handle, GroupService(self.clone(), group), streams));
+                    sender
+                });
+                let _ = service.send(opened);
+            }
+            Routing::Answer(answer) => {
+                let _ = timeout(GREETING_TIMEOUT, opened.0.write_all(&answer)).await;
+            }
+        }
     }
 
-    /// The other hosts of `group`, with their addresses.
-    fn others(&self, group: GroupId) -> Vec<(u64, String)> {
-        let PortOfHost { host, hosted, .. } = &self.of;
-        let others =
-            host.read(|state| hosts_of(state, group)).into_iter().filter(|id| *id != host.id());
-        others.filter_map(|id| Some((id.0, hosted.client_address(id)?))).collect()
+    /// The hosts of `group`, with their addresses.
+    fn addresses_of(&self, group: GroupId) -> BTreeMap<NodeId, String> {
+        let hosts = self.of.host.read(|state| hosts_of(state, group));
+        hosts.into_iter().filter_map(|id| Some((id, self.of.hosted.client_address(id)?))).collect()
     }
 }
 
@@ -194,7 +192,7 @@ pub(super) async fn serve_group<A: App>(
     port.services.lock().remove(&group);
     drop(open);
     while let Some((mut stream, _)) = streams.recv().await {
-        let answer = answer_of_host(Ok(Some(port.others(group))));
+        let answer = redirection(port.of.host.id(), port.addresses_of(group));
         let _ = timeout(GREETING_TIMEOUT, stream.write_all(&answer)).await;
     }
 }

@@ -1,12 +1,9 @@
-//! Many streams on one connection, so that a client of 10,000 groups needs one socket for each host.
-//!
-//! Each stream carries the usual protocol between a client and a member. A frame has the header of that
-//! protocol, with the number of its stream. The receiver grants credit for the bytes that it has read, so
-//! a stream that is not read blocks no other stream (`docs/contributors/typed-format.md`).
+//! The socket and the wakers of a connection between a client and a host. A [`Multiplexer`] makes its
+//! decisions.
 
 use crate::typed::connection::Stream;
-use bytes::{Buf, BufMut, Bytes, BytesMut};
-use driftless_typed::internal::wire::{Frame, WELCOME};
+use driftless_node::raft::GroupId;
+use driftless_typed::internal::{InvalidFrame, Multiplexer, StreamId, StreamRead};
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::io;
@@ -16,240 +13,150 @@ use std::task::{Context, Poll, Waker};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, ReadBuf};
 use tokio::sync::Notify;
 
-const OPEN: u8 = 1;
-const DATA: u8 = 2;
-const CREDIT: u8 = 3;
-const CLOSE: u8 = 4;
-const HOSTS: u8 = 5;
-
-/// The bytes that a stream may send before the other end has read any.
-const WINDOW_BYTES: usize = 256 << 10;
-/// No stream writes while this much waits for the socket.
-const OUTPUT_BYTES_MAX: usize = 1 << 20;
 const READ_BYTES: usize = 64 << 10;
 
-/// One end of a connection.
+/// One end of a connection, which the task of the socket shares with the tasks of the streams.
+///
+/// Invariant: the multiplexer changes only in [`Connection::change`], so no wake-up is lost.
 #[derive(Default)]
-pub(super) struct Streams {
+pub(super) struct Connection {
     state: Mutex<State>,
+    /// Wakes the writer of the socket.
     has_output: Notify,
-    has_written: Notify,
+    /// Wakes the reader of the socket, which pauses while too much output waits.
+    output_taken: Notify,
 }
 
 #[derive(Default)]
 struct State {
-    open: HashMap<u32, Ends>,
-    opened: u32,
-    output: Vec<u8>,
-    /// The writers that wait until the output is taken.
-    blocked: Vec<Waker>,
-    is_closed: bool,
+    multiplexer: Multiplexer,
+    blocked_readers: HashMap<StreamId, Waker>,
+    blocked_writers: HashMap<StreamId, Waker>,
 }
 
-#[derive(Default)]
-struct Ends {
-    input: BytesMut,
-    /// The bytes that were read, and for which the other end has no new credit yet.
-    read_bytes: usize,
-    /// The bytes that were written, and for which this end has no new credit yet.
-    written_bytes: usize,
-    reader: Option<Waker>,
-    writer: Option<Waker>,
-    is_closed: bool,
-}
-
-/// A frame that concerns no open stream.
-pub(super) enum Incoming {
-    /// A client opens a stream to a group of the cluster with this ID.
-    Open(Substream, u64, u64),
-    /// The addresses of all hosts, separated by commas.
-    Hosts(String),
-    /// The other end does not know streams. This is its hello, or its refusal.
-    Plain(Bytes),
-}
-
-/// One stream. Dropping it closes it.
+/// The only owner of one stream, which it offers like a socket. Dropping it closes the stream.
 pub(super) struct Substream {
-    streams: Arc<Streams>,
-    number: u32,
+    connection: Arc<Connection>,
+    id: StreamId,
 }
 
-impl Stream for Substream {}
-
-impl Streams {
+impl Connection {
     /// Opens a stream to `group`.
-    pub(super) fn open(self: &Arc<Self>, cluster: u64, group: u64) -> Substream {
-        let mut state = self.state.lock();
-        // `WELCOME` is no number of a stream.
-        let unused = (1..WELCOME)
-            .map(|step| state.opened.wrapping_add(step) % WELCOME)
-            .find(|it| !state.open.contains_key(it));
-        let (number, is_closed) =
-            (unused.expect("memory ends before the numbers do"), state.is_closed);
-        state.opened = number;
-        state.open.insert(number, Ends { is_closed, ..Ends::default() });
-        self.put(&mut state, number, OPEN, &[cluster.to_le_bytes(), group.to_le_bytes()].concat());
-        Substream { streams: self.clone(), number }
+    pub(super) fn open(self: &Arc<Self>, cluster: u64, group: GroupId) -> Substream {
+        let id = self.with_multiplexer(|multiplexer| multiplexer.open(cluster, group));
+        self.own_stream(id)
     }
 
-    pub(super) fn send_hosts(&self, addresses: &str) {
-        self.put(&mut self.state.lock(), 0, HOSTS, addresses.as_bytes());
+    /// Creates the owner of a new stream.
+    pub(super) fn own_stream(self: &Arc<Self>, id: StreamId) -> Substream {
+        Substream { connection: self.clone(), id }
     }
 
-    /// Sends bytes that belong to no stream, to a client that does not know streams.
-    pub(super) fn send_plain(&self, bytes: &[u8]) {
-        self.state.lock().output.put_slice(bytes);
-        self.has_output.notify_one();
+    /// Calls the multiplexer. `call` holds its lock, so it must not use or drop a [`Substream`].
+    pub(super) fn with_multiplexer<T>(&self, call: impl FnOnce(&mut Multiplexer) -> T) -> T {
+        self.change(|state| call(&mut state.multiplexer))
     }
 
-    /// Lets each stream read this refusal of a member that does not know streams.
-    pub(super) fn refuse_all(&self, refusal: &[u8]) {
-        let mut frame = Vec::new();
-        Frame::put(&mut frame, WELCOME, |out| out.put_slice(refusal));
-        self.state.lock().open.values_mut().for_each(|ends| ends.input.put_slice(&frame));
-        self.close();
-    }
-
-    pub(super) fn is_closed(&self) -> bool {
-        self.state.lock().is_closed
+    pub(super) fn is_shut_down(&self) -> bool {
+        self.state.lock().multiplexer.is_shut_down()
     }
 
     /// Ends all streams. The output is still written.
-    pub(super) fn close(&self) {
-        let mut state = self.state.lock();
-        state.is_closed = true;
-        state.open.values_mut().for_each(Ends::close);
-        state.blocked.drain(..).for_each(Waker::wake);
-        self.has_output.notify_one();
+    pub(super) fn shut_down(&self) {
+        self.with_multiplexer(Multiplexer::shut_down);
     }
 
-    /// Runs the connection until it ends.
+    /// Runs the connection until it ends. Calls `handle_frames` whenever the multiplexer has new input.
     pub(super) async fn run(
-        self: &Arc<Self>,
+        &self,
         socket: Box<dyn Stream>,
-        mut handle: impl FnMut(Incoming),
+        handle_frames: impl FnMut() -> Result<(), InvalidFrame>,
     ) -> io::Result<()> {
-        let (mut reader, mut writer) = tokio::io::split(socket);
-        let reading = async {
-            let mut input = BytesMut::new();
-            loop {
-                // Only a client that opens streams and does not read can cause that much.
-                while self.state.lock().output.len() > 4 * OUTPUT_BYTES_MAX {
-                    self.has_written.notified().await;
-                }
-                input.reserve(READ_BYTES / 4);
-                if reader.read_buf(&mut input).await? == 0 {
-                    return Ok(());
-                }
-                while let Some(frame) = Frame::take(&mut input, 1 + WINDOW_BYTES) {
-                    let invalid = || {
-                        io::Error::new(
-                            io::ErrorKind::InvalidData,
-                            "it does not use the protocol of hosts",
-                        )
-                    };
-                    self.receive(frame).ok_or_else(invalid)?.into_iter().for_each(&mut handle);
-                }
-            }
+        let (reader, writer) = tokio::io::split(socket);
+        let outcome = tokio::select! {
+            outcome = self.read_socket(reader, handle_frames) => outcome,
+            outcome = self.write_socket(writer) => outcome,
         };
-        let writing = async {
-            loop {
-                let (output, is_closed) = self.take_output();
-                writer.write_all(&output).await?;
-                writer.flush().await?;
-                if is_closed {
-                    return Ok(());
-                }
-                self.has_output.notified().await;
-            }
-        };
-        let ended = tokio::select! { ended = reading => ended, ended = writing => ended };
-        self.close();
-        ended
+        self.shut_down();
+        outcome
     }
 
-    fn take_output(&self) -> (Vec<u8>, bool) {
+    async fn read_socket(
+        &self,
+        mut socket: impl AsyncRead + Unpin,
+        mut handle_frames: impl FnMut() -> Result<(), InvalidFrame>,
+    ) -> io::Result<()> {
+        let mut buffer = Vec::with_capacity(READ_BYTES);
+        loop {
+            while !self.state.lock().multiplexer.wants_input() {
+                self.output_taken.notified().await;
+            }
+            buffer.clear();
+            if socket.read_buf(&mut buffer).await? == 0 {
+                return Ok(());
+            }
+            self.with_multiplexer(|multiplexer| multiplexer.receive(&buffer));
+            handle_frames().map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
+        }
+    }
+
+    async fn write_socket(&self, mut socket: impl AsyncWrite + Unpin) -> io::Result<()> {
+        loop {
+            // In this order, because the output is complete only after the shutdown.
+            let is_last_output = self.is_shut_down();
+            let output = self.with_multiplexer(Multiplexer::take_output);
+            self.output_taken.notify_one();
+            socket.write_all(&output).await?;
+            socket.flush().await?;
+            if is_last_output {
+                return Ok(());
+            }
+            self.has_output.notified().await;
+        }
+    }
+
+    /// Changes the state, and then wakes every task that can continue.
+    fn change<T>(&self, change: impl FnOnce(&mut State) -> T) -> T {
         let mut state = self.state.lock();
-        state.blocked.drain(..).for_each(Waker::wake);
-        self.has_written.notify_one();
-        (std::mem::take(&mut state.output), state.is_closed)
-    }
-
-    /// Returns `None` if the frame is invalid. Frames of an unknown kind are ignored.
-    #[expect(clippy::option_option, reason = "most valid frames need no further handling")]
-    fn receive(self: &Arc<Self>, frame: Frame) -> Option<Option<Incoming>> {
-        let Frame::Whole(number, mut body) = frame else { return None };
-        if number == WELCOME {
-            return Some(Some(Incoming::Plain(body)));
-        }
-        let mut state = self.state.lock();
-        match (body.try_get_u8().ok()?, state.open.get_mut(&number)) {
-            (OPEN, None) => {
-                let (cluster, group) = (body.try_get_u64_le().ok()?, body.try_get_u64_le().ok()?);
-                state.open.insert(number, Ends::default());
-                return Some(Some(Incoming::Open(
-                    Substream { streams: self.clone(), number },
-                    cluster,
-                    group,
-                )));
+        let had_output = state.multiplexer.has_output();
+        let result = change(&mut state);
+        while let Some(stream) = state.multiplexer.next_readable() {
+            if let Some(reader) = state.blocked_readers.remove(&stream) {
+                reader.wake();
             }
-            (OPEN, Some(_)) => return None,
-            (HOSTS, _) => return Some(Some(Incoming::Hosts(String::from_utf8(body.into()).ok()?))),
-            (DATA, Some(ends)) => {
-                WINDOW_BYTES.checked_sub(ends.read_bytes + ends.input.len() + body.len())?;
-                ends.input.put_slice(&body);
-                ends.reader.take().into_iter().for_each(Waker::wake);
-            }
-            (CREDIT, Some(ends)) => {
-                ends.written_bytes =
-                    ends.written_bytes.checked_sub(body.try_get_u32_le().ok()? as usize)?;
-                ends.writer.take().into_iter().for_each(Waker::wake);
-            }
-            (CLOSE, Some(ends)) => ends.close(),
-            _ => {}
         }
-        Some(None)
-    }
-
-    fn put(&self, state: &mut State, number: u32, kind: u8, body: &[u8]) {
-        if !state.is_closed {
-            state.output.is_empty().then(|| self.has_output.notify_one());
-            Frame::put(&mut state.output, number, |out| {
-                out.put_u8(kind);
-                out.put_slice(body);
-            });
+        while let Some(stream) = state.multiplexer.next_writable() {
+            if let Some(writer) = state.blocked_writers.remove(&stream) {
+                writer.wake();
+            }
         }
+        let has_first_output = !had_output && state.multiplexer.has_output();
+        if has_first_output || state.multiplexer.is_shut_down() {
+            self.has_output.notify_one();
+        }
+        result
     }
 }
 
-impl Ends {
-    fn close(&mut self) {
-        self.is_closed = true;
-        self.reader.take().into_iter().chain(self.writer.take()).for_each(Waker::wake);
-    }
-}
+impl Stream for Substream {}
 
 impl AsyncRead for Substream {
     fn poll_read(
         self: Pin<&mut Self>,
         context: &mut Context<'_>,
-        into: &mut ReadBuf<'_>,
+        buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        let mut state = self.streams.state.lock();
-        let ends = state.open.get_mut(&self.number).expect("it is open until it is dropped");
-        if ends.input.is_empty() && !ends.is_closed {
-            ends.reader = Some(context.waker().clone());
-            return Poll::Pending;
-        }
-        let bytes = ends.input.len().min(into.remaining());
-        into.put_slice(&ends.input[..bytes]);
-        ends.input.advance(bytes);
-        ends.read_bytes += bytes;
-        if ends.read_bytes >= WINDOW_BYTES / 4 {
-            let credit = std::mem::take(&mut ends.read_bytes) as u32;
-            self.streams.put(&mut state, self.number, CREDIT, &credit.to_le_bytes());
-        }
-        Poll::Ready(Ok(()))
+        self.connection.change(|state| match state.multiplexer.read(self.id, buffer.remaining()) {
+            StreamRead::Data(data) => {
+                buffer.put_slice(&data);
+                Poll::Ready(Ok(()))
+            }
+            StreamRead::Ended => Poll::Ready(Ok(())),
+            StreamRead::Blocked => {
+                state.blocked_readers.insert(self.id, context.waker().clone());
+                Poll::Pending
+            }
+        })
     }
 }
 
@@ -259,28 +166,21 @@ impl AsyncWrite for Substream {
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        let state = &mut *self.streams.state.lock();
-        let ends = state.open.get_mut(&self.number).expect("it is open until it is dropped");
-        let count = bytes.len().min(WINDOW_BYTES - ends.written_bytes);
-        if ends.is_closed {
-            // The reader gets the last bytes of the other end first, and then the end of the stream.
-            return Poll::Ready(Ok(bytes.len()));
-        } else if count == 0 && !bytes.is_empty() {
-            ends.writer = Some(context.waker().clone());
-            return Poll::Pending;
-        } else if state.output.len() >= OUTPUT_BYTES_MAX {
-            state.blocked.push(context.waker().clone());
-            return Poll::Pending;
-        }
-        ends.written_bytes += count;
-        self.streams.put(state, self.number, DATA, &bytes[..count]);
-        Poll::Ready(Ok(count))
+        self.connection.change(|state| {
+            if let Some(count) = state.multiplexer.write(self.id, bytes) {
+                return Poll::Ready(Ok(count));
+            }
+            state.blocked_writers.insert(self.id, context.waker().clone());
+            Poll::Pending
+        })
     }
 
+    /// The task of the socket flushes all output without being asked.
     fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
         Poll::Ready(Ok(()))
     }
 
+    /// A stream cannot be closed in only one direction.
     fn poll_shutdown(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
         Poll::Ready(Ok(()))
     }
@@ -288,13 +188,10 @@ impl AsyncWrite for Substream {
 
 impl Drop for Substream {
     fn drop(&mut self) {
-        let mut state = self.streams.state.lock();
-        if state.open.remove(&self.number).is_some_and(|ends| !ends.is_closed) {
-            self.streams.put(&mut state, self.number, CLOSE, &[]);
-        }
+        self.connection.change(|state| {
+            state.multiplexer.close(self.id);
+            state.blocked_readers.remove(&self.id);
+            state.blocked_writers.remove(&self.id);
+        });
     }
 }
-
-#[cfg(test)]
-#[path = "streams_tests.rs"]
-mod tests;

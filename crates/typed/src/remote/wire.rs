@@ -58,18 +58,18 @@ pub(super) struct Welcome {
     pub(super) is_elsewhere: bool,
 }
 
-/// A host's answer to a hello that no member gets: the members of the group on other hosts, or an error.
-/// `Ok(None)` only confirms the connection.
-pub fn answer_of_host(members: Result<Option<Vec<(u64, String)>>, CallError>) -> Vec<u8> {
-    let body = members.map_or_else(
-        |error| failed(&error),
-        |members| {
-            let (is_elsewhere, members) = (members.is_some(), members.unwrap_or_default());
-            let welcome = Welcome { members, is_elsewhere, ..Welcome::default() };
-            succeeded(&welcome, &mut Vec::new()).expect("it has numbers and texts")
-        },
-    );
-    [&Frame::header(WELCOME, body.len())[..], &body].concat()
+/// The frame with which a host answers a hello that it passes to no member.
+pub(super) fn welcome_frame(welcome: &Welcome) -> Vec<u8> {
+    answer_to_hello(&succeeded(welcome, &mut Vec::new()).expect("it has numbers and texts"))
+}
+
+/// The frame with which a host refuses a hello.
+pub(super) fn refusal_frame(error: &CallError) -> Vec<u8> {
+    answer_to_hello(&failed(error))
+}
+
+fn answer_to_hello(result: &[u8]) -> Vec<u8> {
+    [&Frame::header(WELCOME, result.len())[..], result].concat()
 }
 
 /// A request after the hello.

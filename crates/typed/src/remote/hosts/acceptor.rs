@@ -1,0 +1,64 @@
+//! A host's side of one connection: it greets the client, and accepts the client's streams.
+
+use super::multiplexer::{ControlFrame, InvalidFrame, Multiplexer, StreamId};
+use crate::error::CallError;
+use crate::remote::wire::refusal_frame;
+use driftless_node::raft::GroupId;
+
+/// Accepts the streams of one connection.
+pub struct Acceptor {
+    cluster: u64,
+    has_accepted: bool,
+}
+
+/// A stream that a client has opened. The host must route it, and close it in the end.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct AcceptedStream {
+    /// The stream.
+    pub id: StreamId,
+    /// The group that the client asks for.
+    pub group: GroupId,
+    /// Whether the client has named the cluster of this host.
+    pub cluster_matches: bool,
+}
+
+impl Acceptor {
+    /// The acceptor for a new connection to a host of the cluster with this ID.
+    pub fn new(cluster: u64) -> Self {
+        Self { cluster, has_accepted: false }
+    }
+
+    /// Processes the frames that `connection` has [received](Multiplexer::receive), up to the next new
+    /// stream. Call it until it returns `None`. `all_hosts` returns the client addresses of all hosts.
+    pub fn accept(
+        &mut self,
+        connection: &mut Multiplexer,
+        all_hosts: impl FnOnce() -> Vec<String>,
+    ) -> Result<Option<AcceptedStream>, InvalidFrame> {
+        while let Some(frame) = connection.next_control_frame()? {
+            match frame {
+                ControlFrame::Open { stream, cluster, group } => {
+                    let cluster_matches = cluster == self.cluster;
+                    // A client of another cluster must keep the addresses of its own hosts.
+                    if !self.has_accepted && cluster_matches {
+                        connection.send_hosts(&all_hosts());
+                    }
+                    self.has_accepted = true;
+                    return Ok(Some(AcceptedStream { id: stream, group, cluster_matches }));
+                }
+                ControlFrame::SingleGroup { .. } => {
+                    let why = "this is a host of many groups: connect with `HostClient`";
+                    connection.refuse_connection(&refusal_frame(&CallError::Refused(why.into())));
+                }
+                // Only hosts send addresses.
+                ControlFrame::Hosts { .. } => {}
+            }
+        }
+        Ok(None)
+    }
+
+    /// Whether the client has opened any stream. The driver ends a connection that stays silent.
+    pub fn has_accepted(&self) -> bool {
+        self.has_accepted
+    }
+}
