@@ -100,7 +100,8 @@ mod engine;
 mod faults;
 mod former_names;
 pub mod history;
-mod hosts;
+#[doc(hidden)]
+pub mod internal;
 mod invariants;
 pub mod linearizable;
 pub mod observer;
@@ -114,6 +115,7 @@ pub mod shrink;
 mod system;
 mod typed;
 pub mod workload;
+mod workloads;
 pub mod world;
 
 pub use application::{AskResult, Host};
@@ -122,17 +124,12 @@ pub use driftless_node as node;
 pub use observer::{Observation, Observer};
 pub use plan::Plan;
 pub use plan::distance::{Distance, PacketLoss};
+pub use plan::scenario::Scenario;
 pub use property::{Failure, Property};
 pub use report::{RunReport, Situation};
 pub use typed::{SimulationError, simulate};
 pub use workload::{Ask, Request, Workload};
 pub use world::{Outcome, World};
-
-/// The items for the other packages of Driftless. They may change in any version.
-#[doc(hidden)]
-pub mod internal {
-    pub use crate::hosts::{HostsOutcome, simulate_hosts};
-}
 
 #[doc(hidden)]
 #[deprecated(note = "renamed to `RunReport`")]

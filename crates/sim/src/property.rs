@@ -1,5 +1,8 @@
 //! The checked properties, and how a check reports a violation.
 
+use driftless_host::internal::DIRECTORY;
+use driftless_node::raft::GroupId;
+
 /// A property that every simulation checks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Property {
@@ -80,6 +83,17 @@ pub(crate) type Check = Result<(), Breach>;
 /// A [`Failure`] without its time.
 #[derive(Debug)]
 pub(crate) struct Breach(pub(crate) Property, pub(crate) String);
+
+impl Breach {
+    /// Names the group of hosts in which the property is violated.
+    pub(crate) fn in_group(self, group: GroupId) -> Self {
+        let Self(property, detail) = self;
+        match group {
+            DIRECTORY => Self(property, format!("the directory: {detail}")),
+            GroupId(id) => Self(property, format!("group {id}: {detail}")),
+        }
+    }
+}
 
 /// Fails with a property and a formatted reason unless the condition holds.
 macro_rules! ensure {

@@ -17,6 +17,42 @@ pub(crate) const JOINING_SITUATIONS: [&str; 4] = [
     "... needed new addresses, because all members that it had found were gone",
 ];
 
+/// A situation that only hosts have: an index into [`HOST_SITUATIONS`].
+#[derive(Clone, Copy)]
+pub(crate) enum HostSituation {
+    GroupCreated,
+    GroupMoved,
+    GroupDeleted,
+    MachineFailed,
+    MemberReadmitted,
+    SharedSync,
+    WaitedForSpace,
+    SegmentRecycled,
+    EntriesRewritten,
+    LeadersSpread,
+    StreamServed,
+    StreamRedirected,
+    StreamBlocked,
+    AddressRetired,
+}
+
+const HOST_SITUATIONS: [&str; 14] = [
+    "a group was created",
+    "a group was moved",
+    "a group was deleted",
+    "fault: a state machine failed, and its host continued",
+    "a group re-admitted the member of a host with a new disk",
+    "records of several groups shared one sync",
+    "a task of a host's log waited for disk space",
+    "a host recycled a segment",
+    "a member without a snapshot kept an old segment",
+    "the leaders spread again after a host had returned",
+    "a host passed a stream of a client to its member",
+    "a host redirected a client to other hosts",
+    "a stream waited for credit",
+    "the only address that a client was given had ceased to work",
+];
+
 macro_rules! situations {
     ($($(#[$doc:meta])* $name:ident: $text:literal, $need:ident;)*) => {
         /// A fault or situation that is counted.
@@ -163,6 +199,7 @@ pub struct RunReport {
     counts: Vec<u64>,
     pub(crate) distant_counts: [u64; DISTANT_SITUATIONS.len()],
     pub(crate) joining_counts: [u64; JOINING_SITUATIONS.len()],
+    pub(crate) host_counts: [u64; HOST_SITUATIONS.len()],
     /// Number of simulations.
     pub worlds: u64,
     /// Number of events in them.
@@ -180,6 +217,7 @@ impl Default for RunReport {
             counts,
             distant_counts: Default::default(),
             joining_counts: Default::default(),
+            host_counts: Default::default(),
             worlds: 0,
             events: 0,
             virtual_us: 0,
@@ -214,6 +252,10 @@ impl RunReport {
         JOINING_SITUATIONS.into_iter().zip(self.joining_counts)
     }
 
+    pub(crate) fn of_hosts(&self) -> impl Iterator<Item = (&'static str, u64)> {
+        HOST_SITUATIONS.into_iter().zip(self.host_counts)
+    }
+
     /// Adds the counts of another report.
     pub fn add(&mut self, other: &Self) {
         for (mine, theirs) in self.counts.iter_mut().zip(&other.counts) {
@@ -223,6 +265,9 @@ impl RunReport {
             *mine += theirs;
         }
         for (mine, theirs) in self.joining_counts.iter_mut().zip(other.joining_counts) {
+            *mine += theirs;
+        }
+        for (mine, theirs) in self.host_counts.iter_mut().zip(other.host_counts) {
             *mine += theirs;
         }
         self.worlds += other.worlds;
@@ -254,9 +299,8 @@ impl fmt::Display for RunReport {
         for situation in Situation::ALL.iter().filter(is_shown) {
             writeln!(f, "{:>12}  {}", self.of(*situation), situation.text())?;
         }
-        for (text, count) in
-            self.of_joining().chain(self.of_distance()).filter(|(_, count)| *count > 0)
-        {
+        let further = self.of_joining().chain(self.of_distance()).chain(self.of_hosts());
+        for (text, count) in further.filter(|(_, count)| *count > 0) {
             writeln!(f, "{count:>12}  {text}")?;
         }
         Ok(())

@@ -1,15 +1,16 @@
 //! Reduces a failing simulation: removes faults as long as it still fails.
 
 use crate::plan::Plan;
+use crate::plan::scenario::Scenario;
 use crate::property::{Failure, Property};
 use crate::workload::Workload;
-use crate::world::World;
+use crate::world::{Outcome, World};
 use driftless_node::machine::StateMachine;
 
 /// A failing simulation with as few faults as could be found.
 #[derive(Clone, Debug)]
 pub struct Shrunk {
-    /// The remaining faults of the plan, counted from 0.
+    /// The remaining faults of the plan or the scenario, counted from 0.
     pub faults: Vec<usize>,
     /// The failure with these faults.
     pub failure: Failure,
@@ -37,25 +38,47 @@ where
     M: StateMachine,
     W: Workload<M>,
 {
+    let times_us: Vec<u64> = plan.faults.iter().map(|planned| planned.at_us).collect();
+    remove_faults(&times_us, worlds_max, &|kept| {
+        let plan = plan.with_faults(kept);
+        let workload = workload(&plan);
+        World::<M, W>::new(plan, workload).run()
+    })
+}
+
+/// Removes faults of all kinds as [`shrink`] does, with at most about `worlds_max` calls of `run`. Pass the
+/// remaining faults to [`Scenario::with_faults`].
+pub fn shrink_scenario(
+    scenario: &Scenario,
+    run: impl Fn(Scenario) -> Outcome,
+    worlds_max: u64,
+) -> Option<Shrunk> {
+    remove_faults(&scenario.fault_times_us(), worlds_max, &|kept| run(scenario.with_faults(kept)))
+}
+
+/// `times_us` has the beginning of each fault, and `run` simulates the faults with the given numbers.
+fn remove_faults(
+    times_us: &[u64],
+    worlds_max: u64,
+    run: &dyn Fn(&[usize]) -> Outcome,
+) -> Option<Shrunk> {
     let mut tried = 0;
     let mut fails = |faults: &[usize], as_before: Option<Property>| {
         if tried >= worlds_max {
             return None;
         }
         tried += 1;
-        let plan = plan.with_faults(faults);
-        let workload = workload(&plan);
-        let failure = World::<M, W>::new(plan, workload).run().failure?;
+        let failure = run(faults).failure?;
         as_before.is_none_or(|property| property == failure.property).then_some(failure)
     };
-    let mut kept: Vec<usize> = (0..plan.faults.len()).collect();
+    let mut kept: Vec<usize> = (0..times_us.len()).collect();
     let mut failure = fails(&kept, None)?;
     let property = Some(failure.property);
     // Faults after the failure cannot have caused it.
-    kept.retain(|number| plan.faults[*number].at_us <= failure.at_us);
+    kept.retain(|number| times_us[*number] <= failure.at_us);
     match fails(&kept, property) {
         Some(same) => failure = same,
-        None => kept = (0..plan.faults.len()).collect(),
+        None => kept = (0..times_us.len()).collect(),
     }
     let mut size = kept.len().div_ceil(2);
     while size > 0 {

@@ -11,9 +11,11 @@ use crate::clients::remote_app::RemoteApp;
 use crate::linearizable::Model;
 use crate::plan::Fault;
 use crate::plan::Plan;
+use crate::plan::scenario::Scenario;
 use crate::property::{Failure, Property};
 use crate::random::{Random, hash_bytes};
 use crate::workload::{Ask, Request, Workload};
+use crate::workloads::Workloads;
 use crate::world::World;
 use bytes::Bytes;
 use driftless_node::codec::Versions;
@@ -69,16 +71,7 @@ pub fn simulate<A: App>(
 ) -> Result<(), SimulationError> {
     let invariant: Arc<Invariant<A>> = Arc::new(invariant);
     let campaign = Campaign::new(seeds.start, seeds.end.saturating_sub(seeds.start));
-    let run = |seed| {
-        let (invariant, ledger) = (invariant.clone(), Arc::<Mutex<Ledger>>::default());
-        let callers = || Callers {
-            command: &command,
-            invariant: invariant.clone(),
-            ledger: ledger.clone(),
-            sent: 0,
-        };
-        World::new(plan(seed), callers()).with_remote_clients(callers()).run()
-    };
+    let run = |seed| typed_world(Plan::draw(seed).into(), &command, invariant.clone()).run();
     let first = campaign.run_seeds(run, |_| {}).failures.into_iter().next();
     first.map_or(Ok(()), |(seed, failure)| Err(SimulationError { seed, failure }))
 }
@@ -104,9 +97,29 @@ impl fmt::Debug for SimulationError {
 /// About so many commands come from the members' own processes in a run.
 const COMMANDS: u64 = 200;
 
-/// The recovery from one survivor may discard entries that other members have applied.
-fn plan(seed: u64) -> Plan {
-    let mut plan = Plan::draw(seed);
+/// A simulation in which each group runs `A`, with remote clients. The arguments are those of [`simulate`].
+pub fn typed_world<'a, A: App>(
+    mut scenario: Scenario,
+    command: &'a dyn Fn(&mut Random) -> A::Command,
+    invariant: Arc<Invariant<A>>,
+) -> World<'a, Typed<A>, impl Workload<Typed<A>> + use<'a, A>> {
+    fit_to_any_app(&mut scenario);
+    let callers =
+        move || Callers { command, invariant: invariant.clone(), ledger: Arc::default(), sent: 0 };
+    World::with_workloads(scenario, Workloads::for_any_group(callers)).with_remote_clients(
+        |callers| {
+            Box::new(Callers {
+                invariant: callers.invariant.clone(),
+                ledger: callers.ledger.clone(),
+                ..*callers
+            })
+        },
+    )
+}
+
+fn fit_to_any_app(scenario: &mut Scenario) {
+    let plan = &mut scenario.plan;
+    // The recovery from one survivor may discard entries that other members have applied.
     plan.faults.retain(|planned| !matches!(planned.fault, Fault::LoseQuorum { .. }));
     // The whole state is checked after each command, so the time grows with the square of their number.
     plan.think_us_max = plan.think_us_max.max(2 * plan.active_us * plan.clients / COMMANDS);
@@ -114,7 +127,6 @@ fn plan(seed: u64) -> Plan {
     plan.unchecked.extend([Property::SurvivesOneLoss]);
     // Commands of any size must fit.
     plan.pending_bytes_max = plan.pending_bytes_max.max(64 << 20);
-    plan
 }
 
 type Invariant<A> = dyn Fn(&A) -> bool + Send + Sync;

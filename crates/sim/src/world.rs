@@ -8,20 +8,22 @@ pub use crate::engine::trace::Narrator;
 
 use crate::checks::final_state::check_final_state;
 use crate::checks::{FinalChecks, stop_clients};
-use crate::clients::Clients;
-use crate::clients::remote_app::RemoteApp;
+use crate::clients::{Clients, RemoteAppOf};
 use crate::cluster::Cluster;
-use crate::engine::event::{Phase, SimEvent};
+use crate::cluster::single::GROUP;
+use crate::engine::event::{OperatorEvent, Phase, SimEvent};
 use crate::faults::{Faults, schedule_plan};
 use crate::observer::{Observation, Observer};
 use crate::operator::Operator;
 use crate::plan::distance::Distance;
+use crate::plan::scenario::Scenario;
 use crate::plan::{Plan, Sabotage};
 use crate::property::{Breach, Failure, Property, ensure};
 use crate::random::Random;
 use crate::report::RunReport;
 use crate::system::System;
 use crate::workload::Workload;
+use crate::workloads::Workloads;
 use driftless_node::machine::StateMachine;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -41,8 +43,8 @@ pub struct Outcome {
 
 /// A simulation of the machine `M` under the workload `W`.
 ///
-/// Create it from a [`Plan`], add an event log or an observer if you need them, and [`run`](Self::run) it.
-/// Here, `Clients` is the [`Workload`] of `examples/registers.rs`.
+/// Create it from a [`Scenario`] or a [`Plan`], add an event log or an observer if you need them, and
+/// [`run`](Self::run) it. Here, `Clients` is the [`Workload`] of `examples/registers.rs`.
 ///
 /// ```
 /// # #[path = "../tests/all/support/mod.rs"] mod registers;
@@ -66,7 +68,18 @@ pub struct World<'a, M: StateMachine, W: Workload<M>> {
 
 impl<'a, M: StateMachine, W: Workload<M>> World<'a, M, W> {
     /// A simulation of `plan`.
-    pub fn new(mut plan: Plan, workload: W) -> Self {
+    pub fn new(plan: Plan, workload: W) -> Self {
+        Self::of_scenario(plan.into(), workload)
+    }
+
+    /// A simulation of `scenario`.
+    pub fn of_scenario(scenario: Scenario, workload: W) -> Self {
+        assert!(scenario.host_settings.is_none(), "hosts need a workload for each group");
+        Self::with_workloads(scenario, Workloads::for_one_group(GROUP, workload))
+    }
+
+    pub(crate) fn with_workloads(mut scenario: Scenario, workloads: Workloads<'a, W>) -> Self {
+        let plan = &mut scenario.plan;
         if plan.sabotage == Some(Sabotage::HideDrift) {
             // One clock runs far slower than the others.
             plan.clock_rates_ppm.fill(1_600_000);
@@ -76,9 +89,9 @@ impl<'a, M: StateMachine, W: Workload<M>> World<'a, M, W> {
             plan.lease_drift_ppm = Some(200);
         }
         let mut random = Random::new(plan.seed ^ 0x776f_726c_6421);
-        let clients = Clients::new(&plan, workload, random.split());
+        let clients = Clients::new(plan, workloads, random.split());
         let operator = Operator::new(plan.members + 1);
-        let system = System { cluster: Cluster::new(plan, random), clients, operator };
+        let system = System { cluster: Cluster::new(scenario, random), clients, operator };
         Self { system, faults: Faults::new(), final_checks: FinalChecks::default() }
     }
 
@@ -115,8 +128,8 @@ impl<'a, M: StateMachine, W: Workload<M>> World<'a, M, W> {
     }
 
     /// Gives each member a port, and adds clients for the ports.
-    pub(crate) fn with_remote_clients(mut self, app: impl RemoteApp<M> + 'a) -> Self {
-        self.system.clients.add_remote(&mut self.system.cluster, app);
+    pub(crate) fn with_remote_clients(mut self, app_of: RemoteAppOf<'a, M, W>) -> Self {
+        self.system.clients.add_remote(app_of);
         self
     }
 
@@ -140,7 +153,7 @@ impl<'a, M: StateMachine, W: Workload<M>> World<'a, M, W> {
             cluster.observe(Observation::Failed(failure));
         }
         cluster.report.virtual_us = cluster.now;
-        cluster.report.operations = clients.history().operations().len() as u64;
+        cluster.report.operations = clients.operation_count() as u64;
         Outcome { report: cluster.report, trace: cluster.trace.digest.value(), failure }
     }
 
@@ -167,10 +180,15 @@ impl<'a, M: StateMachine, W: Workload<M>> World<'a, M, W> {
         let system = &mut self.system;
         let plan = system.cluster.plan.to_string();
         system.cluster.log(|| plan);
-        for id in system.cluster.initial.voters.clone() {
-            system.start(id)?;
+        if let Some(settings) = system.cluster.host_settings {
+            system.cluster.log(|| settings.to_string());
+            system.start_initial_members()?;
+            system.cluster.after(0, OperatorEvent::ChangeGroups);
+        } else {
+            system.clients.add_group(&mut system.cluster, GROUP);
+            system.start_initial_members()?;
+            system.clients.begin(&mut system.cluster, GROUP);
         }
-        system.clients.begin(&mut system.cluster);
         schedule_plan(&mut system.cluster);
         Ok(())
     }
@@ -178,9 +196,13 @@ impl<'a, M: StateMachine, W: Workload<M>> World<'a, M, W> {
     fn process_event(&mut self, event: SimEvent) -> Result<(), Breach> {
         let system = &mut self.system;
         match event {
-            SimEvent::Node(process, what) => system.deliver(process, what),
+            SimEvent::Process(process, what) => system.deliver(process, what),
             SimEvent::Link(event) => system.on_link_event(&event),
-            SimEvent::Client(event) => system.clients.on_event(&mut system.cluster, event),
+            SimEvent::Client(group, event) => {
+                let check = system.clients.on_event(&mut system.cluster, group, event);
+                system.cluster.in_group(group, check)
+            }
+            SimEvent::Socket(event) => system.clients.on_socket(&mut system.cluster, event),
             SimEvent::Operator(event) => system.operator.on_event(&mut system.cluster, &event),
             SimEvent::Fault(event) => self.faults.on_event(system, event),
             SimEvent::StopClients => {

@@ -8,19 +8,19 @@ use driftless_node::machine::StateMachine;
 use driftless_node::raft::Role;
 use std::fmt::Write as _;
 
-/// Whether all members are running, agree on one leader, log and membership, have applied
+/// Whether all members of the main group are running, agree on one leader, log and membership, have applied
 /// all entries and are idle. Members that add themselves must have become voters. Processes
 /// that are not members (removed, or never added) may be running, but must not lead.
 pub(super) fn has_converged<M: StateMachine>(system: &System<'_, M, impl Workload<M>>) -> bool {
     let Some(leader) = system.cluster.leader() else { return false };
     let Some(running) = &system.cluster.members[&leader].running else { return false };
-    let (membership, leader_status) = (running.node.raft().membership(), running.node.status());
+    let (membership, leader_status) = (running.node().raft().membership(), running.node().status());
     let is_member = |member: &&SimMember<M>| membership.contains(member.id);
     let leads = |member: &SimMember<M>| {
         let running = member.running.as_ref();
-        running.is_some_and(|running| running.node.status().role == Role::Leader)
+        running.is_some_and(|running| running.node().status().role == Role::Leader)
     };
-    system.clients.are_done()
+    system.clients.are_done(&system.cluster)
         && system.operator.is_idle()
         && system.cluster.joining_members().next().is_none()
         && *membership == system.cluster.committed
@@ -35,18 +35,16 @@ pub(super) fn has_converged<M: StateMachine>(system: &System<'_, M, impl Workloa
         && system.cluster.members.values().filter(is_member).all(|member| {
             let is_witness = membership.is_witness(member.id);
             member.running.as_ref().is_some_and(|running| {
-                let status = running.node.status();
+                let status = running.node().status();
                 let leads = status.role == Role::Leader;
-                running.node.raft().membership() == membership
+                running.node().raft().membership() == membership
                     && status.term == leader_status.term
                     && status.leader == Some(leader)
                     && (leads == (status.node_id == leader))
                     && status.last == leader_status.last
                     && status.commit_index == leader_status.last.index
                     && (is_witness || status.applied_index == leader_status.last.index)
-                    && running.snapshot_queue.is_empty()
-                    && running.log_queue.is_empty()
-                    && running.log_batch.is_empty()
+                    && !running.has_disk_work()
             })
         })
 }
@@ -58,11 +56,11 @@ pub(super) fn has_settled_comparisons<M: StateMachine>(
     if system.cluster.comparison_interval_us.is_none() {
         return true;
     }
-    let states = states(system);
+    let states = states(system, system.cluster.main_group());
     let has_majority = has_majority(&system.cluster, &states);
     let is_equal = states.windows(2).all(|pair| pair[0].1 == pair[1].1);
     states.iter().filter_map(|(id, _)| system.cluster.members[id].running.as_ref()).all(|running| {
-        let verdict = running.node.comparison();
+        let verdict = running.node().comparison();
         if has_majority {
             is_equal && verdict.differing.is_empty() && !verdict.is_undecided
         } else {
@@ -88,7 +86,7 @@ pub(super) fn describe_members<M: StateMachine>(
             }
             None => write!(text, "member {id} is down; "),
             Some(running) => {
-                let status = running.node.status();
+                let status = running.node().status();
                 write!(
                     text,
                     "member {id} is {:?} in term {} (leader {:?}), log to {}, committed {}, \

@@ -5,18 +5,20 @@ use crate::cluster::member::DiskDamage;
 use crate::linearizable::{Verdict, check};
 use crate::property::{Breach, Property, ensure};
 use crate::system::System;
-use crate::workload::Workload;
+use crate::workload::{HistoryOf, Workload};
 use driftless_node::log::{Log, verify};
 use driftless_node::machine::StateMachine;
-use driftless_node::raft::NodeId;
+use driftless_node::raft::{GroupId, NodeId};
 
 /// Checks the final state of a run: equal machines, intact directories, linearizable
 /// histories.
 pub(crate) fn check_final_state<M: StateMachine>(
     system: &mut System<'_, M, impl Workload<M>>,
 ) -> Result<(), Breach> {
-    let same = same_state(system);
-    system.cluster.enforce(same, ())?;
+    for group in system.cluster.workload_groups() {
+        let same = same_state(system, group);
+        system.cluster.enforce(system.cluster.in_group(group, same), ())?;
+    }
     for (id, member) in &mut system.cluster.members {
         // End its process first: an operator verifies the directory of a stopped member.
         member.running = None;
@@ -43,10 +45,20 @@ pub(crate) fn check_final_state<M: StateMachine>(
             report.problems
         );
     }
-    if let Err(why) = system.clients.examine_history() {
+    let System { cluster, clients, .. } = system;
+    clients.check_histories(|group, workload, history| {
+        cluster.in_group(group, check_history(workload, history))
+    })
+}
+
+fn check_history<M: StateMachine, W: Workload<M>>(
+    workload: &W,
+    history: &HistoryOf<M, W>,
+) -> Result<(), Breach> {
+    if let Err(why) = workload.examine_history(history) {
         return Err(Breach(Property::Machine, why));
     }
-    match check(&system.clients.workload().model(), system.clients.history()) {
+    match check(&workload.model(), history) {
         Verdict::Linearizable => Ok(()),
         Verdict::Violation(violation) => Err(Breach(Property::Linearizable, violation.to_string())),
         Verdict::Undecided { key, configurations } => Err(Breach(
@@ -62,23 +74,28 @@ pub(crate) fn check_final_state<M: StateMachine>(
 /// The digests of the running members that store data.
 pub(super) fn states<M: StateMachine>(
     system: &mut System<'_, M, impl Workload<M>>,
+    group: GroupId,
 ) -> Vec<(NodeId, u64)> {
+    let workload = system.clients.workloads().of(group);
     let mut states = Vec::new();
-    for (id, member) in &mut system.cluster.members {
-        if !system.cluster.committed.contains(*id) || system.cluster.witnesses.contains(id) {
-            continue;
-        }
-        let Some(running) = &mut member.running else { continue };
-        states.push((*id, system.clients.workload().digest(&mut running.machine)));
+    for replica in system.cluster.data_replicas(group) {
+        let digest = system.cluster.with_machine(replica, |machine| workload.digest(machine));
+        states.push((replica.process.member, digest));
     }
+    states.sort_unstable();
     states
 }
 
-fn same_state<M: StateMachine>(system: &mut System<'_, M, impl Workload<M>>) -> Result<(), Breach> {
-    let states = states(system);
-    for (id, _) in &states {
-        let running = system.cluster.members[id].running.as_ref().expect("the process is running");
-        if let Err(why) = system.clients.workload().examine(&running.machine.reader()) {
+fn same_state<M: StateMachine>(
+    system: &mut System<'_, M, impl Workload<M>>,
+    group: GroupId,
+) -> Result<(), Breach> {
+    let states = states(system, group);
+    for replica in system.cluster.data_replicas(group) {
+        if let Err(why) =
+            system.clients.workloads().of(group).examine(&system.cluster.reader(replica))
+        {
+            let id = replica.process.member;
             return Err(Breach(Property::Machine, format!("member {id}: {why}")));
         }
     }

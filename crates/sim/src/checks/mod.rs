@@ -3,9 +3,14 @@
 
 mod convergence;
 pub(crate) mod final_state;
+mod hosted_groups;
+mod idle_groups;
 
 use crate::checks::convergence::{describe_members, has_converged, has_settled_comparisons};
+use crate::checks::hosted_groups::{check_new_groups, hosted_groups_converged};
+use crate::checks::idle_groups::IdleStage;
 use crate::cluster::Cluster;
+use crate::engine::clock::WorldTime;
 use crate::engine::event::{Phase, SimEvent};
 use crate::observer::EventKind;
 use crate::property::{Breach, ensure};
@@ -13,16 +18,29 @@ use crate::report::Situation;
 use crate::system::System;
 use crate::workload::Workload;
 use driftless_node::machine::StateMachine;
-use driftless_node::raft::NodeId;
+use driftless_node::raft::{GroupId, NodeId};
+use std::collections::BTreeMap;
 
 /// How often the state is checked.
 const CONVERGENCE_CHECK_US: u64 = 50_000;
 
+/// The number of groups that get their last requests at once. They share the memory of their hosts.
+const FINAL_GROUPS_MAX: usize = 16;
+
+/// The number of groups that are created after all faults.
+const NEW_GROUPS: usize = 2;
+
+/// Whether a condition holds. If not, the text says what the run waits for.
+type Condition = Result<(), String>;
+
 /// Leads a run through its last phases.
 #[derive(Default)]
 pub(crate) struct FinalChecks {
-    /// Members that have not been sent the last requests.
-    final_request_targets: Vec<NodeId>,
+    /// For each group, the processes that have not been sent the last requests.
+    final_request_targets: BTreeMap<GroupId, Vec<NodeId>>,
+    /// When the last groups were created.
+    created_at: WorldTime,
+    idle_stage: IdleStage,
 }
 
 impl FinalChecks {
@@ -32,46 +50,87 @@ impl FinalChecks {
         system: &mut System<'_, M, impl Workload<M>>,
     ) -> Result<(), Breach> {
         system.operator.redirect_stranded_members(&mut system.cluster, &mut system.clients);
-        let has_converged = has_converged(system) && has_settled_comparisons(system);
-        match system.cluster.phase {
-            Phase::Converging if has_converged => {
-                let text = || "all members agree; last membership change".into();
-                system.cluster.announce(EventKind::Phase, text);
-                system.cluster.phase = Phase::FinalChange;
-                if system.operator.request_final_change(&mut system.cluster) {
-                    system.cluster.count(Situation::FinalChange);
-                }
+        let condition = match system.cluster.phase {
+            Phase::IdleGroups => self.idle_stage.advance(system)?,
+            Phase::FinalChange if system.cluster.has_hosts() => {
+                check_new_groups(system, self.created_at)?.and_then(|()| self.advance(system))
             }
-            Phase::FinalChange if has_converged => {
-                system
-                    .cluster
-                    .announce(EventKind::Phase, || "all members agree; last requests".into());
-                system.cluster.phase = Phase::FinalRequests;
-                let answers = |id: &NodeId| !system.cluster.witnesses.contains(id);
-                self.final_request_targets =
-                    system.cluster.committed.iter().filter(answers).collect();
-            }
-            Phase::FinalRequests if has_converged => {
-                // One member at a time, so that none is too busy to answer.
-                let Some(id) = self.final_request_targets.pop() else {
-                    system.cluster.phase = Phase::Ended;
-                    return Ok(());
-                };
-                system.clients.finish_with(&mut system.cluster, id);
-            }
-            _ => {}
+            _ => self.advance(system),
+        };
+        if system.cluster.phase == Phase::Ended {
+            return Ok(());
         }
         let recovering_us = system.cluster.now - system.cluster.plan.active_us;
         ensure!(
             recovering_us < system.cluster.plan.settle_us,
             Liveness,
-            "{} s after the last fault: {}",
+            "{} s after the last fault, {}: {}",
             recovering_us / 1_000_000,
+            condition.err().unwrap_or_else(|| "the last checks have not ended".into()),
             describe_members(system)
         );
         system.cluster.after(CONVERGENCE_CHECK_US, SimEvent::CheckConvergence);
         Ok(())
     }
+
+    /// Takes the next step, if the cluster has converged.
+    fn advance<M: StateMachine>(
+        &mut self,
+        system: &mut System<'_, M, impl Workload<M>>,
+    ) -> Condition {
+        converged(system)?;
+        let System { cluster, clients, operator } = system;
+        match cluster.phase {
+            Phase::Converging => {
+                cluster.announce(EventKind::Phase, || {
+                    "all members agree; last membership change".into()
+                });
+                cluster.phase = Phase::FinalChange;
+                if cluster.has_hosts() {
+                    self.created_at = cluster.now;
+                    for _ in 0..NEW_GROUPS {
+                        operator.create_group(cluster);
+                    }
+                } else if operator.request_final_change(cluster) {
+                    cluster.count(Situation::FinalChange);
+                }
+            }
+            Phase::FinalChange => {
+                cluster.announce(EventKind::Phase, || "all members agree; last requests".into());
+                cluster.phase = Phase::FinalRequests;
+                for group in cluster.workload_groups() {
+                    let replicas = cluster.data_replicas(group).into_iter();
+                    self.final_request_targets
+                        .insert(group, replicas.map(|replica| replica.process.member).collect());
+                }
+            }
+            _ if self.final_request_targets.is_empty() => {
+                cluster.phase = if cluster.has_hosts() { Phase::IdleGroups } else { Phase::Ended };
+            }
+            _ => {
+                // One member of a group at a time, so that none is too busy to answer.
+                for (group, targets) in self.final_request_targets.iter_mut().take(FINAL_GROUPS_MAX)
+                {
+                    if let Some(id) = targets.pop() {
+                        clients.finish_with(cluster, *group, id);
+                    }
+                }
+                self.final_request_targets.retain(|_, targets| !targets.is_empty());
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Whether all groups have recovered, and no request is open.
+fn converged<M: StateMachine>(system: &mut System<'_, M, impl Workload<M>>) -> Condition {
+    let agree = has_converged(system) && has_settled_comparisons(system);
+    require(agree, || "the members do not agree, or requests are open".into())?;
+    hosted_groups_converged(&system.cluster, &system.operator)
+}
+
+fn require(holds: bool, why: impl FnOnce() -> String) -> Condition {
+    if holds { Ok(()) } else { Err(why()) }
 }
 
 /// Stops the clients, and begins to check whether the members agree.

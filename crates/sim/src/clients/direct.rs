@@ -3,19 +3,19 @@
 
 use crate::cluster::Cluster;
 use crate::engine::clock::WorldTime;
-use crate::engine::event::{ClientEvent, Phase, SimEvent, ToNode};
-use crate::engine::network::Process;
+use crate::engine::event::{ClientEvent, SimEvent};
+use crate::engine::network::{Process, Replica};
 use crate::history::{History, OperationId};
 use crate::linearizable::Model;
 use crate::observer::Observation;
-use crate::plan::{Plan, Sabotage};
+use crate::plan::Sabotage;
 use crate::property::{Breach, ensure};
 use crate::random::Random;
 use crate::report::Situation;
 use crate::workload::{Ask, HistoryOf, Request, Workload};
 use driftless_node::machine::StateMachine;
-use driftless_node::raft::{Index, NodeId, Role};
-use driftless_node::{Answer, ClientRequest, Event, RequestError, RequestToken};
+use driftless_node::raft::{GroupId, Index, NodeId, Role};
+use driftless_node::{Answer, ClientRequest, Node, RequestError, RequestToken};
 use std::collections::BTreeMap;
 
 type ModelInput<M, W> = <<W as Workload<M>>::Model as Model>::Input;
@@ -45,7 +45,7 @@ struct PendingRequest<I, O> {
     operation: OperationId,
     input: I,
     is_read: bool,
-    receiver: Process,
+    receiver: Replica,
     sent_at: WorldTime,
     /// The highest commit index of all members at the time of the request.
     committed: Index,
@@ -61,8 +61,18 @@ enum ClientOutcome<O> {
     Unknown,
 }
 
-/// The clients, their requests, and the history that they record.
+/// How much the direct clients of a group ask of it.
+#[derive(Clone, Copy)]
+pub(super) struct Load {
+    pub(super) clients: u64,
+    /// Longest pause of a client between two requests.
+    pub(super) think_us_max: u64,
+}
+
+/// The clients of one group, their requests, and the history that they record.
 pub(super) struct DirectClients<M: StateMachine, W: Workload<M>> {
+    group: GroupId,
+    think_us_max: u64,
     all: Vec<Client>,
     random: Random,
     /// Requests without an answer.
@@ -73,9 +83,16 @@ pub(super) struct DirectClients<M: StateMachine, W: Workload<M>> {
 type Pending<M, W> = PendingRequest<ModelInput<M, W>, ModelOutput<M, W>>;
 
 impl<M: StateMachine, W: Workload<M>> DirectClients<M, W> {
-    pub(super) fn new(plan: &Plan, random: Random) -> Self {
-        let all = (0..plan.clients).map(|number| Client::new(number, plan.members)).collect();
-        Self { all, random, pending: BTreeMap::new(), history: History::new() }
+    pub(super) fn new(group: GroupId, members: u64, load: Load, random: Random) -> Self {
+        let all = (0..load.clients).map(|number| Client::new(number, members)).collect();
+        Self {
+            group,
+            think_us_max: load.think_us_max,
+            all,
+            random,
+            pending: BTreeMap::new(),
+            history: History::new(),
+        }
     }
 
     pub(super) fn pending_count(&self) -> usize {
@@ -90,7 +107,7 @@ impl<M: StateMachine, W: Workload<M>> DirectClients<M, W> {
     pub(super) fn schedule_first_requests(&mut self, cluster: &mut Cluster<'_, M>) {
         for client in 0..self.all.len() {
             let at = self.random.below(cluster.plan.election_timeout_us * 3);
-            cluster.after(at, ClientEvent::NextClientRequest(client));
+            cluster.after(at, SimEvent::Client(self.group, ClientEvent::NextClientRequest(client)));
         }
     }
 
@@ -100,13 +117,13 @@ impl<M: StateMachine, W: Workload<M>> DirectClients<M, W> {
         workload: &mut W,
         number: usize,
     ) {
-        if cluster.phase >= Phase::Converging || self.all[number].pending_request.is_some() {
+        if !cluster.has_load(self.group) || self.all[number].pending_request.is_some() {
             return;
         }
         let random = self.random.chance(1, 5);
         let member = if random { self.random_member(cluster) } else { self.all[number].target };
         let answers = !cluster.witnesses.contains(&member);
-        let Some(receiver) = cluster.members[&member].process().filter(|_| answers) else {
+        let Some(receiver) = cluster.replica_on(member, self.group).filter(|_| answers) else {
             // No process listens there: the next request goes to another member.
             self.all[number].target = self.random_member(cluster);
             self.schedule_client_request(cluster, number);
@@ -128,30 +145,32 @@ impl<M: StateMachine, W: Workload<M>> DirectClients<M, W> {
         &mut self,
         cluster: &mut Cluster<'_, M>,
         client: Option<usize>,
-        receiver: Process,
+        receiver: Replica,
         request: Request<ModelInput<M, W>>,
     ) -> RequestToken {
         let token = cluster.new_token();
         let Request { input, ask } = request;
-        let number = client.map_or(1_000 + receiver.member.0, |client| self.all[client].number);
-        cluster.log(|| format!("client {number} sends to member {}: {input:?}", receiver.member));
+        let number =
+            client.map_or(1_000 + receiver.process.member.0, |client| self.all[client].number);
+        cluster.log_about(receiver, |name| format!("client {number} sends to {name}: {input:?}"));
         if cluster.is_observed() {
-            let (token, client, member) = (token.0, number, receiver.member);
+            let (token, client, member) = (token.0, number, receiver.process.member);
             let text = format!("{input:?}");
             cluster.observe(Observation::Request { token, client, member, text });
         }
         let operation = self.history.invoke(number, input.clone(), cluster.now * 1_000);
-        let member = cluster.members.get_mut(&receiver.member).expect("a member of this world");
+        let member =
+            cluster.members.get_mut(&receiver.process.member).expect("a member of this world");
         let deadline = member.clock.at(cluster.now).after(cluster.plan.patience_us);
         let is_read = matches!(ask, Ask::Read);
         let request = match ask {
             Ask::Command(command) => {
-                cluster.invariants.command_requested(&command);
+                cluster.checker(self.group).command_requested(&command);
                 ClientRequest::Propose { token, command, deadline }
             }
             Ask::Read => ClientRequest::Read { token, deadline },
         };
-        let committed = cluster.invariants.commit_index();
+        let committed = cluster.checker(self.group).commit_index();
         let sent_at = cluster.now;
         let answer = None;
         let pending = PendingRequest {
@@ -166,17 +185,18 @@ impl<M: StateMachine, W: Workload<M>> DirectClients<M, W> {
         };
         self.pending.insert(token, pending);
         let travel_us = self.random.between(20, 500);
-        let event = ToNode::Event(Event::Client(request));
-        cluster.after(travel_us, SimEvent::Node(receiver, event));
+
+        cluster.after(travel_us, SimEvent::request(receiver, request));
         // A paused member answers late; the client gives up after this time.
         let timeout_us = cluster.plan.patience_us * 3 + 1_000_000;
-        cluster.after(timeout_us, ClientEvent::ClientTimeout(token));
+        cluster.after(timeout_us, SimEvent::Client(self.group, ClientEvent::ClientTimeout(token)));
         token
     }
 
     fn schedule_client_request(&mut self, cluster: &mut Cluster<'_, M>, number: usize) {
-        let think_us = self.random.below(cluster.plan.think_us_max + 1);
-        cluster.after(think_us, ClientEvent::NextClientRequest(number));
+        let think_us = self.random.below(self.think_us_max + 1);
+        cluster
+            .after(think_us, SimEvent::Client(self.group, ClientEvent::NextClientRequest(number)));
     }
 
     /// A request reaches its member. Returns whether to pass it to the node.
@@ -193,8 +213,8 @@ impl<M: StateMachine, W: Workload<M>> DirectClients<M, W> {
             return Ok(false);
         }
         if pending.is_read && cluster.plan.lease_drift_ppm.is_some() {
-            let member = &cluster.members[&pending.receiver.member];
-            let raft = member.running.as_ref().map(|running| running.node.raft());
+            let member = &cluster.members[&pending.receiver.process.member];
+            let raft = cluster.node(pending.receiver).map(Node::raft);
             let leads = raft.filter(|raft| raft.role() == Role::Leader);
             let has_lease = leads.map(|raft| raft.has_lease(member.clock.at(cluster.now)));
             match has_lease {
@@ -211,19 +231,18 @@ impl<M: StateMachine, W: Workload<M>> DirectClients<M, W> {
         &mut self,
         cluster: &mut Cluster<'_, M>,
         workload: &mut W,
-        process: Process,
+        replica: Replica,
         token: RequestToken,
         answer: Answer,
     ) -> Result<(), Breach> {
-        let member = &cluster.members[&process.member];
-        let running = member.running.as_ref().expect("the process is running");
-        let status = running.node.status();
+        let process = replica.process;
+        let status = cluster.node(replica).expect("the replica is running").status();
         let Some(pending) = self.pending.get(&token) else {
             // Its client has given up waiting.
             return Ok(());
         };
         ensure!(
-            pending.receiver == process && pending.answer.is_none(),
+            pending.receiver == replica && pending.answer.is_none(),
             AnsweredOnce,
             "member {} answers {token:?} once more: {answer:?}",
             process.member
@@ -236,7 +255,8 @@ impl<M: StateMachine, W: Workload<M>> DirectClients<M, W> {
         };
         let outcome = match answer {
             Answer::Applied { position, reply } => {
-                let check = cluster.invariants.check_acknowledged(process.member, position);
+                let check =
+                    cluster.checker(self.group).check_acknowledged(process.member, position);
                 cluster.enforce(check, ())?;
                 match workload.output(&pending.input, &reply) {
                     Ok(output) => ClientOutcome::Output(output),
@@ -251,7 +271,7 @@ impl<M: StateMachine, W: Workload<M>> DirectClients<M, W> {
                 if cluster.plan.sabotage != Some(Sabotage::ReadWithoutBarrier) {
                     cluster.enforce(fresh, ())?;
                 }
-                ClientOutcome::Output(workload.read(&pending.input, &running.machine.reader()))
+                ClientOutcome::Output(workload.read(&pending.input, &cluster.reader(replica)))
             }
             Answer::Changed | Answer::Transferred | Answer::Replied(_) => {
                 ensure!(false, AnsweredOnce, "{:?} has an answer of the wrong kind", pending.input);
@@ -279,7 +299,9 @@ impl<M: StateMachine, W: Workload<M>> DirectClients<M, W> {
             process.member,
             pending.input
         );
-        if matches!(outcome, ClientOutcome::Output(_)) && member.disk_is_full {
+        if matches!(outcome, ClientOutcome::Output(_))
+            && cluster.members[&process.member].disk_is_full
+        {
             match pending.is_read {
                 true => cluster.report.count(Situation::ReadOnFullDisk),
                 false if status.low_space => cluster.report.count(Situation::FreedOnFullDisk),
@@ -306,13 +328,12 @@ impl<M: StateMachine, W: Workload<M>> DirectClients<M, W> {
                 ClientOutcome::Refused => format!("refused, {answer_text}"),
                 ClientOutcome::Unknown => "outcome unknown".to_owned(),
             };
-            let member = process.member;
-            cluster.log(|| format!("member {member} answers client {number}: {outcome}"));
+            cluster.log_about(replica, |name| format!("{name} answers client {number}: {outcome}"));
             cluster.observe(Observation::Answer { token: token.0, text: outcome });
         }
         self.pending.get_mut(&token).expect("it is pending").answer = Some(outcome);
         let travel_us = self.random.between(20, 500);
-        cluster.after(travel_us, ClientEvent::AnswerArrives(token));
+        cluster.after(travel_us, SimEvent::Client(self.group, ClientEvent::AnswerArrives(token)));
         Ok(())
     }
 
@@ -342,7 +363,7 @@ impl<M: StateMachine, W: Workload<M>> DirectClients<M, W> {
             pending.client.is_some(),
             Liveness,
             "all faults are over and member {} does not answer {:?}",
-            pending.receiver.member,
+            pending.receiver.process.member,
             pending.input
         );
         let responsive_since =
@@ -351,7 +372,7 @@ impl<M: StateMachine, W: Workload<M>> DirectClients<M, W> {
             responsive_since.is_none_or(|since| since > pending.sent_at),
             AnsweredOnce,
             "member {} was never paused and did not answer {:?} by its deadline",
-            pending.receiver.member,
+            pending.receiver.process.member,
             pending.input
         );
         cluster.count(Situation::UnknownOutcome);
@@ -369,17 +390,18 @@ impl<M: StateMachine, W: Workload<M>> DirectClients<M, W> {
         }
     }
 
-    /// The process ended: its clients lose their connections.
-    pub(super) fn disconnect_clients(&mut self, cluster: &mut Cluster<'_, M>, process: Process) {
+    /// The replica ended: its clients lose their connections.
+    pub(super) fn disconnect_clients(&mut self, cluster: &mut Cluster<'_, M>, replica: Replica) {
         let lost: Vec<RequestToken> = self
             .pending
             .iter()
-            .filter(|(_, pending)| pending.receiver == process && pending.answer.is_none())
+            .filter(|(_, pending)| pending.receiver == replica && pending.answer.is_none())
             .map(|(token, _)| *token)
             .collect();
         for token in lost {
             let notices_us = self.random.between(20, 2_000);
-            cluster.after(notices_us, ClientEvent::ClientTimeout(token));
+            cluster
+                .after(notices_us, SimEvent::Client(self.group, ClientEvent::ClientTimeout(token)));
         }
     }
 
@@ -390,16 +412,16 @@ impl<M: StateMachine, W: Workload<M>> DirectClients<M, W> {
         workload: &mut W,
         id: NodeId,
     ) {
-        let Some(process) = cluster.members[&id].process() else { return };
+        let Some(replica) = cluster.replica_on(id, self.group) else { return };
         for input in workload.last_reads() {
-            self.send_request(cluster, None, process, Request { input, ask: Ask::Read });
+            self.send_request(cluster, None, replica, Request { input, ask: Ask::Read });
         }
         let write = (0..1_000).find_map(|_| {
             let request = workload.next(&mut self.random);
             matches!(request.ask, Ask::Command(_)).then_some(request)
         });
         if let Some(request) = write {
-            self.send_request(cluster, None, process, request);
+            self.send_request(cluster, None, replica, request);
         }
     }
 }

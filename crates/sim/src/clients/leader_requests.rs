@@ -3,16 +3,17 @@
 //! request as its reply.
 
 use crate::cluster::Cluster;
-use crate::cluster::member::SimMember;
+use driftless_node::raft::GroupId;
+
 use crate::engine::clock::WorldTime;
-use crate::engine::event::{ClientEvent, Phase, SimEvent, ToNode};
-use crate::engine::network::Process;
+use crate::engine::event::{ClientEvent, Input, SimEvent};
+use crate::engine::network::{Process, Replica};
 use crate::property::{Breach, ensure};
 use crate::random::Random;
 use crate::report::Situation;
 use bytes::Bytes;
 use driftless_node::machine::StateMachine;
-use driftless_node::{Answer, ClientRequest, Event, ReplyTo, RequestToken};
+use driftless_node::{Answer, ClientRequest, ReplyTo, RequestToken};
 use std::collections::BTreeMap;
 
 /// The longest time that the application takes for a reply.
@@ -20,20 +21,21 @@ const REPLY_US_MAX: u64 = 20_000;
 
 /// The requests, until their clients would give up.
 pub(super) struct LeaderRequests {
+    group: GroupId,
     /// A separate sequence, so that it does not change the random numbers of clients and faults.
     random: Random,
     sent: BTreeMap<RequestToken, SentRequest>,
 }
 
 struct SentRequest {
-    receiver: Process,
+    receiver: Replica,
     sent_at: WorldTime,
     is_answered: bool,
 }
 
 impl LeaderRequests {
-    pub(super) fn new(seed: u64) -> Self {
-        Self { random: Random::new(seed ^ 0x006c_6561_6465_7200), sent: BTreeMap::new() }
+    pub(super) fn new(group: GroupId, seed: u64) -> Self {
+        Self { group, random: Random::new(seed ^ 0x006c_6561_6465_7200), sent: BTreeMap::new() }
     }
 
     pub(super) fn contains(&self, token: RequestToken) -> bool {
@@ -42,26 +44,29 @@ impl LeaderRequests {
 
     /// The application on a random member sends a request to the leader.
     pub(super) fn ask_leader(&mut self, cluster: &mut Cluster<'_, impl StateMachine>) {
-        if cluster.phase >= Phase::Converging {
+        if !cluster.has_load(self.group) {
             return;
         }
         let random = &mut self.random;
         let pause_us = random.between(1, 2 * cluster.plan.think_us_max);
-        let running: Vec<Process> =
-            cluster.members.values().filter_map(SimMember::process).collect();
+        let running: Vec<Replica> =
+            cluster.replicas(self.group).map(|(replica, _)| replica).collect();
         let receiver = random.pick(&running).copied();
-        cluster.after(pause_us, ClientEvent::AskLeader);
+        cluster.after(pause_us, SimEvent::Client(self.group, ClientEvent::AskLeader));
         let Some(receiver) = receiver else { return };
         let token = cluster.new_token();
         let sent = SentRequest { receiver, sent_at: cluster.now, is_answered: false };
         self.sent.insert(token, sent);
-        let clock = cluster.members[&receiver.member].clock;
+        let clock = cluster.members[&receiver.process.member].clock;
         let deadline = clock.at(cluster.now).after(cluster.plan.patience_us);
         let request = ClientRequest::AskLeader { token, request: payload(token), deadline };
-        cluster.after(0, SimEvent::Node(receiver, ToNode::Event(Event::Client(request))));
+        cluster.after(0, SimEvent::request(receiver, request));
         // A paused member answers late.
         let timeout_us = cluster.plan.patience_us * 3 + 1_000_000;
-        cluster.after(timeout_us, ClientEvent::LeaderRequestTimeout(token));
+        cluster.after(
+            timeout_us,
+            SimEvent::Client(self.group, ClientEvent::LeaderRequestTimeout(token)),
+        );
     }
 
     /// A node passes a request to its application.
@@ -73,8 +78,8 @@ impl LeaderRequests {
         reply_to: ReplyTo,
     ) {
         let takes_us = self.random.below(REPLY_US_MAX);
-        let reply = Event::LeaderReply { to: reply_to, reply: Ok(request) };
-        cluster.after(takes_us, SimEvent::Node(process, ToNode::Event(reply)));
+        let reply = Input::LeaderReply { group: self.group, to: reply_to, reply: request };
+        cluster.after(takes_us, SimEvent::input(process, reply));
     }
 
     /// A node answers a request. Returns false if it is no request to the leader.
@@ -116,7 +121,7 @@ impl LeaderRequests {
             sent.is_answered || responsive_since.is_none_or(|since| since > sent.sent_at),
             AnsweredOnce,
             "member {} was never paused and did not answer {token:?} by its deadline",
-            sent.receiver.member
+            sent.receiver.process.member
         );
         Ok(())
     }

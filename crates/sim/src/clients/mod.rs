@@ -1,219 +1,351 @@
 //! All senders of requests except the operator: clients that call a node directly, the applications on
-//! the members, and the remote clients of a typed state machine. Each kind checks the answers to its own
-//! requests.
+//! the members, and the remote clients of a typed state machine. Each group has its own clients, and each
+//! kind checks the answers to its own requests.
 
 mod applications;
 mod direct;
 pub(crate) mod emitted;
 mod leader_requests;
+mod pipes;
 mod ports;
 mod remote;
 pub(crate) mod remote_app;
+mod streams;
 
-use crate::clients::applications::{Applications, run_application, schedule_application};
-use crate::clients::direct::DirectClients;
+use crate::clients::applications::{Applications, schedule_application};
+use crate::clients::direct::{DirectClients, Load};
 use crate::clients::leader_requests::LeaderRequests;
 use crate::clients::ports::Ports;
 use crate::clients::remote::RemoteClients;
 use crate::clients::remote_app::RemoteApp;
+use crate::clients::streams::{Arrival, Streams};
 use crate::cluster::Cluster;
-use crate::engine::event::{ClientEvent, PortEvent};
-use crate::engine::network::Process;
+use crate::engine::event::{ClientEvent, PortEvent, RemoteEvent, SimEvent, SocketEvent};
+use crate::engine::network::{End, Process, Replica};
 use crate::plan::Plan;
-use crate::property::Breach;
+use crate::property::{Breach, Check};
 use crate::random::Random;
 use crate::workload::{Ask, HistoryOf, Workload};
+use crate::workloads::Workloads;
 use bytes::Bytes;
 use driftless_node::machine::StateMachine;
-use driftless_node::raft::NodeId;
+use driftless_node::raft::{GroupId, NodeId};
 use driftless_node::{Answer, ClientRequest, ReplyTo, RequestToken};
+use std::collections::BTreeMap;
 
-/// The workload, and all clients that run it.
+/// Only this many hosted groups have the clients of the plan. The others have one client with long pauses.
+const BUSY_GROUPS: usize = 3;
+
+/// Returns the interface that remote clients need to the typed workload of a group.
+pub(crate) type RemoteAppOf<'a, M, W> = fn(&W) -> Box<dyn RemoteApp<M> + 'a>;
+
+/// The workloads, and all clients that run them.
 pub(crate) struct Clients<'a, M: StateMachine, W: Workload<M>> {
-    workload: W,
+    workloads: Workloads<'a, W>,
+    /// A hosted group gets its clients when its first member starts.
+    groups: BTreeMap<GroupId, GroupClients<'a, M, W>>,
+    /// Only simulations of a typed state machine have remote clients.
+    remote_app_of: Option<RemoteAppOf<'a, M, W>>,
+    streams: Streams,
+    random: Random,
+}
+
+struct GroupClients<'a, M: StateMachine, W: Workload<M>> {
+    is_busy: bool,
     direct: DirectClients<M, W>,
     applications: Applications,
     leader_requests: LeaderRequests,
-    /// Only simulations of a typed state machine have remote clients.
     remote: Option<RemoteClients<'a, M>>,
 }
 
 impl<'a, M: StateMachine, W: Workload<M>> Clients<'a, M, W> {
-    pub(crate) fn new(plan: &Plan, workload: W, random: Random) -> Self {
+    pub(crate) fn new(plan: &Plan, workloads: Workloads<'a, W>, random: Random) -> Self {
         Self {
-            workload,
-            direct: DirectClients::new(plan, random),
-            applications: Applications::default(),
-            leader_requests: LeaderRequests::new(plan.seed),
-            remote: None,
+            workloads,
+            groups: BTreeMap::new(),
+            remote_app_of: None,
+            streams: Streams::new(plan),
+            random,
         }
     }
 
     /// Gives each member a port, and adds clients for the ports.
-    pub(crate) fn add_remote(&mut self, cluster: &mut Cluster<'_, M>, app: impl RemoteApp<M> + 'a) {
-        self.remote = Some(RemoteClients::new(cluster, Box::new(app)));
+    pub(crate) fn add_remote(&mut self, remote_app_of: RemoteAppOf<'a, M, W>) {
+        self.remote_app_of = Some(remote_app_of);
     }
 
-    pub(crate) fn workload(&mut self) -> &mut W {
-        &mut self.workload
+    pub(crate) fn workloads(&mut self) -> &mut Workloads<'a, W> {
+        &mut self.workloads
     }
 
-    pub(crate) fn history(&self) -> &HistoryOf<M, W> {
-        self.direct.history()
+    /// Calls `check` with the workload and the history of each group, also of deleted groups.
+    pub(crate) fn check_histories(
+        &mut self,
+        check: impl Fn(GroupId, &W, &HistoryOf<M, W>) -> Check,
+    ) -> Check {
+        for (group, clients) in &self.groups {
+            check(*group, self.workloads.of(*group), clients.direct.history())?;
+        }
+        Ok(())
     }
 
-    /// Lets the workload check the history.
-    pub(crate) fn examine_history(&self) -> Result<(), String> {
-        self.workload.examine_history(self.history())
+    /// The number of operations in all histories.
+    pub(crate) fn operation_count(&self) -> usize {
+        self.groups.values().map(|clients| clients.direct.history().operations().len()).sum()
     }
 
     /// The number of requests of direct clients that have no answer yet.
     pub(crate) fn pending_count(&self) -> usize {
-        self.direct.pending_count()
+        self.groups.values().map(|clients| clients.direct.pending_count()).sum()
+    }
+
+    /// The number of open streams between clients and hosts.
+    pub(crate) fn stream_count(&self) -> usize {
+        self.streams.open_count()
     }
 
     /// Whether no client waits for an answer or an event.
-    pub(crate) fn are_done(&self) -> bool {
-        self.pending_count() == 0 && self.remote.iter().all(RemoteClients::are_done)
+    pub(crate) fn are_done(&self, cluster: &Cluster<'_, M>) -> bool {
+        let mut remote = self.groups.values().filter_map(|clients| clients.remote.as_ref());
+        self.pending_count() == 0 && remote.all(|remote| remote.are_done(cluster))
     }
 
-    /// Schedules the first requests.
-    pub(crate) fn begin(&mut self, cluster: &mut Cluster<'_, M>) {
-        self.direct.schedule_first_requests(cluster);
-        if cluster.plan.asks_leader {
-            cluster.after(0, ClientEvent::AskLeader);
+    /// Creates the clients of a group. Their direct requests wait for [`begin`](Self::begin).
+    pub(crate) fn add_group(&mut self, cluster: &mut Cluster<'_, M>, group: GroupId) {
+        let busy =
+            self.groups.iter().filter(|(id, clients)| clients.is_busy && cluster.has_load(**id));
+        let is_busy = busy.count() < BUSY_GROUPS && cluster.has_load(group);
+        let plan = &cluster.plan;
+        let load = if is_busy {
+            Load { clients: plan.clients, think_us_max: plan.think_us_max }
+        } else {
+            Load { clients: 1, think_us_max: plan.active_us }
+        };
+        // Each hosted group needs random sequences of its own.
+        let seed = if cluster.has_hosts() { self.random.draw() } else { plan.seed };
+        let random = if cluster.has_hosts() { self.random.split() } else { self.random.clone() };
+        let mut clients = GroupClients {
+            is_busy,
+            direct: DirectClients::new(group, plan.members, load, random),
+            applications: Applications::default(),
+            leader_requests: LeaderRequests::new(group, seed),
+            remote: None,
+        };
+        if is_busy && let Some(remote_app_of) = self.remote_app_of {
+            let app = remote_app_of(self.workloads.of(group));
+            clients.remote = Some(RemoteClients::new(cluster, &self.streams, group, seed, app));
+        }
+        self.groups.insert(group, clients);
+    }
+
+    /// Schedules the first requests to a group.
+    pub(crate) fn begin(&mut self, cluster: &mut Cluster<'_, M>, group: GroupId) {
+        let clients = self.group(group);
+        clients.direct.schedule_first_requests(cluster);
+        if cluster.plan.asks_leader && clients.is_busy {
+            cluster.after(0, SimEvent::Client(group, ClientEvent::AskLeader));
         }
     }
 
     pub(crate) fn on_event(
         &mut self,
         cluster: &mut Cluster<'_, M>,
+        group: GroupId,
         event: ClientEvent,
-    ) -> Result<(), Breach> {
+    ) -> Check {
+        let clients = self.groups.get_mut(&group).expect("the group has clients");
         match event {
             ClientEvent::NextClientRequest(client) => {
-                self.direct.send_client_request(cluster, &mut self.workload, client);
+                clients.direct.send_client_request(cluster, self.workloads.of(group), client);
             }
-            ClientEvent::AnswerArrives(token) => self.direct.on_answer_arrival(cluster, token),
-            ClientEvent::ClientTimeout(token) => self.direct.on_client_timeout(cluster, token)?,
-            ClientEvent::AskLeader => self.leader_requests.ask_leader(cluster),
+            ClientEvent::AnswerArrives(token) => clients.direct.on_answer_arrival(cluster, token),
+            ClientEvent::ClientTimeout(token) => {
+                clients.direct.on_client_timeout(cluster, token)?
+            }
+            ClientEvent::AskLeader => clients.leader_requests.ask_leader(cluster),
             ClientEvent::LeaderRequestTimeout(token) => {
-                self.leader_requests.on_timeout(cluster, token)?;
+                clients.leader_requests.on_timeout(cluster, token)?
             }
             ClientEvent::Remote(event) => {
                 let remote =
-                    self.remote.as_mut().expect("only typed simulations have these events");
-                remote.on_remote_event(cluster, event)?;
+                    clients.remote.as_mut().expect("only typed simulations have these events");
+                remote.on_remote_event(cluster, &mut self.streams, event)?;
             }
         }
         Ok(())
     }
 
-    /// A process has started: its application and its port start too.
-    pub(crate) fn on_process_start(&mut self, cluster: &mut Cluster<'_, M>, process: Process) {
-        schedule_application(cluster, &mut self.workload, process);
-        if let Some(ports) = self.ports() {
-            ports.open_port(cluster, process);
+    /// Passes the bytes that have arrived on a connection with a host to their callers or ports.
+    pub(crate) fn on_socket(&mut self, cluster: &mut Cluster<'_, M>, event: SocketEvent) -> Check {
+        let end = event.end;
+        for Arrival { replica, pipe, bytes } in self.streams.on_event(cluster, event)? {
+            let Replica { process, group } = replica;
+            let remote = self.groups.get_mut(&group).and_then(|clients| clients.remote.as_mut());
+            let remote = remote.expect("only remote clients open streams");
+            let streams = &mut self.streams;
+            let check = match end {
+                End::Dialer => {
+                    remote.on_remote_event(cluster, streams, RemoteEvent::Arrives(pipe, bytes))
+                }
+                End::Acceptor if cluster.node(replica).is_none() => {
+                    streams.write(cluster, group, pipe, end, &[]);
+                    continue;
+                }
+                End::Acceptor => {
+                    remote.ports.open_port(cluster, process);
+                    remote.ports.on_port_event(
+                        cluster,
+                        streams,
+                        process,
+                        PortEvent::Arrives(pipe, bytes),
+                    )
+                }
+            };
+            check.map_err(|breach| breach.in_group(group))?;
+        }
+        Ok(())
+    }
+
+    /// A replica has started: its application starts too, and the port of a single member.
+    pub(crate) fn on_replica_start(&mut self, cluster: &mut Cluster<'_, M>, replica: Replica) {
+        if !self.groups.contains_key(&replica.group) {
+            self.add_group(cluster, replica.group);
+            self.begin(cluster, replica.group);
+        }
+        schedule_application(cluster, self.workloads.of(replica.group), replica);
+        if !cluster.has_hosts()
+            && let Some(ports) = self.group(replica.group).ports()
+        {
+            ports.open_port(cluster, replica.process);
         }
     }
 
-    /// A process has ended: its clients lose their connections.
+    /// A replica has ended: its clients lose their connections.
+    pub(crate) fn on_replica_end(&mut self, cluster: &mut Cluster<'_, M>, replica: Replica) {
+        let clients = self.groups.get_mut(&replica.group).expect("the group has clients");
+        if let Some(ports) = clients.ports() {
+            ports.close_port(cluster, &mut self.streams, replica.process);
+        }
+        clients.applications.drop_requests(replica);
+        clients.direct.disconnect_clients(cluster, replica);
+    }
+
+    /// A process has ended, with all of its replicas.
     pub(crate) fn on_process_end(&mut self, cluster: &mut Cluster<'_, M>, process: Process) {
-        if let Some(ports) = self.ports() {
-            ports.close_port(cluster, process);
-        }
-        self.applications.drop_requests(process);
-        self.direct.disconnect_clients(cluster, process);
-    }
-
-    /// The state machine of a process has changed.
-    pub(crate) fn on_machine_change(&mut self, cluster: &mut Cluster<'_, M>, process: Process) {
-        if let Some(ports) = self.ports() {
-            ports.wake_port(cluster, process);
+        self.streams.on_process_end(cluster, process);
+        for group in self.groups.keys().copied().collect::<Vec<_>>() {
+            self.on_replica_end(cluster, Replica { process, group });
         }
     }
 
+    /// The state machine of a replica may have changed.
+    pub(crate) fn on_machine_change(&mut self, cluster: &mut Cluster<'_, M>, replica: Replica) {
+        if let Some(ports) = self.groups.get_mut(&replica.group).and_then(GroupClients::ports) {
+            ports.wake_port(cluster, replica.process);
+        }
+    }
+
+    /// Passes an event to a port, unless that port was closed.
     pub(crate) fn on_port(
         &mut self,
         cluster: &mut Cluster<'_, M>,
-        process: Process,
+        replica: Replica,
+        generation: u64,
         event: PortEvent,
-    ) -> Result<(), Breach> {
-        self.ports().map_or(Ok(()), |ports| ports.on_port_event(cluster, process, event))
+    ) -> Check {
+        match self.groups.get_mut(&replica.group).and_then(GroupClients::ports) {
+            Some(ports) if ports.generation(replica.process) == generation => {
+                ports.on_port_event(cluster, &mut self.streams, replica.process, event)
+            }
+            _ => Ok(()),
+        }
     }
 
-    /// Postpones the batch of a process if its port makes it wait. Returns whether it does.
-    pub(crate) fn delay_apply(&mut self, cluster: &mut Cluster<'_, M>, process: Process) -> bool {
-        self.ports().is_some_and(|ports| ports.delay_apply(cluster, process))
+    /// Whether the port of a replica makes its next batch wait.
+    pub(crate) fn blocks_apply(&mut self, replica: Replica) -> bool {
+        self.group(replica.group).ports().is_some_and(|ports| ports.blocks_apply(replica.process))
     }
 
     /// A request reaches its member. Returns whether to pass it to the node.
     pub(crate) fn admit_request(
         &mut self,
         cluster: &mut Cluster<'_, M>,
+        group: GroupId,
         request: &ClientRequest,
     ) -> Result<bool, Breach> {
+        let Some(clients) = self.groups.get_mut(&group) else { return Ok(false) };
         let token = request.token();
-        Ok(self.leader_requests.contains(token)
-            || self.ports().is_some_and(|ports| ports.is_of_port(token))
-            || self.direct.on_request_arrival(cluster, &mut self.workload, request)?)
+        Ok(clients.leader_requests.contains(token)
+            || clients.ports().is_some_and(|ports| ports.is_of_port(token))
+            || clients.direct.on_request_arrival(cluster, self.workloads.of(group), request)?)
     }
 
     /// Passes the answer of a node to the client that has sent the request.
     pub(crate) fn pass_answer(
         &mut self,
         cluster: &mut Cluster<'_, M>,
-        process: Process,
+        replica: Replica,
         token: RequestToken,
         answer: Answer,
-    ) -> Result<(), Breach> {
-        if self.leader_requests.on_leader_answer(cluster, process, token, &answer)?
-            || self
+    ) -> Check {
+        let Replica { process, group } = replica;
+        let Some(clients) = self.groups.get_mut(&group) else { return Ok(()) };
+        if clients.leader_requests.on_leader_answer(cluster, process, token, &answer)?
+            || clients
                 .ports()
                 .is_some_and(|ports| ports.on_port_answer(cluster, process, token, &answer))
-            || self.applications.on_application_answer(cluster, process, token, &answer)
+            || clients.applications.on_application_answer(token, &answer)
         {
             return Ok(());
         }
-        self.direct.on_answer(cluster, &mut self.workload, process, token, answer)
+        clients.direct.on_answer(cluster, self.workloads.of(group), replica, token, answer)
     }
 
     /// A leader passes the request of another member to its application.
     pub(crate) fn pass_request(
         &mut self,
         cluster: &mut Cluster<'_, M>,
-        process: Process,
+        replica: Replica,
         request: Bytes,
         reply_to: ReplyTo,
     ) {
-        self.leader_requests.reply_as_application(cluster, process, request, reply_to);
+        let requests = &mut self.group(replica.group).leader_requests;
+        requests.reply_as_application(cluster, replica.process, request, reply_to);
     }
 
-    /// Runs the application of a process, and returns its requests with their numbers.
+    /// Runs the application of a replica, and returns its requests with their numbers.
     pub(crate) fn application_turn(
         &mut self,
         cluster: &mut Cluster<'_, M>,
-        process: Process,
+        replica: Replica,
     ) -> Result<Vec<(u64, Ask)>, Breach> {
-        run_application(cluster, &mut self.workload, process)
+        let clients = self.groups.get_mut(&replica.group).expect("the group has clients");
+        clients.applications.run_application(cluster, self.workloads.of(replica.group), replica)
     }
 
     /// Records a request of an application, and returns it as a request to the node.
     pub(crate) fn application_request(
         &mut self,
         cluster: &mut Cluster<'_, M>,
-        process: Process,
+        replica: Replica,
         number: u64,
         ask: Ask,
     ) -> ClientRequest {
-        self.applications.submit_ask(cluster, process, number, ask)
+        self.group(replica.group).applications.submit_ask(cluster, replica, number, ask)
     }
 
-    /// Sends a member the final reads of the workload, and one more write.
-    pub(crate) fn finish_with(&mut self, cluster: &mut Cluster<'_, M>, id: NodeId) {
-        self.direct.send_final_requests(cluster, &mut self.workload, id);
+    /// Sends the replica of `group` in the process of `id` the final reads, and one more write.
+    pub(crate) fn finish_with(&mut self, cluster: &mut Cluster<'_, M>, group: GroupId, id: NodeId) {
+        let clients = self.groups.get_mut(&group).expect("the group has clients");
+        clients.direct.send_final_requests(cluster, self.workloads.of(group), id);
     }
 
+    fn group(&mut self, group: GroupId) -> &mut GroupClients<'a, M, W> {
+        self.groups.get_mut(&group).expect("the group has clients")
+    }
+}
+
+impl<'a, M: StateMachine, W: Workload<M>> GroupClients<'a, M, W> {
     fn ports(&mut self) -> Option<&mut Ports<'a, M>> {
         self.remote.as_mut().map(|remote| &mut remote.ports)
     }

@@ -1,23 +1,25 @@
-//! The client ports of typed members, and the connections to them.
-//!
-//! A connection carries bytes in order, in pieces of any size. While faults occur, it may break, or
-//! fall silent without either side being told.
+//! The client ports of the typed members of one group. A single member opens its port when it starts. A host
+//! has a port only while clients have streams to the group.
 //!
 //! In some runs, the ports have a small budget, and some clients are greedy: their queries run long and have
 //! large answers. They read slowly, or freeze and keep their connections open for ever.
 
+use crate::clients::pipes::carry;
 use crate::clients::remote_app::RemoteApp;
+use crate::clients::streams::Streams;
 use crate::cluster::Cluster;
-use crate::engine::clock::WorldTime;
-use crate::engine::event::{Phase, Pipe, PortEvent, RemoteEvent, SimEvent, ToNode};
-use crate::engine::network::Process;
+use crate::cluster::running::Running;
+use driftless_host::internal::{Directory, host_of};
+
+use crate::engine::event::{Phase, Pipe, PortEvent, RemoteEvent, SimEvent, ToProcess};
+use crate::engine::network::{End, Process, Replica};
 use crate::property::{Breach, ensure};
 use crate::random::Random;
 use bytes::Bytes;
 use driftless_node::codec::Versions;
 use driftless_node::machine::StateMachine;
-use driftless_node::raft::{NodeId, Time};
-use driftless_node::{Answer, ClientRequest, Event, Members, Node, RequestToken};
+use driftless_node::raft::{GroupId, NodeId, Time};
+use driftless_node::{Answer, ClientRequest, Members, Node, RequestToken};
 use driftless_typed::CallError;
 use driftless_typed::internal::{
     Admitted, Budget, ClientAddress, Cursor, Limits, Origin, Port, PortMember, Stage,
@@ -38,6 +40,7 @@ const HELD_BYTES_MAX: usize = SMALL_BUDGET_BYTES + ANSWER_BYTES + (24 << 10);
 
 /// The ports of the running processes.
 pub(super) struct Ports<'a, M: StateMachine> {
+    pub(super) group: GroupId,
     pub(super) app: Box<dyn RemoteApp<M> + 'a>,
     /// Decides about the connections and about the calls of the clients.
     pub(super) random: Random,
@@ -46,6 +49,8 @@ pub(super) struct Ports<'a, M: StateMachine> {
     /// Whether the application has large replies, for which [`HELD_BYTES_MAX`] does not hold.
     has_large_replies: bool,
     open: BTreeMap<Process, SimPort>,
+    /// The number of ports that each process has closed.
+    generations: BTreeMap<Process, u64>,
 }
 
 /// The port of one process.
@@ -73,8 +78,11 @@ impl Wake for HasEvents {
     }
 }
 
-struct SimHost<'a, M: StateMachine> {
+/// The member, as its port sees it during one call.
+struct Member<'a, M: StateMachine> {
     id: NodeId,
+    /// The directory of its host, which has the addresses for clients.
+    directory: Option<&'a Directory>,
     node: &'a Node,
     reader: M::Reader,
     app: &'a dyn RemoteApp<M>,
@@ -84,7 +92,7 @@ struct SimHost<'a, M: StateMachine> {
     ended: Vec<u64>,
 }
 
-impl<M: StateMachine> PortMember for SimHost<'_, M> {
+impl<M: StateMachine> PortMember for Member<'_, M> {
     fn ids(&self) -> (NodeId, Option<NodeId>) {
         (self.id, self.node.status().leader)
     }
@@ -98,11 +106,17 @@ impl<M: StateMachine> PortMember for SimHost<'_, M> {
     }
 
     fn announced(&self, member: NodeId) -> Option<ClientAddress> {
-        self.app.announced(&self.reader, member)
+        let Some(directory) = self.directory else {
+            return self.app.announced(&self.reader, member);
+        };
+        let peer_address = self.node.members().members.remove(&member)?.address?;
+        let address =
+            directory.read(|state| state.client_address(host_of(member)).map(str::to_owned))?;
+        Some(ClientAddress { member: member.0, peer_address, address })
     }
 
     fn client_address(&self, _: &str) -> String {
-        self.id.to_string()
+        host_of(self.id).to_string()
     }
 
     fn admit(&self, command: Bytes, origin: Origin) -> Result<Admitted, CallError> {
@@ -142,24 +156,24 @@ impl SimPort {
     fn work<M: StateMachine>(
         &mut self,
         now: Time,
-        host: &mut SimHost<'_, M>,
+        member: &mut Member<'_, M>,
         mut greed: Option<&mut Random>,
     ) -> Work {
         let (mut outputs, mut later) = Work::default();
-        while host.has_queries || !host.woken.is_empty() {
-            if std::mem::take(&mut host.has_queries)
-                && let Some(query) = self.port.next_query(now, host)
+        while member.has_queries || !member.woken.is_empty() {
+            if std::mem::take(&mut member.has_queries)
+                && let Some(query) = self.port.next_query(now, member)
             {
-                let mut answer = Vec::from(host.app.count_steps(&host.reader));
+                let mut answer = Vec::from(member.app.count_steps(&member.reader));
                 answer.resize(answer.len().max(query.len() * ANSWER_BYTES), 0);
                 let long = greed.as_mut().filter(|_| !query.is_empty()).map(|it| it.below(200_000));
                 self.runs_query = true;
                 later.push((long.unwrap_or(1), PortEvent::QueryDone(answer.into())));
             }
-            let Some(id) = host.woken.pop().filter(|id| !self.writing.contains(id)) else {
+            let Some(id) = member.woken.pop().filter(|id| !self.writing.contains(id)) else {
                 continue;
             };
-            let mut output = Vec::from(self.port.take_output(now, id, host));
+            let mut output = Vec::from(self.port.take_output(now, id, member));
             if output.is_empty() {
                 continue;
             }
@@ -170,7 +184,7 @@ impl SimPort {
                     self.writing.insert(id);
                     later.push((delay_ms * 1_000, PortEvent::Written(id)));
                 }
-                _ => host.woken.push(id),
+                _ => member.woken.push(id),
             }
             // The network gets the pieces that follow each other together.
             if let Some((_, mut before)) = outputs.pop_if(|it| it.0 == id && !it.1.is_empty()) {
@@ -187,15 +201,42 @@ impl SimPort {
 }
 
 impl<'a, M: StateMachine> Ports<'a, M> {
-    pub(super) fn new(app: Box<dyn RemoteApp<M> + 'a>, mut random: Random, limits: Limits) -> Self {
+    pub(super) fn new(
+        group: GroupId,
+        app: Box<dyn RemoteApp<M> + 'a>,
+        mut random: Random,
+        limits: Limits,
+    ) -> Self {
         let (has_greedy_clients, has_large_replies) = (random.chance(1, 3), false);
-        Self { app, random, limits, has_greedy_clients, has_large_replies, open: BTreeMap::new() }
+        Self {
+            group,
+            generations: BTreeMap::new(),
+            app,
+            random,
+            limits,
+            has_greedy_clients,
+            has_large_replies,
+            open: BTreeMap::new(),
+        }
     }
 }
 
 impl<M: StateMachine> Ports<'_, M> {
-    /// Opens the port of a process that has started.
+    /// An event for the current port of a process.
+    pub(super) fn event(&self, process: Process, event: PortEvent) -> SimEvent {
+        let generation = self.generation(process);
+        SimEvent::Process(process, ToProcess::Port { group: self.group, generation, event })
+    }
+
+    pub(super) fn generation(&self, process: Process) -> u64 {
+        self.generations.get(&process).copied().unwrap_or(0)
+    }
+
+    /// Opens the port of a process, unless it is open.
     pub(super) fn open_port(&mut self, cluster: &mut Cluster<'_, M>, process: Process) {
+        if self.open.contains_key(&process) {
+            return;
+        }
         let (connections, tickets, has_events, writing, deaf, runs_query) = Default::default();
         let budget =
             Budget::new(if self.has_greedy_clients { SMALL_BUDGET_BYTES } else { Budget::BYTES });
@@ -204,16 +245,22 @@ impl<M: StateMachine> Ports<'_, M> {
         let port =
             SimPort { port, connections, tickets, has_events, budget, writing, deaf, runs_query };
         self.open.insert(process, port);
-        cluster.after(0, SimEvent::Node(process, ToNode::Port(PortEvent::Tick)));
+        cluster.after(0, self.event(process, PortEvent::Tick));
     }
 
-    /// A process has ended. Its clients learn of it, unless its machine has lost power.
-    pub(super) fn close_port(&mut self, cluster: &mut Cluster<'_, M>, process: Process) {
+    /// Closes the port of a process. Its clients learn of it, unless its machine has lost power.
+    pub(super) fn close_port(
+        &mut self,
+        cluster: &mut Cluster<'_, M>,
+        streams: &mut Streams,
+        process: Process,
+    ) {
         let Some(port) = self.open.remove(&process) else {
             return;
         };
+        *self.generations.entry(process).or_default() += 1;
         for mut pipe in port.connections.into_values() {
-            self.send_to_client(cluster, &mut pipe, Bytes::new());
+            self.send_to_client(cluster, streams, &mut pipe, Bytes::new());
         }
     }
 
@@ -221,38 +268,41 @@ impl<M: StateMachine> Ports<'_, M> {
     pub(super) fn wake_port(&mut self, cluster: &mut Cluster<'_, M>, process: Process) {
         let port = self.open.get(&process);
         if port.is_some_and(|port| port.has_events.0.swap(false, Relaxed)) {
-            cluster.after(1, SimEvent::Node(process, ToNode::Port(PortEvent::HasEvents)));
+            cluster.after(1, self.event(process, PortEvent::HasEvents));
         }
     }
 
     /// Commands wait while a query runs, and while the budget is full.
-    pub(super) fn delay_apply(&self, cluster: &mut Cluster<'_, M>, process: Process) -> bool {
-        let waits = self.open.get(&process).is_some_and(|it| it.runs_query || it.budget.is_full());
-        if waits {
-            cluster.after(5_000, SimEvent::Node(process, ToNode::Apply));
-        }
-        waits
+    pub(super) fn blocks_apply(&self, process: Process) -> bool {
+        self.open.get(&process).is_some_and(|port| port.runs_query || port.budget.is_full())
     }
 
     pub(super) fn on_port_event(
         &mut self,
         cluster: &mut Cluster<'_, M>,
+        streams: &mut Streams,
         process: Process,
         event: PortEvent,
     ) -> Result<(), Breach> {
         if matches!(event, PortEvent::Tick) {
-            let tick = SimEvent::Node(process, ToNode::Port(PortEvent::Tick));
+            if cluster.has_hosts() && self.open[&process].connections.is_empty() {
+                self.close_port(cluster, streams, process);
+                return Ok(());
+            }
+            let tick = self.event(process, PortEvent::Tick);
             cluster.after(TICK_INTERVAL.as_micros() as u64, tick);
         }
-        let member = &cluster.members[&process.member];
-        let (now, running) = (member.clock.at(cluster.now), member.running.as_ref());
-        let Some(running) = running else { return Ok(()) };
+        let replica = Replica { process, group: self.group };
+        let now = cluster.members[&process.member].clock.at(cluster.now);
+        let host = cluster.members[&process.member].running.as_ref().and_then(Running::as_host);
+        let Some(node) = cluster.node(replica) else { return Ok(()) };
         let Some(mut sim) = self.open.remove(&process) else { return Ok(()) };
-        self.app.observe_agreement(running.node.agreed_versions());
-        let mut host = SimHost {
-            id: process.member,
-            node: &running.node,
-            reader: running.machine.reader(),
+        self.app.observe_agreement(node.agreed_versions());
+        let mut member = Member {
+            id: node.raft().id(),
+            directory: host.map(|host| host.core.directory()),
+            node,
+            reader: cluster.reader(replica),
             app: &*self.app,
             requests: Vec::new(),
             woken: Vec::new(),
@@ -260,23 +310,23 @@ impl<M: StateMachine> Ports<'_, M> {
             ended: Vec::new(),
         };
         match event {
-            PortEvent::Tick => sim.port.tick(now, &mut host),
-            PortEvent::HasEvents => sim.port.deliver(now, &mut host),
+            PortEvent::Tick => sim.port.tick(now, &mut member),
+            PortEvent::HasEvents => sim.port.deliver(now, &mut member),
             PortEvent::Answered(ticket, answer) => {
                 sim.budget.release(answer.as_ref().map_or(0, Bytes::len));
-                sim.port.answered(now, ticket, answer, &mut host);
+                sim.port.answered(now, ticket, answer, &mut member);
             }
-            PortEvent::Written(id) => host.woken.extend(sim.writing.take(&id)),
+            PortEvent::Written(id) => member.woken.extend(sim.writing.take(&id)),
             PortEvent::QueryDone(answer) => {
-                (sim.runs_query, host.has_queries) = (false, true);
-                sim.port.query_done(now, Ok(answer), &mut host);
+                (sim.runs_query, member.has_queries) = (false, true);
+                sim.port.query_done(now, Ok(answer), &mut member);
             }
             PortEvent::Arrives(pipe, _) if sim.deaf.contains(&pipe.number) => {}
             PortEvent::Arrives(pipe, bytes) => {
                 let known = sim.connections.iter().find(|(_, it)| it.number == pipe.number);
                 let id = known.map_or_else(|| sim.port.open(), |(id, _)| *id);
                 sim.connections.entry(id).or_insert(Pipe { busy_until: Some(0), ..pipe });
-                sim.port.received(now, id, &bytes, &mut host);
+                sim.port.received(now, id, &bytes, &mut member);
                 if bytes.is_empty() {
                     sim.port.close(id);
                     sim.connections.remove(&id);
@@ -284,27 +334,28 @@ impl<M: StateMachine> Ports<'_, M> {
             }
         }
         let may_be_greedy = self.has_greedy_clients && cluster.phase == Phase::Faults;
-        let (outputs, later) = sim.work(now, &mut host, may_be_greedy.then_some(&mut self.random));
-        let (requests, ended) = (host.requests, host.ended);
+        let (outputs, later) =
+            sim.work(now, &mut member, may_be_greedy.then_some(&mut self.random));
+        let (requests, ended) = (member.requests, member.ended);
         for (id, output) in outputs.into_iter().chain(ended.iter().map(|id| (*id, Vec::new()))) {
             let pipe = sim.connections.get_mut(&id).expect("only open connections have output");
-            self.send_to_client(cluster, pipe, output.into());
+            self.send_to_client(cluster, streams, pipe, output.into());
         }
         sim.deaf
             .extend(ended.iter().filter_map(|id| sim.connections.remove(id)).map(|it| it.number));
         for (delay_us, event) in later {
-            cluster.after(delay_us, SimEvent::Node(process, ToNode::Port(event)));
+            cluster.after(delay_us, self.event(process, event));
         }
         for (ticket, entry, deadline) in requests {
             let token = cluster.new_token();
             sim.tickets.insert(token, ticket);
             if let Some(command) = &entry {
-                cluster.invariants.command_requested(command);
+                cluster.checker(self.group).command_requested(command);
             }
             let request = entry.map_or(ClientRequest::Read { token, deadline }, |command| {
                 ClientRequest::Propose { token, command, deadline }
             });
-            cluster.after(1, SimEvent::Node(process, ToNode::Event(Event::Client(request))));
+            cluster.after(1, SimEvent::request(replica, request));
         }
         let (held, mut is_bounded) = (sim.budget.used(), false);
         self.open.insert(process, sim);
@@ -342,47 +393,22 @@ impl<M: StateMachine> Ports<'_, M> {
             Answer::Refused(error) => Err(*error),
             _ => Ok(Bytes::new()),
         };
-        cluster
-            .after(1, SimEvent::Node(process, ToNode::Port(PortEvent::Answered(ticket, answer))));
+        cluster.after(1, self.event(process, PortEvent::Answered(ticket, answer)));
         true
     }
 
-    fn send_to_client(&mut self, cluster: &mut Cluster<'_, M>, pipe: &mut Pipe, bytes: Bytes) {
-        for (at, piece) in self.carry(cluster, pipe, bytes) {
-            cluster.at(at, RemoteEvent::Arrives(*pipe, piece));
-        }
-    }
-
-    /// The pieces in which bytes arrive, with their times. An empty one closes the connection.
-    pub(super) fn carry(
+    fn send_to_client(
         &mut self,
         cluster: &mut Cluster<'_, M>,
+        streams: &mut Streams,
         pipe: &mut Pipe,
-        mut bytes: Bytes,
-    ) -> Vec<(WorldTime, Bytes)> {
-        let (now, has_faults) = (cluster.now, cluster.phase == Phase::Faults);
-        let random = &mut self.random;
-        let mut pieces = Vec::new();
-        while let Some(busy_until) = pipe.busy_until {
-            let delay_us = if has_faults && random.chance(1, 100) { 3_000_000 } else { 500 };
-            let at = now.max(busy_until + 1) + random.below(delay_us);
-            let piece = match random.below(100) {
-                0 if has_faults => {
-                    pipe.busy_until = None;
-                    break;
-                }
-                1..3 if has_faults => Bytes::new(),
-                3..20 if bytes.len() > 1 => {
-                    bytes.split_to(1 + random.below(bytes.len() as u64) as usize)
-                }
-                _ => std::mem::take(&mut bytes),
-            };
-            pipe.busy_until = (!piece.is_empty()).then_some(at);
-            pieces.push((at, piece));
-            if bytes.is_empty() {
-                break;
-            }
+        bytes: Bytes,
+    ) {
+        if cluster.has_hosts() {
+            return streams.write(cluster, self.group, *pipe, End::Acceptor, &bytes);
         }
-        pieces
+        for (at, piece) in carry(cluster, &mut self.random, pipe, bytes) {
+            cluster.at(at, SimEvent::remote(self.group, RemoteEvent::Arrives(*pipe, piece)));
+        }
     }
 }

@@ -3,23 +3,23 @@
 //! They send bursts and single calls with all kinds of timeouts, repeat request IDs, subscribe to events,
 //! and are replaced by new clients. The application judges each result.
 
+use crate::clients::pipes::{CLIENTS, CLUSTER, carry, listener_at};
 use crate::clients::ports::{GREEDY, Ports};
 use crate::clients::remote_app::RemoteApp;
+use crate::clients::streams::Streams;
 use crate::cluster::Cluster;
-use crate::engine::event::{Phase, Pipe, PortEvent, RemoteEvent, SimEvent, ToNode};
-use crate::engine::network::Process;
+use crate::engine::event::{Phase, Pipe, PortEvent, RemoteEvent, SimEvent};
+use crate::engine::network::{End, Process};
 use crate::property::{Breach, Property, ensure};
 use crate::random::Random;
 use bytes::Bytes;
 use driftless_node::machine::StateMachine;
-use driftless_node::raft::{NodeId, Time};
+use driftless_node::raft::{GroupId, Time};
 use driftless_typed::internal::{Caller, Delivery, Done, Limits, Wish, reply_in, unavailable};
 use driftless_typed::{CallError, RequestId};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-const CLUSTER: u64 = 1;
-const CLIENTS: usize = 3;
 /// About so many times, a client begins calls in a run.
 const TURNS: u64 = 30;
 const TIMEOUTS_US: [u64; 5] = [3_000, 100_000, 1_000_000, 5_000_000, 10_000_000];
@@ -29,7 +29,7 @@ const SUBSCRIPTIONS_MAX: usize = 3;
 /// How late an event may be after all faults. It is less than the time after which a port ends a waiter.
 const EVENT_LATE_US: u64 = 20_000_000;
 
-/// The clients, and the ports of the running processes.
+/// The clients of one group, and its ports.
 pub(super) struct RemoteClients<'a, M: StateMachine> {
     pub(super) ports: Ports<'a, M>,
     clients: Vec<RemoteClient>,
@@ -57,8 +57,17 @@ struct RemoteClient {
 }
 
 impl RemoteClient {
-    fn new(members: u64) -> Self {
-        let caller = Caller::new(CLUSTER, (1..=members).map(|id| id.to_string()).collect());
+    fn new(
+        cluster: &Cluster<'_, impl StateMachine>,
+        streams: &Streams,
+        group: GroupId,
+        index: usize,
+    ) -> Self {
+        let caller = if cluster.has_hosts() {
+            streams.caller(index, group)
+        } else {
+            Caller::new(CLUSTER, cluster.members.keys().map(|id| id.0.to_string()).collect())
+        };
         let (calls, submitted, connection, wake_at, last_call) = Default::default();
         let (waits, missing) = Default::default();
         Self { caller, calls, submitted, connection, wake_at, last_call, waits, missing }
@@ -84,8 +93,14 @@ impl RemoteClient {
 
 impl<'a, M: StateMachine> RemoteClients<'a, M> {
     /// Creates the clients, and schedules their first calls.
-    pub(super) fn new(cluster: &mut Cluster<'_, M>, app: Box<dyn RemoteApp<M> + 'a>) -> Self {
-        let mut random = Random::new(cluster.plan.seed ^ 0x7265_6d6f_7465);
+    pub(super) fn new(
+        cluster: &mut Cluster<'_, M>,
+        streams: &Streams,
+        group: GroupId,
+        seed: u64,
+        app: Box<dyn RemoteApp<M> + 'a>,
+    ) -> Self {
+        let mut random = Random::new(seed ^ 0x7265_6d6f_7465);
         let mut tight_or = |tight, usual| if random.chance(1, 4) { tight } else { usual };
         let limits = Limits {
             cluster: CLUSTER,
@@ -95,30 +110,37 @@ impl<'a, M: StateMachine> RemoteClients<'a, M> {
             pending_max: tight_or(2, 16_384) as u32,
             connections_max: 10_000,
         };
-        let clients = (0..CLIENTS).map(|_| RemoteClient::new(cluster.plan.members)).collect();
-        (0..CLIENTS).for_each(|client| cluster.after(0, RemoteEvent::Turn(client)));
+        let clients =
+            (0..CLIENTS).map(|index| RemoteClient::new(cluster, streams, group, index)).collect();
+        for client in 0..CLIENTS {
+            cluster.after(0, SimEvent::remote(group, RemoteEvent::Turn(client)));
+        }
         // The replies of a few commands then end a batch early.
         cluster.apply_bytes_max = random.chance(1, 2).then_some(500);
-        let ports = Ports::new(app, random, limits);
+        let ports = Ports::new(group, app, random, limits);
         Self { ports, clients, ids: Vec::new(), acknowledged: 0, connections: 0 }
     }
 }
 
 impl<M: StateMachine> RemoteClients<'_, M> {
     /// Whether each client has ended its last call, and has all events.
-    pub(super) fn are_done(&self) -> bool {
+    pub(super) fn are_done(&self, cluster: &Cluster<'_, M>) -> bool {
+        if cluster.doomed_groups.contains(&self.ports.group) {
+            return self.clients.iter().all(|client| client.calls.is_empty());
+        }
         self.clients.iter().all(|it| it.is_done() && self.first_missing(it).is_none())
     }
 
     pub(super) fn on_remote_event(
         &mut self,
         cluster: &mut Cluster<'_, M>,
+        streams: &mut Streams,
         event: RemoteEvent,
     ) -> Result<(), Breach> {
         let now = Time(cluster.now);
         let index = match event {
             RemoteEvent::Turn(index) => {
-                self.begin_calls(cluster, index);
+                self.begin_calls(cluster, streams, index);
                 index
             }
             RemoteEvent::Wake(index) => {
@@ -138,32 +160,58 @@ impl<M: StateMachine> RemoteClients<'_, M> {
                 pipe.client
             }
         };
+        let group = self.ports.group;
+        if cluster.doomed_groups.contains(&group) || cluster.phase >= Phase::IdleGroups {
+            self.unsubscribe(cluster, streams, index);
+        }
         for done in self.clients[index].caller.advance(now) {
-            cluster.log(|| format!("remote client {index}: {done:?}"));
+            cluster.log(|| format!("remote client {index} of group {}: {done:?}", group.0));
             self.check(now, index, &done)?;
         }
         self.check_wake_ups(now, index)?;
-        self.carry_output(cluster, index);
+        self.carry_output(cluster, streams, index);
         let client = &mut self.clients[index];
         if let Some(at) =
             client.caller.deadline().filter(|at| client.wake_at.is_none_or(|it| *at < it))
         {
             client.wake_at = Some(at);
-            cluster.at(at.0.max(cluster.now), RemoteEvent::Wake(index));
+            cluster.at(
+                at.0.max(cluster.now),
+                SimEvent::remote(self.ports.group, RemoteEvent::Wake(index)),
+            );
         }
         Ok(())
     }
 
-    fn begin_calls(&mut self, cluster: &mut Cluster<'_, M>, index: usize) {
+    /// Ends the subscriptions of a client, because its group is deleted or must become idle.
+    fn unsubscribe(&mut self, cluster: &mut Cluster<'_, M>, streams: &mut Streams, index: usize) {
+        let client = &mut self.clients[index];
+        if client.waits.is_empty() {
+            return;
+        }
+        for key in std::mem::take(&mut client.waits).into_keys() {
+            client.caller.cancel(key);
+        }
+        // The port would keep the waits until they expire.
+        if client.connection.is_some() {
+            client.caller.disconnected(Time(cluster.now), unavailable("it is closed", false));
+            self.hang_up(cluster, streams, index);
+        }
+    }
+
+    fn begin_calls(&mut self, cluster: &mut Cluster<'_, M>, streams: &mut Streams, index: usize) {
+        if cluster.doomed_groups.contains(&self.ports.group) {
+            return;
+        }
         let (now, is_last) = (Time(cluster.now), cluster.phase >= Phase::Converging);
         let think_us = 2 * cluster.plan.active_us / TURNS;
         let is_idle = self.clients[index].calls.is_empty();
         // The members that the client knows may all have been replaced.
         if is_idle && (is_last || self.ports.random.chance(1, 6)) {
-            self.hang_up(cluster, index);
-            let members = cluster.members.keys().last().map_or(0, |id| id.0);
+            self.hang_up(cluster, streams, index);
+            let new = RemoteClient::new(cluster, streams, self.ports.group, index);
             let client = &mut self.clients[index];
-            let old = std::mem::replace(client, RemoteClient::new(members));
+            let old = std::mem::replace(client, new);
             old.waits.into_values().for_each(|position| client.wait(now, position));
         }
         let Self {
@@ -209,41 +257,55 @@ impl<M: StateMachine> RemoteClients<'_, M> {
             client.submit(now, Wish::Position, TIMEOUTS_US[3], *acknowledged);
         }
         let think_us = random.below(think_us);
-        cluster.after(think_us, RemoteEvent::Turn(index));
+        cluster.after(think_us, SimEvent::remote(self.ports.group, RemoteEvent::Turn(index)));
     }
 
     /// Opens and closes connections as the caller wants, and sends its bytes.
-    fn carry_output(&mut self, cluster: &mut Cluster<'_, M>, index: usize) {
+    fn carry_output(&mut self, cluster: &mut Cluster<'_, M>, streams: &mut Streams, index: usize) {
         let client = &self.clients[index];
-        let wanted =
-            client.caller.connection().map(|(number, to)| (number, to.parse().map(NodeId)));
+        let wanted = client.caller.connection().map(|(number, to)| (number, to.to_owned()));
         if wanted.as_ref().map(|it| it.0) != client.connection.map(|it| it.0) {
-            self.hang_up(cluster, index);
-            let Some((number, member)) = wanted else { return };
-            let process = member.ok().and_then(|id| cluster.members.get(&id)?.process());
+            self.hang_up(cluster, streams, index);
+            let Some((number, address)) = wanted else { return };
             self.connections += 1;
             let pipe = Pipe { client: index, number: self.connections, busy_until: Some(0) };
+            let process = if cluster.has_hosts() {
+                streams.open(cluster, self.ports.group, pipe, &address)
+            } else {
+                listener_at(cluster, &address)
+            };
             self.clients[index].connection = Some((number, process, pipe));
             if process.is_none() {
-                cluster.after(300, RemoteEvent::Arrives(pipe, Bytes::new()));
+                cluster.after(
+                    300,
+                    SimEvent::remote(self.ports.group, RemoteEvent::Arrives(pipe, Bytes::new())),
+                );
             }
         }
         let output = self.clients[index].caller.take_output();
         if !output.is_empty() {
-            self.send_to_port(cluster, index, output.into());
+            self.send_to_port(cluster, streams, index, output.into());
         }
     }
 
-    fn hang_up(&mut self, cluster: &mut Cluster<'_, M>, index: usize) {
-        self.send_to_port(cluster, index, Bytes::new());
+    fn hang_up(&mut self, cluster: &mut Cluster<'_, M>, streams: &mut Streams, index: usize) {
+        self.send_to_port(cluster, streams, index, Bytes::new());
         self.clients[index].connection = None;
     }
 
-    fn send_to_port(&mut self, cluster: &mut Cluster<'_, M>, index: usize, bytes: Bytes) {
+    fn send_to_port(
+        &mut self,
+        cluster: &mut Cluster<'_, M>,
+        streams: &mut Streams,
+        index: usize,
+        bytes: Bytes,
+    ) {
         if let Some((number, Some(process), mut pipe)) = self.clients[index].connection {
-            for (at, piece) in self.ports.carry(cluster, &mut pipe, bytes) {
-                cluster
-                    .at(at, SimEvent::Node(process, ToNode::Port(PortEvent::Arrives(pipe, piece))));
+            if cluster.has_hosts() {
+                return streams.write(cluster, self.ports.group, pipe, End::Dialer, &bytes);
+            }
+            for (at, piece) in carry(cluster, &mut self.ports.random, &mut pipe, bytes) {
+                cluster.at(at, self.ports.event(process, PortEvent::Arrives(pipe, piece)));
             }
             self.clients[index].connection = Some((number, Some(process), pipe));
         }
@@ -297,9 +359,14 @@ impl<M: StateMachine> RemoteClients<'_, M> {
         let Some((wish, acknowledged)) = client.calls.remove(&done.key) else {
             return Err(Breach(Property::AnsweredOnce, format!("a call ends again: {done:?}")));
         };
+        // The application may refuse a command, but no query.
+        let is_served = match (&wish, &done.result) {
+            (_, Err(CallError::Unavailable { .. } | CallError::Busy))
+            | (Wish::Query(_), Err(_)) => false,
+            (_, Ok(_) | Err(_)) => true,
+        };
         ensure!(
-            client.last_call.is_none_or(|first| done.key < first)
-                || !matches!(done.result, Err(CallError::Unavailable { .. } | CallError::Busy)),
+            is_served || client.last_call.is_none_or(|first| done.key < first),
             Liveness,
             "all faults are over, and a client is not served: {done:?}"
         );

@@ -1,9 +1,10 @@
 //! Connections between members: dialling, frames, breaks.
 
 use crate::cluster::Cluster;
-use crate::cluster::member::{DialTarget, SimMember};
+use crate::cluster::member::SimMember;
+use crate::cluster::running::DialTarget;
 use crate::engine::clock::WorldTime;
-use crate::engine::event::{FaultEnd, LinkEvent, SimEvent, ToNode};
+use crate::engine::event::{FaultEnd, Input, LinkEvent, SimEvent, ToProcess};
 use crate::engine::event_text::describe_message;
 use crate::engine::network::{
     Call, Connection, ConnectionId, End, PeerAddress, Process, parse_addresses,
@@ -17,7 +18,7 @@ use driftless_node::codec::PeerFrame;
 use driftless_node::codec::frame::{HEADER_BYTES, frame_len};
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::{Message, NodeId};
-use driftless_node::{Event, Frame, LinkId};
+use driftless_node::{Frame, LinkId};
 
 impl<M: StateMachine> Cluster<'_, M> {
     /// The travel time of a frame between two members.
@@ -134,7 +135,7 @@ impl<M: StateMachine> Cluster<'_, M> {
 
     /// The call arrives: a connection is made if both directions are open. Returns the event for the
     /// called process.
-    pub(crate) fn accept_call(&mut self, call: Call) -> Option<(Process, ToNode)> {
+    pub(crate) fn accept_call(&mut self, call: Call) -> Option<(Process, ToProcess)> {
         if !self.is_wanted(call) {
             return None;
         }
@@ -150,12 +151,12 @@ impl<M: StateMachine> Cluster<'_, M> {
             self.running(process).links.insert(link, id);
         }
         let back_us = self.travel_us_on(id);
-        let connected = Event::Connected { link: link[0], peer: call.peer };
-        self.after(back_us, SimEvent::Node(from, ToNode::Event(connected)));
+        let connected = Input::Connected { link: link[0], peer: call.peer };
+        self.after(back_us, SimEvent::input(from, connected));
         if let Some(connection) = self.network.get_mut(id) {
             connection.towards[0].not_before(self.now + back_us + 1);
         }
-        Some((called, ToNode::Event(Event::Accepted { link: link[1] })))
+        Some((called, ToProcess::Input(Input::Accepted(link[1]))))
     }
 
     fn new_link(&mut self, process: Process) -> LinkId {
@@ -266,7 +267,7 @@ impl<M: StateMachine> Cluster<'_, M> {
         &mut self,
         id: ConnectionId,
         reader: End,
-    ) -> Option<(Process, ToNode)> {
+    ) -> Option<(Process, ToProcess)> {
         let connection = self.network.get_mut(id).filter(|it| it.open[reader as usize])?;
         let (process, link) =
             (connection.process[reader as usize], connection.link[reader as usize]);
@@ -275,7 +276,7 @@ impl<M: StateMachine> Cluster<'_, M> {
             self.count(Situation::LateFrame);
         }
         self.trace.digest.bytes(&frame);
-        Some((process, ToNode::Frame { link, frame, number }))
+        Some((process, ToProcess::Input(Input::Frame { link, frame, number })))
     }
 
     /// All due frames have arrived. Ends the stream if the sender has closed it, and returns the event for
@@ -284,7 +285,7 @@ impl<M: StateMachine> Cluster<'_, M> {
         &mut self,
         id: ConnectionId,
         reader: End,
-    ) -> Option<(Process, ToNode)> {
+    ) -> Option<(Process, ToProcess)> {
         let connection = self.network.get(id).filter(|it| it.open[reader as usize])?;
         let lane = &connection.towards[reader as usize];
         if lane.next_due().is_none() && lane.ends_at().is_some_and(|at| at <= self.now) {
@@ -307,7 +308,7 @@ impl<M: StateMachine> Cluster<'_, M> {
 
     /// This end learns that its connection is closed, and dials again if it was the dialer. Returns
     /// the event for its process.
-    pub(crate) fn link_ends(&mut self, id: ConnectionId, end: End) -> Option<(Process, ToNode)> {
+    pub(crate) fn link_ends(&mut self, id: ConnectionId, end: End) -> Option<(Process, ToProcess)> {
         let connection = self.network.get_mut(id)?;
         if !std::mem::replace(&mut connection.open[end as usize], false) {
             return None;
@@ -331,7 +332,7 @@ impl<M: StateMachine> Cluster<'_, M> {
         if end == End::Dialer && self.is_wanted(call) {
             self.dial_later(call);
         }
-        Some((process, ToNode::Event(Event::Closed { link })))
+        Some((process, ToProcess::Input(Input::Closed(link))))
     }
 
     /// Breaks a connection; each end learns of it at its own time.
@@ -443,9 +444,14 @@ impl<M: StateMachine> Cluster<'_, M> {
         let Some(connection) = self.network.get(id) else { return };
         let Some(end) = connection.end_of(from) else { return };
         let to = connection.process[end.other() as usize].member;
-        let Ok((_, PeerFrame::Raft(message))) = PeerFrame::decode(bytes) else { return };
+        let Ok((group, PeerFrame::Raft(message))) = PeerFrame::decode(bytes) else { return };
         if let Some(text) = describe_message(&message) {
-            self.log(|| format!("{} → {to}: {text}", from.member));
+            let of_group = if group == self.main_group() {
+                String::new()
+            } else {
+                format!(", group {}", group.0)
+            };
+            self.log(|| format!("{} → {to}{of_group}: {text}", from.member));
         }
     }
 }

@@ -8,6 +8,7 @@ use crate::observer::EventKind;
 use crate::plan::Sabotage;
 use crate::report::Situation;
 use crate::workload::Workload;
+use crate::workloads::Workloads;
 use driftless_node::StartMode;
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::NodeId;
@@ -44,19 +45,23 @@ impl<M: StateMachine> Cluster<'_, M> {
     /// A disk is unusable: its member soon gets an empty disk. The process has ended.
     pub(crate) fn replace_damaged_disk(
         &mut self,
-        workload: &mut impl Workload<M>,
+        workloads: &mut Workloads<'_, impl Workload<M>>,
         id: NodeId,
         why: &str,
     ) {
         self.announce(EventKind::Fault, || format!("member {id} needs another disk: {why}"));
         self.count(Situation::DamageDetected);
-        self.replace_disk(workload, id);
+        self.replace_disk(workloads, id);
     }
 
     /// Replaces the disk with an empty disk; the process has ended.
-    pub(crate) fn replace_disk(&mut self, workload: &mut impl Workload<M>, id: NodeId) {
+    pub(crate) fn replace_disk(
+        &mut self,
+        workloads: &mut Workloads<'_, impl Workload<M>>,
+        id: NodeId,
+    ) {
         self.mark_lost(id);
-        self.wipe(workload, id, StartMode::ReplaceDisk);
+        self.wipe(workloads, id, StartMode::ReplaceDisk);
         let addresses = self.addresses();
         let member = self.members.get_mut(&id).expect("a member of this world");
         member.known_addresses = addresses;
@@ -69,7 +74,7 @@ impl<M: StateMachine> Cluster<'_, M> {
     /// Wipes the disk; the process has ended.
     pub(crate) fn wipe(
         &mut self,
-        workload: &mut impl Workload<M>,
+        workloads: &mut Workloads<'_, impl Workload<M>>,
         id: NodeId,
         start_mode: StartMode,
     ) {
@@ -87,7 +92,8 @@ impl<M: StateMachine> Cluster<'_, M> {
             member.boots = 0;
         }
         self.forget_peers(id);
-        workload.disk_lost(id);
+        self.hosted.disk_wiped(id);
+        workloads.disk_lost(id);
     }
 
     /// Copies the disk.
@@ -99,7 +105,11 @@ impl<M: StateMachine> Cluster<'_, M> {
     }
 
     /// Replaces the disk with the copy; the process has ended.
-    pub(crate) fn restore_copy(&mut self, workload: &mut impl Workload<M>, id: NodeId) {
+    pub(crate) fn restore_copy(
+        &mut self,
+        workloads: &mut Workloads<'_, impl Workload<M>>,
+        id: NodeId,
+    ) {
         let member = self.members.get_mut(&id).expect("a member of this world");
         assert!(member.running.is_none(), "the disk of a running process must not be replaced");
         let Some(copy) = member.copy.take() else { return };
@@ -107,7 +117,8 @@ impl<M: StateMachine> Cluster<'_, M> {
         let durable = std::mem::replace(&mut member.durable, copy.durable);
         member.wiped.push((member.incarnation, durable.log_terms().clone()));
         self.forget_peers(id);
-        workload.disk_lost(id);
+        self.hosted.old_copy_restored(id);
+        workloads.disk_lost(id);
     }
 
     /// Removes the stored identities of all peers of `id`.

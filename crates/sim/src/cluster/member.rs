@@ -1,31 +1,19 @@
-//! A member: its disk and clock, which survive its processes, and the current process, if one
-//! runs.
+//! A member: its disk and clock, which survive its processes, and the current process, if one runs.
 
-use crate::application::AskResult;
 use crate::cluster::disk::SimDisk;
+use crate::cluster::running::Running;
 use crate::engine::clock::{Clock, WorldTime};
-use crate::engine::event::ToNode;
-use crate::engine::network::{ConnectionId, PeerAddress, Process};
+use crate::engine::network::{PeerAddress, Process};
 use crate::invariants::expected_log::ExpectedLog;
 use crate::plan::{Plan, Sabotage};
 use crate::random::Random;
-use bytes::Bytes;
-use driftless_node::log::{
-    Identity, KnownPeer, Log, OpenError, Opened, Options, Owner, SnapshotMeta,
-};
-use driftless_node::machine::{Snapshot, StateMachine};
-use driftless_node::raft::{GroupId, Index, LogTerms, Membership, Moment, NodeId, Time};
-use driftless_node::{
-    ApplyJob, ComparisonJob, LinkId, LogDone, LogJob, Node, SnapshotDone, SnapshotJob,
-    SnapshotPort, StartMode, run_log_jobs,
-};
-use std::collections::{BTreeMap, VecDeque};
+use driftless_node::StartMode;
+use driftless_node::log::KnownPeer;
+use driftless_node::machine::StateMachine;
+use driftless_node::raft::{LogTerms, Membership, Moment, NodeId};
+use std::collections::BTreeMap;
 
-pub(crate) const CLUSTER_ID: u64 = 0x0064_7269_6674;
-
-pub(crate) const GROUP: GroupId = GroupId(1);
-
-/// A simulated member.
+/// A member of the cluster's main group: a single member, or a host.
 pub(crate) struct SimMember<M: StateMachine> {
     pub(crate) id: NodeId,
     pub(crate) disk: SimDisk,
@@ -38,7 +26,7 @@ pub(crate) struct SimMember<M: StateMachine> {
     pub(crate) disk_stalled_until: WorldTime,
     /// Another program has used up its disk, or nearly.
     pub(crate) disk_is_full: bool,
-    /// The expected content of its disk.
+    /// The expected content of its log for the main group.
     pub(crate) durable: ExpectedLog,
     /// The logs of its wiped disks, by incarnation: its peers relied on them when they were
     /// acknowledged.
@@ -102,65 +90,6 @@ pub(crate) struct DiskCopy {
     pub(crate) incarnation: u64,
     pub(crate) boots: u64,
     pub(crate) damage: DiskDamage,
-}
-
-/// A process of a member.
-pub(crate) struct Running<M: StateMachine> {
-    pub(crate) process: Process,
-    pub(crate) node: Node,
-    pub(crate) log: Log<SimDisk>,
-    pub(crate) machine: M,
-    pub(crate) snapshots: SnapshotPort<SimDisk>,
-    /// Number of commands that the machine has applied.
-    pub(crate) applied: usize,
-    /// The last entry that it applied.
-    pub(crate) applied_through: Index,
-    pub(crate) paused: bool,
-    /// Clock and timer at the time of the suspend, if the machine is suspended.
-    pub(crate) suspended: Option<Suspended>,
-    /// When it was started or last resumed.
-    pub(crate) responsive_since: WorldTime,
-    /// Events that arrived while it was paused.
-    pub(crate) delayed: VecDeque<ToNode>,
-    pub(crate) flush_scheduled: bool,
-    pub(crate) wake_at: Option<WorldTime>,
-    pub(crate) log_queue: VecDeque<LogJob>,
-    /// The batch that the log executes; complete when its time is over.
-    pub(crate) log_batch: VecDeque<LogJob>,
-    pub(crate) apply: Option<ApplyJob>,
-    pub(crate) snapshot_queue: VecDeque<SnapshotWork>,
-    pub(crate) snapshot_busy: bool,
-    pub(crate) comparing: Option<ComparisonJob>,
-    pub(crate) links: BTreeMap<LinkId, ConnectionId>,
-    pub(crate) next_link: u64,
-    /// The peers that the node wants connections to, and their addresses.
-    pub(crate) dials: BTreeMap<NodeId, DialTarget>,
-    /// Results that the application has not seen.
-    pub(crate) results: Vec<(u64, AskResult)>,
-}
-
-/// Clock and timer of a suspended machine.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Suspended {
-    /// The time on its clock.
-    pub(crate) clock: Time,
-    /// Time until the timer fires.
-    pub(crate) timer_us: Option<u64>,
-}
-
-/// The address of a peer that a member dials.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct DialTarget {
-    /// Tried in this order.
-    pub(crate) at: Vec<PeerAddress>,
-    /// Identifies the call: a call that was ended is not repeated.
-    pub(crate) number: u64,
-}
-
-/// A snapshot job. The machine's state is frozen when the job is queued.
-pub(crate) enum SnapshotWork {
-    Save { meta: SnapshotMeta, sidecar: Bytes, maker: u64, frozen: Box<dyn Snapshot> },
-    Other(SnapshotJob),
 }
 
 impl<M: StateMachine> SimMember<M> {
@@ -235,72 +164,5 @@ impl<M: StateMachine> SimMember<M> {
             StartMode::Bootstrap => initial.clone(),
             StartMode::Join | StartMode::ReplaceDisk => Membership::default(),
         }
-    }
-}
-
-impl<M: StateMachine> Running<M> {
-    /// Executes the batch. Jobs that must wait for disk space remain in it.
-    pub(crate) fn run_log_batch(&mut self, done: &mut Vec<LogDone>) {
-        run_log_jobs(&mut self.log, GROUP, &mut self.log_batch, done);
-    }
-}
-
-impl<M: StateMachine> Running<M> {
-    /// Executes the next snapshot job and returns its result, if any.
-    pub(crate) fn run_snapshot_job(&mut self) -> Option<SnapshotDone> {
-        if !std::mem::take(&mut self.snapshot_busy) {
-            return None;
-        }
-        let job = match self.snapshot_queue.pop_front()? {
-            SnapshotWork::Save { meta, sidecar, maker, mut frozen } => {
-                return Some(self.snapshots.save(&meta, &sidecar, maker, frozen.as_mut()));
-            }
-            SnapshotWork::Other(job) => job,
-        };
-        match job {
-            SnapshotJob::Save { .. } => {
-                unreachable!("the state was frozen when the job was queued")
-            }
-            SnapshotJob::Load { meta } => Some(self.snapshots.load(&meta, &mut self.machine)),
-            SnapshotJob::ReadChunk { to, snapshot, offset, bytes_max } => {
-                Some(self.snapshots.read_chunk(to, snapshot, offset, bytes_max))
-            }
-            SnapshotJob::WriteChunk { meta, maker, offset, bytes, done } => {
-                Some(self.snapshots.write_chunk(meta, maker, offset, &bytes, done))
-            }
-            SnapshotJob::RemoveOlder { keep } => {
-                // Files that remain are removed with the next job.
-                let _ = self.snapshots.remove_older(keep);
-                None
-            }
-        }
-    }
-}
-
-pub(crate) fn open<M: StateMachine>(
-    member: &SimMember<M>,
-    plan: &Plan,
-    membership: &Membership,
-) -> Result<Opened<SimDisk>, OpenError> {
-    let disk = member.disk.clone();
-    // In one of three simulations, logs keep space free for snapshots, as on real disks.
-    let keeps_space = plan.seed.is_multiple_of(3);
-    let options = Options {
-        reserve_bytes: plan.reserve_bytes,
-        keep_free_bytes: if keeps_space { plan.segment_bytes / 2 } else { 0 },
-        drawn: member.runs,
-        ..Options::small(plan.segment_bytes)
-    };
-    let node_id = member.id;
-    if Log::exists(&disk).map_err(OpenError::Io)? {
-        let owner = Owner { cluster_id: CLUSTER_ID, node_id };
-        Log::open(disk, Some(owner), options)
-    } else {
-        let identity = Identity {
-            boots: member.boots + 1,
-            replacement: member.start_mode == StartMode::ReplaceDisk,
-            ..Identity::new(CLUSTER_ID, node_id, member.incarnation)
-        };
-        Log::create(disk, &identity, &[(GROUP, member.initial_membership(membership))], options)
     }
 }

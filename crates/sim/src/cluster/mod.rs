@@ -1,45 +1,60 @@
 //! The simulated cluster: its members, the network between them, and virtual time.
 //!
+//! The members of the cluster form its *main group*. Either each of them is a single member of that
+//! group (`single/`), or it is a host (`host/`). The main group of hosts is their directory, and their
+//! other groups are *hosted groups*. The remaining files serve both kinds.
+//!
 //! The cluster calls neither clients nor faults. A method that produces an event for a node returns
 //! it, and the [`System`](crate::system::System) delivers it.
 
-mod comparison;
 pub(crate) mod disk;
+mod durations;
+pub(crate) mod host;
 mod links;
-mod log_work;
 mod lost_disks;
-mod machine_work;
 pub(crate) mod member;
 mod observed;
 mod observing;
 mod process;
+mod replicas;
+pub(crate) mod running;
+pub(crate) mod single;
 pub(crate) mod start;
-pub(crate) mod step;
+mod step;
 
-use crate::cluster::member::{Running, SimMember};
+use crate::cluster::host::SimHost;
+use crate::cluster::member::SimMember;
 use crate::cluster::observed::Observing;
+use crate::cluster::running::Running;
+use crate::cluster::single::{GROUP, SingleMember};
 use crate::engine::clock::WorldTime;
 use crate::engine::event::{FaultEnd, Phase, SimEvent};
 use crate::engine::network::{Network, PeerAddress, Process};
 use crate::engine::schedule::Schedule;
 use crate::engine::trace::Trace;
 use crate::invariants::InvariantChecker;
+use crate::invariants::hosted::HostedGroups;
 use crate::observer::Observer;
 use crate::plan::distance::Distance;
-use crate::plan::slow_applies::SlowApplies;
+use crate::plan::impairment::Impairment;
+use crate::plan::scenario::{HostSettings, Scenario};
+use driftless_host::internal::DIRECTORY;
+
 use crate::plan::{Plan, Target};
 use crate::property::Breach;
 use crate::random::Random;
-use crate::report::{RunReport, Situation};
+use crate::report::{HostSituation, RunReport, Situation};
 use bytes::Bytes;
 use driftless_node::machine::StateMachine;
-use driftless_node::raft::{Membership, NodeId, Role};
+use driftless_node::raft::{GroupId, Membership, NodeId, Role};
 use driftless_node::{RequestToken, StartMode};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The state that clients, operator, faults and checks act on.
 pub(crate) struct Cluster<'a, M: StateMachine> {
     pub(crate) plan: Plan,
+    /// Set if the members are hosts.
+    pub(crate) host_settings: Option<HostSettings>,
     /// Replaces the default of the members' option.
     pub(crate) apply_bytes_max: Option<u64>,
     pub(crate) now: WorldTime,
@@ -54,8 +69,12 @@ pub(crate) struct Cluster<'a, M: StateMachine> {
     pub(crate) witnesses: BTreeSet<NodeId>,
     pub(crate) network: Network,
     pub(crate) distance: Distance,
-    slow_applies: SlowApplies,
+    pub(crate) impairments: Vec<Impairment>,
+    /// Checks the main group.
     pub(crate) invariants: InvariantChecker,
+    pub(crate) hosted: HostedGroups,
+    /// The hosted groups whose deletion the operator has requested.
+    pub(crate) doomed_groups: BTreeSet<GroupId>,
     pub(crate) report: RunReport,
     pub(crate) trace: Trace<'a>,
     /// The time between two comparisons of the members' states, if they compare them.
@@ -88,8 +107,9 @@ pub(crate) enum JobOutcome<T> {
 }
 
 impl<'a, M: StateMachine> Cluster<'a, M> {
-    /// The initial members of `plan`, before their processes start.
-    pub(crate) fn new(plan: Plan, mut random: Random) -> Self {
+    /// The initial members of `scenario`, before their processes start.
+    pub(crate) fn new(scenario: Scenario, mut random: Random) -> Self {
+        let Scenario { plan, distance, impairments, host_settings } = scenario;
         let ids = (1..=plan.members).map(NodeId);
         let initial = Membership::of(ids.clone());
         let initial_member = |id| {
@@ -108,8 +128,11 @@ impl<'a, M: StateMachine> Cluster<'a, M> {
             initial,
             witnesses: BTreeSet::new(),
             network: Network::new(),
-            distance: Distance::of(plan.seed),
-            slow_applies: SlowApplies::of(&plan),
+            distance,
+            impairments,
+            host_settings,
+            hosted: HostedGroups::default(),
+            doomed_groups: BTreeSet::new(),
             invariants: InvariantChecker::new(plan.zones),
             report: RunReport::of_one_world(),
             trace: Trace::default(),
@@ -130,6 +153,19 @@ impl<'a, M: StateMachine> Cluster<'a, M> {
 }
 
 impl<M: StateMachine> Cluster<'_, M> {
+    pub(crate) fn has_hosts(&self) -> bool {
+        self.host_settings.is_some()
+    }
+
+    pub(crate) fn main_group(&self) -> GroupId {
+        if self.has_hosts() { DIRECTORY } else { GROUP }
+    }
+
+    /// Whether the clients of `group` still begin requests of their own accord.
+    pub(crate) fn has_load(&self, group: GroupId) -> bool {
+        self.phase < Phase::Converging && !self.doomed_groups.contains(&group)
+    }
+
     /// Takes the earliest event, and advances the time to it.
     pub(crate) fn next_event(&mut self) -> Option<SimEvent> {
         let (at, what) = self.schedule.next()?;
@@ -176,6 +212,10 @@ impl<M: StateMachine> Cluster<'_, M> {
         self.report.count(situation);
     }
 
+    pub(crate) fn count_on_hosts(&mut self, situation: HostSituation) {
+        self.report.host_counts[situation as usize] += 1;
+    }
+
     /// Writes a line to the event log, if the run is narrated.
     pub(crate) fn log(&mut self, what: impl FnOnce() -> String) {
         self.trace.log(self.now, what);
@@ -195,14 +235,24 @@ impl<M: StateMachine> Cluster<'_, M> {
         member.running.as_mut().expect("the process is running")
     }
 
-    pub(crate) fn is_running(&self, process: Process) -> bool {
-        self.members[&process.member].process() == Some(process)
+    /// A running process that is known to be a single member.
+    pub(crate) fn single(&mut self, process: Process) -> &mut SingleMember<M> {
+        self.running(process).as_single_mut().expect("the process is a single member")
     }
 
-    /// The time since which the process has been running without a pause.
-    pub(crate) fn responsive_since(&self, process: Process) -> Option<WorldTime> {
-        let running = self.members[&process.member].running.as_ref()?;
-        (running.process == process && !running.paused).then_some(running.responsive_since)
+    /// A running process that is known to be a host.
+    pub(crate) fn host(&mut self, process: Process) -> &mut SimHost<M> {
+        self.running(process).as_host_mut().expect("the process is a host")
+    }
+
+    /// The hosts that run.
+    pub(crate) fn hosts(&self) -> impl Iterator<Item = (Process, &SimHost<M>)> {
+        let processes = self.members.values().filter_map(|member| member.running.as_ref());
+        processes.filter_map(|running| Some((running.process, running.as_host()?)))
+    }
+
+    pub(crate) fn is_running(&self, process: Process) -> bool {
+        self.members[&process.member].process() == Some(process)
     }
 
     pub(crate) fn all_members(&self) -> Vec<NodeId> {
@@ -229,13 +279,9 @@ impl<M: StateMachine> Cluster<'_, M> {
         Random::new(pick).pick(&running).copied()
     }
 
-    /// The leader with the highest term.
+    /// The leader of the main group.
     pub(crate) fn leader(&self) -> Option<NodeId> {
-        let running = self.members.values().filter_map(|member| member.running.as_ref());
-        let leaders = running.filter(|running| running.node.raft().role() == Role::Leader);
-        leaders
-            .max_by_key(|running| running.node.raft().term())
-            .map(|running| running.process.member)
+        self.leader_of(self.main_group()).map(|node| node.raft().id())
     }
 
     pub(crate) fn resolve_target(&self, target: Target) -> NodeId {
@@ -253,7 +299,7 @@ impl<M: StateMachine> Cluster<'_, M> {
     /// member.
     pub(crate) fn newest_membership(&self) -> Membership {
         let running = self.members.values().filter_map(|member| member.running.as_ref());
-        let rafts = running.map(|running| running.node.raft());
+        let rafts = running.map(|running| running.node().raft());
         let newest = rafts.max_by_key(|raft| (raft.role() == Role::Leader, raft.term()));
         let newest = newest.map(|raft| raft.membership().clone()).unwrap_or_default();
         if newest.voters.is_empty() { self.initial.clone() } else { newest }

@@ -13,13 +13,13 @@ pub(super) struct Observing<'a> {
     pub(super) frames: BTreeMap<u64, Option<Process>>,
     /// The frame that a node is about to process.
     pub(super) arriving: Option<u64>,
-    pub(super) members: BTreeMap<NodeId, HostState>,
+    pub(super) members: BTreeMap<NodeId, OuterState>,
     pub(super) cut: Vec<(NodeId, NodeId)>,
 }
 
 /// The part of a member's state that changes without its node.
 #[derive(Clone, Copy, PartialEq)]
-pub(super) struct HostState {
+pub(super) struct OuterState {
     pub(super) process: Option<Process>,
     pub(super) is_paused: bool,
     pub(super) is_removed: bool,

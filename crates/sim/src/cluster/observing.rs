@@ -2,7 +2,8 @@
 
 use crate::cluster::Cluster;
 use crate::cluster::member::SimMember;
-use crate::cluster::observed::HostState;
+use crate::cluster::observed::OuterState;
+use crate::cluster::running::Running;
 use crate::engine::event::Phase;
 use crate::engine::network::{ConnectionId, End, Process};
 use crate::observer::{EventKind, MemberView, Observation, StepInput};
@@ -44,8 +45,8 @@ impl<M: StateMachine> Cluster<'_, M> {
     pub(super) fn observe_step(&mut self, process: Process, input: StepInput, actions: &[Action]) {
         let Some(observing) = &mut self.observing else { return };
         let Some(member) = self.members.get_mut(&process.member) else { return };
-        let Some(running) = &mut member.running else { return };
-        let notes = running.node.take_notes();
+        let Some(single) = member.running.as_mut().and_then(Running::as_single_mut) else { return };
+        let notes = single.node.take_notes();
         let input = match input {
             StepInput::Frame(_) => StepInput::Frame(observing.arriving.take()),
             input => input,
@@ -108,7 +109,7 @@ impl<M: StateMachine> Cluster<'_, M> {
         let (now, members) = (self.now, &self.members);
         for member in members.values() {
             let view = member.view();
-            let state = HostState {
+            let state = OuterState {
                 process: member.process(),
                 is_paused: view.is_paused,
                 is_removed: view.is_removed,
@@ -138,7 +139,7 @@ impl<M: StateMachine> SimMember<M> {
         let running = self.running.as_ref();
         MemberView {
             id: self.id,
-            node: running.map(|running| &running.node),
+            node: running.map(Running::node),
             is_paused: running.is_some_and(|running| running.paused),
             is_removed: self.is_removed,
             has_lost_data: self.lost.is_some(),

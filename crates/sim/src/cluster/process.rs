@@ -1,21 +1,22 @@
 //! The life of a process: its timer, its pauses and its end.
 
 use crate::cluster::Cluster;
-use crate::cluster::member::Suspended;
-use crate::engine::event::{SimEvent, ToNode};
+use crate::cluster::running::Suspended;
+use crate::engine::event::{Input, SimEvent, ToProcess};
 use crate::engine::network::Process;
 use crate::observer::EventKind;
 use crate::plan::Sabotage;
 use crate::report::Situation;
 use crate::workload::Workload;
+use crate::workloads::Workloads;
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::{NodeId, Role};
 use std::collections::VecDeque;
 
 impl<M: StateMachine> Cluster<'_, M> {
     /// Returns an event if its process can handle it now. Events for an earlier process are dropped, and
-    /// events for a paused process wait.
-    pub(crate) fn admit(&mut self, process: Process, what: ToNode) -> Option<ToNode> {
+    /// events for a paused process or a stalled disk wait.
+    pub(crate) fn admit(&mut self, process: Process, what: ToProcess) -> Option<ToProcess> {
         if !self.is_running(process) {
             return None;
         }
@@ -23,18 +24,23 @@ impl<M: StateMachine> Cluster<'_, M> {
         let running = self.running(process);
         if running.paused {
             // The timer of a suspended machine is stopped as well.
-            if running.suspended.is_none() || !matches!(what, ToNode::Wake) {
-                if let ToNode::Frame { number, .. } = &what {
+            if running.suspended.is_none() || !matches!(what, ToProcess::Wake) {
+                if let ToProcess::Input(Input::Frame { number, .. }) = &what {
                     self.observe_waiting_frame(process, *number);
                 }
                 self.running(process).delayed.push_back(what);
             }
             return None;
         }
+        let stalled_until = self.members[&process.member].disk_stalled_until;
+        if stalled_until > self.now && what.needs_disk() {
+            self.at(stalled_until, SimEvent::Process(process, what));
+            return None;
+        }
         Some(what)
     }
 
-    /// The timer of a process fires. Returns whether the deadline of its node has passed.
+    /// The timer of a process fires. Returns whether its deadline has passed.
     pub(crate) fn on_timer(&mut self, process: Process) -> bool {
         let (now, clock) = (self.now, self.members[&process.member].clock);
         let running = self.running(process);
@@ -42,23 +48,23 @@ impl<M: StateMachine> Cluster<'_, M> {
         if running.wake_at.take_if(|at| *at <= now).is_none() {
             return false;
         }
-        let is_due = running.node.deadline().is_some_and(|deadline| clock.at(now) >= deadline);
+        let is_due = running.deadline().is_some_and(|deadline| clock.at(now) >= deadline);
         if !is_due {
             self.schedule_wake(process);
         }
         is_due
     }
 
-    /// Schedules the node's next deadline.
+    /// Schedules the next deadline of a process.
     pub(crate) fn schedule_wake(&mut self, process: Process) {
         let now = self.now;
         let member = self.members.get_mut(&process.member).expect("a member of this world");
         let Some(running) = &mut member.running else { return };
-        let Some(deadline) = running.node.deadline() else { return };
+        let Some(deadline) = running.deadline() else { return };
         let at = member.clock.when(deadline).max(now);
         if running.wake_at.is_none_or(|earlier| earlier > at) {
             running.wake_at = Some(at);
-            self.at(at, SimEvent::Node(process, ToNode::Wake));
+            self.at(at, SimEvent::Process(process, ToProcess::Wake));
         }
     }
 
@@ -69,7 +75,7 @@ impl<M: StateMachine> Cluster<'_, M> {
     }
 
     /// Resumes a process if it is paused. Returns the events that have waited for it.
-    pub(crate) fn unpause(&mut self, process: Process) -> VecDeque<ToNode> {
+    pub(crate) fn unpause(&mut self, process: Process) -> VecDeque<ToProcess> {
         if !self.is_running(process) || !self.running(process).paused {
             return VecDeque::new();
         }
@@ -95,9 +101,10 @@ impl<M: StateMachine> Cluster<'_, M> {
         let running = self.running(process);
         running.wake_at = timer_us.map(|ahead_us| now + ahead_us);
         if let Some(at) = running.wake_at {
-            self.at(at, SimEvent::Node(process, ToNode::Wake));
+            self.at(at, SimEvent::Process(process, ToProcess::Wake));
         }
-        let raft = self.members[&id].running.as_ref().expect("the process is running").node.raft();
+        let raft =
+            self.members[&id].running.as_ref().expect("the process is running").node().raft();
         if raft.role() == Role::Leader && self.invariants.had_leader_after(raft.term()) {
             self.count(Situation::ResumedDeposed);
         }
@@ -106,7 +113,7 @@ impl<M: StateMachine> Cluster<'_, M> {
     /// Ends the process of `id` now, and returns it.
     pub(crate) fn kill(
         &mut self,
-        workload: &mut impl Workload<M>,
+        workloads: &mut Workloads<'_, impl Workload<M>>,
         id: NodeId,
         loses_power: bool,
     ) -> Option<Process> {
@@ -118,12 +125,11 @@ impl<M: StateMachine> Cluster<'_, M> {
             if loses_power {
                 disk.memory.power_cut_after(member.random.below(10));
             }
-            running.run_log_batch(&mut Vec::new());
-            running.run_snapshot_job();
+            running.finish_disk_work();
         }
         let in_between = disk.is_between_write_and_sync();
         let process = running.process;
-        workload.process_ends(id, loses_power);
+        workloads.process_ends(id, loses_power);
         drop(running);
         if in_between {
             self.count(Situation::CrashBetweenWriteAndSync);

@@ -1,84 +1,195 @@
 //! Starts the process of a member from its disk.
 
 use crate::cluster::Cluster;
-use crate::cluster::member::{DiskDamage, GROUP, Running, open};
+use crate::cluster::member::DiskDamage;
+use crate::cluster::running::Running;
 use crate::engine::event::FaultEnd;
 use crate::engine::event_text::describe_start;
 use crate::engine::network::Process;
 use crate::observer::EventKind;
 use crate::plan::{Plan, Sabotage, zone};
-use crate::property::{Breach, Property, ensure};
+use crate::property::{Breach, Property};
 use crate::random::Random;
 use crate::report::Situation;
 use crate::workload::Workload;
-use driftless_node::log::{OpenError, Opened, SnapshotStore};
+use crate::workloads::Workloads;
+use driftless_node::log::{Disk, Identity, Log, OpenError, Opened, Options, Owner, Recovered};
 use driftless_node::machine::StateMachine;
-use driftless_node::raft::{Config, Index, LogTerms, Membership, NodeId, Promotion};
-use driftless_node::{Node, NodeOptions, SnapshotPort, StartError};
-use std::collections::{BTreeMap, VecDeque};
+use driftless_node::raft::{Config, LogTerms, Membership, NodeId, Promotion};
+use driftless_node::{NodeOptions, StartError, StartMode};
 use std::io;
+
+const CLUSTER_ID: u64 = 0x0064_7269_6674;
+
+/// A start in progress.
+pub(super) struct Start {
+    pub(super) process: Process,
+    /// Whether a member has a new address that is not committed yet.
+    do_addresses_change: bool,
+    /// The situations and the line of the event log, which count only if the start succeeds.
+    situations: Vec<Situation>,
+    text: String,
+}
+
+/// The reason why a process has not started.
+pub(super) enum StartFailure {
+    /// The files cannot be opened, which a fault may explain.
+    Open(OpenError),
+    /// A fault has damaged the disk beyond repair, in this way.
+    NeedsDisk(String),
+    Breach(Breach),
+}
+
+impl From<OpenError> for StartFailure {
+    fn from(error: OpenError) -> Self {
+        Self::Open(error)
+    }
+}
+
+impl From<Breach> for StartFailure {
+    fn from(breach: Breach) -> Self {
+        Self::Breach(breach)
+    }
+}
 
 impl<M: StateMachine> Cluster<'_, M> {
     /// Starts a process of `id` from its disk. Returns `None` if a fault prevents the start.
     pub(crate) fn start_process(
         &mut self,
-        workload: &mut impl Workload<M>,
+        workloads: &mut Workloads<'_, impl Workload<M>>,
         id: NodeId,
         do_addresses_change: bool,
     ) -> Result<Option<Process>, Breach> {
-        let member = self.members.get_mut(&id).expect("a member of this world");
+        let member = self.member(id);
         member.runs += 1;
         let process = Process { member: id, run: member.runs };
         let failed_before = member.disk.memory.counters().failed_syncs;
-        let opened = open(member, &self.plan, &self.initial);
-        let opened = opened.and_then(|opened| {
-            let store = SnapshotStore::open(member.disk.clone()).map_err(OpenError::Io)?;
-            Ok((opened, store))
-        });
-        let (opened, store) = match opened {
-            Ok(opened) => opened,
-            Err(error) => {
-                let sync_failed = member.disk.memory.counters().failed_syncs > failed_before;
-                return self.on_start_failure(workload, id, &error, sync_failed).map(|()| None);
-            }
+        let mut start =
+            Start { process, do_addresses_change, situations: Vec::new(), text: String::new() };
+        let started = match self.host_settings {
+            Some(settings) => self.start_host(&mut start, settings),
+            None => self.start_single(&mut start, workloads.of(self.main_group())),
         };
-        let Opened { mut log, identity, mut groups } = opened;
-        member.boots = identity.boots;
+        let running = match started {
+            Ok(program) => Running::new(process, program, self.now),
+            Err(StartFailure::Open(error)) => {
+                let sync_failed =
+                    self.members[&id].disk.memory.counters().failed_syncs > failed_before;
+                self.on_start_failure(workloads, id, &error, sync_failed)?;
+                return Ok(None);
+            }
+            Err(StartFailure::NeedsDisk(why)) => {
+                self.replace_damaged_disk(workloads, id, &why);
+                return Ok(None);
+            }
+            Err(StartFailure::Breach(breach)) => return Err(breach),
+        };
+        self.invariants.process_started(id, running.node().raft());
+        self.member(id).running = Some(running);
+        for situation in start.situations {
+            self.count(situation);
+        }
+        let kind = if process.run > 1 { EventKind::Repair } else { EventKind::Phase };
+        self.announce(kind, || start.text);
+        Ok(Some(process))
+    }
+
+    /// Opens the log of `id` on `disk`, or creates it.
+    pub(crate) fn open_log<D: Disk>(&self, id: NodeId, disk: D) -> Result<Opened<D>, OpenError> {
+        let member = &self.members[&id];
+        // In one of three simulations, logs keep space free for snapshots, as on real disks.
+        let keeps_space = self.plan.seed.is_multiple_of(3);
+        let options = Options {
+            reserve_bytes: self.plan.reserve_bytes,
+            keep_free_bytes: if keeps_space { self.plan.segment_bytes / 2 } else { 0 },
+            drawn: member.runs,
+            ..Options::small(self.plan.segment_bytes)
+        };
+        if Log::exists(&disk).map_err(OpenError::Io)? {
+            return Log::open(disk, Some(Owner { cluster_id: CLUSTER_ID, node_id: id }), options);
+        }
+        let identity = Identity {
+            boots: member.boots + 1,
+            replacement: member.start_mode == StartMode::ReplaceDisk,
+            ..Identity::new(CLUSTER_ID, id, member.incarnation)
+        };
+        let groups = [(self.main_group(), member.initial_membership(&self.initial))];
+        Log::create(disk, &identity, &groups, options)
+    }
+
+    /// Checks what the log has recovered for the main group. Returns the options of that group's node.
+    pub(super) fn recover<D: Disk>(
+        &mut self,
+        start: &mut Start,
+        opened: &mut Opened<D>,
+    ) -> Result<NodeOptions, StartFailure> {
+        let id = start.process.member;
+        let Opened { log, identity, groups } = opened;
         let mut options = options(id, &self.plan);
         options.apply_bytes_max = self.apply_bytes_max.unwrap_or(options.apply_bytes_max);
-        let differs = draw_different_leases(&mut options.raft, &mut member.random);
+        // Half of the witnesses learn from their peers that they are witnesses.
+        options.witness = self.witnesses.contains(&id) && id.0.is_multiple_of(2);
+        let member = self.member(id);
+        member.boots = identity.boots;
+        if draw_different_leases(&mut options.raft, &mut member.random) {
+            start.situations.push(Situation::DifferentLeases);
+        }
         // The lease promise that it may give from now on is durable before it gives it.
         let promise_us = options.raft.prior_promise_us().max(identity.lease_promise_us);
-        if let Err(error) = log.persist_lease_promise(promise_us) {
-            let sync_failed = member.disk.memory.counters().failed_syncs > failed_before;
-            return self
-                .on_start_failure(workload, id, &OpenError::Io(error), sync_failed)
-                .map(|()| None);
+        log.persist_lease_promise(promise_us).map_err(OpenError::Io)?;
+
+        let main = groups.iter_mut().find(|recovered| recovered.group == self.main_group());
+        let recovered = main.expect("the log was created with the main group");
+        self.check_recovered(start, recovered)?;
+        self.corrupt_recovered(id, recovered);
+        start.text = describe_start(id, recovered);
+
+        // The data directory is sufficient, unless a peer's address changed and the cluster
+        // cannot report it.
+        let member = &self.members[&id];
+        let is_known = |id| identity.cluster.addresses.contains_key(&id);
+        let is_enough = start.process.run > 1
+            && member.join.is_none()
+            && !start.do_addresses_change
+            && recovered.membership.contains(id)
+            && recovered.membership.iter().all(is_known);
+        if !is_enough {
+            options.addresses = member.start_addresses();
         }
-        let mut recovered = groups.pop().expect("every world has one group");
+        Ok(options)
+    }
+
+    fn check_recovered(
+        &mut self,
+        start: &mut Start,
+        recovered: &Recovered,
+    ) -> Result<(), StartFailure> {
+        let member = self.member(start.process.member);
         // A snapshot may cover the damaged entries by now.
         if member.damage == DiskDamage::Entries && recovered.damaged.is_empty() {
             member.damage = DiskDamage::None;
         }
-        let lacks_last_write = member.durable.lacks_only_last_write(&recovered);
-        let check = member.durable.recover(id, &recovered);
+        let lacks_last_write = member.durable.lacks_only_last_write(recovered);
+        let check = member.durable.recover(member.id, recovered);
         if check.is_err() && member.is_damaged() && lacks_last_write {
-            self.replace_damaged_disk(
-                workload,
-                id,
-                "its disk lost a write that it had reported as done",
-            );
-            return Ok(None);
+            let why = "its disk lost a write that it had reported as done";
+            return Err(StartFailure::NeedsDisk(why.into()));
         }
         let (survived, lost) = self.enforce(check, (0, 0))?;
-        let member = self.members.get_mut(&id).expect("a member of this world");
-        let mut machine = workload.machine(id);
-        let durable = machine.open();
-        let applied_through = Index(durable.position.index);
-        let applied = match applied_through {
-            Index(0) => 0,
-            through => self.invariants.check_restored(id, through)?,
-        };
+        let has_snapshot = recovered.snapshot.as_ref().is_some_and(|meta| meta.last.index.0 > 0);
+        for (situation, times) in [
+            (Situation::Restart, usize::from(start.process.run > 1)),
+            (Situation::SnapshotLoadedAtStart, usize::from(has_snapshot)),
+            (Situation::RecordSurvivedUnsynced, survived),
+            (Situation::RecordLost, lost),
+        ] {
+            start.situations.extend(std::iter::repeat_n(situation, times));
+        }
+        Ok(())
+    }
+
+    /// Mutations of the recovered state.
+    fn corrupt_recovered(&self, id: NodeId, recovered: &mut Recovered) {
         match self.plan.sabotage {
             Some(Sabotage::ForgetVote) => recovered.hard_state.voted_for = None,
             Some(Sabotage::ForgetTerm) => {
@@ -86,106 +197,26 @@ impl<M: StateMachine> Cluster<'_, M> {
                 recovered.hard_state.voted_for = None;
             }
             Some(Sabotage::ForgetMembership) => {
-                let initial_membership = member.initial_membership(&self.initial);
+                let initial_membership = self.members[&id].initial_membership(&self.initial);
                 recovered.trail = without_memberships(&recovered.trail, initial_membership);
             }
             _ => {}
         }
-        let text = describe_start(id, &recovered);
-        let has_snapshot = recovered.snapshot.as_ref().is_some_and(|meta| meta.last.index.0 > 0);
-        let known = log.known_peers().clone();
-        let moment = member.moment(self.now);
-        // The data directory is sufficient, unless a peer's address changed and the cluster
-        // cannot report it.
-        let is_known = |id| identity.cluster.addresses.contains_key(&id);
-        let is_enough = process.run > 1
-            && member.join.is_none()
-            && !do_addresses_change
-            && recovered.membership.contains(id)
-            && recovered.membership.iter().all(is_known);
-        if !is_enough {
-            options.addresses = member.start_addresses();
+    }
+
+    /// Only a damaged disk may keep the node of `id` from starting.
+    pub(super) fn node_failure(&self, id: NodeId, error: &StartError) -> StartFailure {
+        if matches!(error, StartError::EntryDamaged(_)) && self.members[&id].is_damaged() {
+            StartFailure::NeedsDisk(error.to_string())
+        } else {
+            Breach(Property::Starts, format!("member {id}: {error}")).into()
         }
-        // Half of the witnesses learn from their peers that they are witnesses.
-        options.witness = self.witnesses.contains(&id) && id.0.is_multiple_of(2);
-        let is_damaged = member.is_damaged();
-        let node = match Node::new(options, identity, recovered, known, &durable, moment) {
-            Ok(mut node) => {
-                node.set_machine_version(machine.newest_version());
-                node.set_frees_space(M::frees_space);
-                node.observe_machine(&machine, &mut Vec::new());
-                ensure!(
-                    machine.failure().is_none(),
-                    Starts,
-                    "member {id}: {:?}",
-                    machine.failure()
-                );
-                if let Some(command) = machine.initial_command() {
-                    self.invariants.command_requested(&command);
-                }
-                if let Some(interval_us) = self.comparison_interval_us {
-                    node.compare_states(&mut machine, interval_us);
-                }
-                if self.observing.is_some() {
-                    node.record_notes();
-                }
-                node
-            }
-            Err(error @ StartError::EntryDamaged(_)) if is_damaged => {
-                self.replace_damaged_disk(workload, id, &error.to_string());
-                return Ok(None);
-            }
-            Err(error) => {
-                return Err(Breach(Property::Starts, format!("member {id}: {error}")));
-            }
-        };
-        let member = self.members.get_mut(&id).expect("a member of this world");
-        self.invariants.process_started(id, node.raft());
-        member.running = Some(Running {
-            process,
-            node,
-            log,
-            machine,
-            snapshots: SnapshotPort::new(store, GROUP),
-            applied,
-            applied_through,
-            paused: false,
-            suspended: None,
-            responsive_since: self.now,
-            delayed: VecDeque::new(),
-            flush_scheduled: false,
-            wake_at: None,
-            log_queue: VecDeque::new(),
-            log_batch: VecDeque::new(),
-            apply: None,
-            snapshot_queue: VecDeque::new(),
-            snapshot_busy: false,
-            comparing: None,
-            links: BTreeMap::new(),
-            next_link: 0,
-            dials: BTreeMap::new(),
-            results: Vec::new(),
-        });
-        let is_restart = process.run > 1;
-        for (situation, times) in [
-            (Situation::Restart, usize::from(is_restart)),
-            (Situation::DifferentLeases, usize::from(differs)),
-            (Situation::SnapshotLoadedAtStart, usize::from(has_snapshot)),
-            (Situation::RecordSurvivedUnsynced, survived),
-            (Situation::RecordLost, lost),
-        ] {
-            for _ in 0..times {
-                self.count(situation);
-            }
-        }
-        self.announce(if is_restart { EventKind::Repair } else { EventKind::Phase }, || text);
-        Ok(Some(process))
     }
 
     /// A start may fail without power or disk space; any other error is a bug.
     fn on_start_failure(
         &mut self,
-        workload: &mut impl Workload<M>,
+        workloads: &mut Workloads<'_, impl Workload<M>>,
         id: NodeId,
         error: &OpenError,
         sync_failed: bool,
@@ -207,7 +238,7 @@ impl<M: StateMachine> Cluster<'_, M> {
             let text = || format!("member {id} cannot start: its disk is full");
             self.announce(EventKind::Fault, text);
         } else if member.is_damaged() && matches!(error, OpenError::Damaged(_)) {
-            self.replace_damaged_disk(workload, id, &error.to_string());
+            self.replace_damaged_disk(workloads, id, &error.to_string());
         } else {
             return Err(Breach(Property::Starts, format!("member {id} cannot start: {error}")));
         }
@@ -237,7 +268,7 @@ fn draw_different_leases(raft: &mut Config, random: &mut Random) -> bool {
     true
 }
 
-pub(crate) fn options(id: NodeId, plan: &Plan) -> NodeOptions {
+fn options(id: NodeId, plan: &Plan) -> NodeOptions {
     NodeOptions {
         raft: Config {
             election_timeout_us: plan.election_timeout_us,

@@ -1,34 +1,18 @@
-//! A step of a node, and the checks that follow it.
+//! The checks that follow a step of a node, in any group.
 
 use crate::cluster::Cluster;
-use crate::cluster::member::DiskDamage;
-use crate::engine::clock::wall_clock;
-use crate::engine::event::{SimEvent, ToNode};
-use crate::engine::network::Process;
-use crate::observer::StepInput;
-use crate::property::{Breach, ensure};
-use crate::report::Situation;
+use crate::cluster::member::{DiskDamage, SimMember};
+use crate::engine::event::{SimEvent, ToProcess};
+use crate::engine::network::{Process, Replica};
+use crate::property::{Breach, Check, ensure};
+use crate::report::{HostSituation, Situation};
 use driftless_node::codec::frame::HelloRefusal;
+use driftless_node::log::Record;
 use driftless_node::machine::StateMachine;
-use driftless_node::raft::{Membership, NodeId, Position, Role};
-use driftless_node::{Action, Event, Report, SnapshotDone};
+use driftless_node::raft::{Membership, NodeId, Position, Raft, Role, Term, Ticket};
+use driftless_node::{LogDone, LogJob, Report, StartMode};
 
 impl<M: StateMachine> Cluster<'_, M> {
-    /// Passes an event to the node of a running process, and returns the node's actions.
-    pub(crate) fn step_node(&mut self, process: Process, event: Event) -> Vec<Action> {
-        let now = self.now;
-        let moment = self.member(process.member).moment(now);
-        let running = self.running(process);
-        let mut actions = Vec::new();
-        let input = StepInput::of(&event);
-        if has_changed_machine(&event) {
-            running.node.observe_machine(&running.machine, &mut actions);
-        }
-        running.node.handle(moment, event, &mut actions);
-        self.observe_step(process, input, &actions);
-        actions
-    }
-
     /// Returns whether to complete the batch now. Usually a batch is a single event; sometimes the flush is
     /// delayed, so that several events are combined.
     pub(crate) fn flushes_at_once(&mut self, process: Process) -> bool {
@@ -40,63 +24,113 @@ impl<M: StateMachine> Cluster<'_, M> {
         }
         self.running(process).flush_scheduled = true;
         let delay_us = self.random.below(300);
-        self.after(delay_us, SimEvent::Node(process, ToNode::Flush));
+        self.after(delay_us, SimEvent::Process(process, ToProcess::Flush));
         false
     }
 
-    /// Completes the batch of a running process, and returns the node's actions.
-    pub(crate) fn flush_node(&mut self, process: Process) -> Vec<Action> {
-        let now = self.now;
-        let moment = self.member(process.member).moment(now);
-        let running = self.running(process);
-        running.flush_scheduled = false;
-        let mut actions = Vec::new();
-        running.node.set_wall_clock(wall_clock(process.member, now));
-        running.node.flush(moment, &mut actions);
-        self.begin_comparing(process, &mut actions);
-        self.observe_step(process, StepInput::Other, &actions);
-        actions
+    /// Checks the invariants after a step of a running replica. Returns whether the step has elected it.
+    pub(crate) fn check_step(&mut self, replica: Replica) -> Result<bool, Breach> {
+        let id = replica.process.member;
+        let check = if replica.group == self.main_group() {
+            self.check_main_step(id)
+        } else {
+            self.check_hosted_step(replica)
+        };
+        let elected = self.enforce(check, false)?;
+        if std::mem::take(&mut self.checker(replica.group).truncated_memberships) > 0 {
+            self.count(Situation::MembershipTruncated);
+        }
+        Ok(elected)
     }
 
-    /// Checks the invariants after a step of `id`. Returns whether the step has elected it.
-    pub(crate) fn check_step(&mut self, id: NodeId) -> Result<bool, Breach> {
-        let raft = self.members[&id].running.as_ref().expect("the process is running").node.raft();
+    fn check_main_step(&mut self, id: NodeId) -> Result<bool, Breach> {
+        let raft =
+            self.members[&id].running.as_ref().expect("the process is running").node().raft();
         let (members, membership) = (&self.members, raft.membership());
         let copies = |id| members.get(&id).map_or_else(Vec::new, |peer| peer.copies(membership));
         let initial_membership = members[&id].initial_membership(&self.initial);
         let has_data = |id| {
             members.get(&id).is_some_and(|peer| peer.durable.log_terms().last() > Position::ZERO)
         };
-        let check = self.invariants.check_step(id, raft, &initial_membership, copies, has_data);
-        let elected = self.enforce(check, false)?;
-        if std::mem::take(&mut self.invariants.truncated_memberships) > 0 {
-            self.count(Situation::MembershipTruncated);
-        }
-        Ok(elected)
+        self.invariants.check_step(id, raft, &initial_membership, copies, has_data)
     }
 
     /// A leader with a lease must be the leader of the latest term. Only an election or a step of
     /// that leader can change this.
-    pub(crate) fn check_leases(&mut self, stepped: NodeId, elected: bool) -> Result<(), Breach> {
+    pub(crate) fn check_leases(&mut self, stepped: Replica, elected: bool) -> Result<(), Breach> {
         if self.plan.lease_drift_ppm.is_none() {
             return Ok(());
         }
-        let holders: Vec<_> = self
-            .members
-            .values()
-            .filter(|member| elected || member.id == stepped)
-            .filter_map(|member| Some((member.id, member.clock, member.running.as_ref()?)))
-            .filter(|(_, clock, running)| running.node.raft().has_lease(clock.at(self.now)))
-            .map(|(id, _, running)| (id, running.node.raft().term()))
-            .collect();
+        let mut holders = Vec::new();
+        for (replica, node) in self.replicas(stepped.group) {
+            let now = self.members[&replica.process.member].clock.at(self.now);
+            if (elected || replica == stepped) && node.raft().has_lease(now) {
+                holders.push((node.raft().id(), node.raft().term()));
+            }
+        }
         for (id, term) in holders {
-            let check = self.invariants.check_lease(id, term);
+            let check = self.checker(stepped.group).check_lease(id, term);
             self.enforce(check, ())?;
         }
         Ok(())
     }
 
-    /// A new membership was committed. Returns the previous membership.
+    /// Checks and counts a job that a node gives to the log.
+    pub(super) fn check_log_job(&mut self, replica: Replica, job: &LogJob) -> Check {
+        match job {
+            LogJob::Append { ticket, record } => {
+                if replica.group == self.main_group() {
+                    self.check_main_record(replica, *ticket, record)?;
+                }
+                if record.snapshot.as_ref().is_some_and(|meta| meta.last > Position::ZERO) {
+                    self.count_and_log(replica, Situation::SnapshotInstalled);
+                }
+            }
+            LogJob::Read { .. } => self.count_and_log(replica, Situation::LogRead),
+            LogJob::Compact { .. } => self.count_and_log(replica, Situation::Compacted),
+            LogJob::Mend { .. }
+            | LogJob::RememberPeer { .. }
+            | LogJob::KnowCluster(_)
+            | LogJob::Claim { bytes: 0 } => {}
+            LogJob::Claim { .. } => self.count_and_log(replica, Situation::SpaceReserved),
+        }
+        Ok(())
+    }
+
+    fn check_main_record(&mut self, replica: Replica, ticket: Ticket, record: &Record) -> Check {
+        let id = replica.process.member;
+        let member = &self.members[&id];
+        let check = self.invariants.check_record(id, &member.durable, record);
+        self.enforce(check, ())?;
+        let old = member.durable.requested_hard_state();
+        let new = record.hard_state;
+        let votes = new.voted_for.is_some()
+            && (old.current_term, old.voted_for) != (new.current_term, new.voted_for);
+        if let Some(node) = self.node(replica) {
+            self.enforce(check_new_disk_vote(member, node.raft(), votes), ())?;
+        }
+        if record.truncate_from.is_some_and(|from| from <= member.durable.requested_last().index) {
+            self.count_and_log(replica, Situation::FollowerTruncated);
+        }
+        self.member(id).durable.request_write(ticket, record);
+        Ok(())
+    }
+
+    fn count_and_log(&mut self, replica: Replica, situation: Situation) {
+        self.count(situation);
+        self.log_about(replica, |name| format!("{name}: {}", situation.text()));
+    }
+
+    /// Records that `id` has stored the identity of a peer, if this result of its log says so.
+    pub(super) fn note_known_peer(&mut self, id: NodeId, done: &LogDone) {
+        if let LogDone::PeerRemembered { peer, known } = *done
+            && let Some(peer) = self.members.get_mut(&peer)
+        {
+            peer.known_by.insert(id, known);
+        }
+    }
+
+    /// A new membership of the main group was committed. Returns the previous membership.
     pub(crate) fn membership_committed(&mut self, membership: Membership) -> Membership {
         let before = std::mem::replace(&mut self.committed, membership);
         let after = self.committed.clone();
@@ -115,35 +149,38 @@ impl<M: StateMachine> Cluster<'_, M> {
         before
     }
 
-    /// Counts the situations that a step of `id` has caused.
-    pub(crate) fn count_step(&mut self, id: NodeId, elected: bool, is_under_load: bool) {
-        let raft = self.members[&id].running.as_ref().expect("the process is running").node.raft();
+    /// Counts the situations that a step of a running replica has caused.
+    pub(crate) fn count_step(&mut self, replica: Replica, elected: bool, is_under_load: bool) {
+        let raft = self.node(replica).expect("the replica is running").raft();
         let is_quiesced = raft.is_quiesced();
         if elected {
             let (term, last) = (raft.term(), raft.last());
-            self.on_election(id, term.0, last, is_under_load);
+            self.on_election(replica, term.0, last, is_under_load);
         }
         if is_quiesced {
             self.count(Situation::Quiesced);
         }
     }
 
-    fn on_election(&mut self, id: NodeId, term: u64, last: Position, is_under_load: bool) {
+    fn on_election(&mut self, replica: Replica, term: u64, last: Position, is_under_load: bool) {
         self.count(Situation::Election);
         if is_under_load {
             self.count(Situation::ElectionUnderLoad);
         }
-        if self.members[&id].disk_is_full {
+        if self.members[&replica.process.member].disk_is_full {
             self.count(Situation::ElectedOnFullDisk);
         }
-        if term > 1 && !self.invariants.had_leader(driftless_node::raft::Term(term - 1)) {
+        if term > 1 && !self.checker(replica.group).had_leader(Term(term - 1)) {
             self.count(Situation::SplitTerm);
         }
-        self.log(|| format!("member {id} LEADS in term {term}, its log ends at {last}"));
+        self.log_about(replica, |name| {
+            format!("{name} LEADS in term {term}, its log ends at {last}")
+        });
     }
 
     /// Counts and checks a report of a node.
-    pub(crate) fn on_report(&mut self, id: NodeId, report: &Report) -> Result<(), Breach> {
+    pub(crate) fn on_report(&mut self, replica: Replica, report: &Report) -> Check {
+        let id = replica.process.member;
         match *report {
             Report::SnapshotSaved { .. } => self.count(Situation::SnapshotSaved),
             Report::SnapshotSent { to, for_leader } => self.snapshot_sent(to, for_leader),
@@ -152,18 +189,20 @@ impl<M: StateMachine> Cluster<'_, M> {
                 let member = &self.members[&id];
                 let expected = member.damage != DiskDamage::None;
                 ensure!(expected, Starts, "member {id} finds entry {first} damaged");
-                self.log(|| format!("member {id} reports: {report}"));
+                self.log_about(replica, |name| format!("{name} reports: {report}"));
             }
             Report::HandsOverForSpace { .. } => {
                 self.count(Situation::HandedOverFullDisk);
-                self.log(|| format!("member {id} reports: {report}"));
+                self.log_about(replica, |name| format!("{name} reports: {report}"));
             }
             Report::Mended => {
-                // All other entries were verified when the member started.
-                let member = self.member(id);
-                member.damage = DiskDamage::None;
+                // All other entries were verified when the member started. But the log of a host may
+                // still have damaged entries of other groups.
+                if !self.has_hosts() {
+                    self.member(id).damage = DiskDamage::None;
+                }
                 self.count(Situation::EntriesRepaired);
-                self.log(|| format!("member {id} reports: {report}"));
+                self.log_about(replica, |name| format!("{name} reports: {report}"));
             }
             Report::CallerRefused { ref refusal, .. } => self.count(match refusal {
                 HelloRefusal::Removed => Situation::RemovedRefused,
@@ -171,11 +210,22 @@ impl<M: StateMachine> Cluster<'_, M> {
                 _ => Situation::CallerRefused,
             }),
             _ => {
-                self.check_comparison(id, report)?;
+                let differs =
+                    matches!(report, Report::StateDiffers { .. } | Report::StatesUndecided { .. });
+                ensure!(
+                    !differs || self.has_spoiled_state,
+                    SameState,
+                    "member {id} reports without a cause: {report}"
+                );
+                if matches!(report, Report::Readmitting { .. })
+                    && replica.group != self.main_group()
+                {
+                    self.count_on_hosts(HostSituation::MemberReadmitted);
+                }
                 if let Report::SnapshotNotSent { to, for_leader: Some(_), .. } = *report {
                     self.snapshots.without_delegate.insert(to);
                 }
-                self.log(|| format!("member {id} reports: {report}"));
+                self.log_about(replica, |name| format!("{name} reports: {report}"));
             }
         }
         Ok(())
@@ -192,9 +242,11 @@ impl<M: StateMachine> Cluster<'_, M> {
         }
     }
 
-    pub(crate) fn log_status(&mut self, process: Process) {
-        if self.has_event_log() {
-            let status = self.running(process).node.status();
+    pub(crate) fn log_status(&mut self, replica: Replica) {
+        if self.has_event_log()
+            && let Some(node) = self.node(replica)
+        {
+            let status = node.status();
             let leader = match (status.role, status.leader) {
                 (Role::Leader, _) => return,
                 (_, Some(leader)) => format!("follows member {leader}"),
@@ -202,13 +254,30 @@ impl<M: StateMachine> Cluster<'_, M> {
                 (Role::Candidate, None) => "is a candidate".to_owned(),
                 (_, None) => "knows no leader".to_owned(),
             };
-            let text = format!("member {} {leader} in term {}", process.member, status.term);
-            self.log(|| text);
+            self.log_about(replica, |name| format!("{name} {leader} in term {}", status.term));
         }
     }
 }
 
-/// Whether the state machine has changed before this event.
-pub(crate) fn has_changed_machine(event: &Event) -> bool {
-    matches!(event, Event::Applied { .. } | Event::Snapshot(SnapshotDone::Loaded { .. }))
+/// A member with a replaced disk must not vote before its own log contains a membership that
+/// names it as a voter with this disk.
+fn check_new_disk_vote<M: StateMachine>(
+    member: &SimMember<M>,
+    raft: &Raft,
+    votes: bool,
+) -> Result<(), Breach> {
+    let (id, incarnation, log_terms) = (member.id, member.incarnation, raft.log_terms());
+    let named = |membership: &Membership| {
+        membership.is_voter(id) && membership.readmitted.get(&id) == Some(&incarnation)
+    };
+    let may_vote = member.start_mode != StartMode::ReplaceDisk
+        || named(log_terms.membership_at(log_terms.base().index))
+        || log_terms.memberships().iter().any(|entry| named(&entry.membership));
+    ensure!(
+        may_vote || !votes,
+        NoAmnesia,
+        "member {id} votes, but no membership in its log names its disk {incarnation:x}: {:?}",
+        log_terms.membership()
+    );
+    Ok(())
 }

@@ -1,19 +1,22 @@
 //! The events in the queue, grouped by the part of the simulation that handles them.
 
 use crate::engine::clock::WorldTime;
-use crate::engine::network::{Call, ConnectionId, End, Process};
+use crate::engine::network::{Call, ConnectionId, End, Process, Replica};
 use bytes::Bytes;
-use driftless_node::raft::NodeId;
-use driftless_node::{Event, LinkId, RequestError, RequestToken};
+use driftless_host::internal::{Job, JobDone, JobKind};
+use driftless_node::raft::{GroupId, NodeId};
+use driftless_node::{ClientRequest, Event, LinkId, ReplyTo, RequestError, RequestToken};
 use driftless_typed::internal::Ticket;
 
 /// An event in the queue.
-#[derive(Debug)]
 pub(crate) enum SimEvent {
-    /// For a member's process.
-    Node(Process, ToNode),
+    /// It waits while the process is paused, and is dropped if the process has ended.
+    Process(Process, ToProcess),
     Link(LinkEvent),
-    Client(ClientEvent),
+    /// For the clients of one group.
+    Client(GroupId, ClientEvent),
+    /// For the client's end of a connection to a host.
+    Socket(SocketEvent),
     Operator(OperatorEvent),
     Fault(FaultEvent),
     /// Clients stop sending requests.
@@ -22,31 +25,108 @@ pub(crate) enum SimEvent {
     CheckConvergence,
 }
 
-/// An event for a process, or a completed job of its node.
-#[derive(Debug)]
-pub(crate) enum ToNode {
-    /// An event for the node itself.
-    Event(Event),
-    /// A frame arrived, with its number.
-    Frame { link: LinkId, frame: Bytes, number: Option<u64> },
-    /// The node's deadline may have passed.
+/// An event for a process.
+pub(crate) enum ToProcess {
+    Input(Input),
+    /// The deadline of the process may have passed.
     Wake,
     /// The queued events were handled: complete the batch.
     Flush,
+    /// The application beside the member of this group runs.
+    Application(GroupId),
+    /// For the port of a typed member. A host closes idle ports, and `generation` tells them apart.
+    Port {
+        group: GroupId,
+        generation: u64,
+        event: PortEvent,
+    },
+    /// For the host's end of a client's connection.
+    Socket(SocketEvent),
+    Single(SingleWork),
+    Host(HostWork),
+}
+
+/// An input from a peer, a client or the application. Single members and hosts get the same inputs.
+pub(crate) enum Input {
+    Accepted(LinkId),
+    Connected {
+        link: LinkId,
+        peer: NodeId,
+    },
+    /// A frame arrived, with its number.
+    Frame {
+        link: LinkId,
+        frame: Bytes,
+        number: Option<u64>,
+    },
+    Closed(LinkId),
+    Request(GroupId, ClientRequest),
+    LeaderReply {
+        group: GroupId,
+        to: ReplyTo,
+        reply: Bytes,
+    },
+}
+
+/// Work of a single member whose virtual time is over.
+pub(crate) enum SingleWork {
     /// The log has completed its batch.
     LogWork,
     /// The log is idle.
     LogIdle,
     /// The machine has applied its batch.
     Apply,
-    /// The application runs.
-    Application,
-    /// For the port of a typed state machine.
-    Port(PortEvent),
     /// A part of a job for a comparison is complete.
     Compare,
     /// A snapshot job is complete.
     SnapshotWork,
+    /// A mutation reports this result before the work is done.
+    EarlyResult(Box<Event>),
+}
+
+/// Work of a host whose virtual time is over.
+pub(crate) enum HostWork {
+    /// The log has completed its batch.
+    LogWork,
+    /// The log is idle.
+    LogIdle,
+    Job(Job),
+    /// A job has saved a slow snapshot.
+    LateResult(Box<JobDone>),
+}
+
+impl SimEvent {
+    pub(crate) fn input(process: Process, input: Input) -> Self {
+        Self::Process(process, ToProcess::Input(input))
+    }
+
+    pub(crate) fn request(receiver: Replica, request: ClientRequest) -> Self {
+        Self::input(receiver.process, Input::Request(receiver.group, request))
+    }
+
+    pub(crate) fn single(process: Process, work: SingleWork) -> Self {
+        Self::Process(process, ToProcess::Single(work))
+    }
+
+    pub(crate) fn host(process: Process, work: HostWork) -> Self {
+        Self::Process(process, ToProcess::Host(work))
+    }
+
+    pub(crate) fn remote(group: GroupId, event: RemoteEvent) -> Self {
+        Self::Client(group, ClientEvent::Remote(event))
+    }
+}
+
+impl ToProcess {
+    /// Whether the event waits while the disk is stalled.
+    pub(crate) fn needs_disk(&self) -> bool {
+        match self {
+            Self::Single(SingleWork::LogWork | SingleWork::LogIdle | SingleWork::SnapshotWork)
+            | Self::Host(HostWork::LogWork | HostWork::LogIdle) => true,
+            Self::Host(HostWork::Job(job)) => job.kind == JobKind::Files,
+            _ => false,
+        }
+    }
 }
 
 /// An event for a connection between members.
@@ -92,8 +172,10 @@ pub(crate) enum OperatorEvent {
     AddMissingVoters,
     /// The operator repeats the new address of a member.
     AnnounceAddress(NodeId),
-    /// The host of a member that adds itself has removed the record of the join.
+    /// A member that adds itself has removed the record of the join.
     JoinRecordRemoved(Process),
+    /// The operator of hosts creates, moves or deletes a group.
+    ChangeGroups,
 }
 
 /// The beginning or the end of a fault.
@@ -105,6 +187,8 @@ pub(crate) enum FaultEvent {
     DuringJoin(NodeId),
     /// A fault ends.
     End(FaultEnd),
+    /// A state machine of this member fails, and the operator restarts the process after this time.
+    FailMachine { member: NodeId, for_us: u64 },
     /// The state of a member is changed.
     Diverge,
     /// All faults end.
@@ -117,6 +201,7 @@ pub(crate) enum FaultEnd {
     Reconnect(Vec<(NodeId, NodeId)>),
     Start(NodeId),
     Resume(Process),
+    Restart(Process),
     RestoreOldDisk(NodeId),
     /// Not an end, but the delayed beginning of a fault.
     Isolate(NodeId, u64),
@@ -134,10 +219,12 @@ pub(crate) enum Phase {
     NoFaults,
     /// Clients have stopped; all members must agree.
     Converging,
-    /// The last membership change.
+    /// The last membership change, or the last new groups of hosts.
     FinalChange,
     /// All members answer the last requests.
     FinalRequests,
+    /// The groups of hosts must become idle, and survive the loss of a host.
+    IdleGroups,
     /// The run has ended.
     Ended,
 }
@@ -164,7 +251,23 @@ pub(crate) enum PortEvent {
     Answered(Ticket, Result<Bytes, RequestError>),
 }
 
-/// One direction of a connection.
+/// An event for one end of a connection between a client and a host.
+pub(crate) struct SocketEvent {
+    /// The number of the connection.
+    pub(crate) socket: u64,
+    pub(crate) end: End,
+    pub(crate) input: SocketInput,
+}
+
+pub(crate) enum SocketInput {
+    Bytes(Bytes),
+    /// The connection is closed or broken.
+    Ended,
+    /// The host looks again for the members that new streams wait for.
+    Route,
+}
+
+/// One direction of a connection, or of a stream on a connection.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Pipe {
     pub(crate) client: usize,
@@ -177,12 +280,6 @@ pub(crate) struct Pipe {
 impl From<LinkEvent> for SimEvent {
     fn from(event: LinkEvent) -> Self {
         Self::Link(event)
-    }
-}
-
-impl From<ClientEvent> for SimEvent {
-    fn from(event: ClientEvent) -> Self {
-        Self::Client(event)
     }
 }
 
@@ -201,11 +298,5 @@ impl From<FaultEvent> for SimEvent {
 impl From<FaultEnd> for SimEvent {
     fn from(end: FaultEnd) -> Self {
         Self::Fault(FaultEvent::End(end))
-    }
-}
-
-impl From<RemoteEvent> for SimEvent {
-    fn from(event: RemoteEvent) -> Self {
-        Self::Client(ClientEvent::Remote(event))
     }
 }

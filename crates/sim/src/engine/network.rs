@@ -7,7 +7,7 @@ use crate::engine::clock::WorldTime;
 use crate::random::Random;
 use bytes::Bytes;
 use driftless_node::LinkId;
-use driftless_node::raft::NodeId;
+use driftless_node::raft::{GroupId, NodeId};
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 
@@ -16,6 +16,13 @@ use std::fmt;
 pub(crate) struct Process {
     pub(crate) member: NodeId,
     pub(crate) run: u64,
+}
+
+/// The member that a process runs for one group. A host has many replicas, and a single member has one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Replica {
+    pub(crate) process: Process,
+    pub(crate) group: GroupId,
 }
 
 /// A peer address of a member.

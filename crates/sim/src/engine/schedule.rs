@@ -6,54 +6,49 @@ use std::cmp::Ordering;
 use std::collections::BinaryHeap;
 
 /// The queue of events.
-pub(crate) struct Schedule<E = SimEvent> {
-    queue: BinaryHeap<Scheduled<E>>,
+#[derive(Default)]
+pub(crate) struct Schedule {
+    queue: BinaryHeap<Scheduled>,
     /// The number of events that were ever added. Events with the same time are processed in the
     /// order in which they were added.
     added: u64,
 }
 
-impl<E> Default for Schedule<E> {
-    fn default() -> Self {
-        Self { queue: BinaryHeap::new(), added: 0 }
-    }
-}
-
-impl<E> Schedule<E> {
-    pub(crate) fn add(&mut self, at: WorldTime, what: E) {
+impl Schedule {
+    pub(crate) fn add(&mut self, at: WorldTime, what: SimEvent) {
         self.added += 1;
         self.queue.push(Scheduled { at, number: self.added, what });
     }
 
     /// Takes the earliest event.
-    pub(crate) fn next(&mut self) -> Option<(WorldTime, E)> {
+    pub(crate) fn next(&mut self) -> Option<(WorldTime, SimEvent)> {
         self.queue.pop().map(|Scheduled { at, what, .. }| (at, what))
     }
 }
 
-struct Scheduled<E> {
+struct Scheduled {
     at: WorldTime,
     number: u64,
-    what: E,
+    what: SimEvent,
 }
 
-impl<E> Ord for Scheduled<E> {
+impl Ord for Scheduled {
     fn cmp(&self, other: &Self) -> Ordering {
         // The heap returns the greatest first; the earliest is needed.
         (other.at, other.number).cmp(&(self.at, self.number))
     }
 }
 
-impl<E> PartialOrd for Scheduled<E> {
+impl PartialOrd for Scheduled {
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         Some(self.cmp(other))
     }
 }
 
-impl<E> PartialEq for Scheduled<E> {
+impl PartialEq for Scheduled {
     fn eq(&self, other: &Self) -> bool {
         self.number == other.number
     }
 }
 
-impl<E> Eq for Scheduled<E> {}
+impl Eq for Scheduled {}

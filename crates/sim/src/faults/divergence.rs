@@ -41,11 +41,11 @@ impl<'a, M: StateMachine> Divergence<'a, M> {
         let has_data = |id: &NodeId| !cluster.witnesses.contains(id);
         let ids: Vec<NodeId> = cluster.committed.iter().filter(has_data).collect();
         if let Some(&id) = self.random.pick(&ids)
-            && let Some(running) = cluster.members.get_mut(&id).and_then(|it| it.running.as_mut())
+            && let Some(replica) = cluster.replica_on(id, cluster.main_group())
         {
             self.planted += 1;
             cluster.has_spoiled_state = true;
-            (self.spoil)(&mut running.machine, self.planted);
+            cluster.with_machine(replica, |machine| (self.spoil)(machine, self.planted));
             cluster.log(|| format!("the state of member {id} is changed"));
         }
         self.schedule(cluster);

@@ -39,6 +39,15 @@ pub(super) fn tolerates_one_loss<M: StateMachine>(
     // Recovery from one survivor creates another membership, which is not visible yet.
     !system.operator.is_recovering()
         && system.cluster.invariants.memberships_possible(&system.cluster.initial).all(survives)
+        && (!system.cluster.has_hosts() || hosted_groups_tolerate_loss(&system.cluster))
+}
+
+/// The operator gives each group three voters if the plan loses disks. A second loss could hit a group that
+/// has not re-admitted its member yet, and a host that loses its disk while it joins is never added.
+fn hosted_groups_tolerate_loss(cluster: &Cluster<'_, impl StateMachine>) -> bool {
+    cluster.plan.loses_disks
+        && cluster.plan.members >= 3
+        && cluster.members.values().all(|host| host.wiped.is_empty() && host.join.is_none())
 }
 
 /// Wipes a disk. If the member is not started as a replacement, its peers must know it: a
@@ -62,10 +71,10 @@ pub(super) fn lose_disk<M: StateMachine>(
     system.cluster.count(Situation::WipedDisk);
     system.end_process(id, true);
     if is_replacement || start_mode == StartMode::ReplaceDisk {
-        system.cluster.replace_disk(system.clients.workload(), id);
+        system.cluster.replace_disk(system.clients.workloads(), id);
     } else {
         system.cluster.mark_lost(id);
-        system.cluster.wipe(system.clients.workload(), id, start_mode);
+        system.cluster.wipe(system.clients.workloads(), id, start_mode);
         system.cluster.schedule_start(id, 10_000);
     }
 }
@@ -105,7 +114,7 @@ pub(super) fn restore_old_disk<M: StateMachine>(
         .announce(EventKind::Fault, || format!("member {id} gets an older copy of its disk"));
     system.end_process(id, true);
     system.cluster.mark_lost(id);
-    system.cluster.restore_copy(system.clients.workload(), id);
+    system.cluster.restore_copy(system.clients.workloads(), id);
     system.cluster.schedule_start(id, 10_000);
 }
 

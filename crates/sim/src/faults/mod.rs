@@ -12,11 +12,13 @@ use crate::engine::event::{FaultEnd, FaultEvent, Phase, SimEvent};
 use crate::engine::network::Process;
 use crate::faults::divergence::{Divergence, Spoil};
 use crate::faults::lost_disks::{lose_disk, may_lose_disk, restore_old_disk, schedule_old_disk};
-use crate::faults::processes::{clock_changed, crash, pause, set_clock_rate, suspend};
+use crate::faults::processes::{
+    clock_changed, crash, fail_machine, pause, set_clock_rate, suspend,
+};
 use crate::faults::rot::{rot, rot_entries};
 use crate::faults::witnesses::SingleLoss;
 use crate::observer::EventKind;
-use crate::plan::{Fault, Target};
+use crate::plan::{Fault, Impairment, ImpairmentKind, Target};
 use crate::property::Breach;
 use crate::report::Situation;
 use crate::system::System;
@@ -55,6 +57,7 @@ impl<'a, M: StateMachine> Faults<'a, M> {
                 self.inject(system, system.cluster.plan.faults[number].fault)?;
             }
             FaultEvent::DuringJoin(id) => self.inject_join_fault(system, id)?,
+            FaultEvent::FailMachine { member, for_us } => fail_machine(system, member, for_us),
             FaultEvent::End(end) => self.end_fault(system, end)?,
             FaultEvent::EndFaults => end_all_faults(system)?,
             FaultEvent::Diverge => {
@@ -269,6 +272,11 @@ impl<'a, M: StateMachine> Faults<'a, M> {
                 return system.start(id);
             }
             FaultEnd::Resume(process) => return system.resume(process),
+            FaultEnd::Restart(process) => {
+                if cluster.is_running(process) {
+                    crash(system, process.member, false, 0);
+                }
+            }
             FaultEnd::RestoreOldDisk(id) => restore_old_disk(system, id),
             // At the end of the faults these are lifted together.
             _ if cluster.phase != Phase::Faults => {}
@@ -301,6 +309,14 @@ pub(crate) fn schedule_plan(cluster: &mut Cluster<'_, impl StateMachine>) {
     for (number, planned) in cluster.plan.faults.clone().into_iter().enumerate() {
         cluster.after(planned.at_us, FaultEvent::Planned(number));
     }
+    for Impairment { during_us, kind } in cluster.impairments.clone() {
+        // The other kinds need no event: they prolong the work that begins during their time.
+        if let ImpairmentKind::FailedMachine { member } = kind {
+            let for_us = during_us.end.saturating_sub(during_us.start);
+            cluster
+                .after(during_us.start, FaultEvent::FailMachine { member: NodeId(member), for_us });
+        }
+    }
     cluster.after(cluster.plan.active_us, FaultEvent::EndFaults);
 }
 
@@ -311,6 +327,10 @@ fn end_all_faults<M: StateMachine>(
     system.cluster.announce(EventKind::Repair, || "all faults have ended".into());
     system.cluster.phase = Phase::NoFaults;
     system.cluster.network.slowness = 1;
+    if system.cluster.has_hosts() {
+        // The last checks of hosts have deadlines that do not allow for narrow links.
+        system.cluster.network.set_bandwidth(0);
+    }
     system.cluster.reconnect_all();
     for id in system.cluster.all_members() {
         let member = system.cluster.member(id);
@@ -331,7 +351,7 @@ fn end_all_faults<M: StateMachine>(
             // The operator replaces the disk, even if the member has not detected the
             // damage.
             system.end_process(id, false);
-            system.cluster.replace_disk(system.clients.workload(), id);
+            system.cluster.replace_disk(system.clients.workloads(), id);
         }
         let back_us = system.cluster.random.below(100_000);
         system.cluster.schedule_start(id, back_us);

@@ -1,7 +1,8 @@
-//! Faults of processes and clocks: crashes, pauses, suspended machines and wrong clock rates.
+//! Faults of processes and clocks: crashes, failed state machines, pauses, suspended machines and wrong
+//! clock rates.
 
 use crate::cluster::Cluster;
-use crate::cluster::member::Suspended;
+use crate::cluster::running::Suspended;
 use crate::engine::event::FaultEnd;
 use crate::report::Situation;
 use crate::system::System;
@@ -31,6 +32,23 @@ pub(super) fn crash<M: StateMachine>(
     system.cluster.schedule_start(id, for_us);
 }
 
+/// A state machine fails. That ends a single member. On a host it hits the group with the most commands.
+pub(super) fn fail_machine<M: StateMachine>(
+    system: &mut System<'_, M, impl Workload<M>>,
+    id: NodeId,
+    for_us: u64,
+) {
+    let Some(running) = system.cluster.members.get(&id).and_then(|member| member.running.as_ref())
+    else {
+        return;
+    };
+    let Some(host) = running.as_host() else { return crash(system, id, false, for_us) };
+    if let Some(member) = host.members.values().max_by_key(|member| member.applied) {
+        member.machine.lock().fails = true;
+        system.cluster.after(for_us, FaultEnd::Restart(running.process));
+    }
+}
+
 pub(super) fn pause(cluster: &mut Cluster<'_, impl StateMachine>, id: NodeId, for_us: u64) {
     let Some(running) = &mut cluster.member(id).running else { return };
     running.paused = true;
@@ -54,7 +72,7 @@ pub(super) fn suspend(cluster: &mut Cluster<'_, impl StateMachine>, id: NodeId, 
     running.paused = true;
     let timer_us = running.wake_at.map(|at| at.saturating_sub(now));
     running.suspended = Some(Suspended { clock, timer_us });
-    let (process, has_lease) = (running.process, running.node.raft().has_lease(clock));
+    let (process, has_lease) = (running.process, running.node().raft().has_lease(clock));
     cluster.count(Situation::Suspended);
     if has_lease {
         cluster.count(Situation::SuspendedWithLease);

@@ -1,6 +1,8 @@
 //! Disks that return corrupted data.
 
-use crate::cluster::member::{DiskDamage, GROUP, SimMember};
+use crate::cluster::member::{DiskDamage, SimMember};
+use crate::cluster::running::Running;
+use crate::cluster::single::GROUP;
 use crate::engine::event::Phase;
 use crate::faults::lost_disks::{may_lose_disk, tolerates_one_loss};
 use crate::faults::processes::crash;
@@ -48,6 +50,10 @@ pub(super) fn rot_entries<M: StateMachine>(
     system: &mut System<'_, M, impl Workload<M>>,
     pick: u64,
 ) {
+    if system.cluster.has_hosts() {
+        // Damage to a shared log can cost a host its whole disk, so only one disk is damaged.
+        return rot(system, NodeId(1 + pick % system.cluster.plan.members), pick);
+    }
     if system.cluster.phase != Phase::Faults
         || system.cluster.lost_disk_count() > 0
         || !tolerates_one_loss(system)
@@ -88,11 +94,13 @@ pub(super) fn rot_entries<M: StateMachine>(
 impl<M: StateMachine> SimMember<M> {
     /// Every `every`th committed command in its log, beginning with number `turn`.
     fn entries_in_turn(&self, turn: usize, every: usize) -> Vec<Entry> {
-        let Some(running) = &self.running else { return Vec::new() };
-        let base = running.node.raft().log_terms().base().index.next();
+        let Some(single) = self.running.as_ref().and_then(Running::as_single) else {
+            return Vec::new();
+        };
+        let base = single.node.raft().log_terms().base().index.next();
         let last = self.durable.hard_state().commit_index.min(self.durable.proven_last());
         let own = (base.0..=last.0).filter(|index| *index as usize % every == turn);
-        let read = |index| running.log.read(GROUP, Index(index), Index(index), 0).ok();
+        let read = |index| single.log.read(GROUP, Index(index), Index(index), 0).ok();
         let entries = own.filter_map(read).flatten();
         entries.filter(|entry| entry.kind == EntryKind::Command).collect()
     }

@@ -45,6 +45,11 @@ impl SingleLoss {
         id: NodeId,
         for_us: u64,
     ) -> Check {
+        if system.cluster.has_hosts() {
+            // Hosts have no witnesses, so there is nothing to watch.
+            crash(system, id, true, for_us);
+            return Ok(());
+        }
         let membership = system.cluster.committed.clone();
         if !membership.is_voter(id) || !is_healthy_witness_group(&system.cluster, &membership) {
             system

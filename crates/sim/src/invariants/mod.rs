@@ -6,6 +6,7 @@
 //! simulations of a hundred thousand steps stay fast.
 
 pub(crate) mod expected_log;
+pub(crate) mod hosted;
 mod memberships;
 
 use crate::invariants::expected_log::ExpectedLog;

@@ -18,6 +18,7 @@ impl Operator {
             OperatorEvent::Readmit(id) => self.readmit(cluster, id),
             OperatorEvent::AddMissingVoters => self.add_missing_voters(cluster),
             OperatorEvent::AnnounceAddress(id) => self.announce_address(cluster, id),
+            OperatorEvent::ChangeGroups => self.change_groups(cluster),
             OperatorEvent::JoinRecordRemoved(process) => complete_join(cluster, process),
         }
         Ok(())

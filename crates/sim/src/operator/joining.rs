@@ -1,6 +1,6 @@
 //! New members that add and promote themselves, as with `Builder::join_through`.
 //!
-//! The host of such a member looks up the others at one member, and records them beside its log. It
+//! The process of such a member looks up the others at one member, and records them beside its log. It
 //! calls `Node::add_itself` at every start, until the member is a voter and the record is removed.
 //! A join takes only a few round trips, so planned faults rarely hit it. Each join therefore has
 //! faults of its own. A run ends only when every join is complete.
@@ -18,7 +18,7 @@ use driftless_node::machine::StateMachine;
 use driftless_node::raft::NodeId;
 use std::collections::BTreeMap;
 
-/// The host repeats a lookup after this time.
+/// The process repeats a lookup after this time.
 const LOOKUP_RETRY_US: u64 = 100_000;
 
 /// The largest number of faults that a join adds to those of the plan.
@@ -78,7 +78,8 @@ pub(crate) fn look_up_members(cluster: &mut Cluster<'_, impl StateMachine>, id: 
     let Some(join) = join.filter(|join| !join.has_found_members) else { return true };
     let pick = join.random.draw();
     // The member that answers may lag.
-    let found = cluster.any_member(pick, &[id]).map(|asked| cluster.running(asked).node.members());
+    let found =
+        cluster.any_member(pick, &[id]).map(|asked| cluster.running(asked).node().members());
     let found = found.into_iter().flat_map(|found| found.members);
     let found: BTreeMap<_, _> = found.filter_map(|(id, it)| Some((id, it.address?))).collect();
     if found.is_empty() {
@@ -98,7 +99,6 @@ pub(crate) fn continue_join(cluster: &mut Cluster<'_, impl StateMachine>, proces
     if cluster.members[&id].join.is_none() {
         return;
     }
-    cluster.running(process).node.add_itself();
     if process.run > 1 && !cluster.committed.is_voter(id) {
         count_joining(
             cluster,
@@ -122,14 +122,14 @@ pub(crate) fn complete_join_if_voter(
     if cluster.members[&id].join.is_none() {
         return;
     }
-    let members = cluster.running(process).node.members().members;
+    let members = cluster.running(process).node().members().members;
     if members.get(&id).is_some_and(|member| member.kind == MemberKind::Voter) {
         let takes_us = cluster.disk_us(id);
         cluster.after(takes_us, OperatorEvent::JoinRecordRemoved(process));
     }
 }
 
-/// The host has removed the record of the join.
+/// The process has removed the record of the join.
 pub(super) fn complete_join(cluster: &mut Cluster<'_, impl StateMachine>, process: Process) {
     let id = process.member;
     if cluster.is_running(process) && cluster.member(id).join.take().is_some() {

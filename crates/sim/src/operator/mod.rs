@@ -1,8 +1,9 @@
 //! The operator: requests membership changes and leadership transfers from any member at any
-//! time, and replaces lost disks.
+//! time, and replaces lost disks. With hosts, it also creates, moves and deletes groups.
 
 mod address_changes;
 mod events;
+mod groups;
 pub(crate) mod joining;
 mod quorum_loss;
 mod readmission;
@@ -11,11 +12,13 @@ mod requests;
 use crate::clients::Clients;
 use crate::cluster::Cluster;
 use crate::engine::clock::WorldTime;
-use crate::engine::network::{PeerAddress, Process};
+use crate::engine::network::{PeerAddress, Replica};
+use crate::operator::groups::KnownGroups;
 use crate::plan::RequestedChange;
 use crate::property::{Breach, Property};
 use crate::report::Situation;
 use crate::workload::Workload;
+use driftless_host::internal::Command;
 use driftless_node::RequestToken;
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::{Change, NodeId};
@@ -32,12 +35,13 @@ pub(crate) struct Operator {
     /// Members whose new addresses are not committed yet, and how they move.
     address_changes: BTreeMap<NodeId, AddressChange>,
     quorum_loss: QuorumLoss,
+    pub(crate) groups: KnownGroups,
 }
 
 /// A request of the operator.
 #[derive(Debug)]
 struct OperatorRequest {
-    receiver: Process,
+    receiver: Replica,
     sent_at: WorldTime,
     action: OperatorAction,
     /// It comes after all faults have ended and must succeed.
@@ -55,6 +59,11 @@ enum OperatorAction {
     },
     /// A leadership transfer.
     Transfer { to: NodeId },
+    /// A change of the directory of hosts.
+    Directory(Command),
+    /// A membership change or a transfer in a hosted group. The host may undo it at once, so any answer is
+    /// right.
+    InHostedGroup,
 }
 
 /// The reason for a change.
@@ -96,6 +105,7 @@ impl Operator {
             possibly_removed: 0,
             address_changes: BTreeMap::new(),
             quorum_loss: QuorumLoss::default(),
+            groups: KnownGroups::default(),
         }
     }
 
@@ -132,8 +142,8 @@ impl Operator {
         id: NodeId,
         loses_power: bool,
     ) {
-        let Some(process) = cluster.kill(clients.workload(), id, loses_power) else { return };
-        self.requests.retain(|_, request| request.receiver != process);
+        let Some(process) = cluster.kill(clients.workloads(), id, loses_power) else { return };
+        self.requests.retain(|_, request| request.receiver.process != process);
         clients.on_process_end(cluster, process);
     }
 

@@ -7,7 +7,7 @@
 
 use crate::clients::Clients;
 use crate::cluster::Cluster;
-use crate::cluster::member::{SimMember, open};
+use crate::cluster::member::SimMember;
 use crate::engine::event::{OperatorEvent, Phase};
 use crate::observer::EventKind;
 use crate::operator::ChangeReason;
@@ -36,6 +36,10 @@ impl Operator {
         clients: &mut Clients<'_, M, impl Workload<M>>,
         pick: u64,
     ) -> Result<(), Breach> {
+        if cluster.has_hosts() {
+            cluster.log(|| "hosts cannot recover from one survivor, so no quorum is lost".into());
+            return Ok(());
+        }
         let mut random = Random::new(pick);
         let membership = cluster.invariants.membership(&cluster.initial);
         let survivors: Vec<NodeId> =
@@ -128,7 +132,7 @@ fn can_recover_from<M: StateMachine>(
         && membership.voters.len() > 1
         && !membership.is_joint()
         && !membership.is_witness(id)
-        && running.node.raft().membership() == membership
+        && running.node().raft().membership() == membership
         && cluster.invariants.memberships_possible(&cluster.initial).count() == 1
         && !member.disk_is_full
         && Some(member.durable.hard_state().current_term) == newest
@@ -145,7 +149,8 @@ fn recover_from(cluster: &mut Cluster<'_, impl StateMachine>, id: NodeId) -> Res
     let disk = &member.disk.memory;
     disk.fail_syncs(0);
     disk.power_cut_after(u64::MAX);
-    let opened = open(member, &cluster.plan, &cluster.initial);
+    let opened = cluster.open_log(id, cluster.members[&id].disk.clone());
+    let member = cluster.member(id);
     let Opened { mut log, identity, mut groups } = opened.map_err(|why| cannot(&why))?;
     member.boots = identity.boots;
     let found = groups.pop().expect("every world has one group");

@@ -3,8 +3,8 @@
 use crate::clients::Clients;
 use crate::cluster::Cluster;
 use crate::cluster::member::SimMember;
-use crate::engine::event::{FaultEnd, OperatorEvent, SimEvent, ToNode};
-use crate::engine::network::Process;
+use crate::engine::event::{FaultEnd, OperatorEvent, SimEvent};
+use crate::engine::network::{Process, Replica};
 use crate::operator::{ChangeReason, OperatorAction, OperatorRequest};
 use crate::operator::{Operator, tolerates_loss};
 use crate::plan::{RequestedChange, Target};
@@ -15,8 +15,7 @@ use crate::workload::Workload;
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::{Change, ChangeRefusal, Membership, NodeId, Time};
 use driftless_node::{
-    Answer, ClientRequest, Event, MemberChange, MemberKind, Members, RequestError, RequestToken,
-    StartMode,
+    Answer, ClientRequest, MemberChange, MemberKind, Members, RequestError, RequestToken, StartMode,
 };
 
 /// The operator adds no more voters than this,
@@ -35,6 +34,9 @@ impl Operator {
         cut_us: u64,
     ) {
         let mut random = Random::new(pick);
+        if cluster.has_hosts() {
+            return self.request_change_on_hosts(cluster, requested, random, cut_us);
+        }
         if let RequestedChange::ChangeAddress(target) = requested {
             return self.change_address(cluster, clients, target, &mut random);
         }
@@ -216,9 +218,13 @@ impl Operator {
         let sent_to_leader = cluster.leader() == Some(receiver.member);
         let changes = change.changes.clone();
         let action = OperatorAction::Change { changes, reason, sent_to_leader, removes_leader };
-        self.submit(cluster, receiver, action, must_succeed, |token, deadline| {
-            ClientRequest::Change { token, change, deadline }
-        });
+        self.submit(
+            cluster,
+            cluster.main_replica(receiver),
+            action,
+            must_succeed,
+            |token, deadline| ClientRequest::Change { token, change, deadline },
+        );
     }
 
     /// Requests a leadership transfer.
@@ -229,6 +235,9 @@ impl Operator {
         cut: bool,
     ) {
         let mut random = Random::new(pick);
+        if cluster.has_hosts() {
+            return self.request_transfer_on_hosts(cluster, random, cut);
+        }
         let membership = cluster.newest_membership();
         let members: Vec<NodeId> = membership.iter().collect();
         let Some(&to) = random.pick(&members) else { return };
@@ -242,38 +251,37 @@ impl Operator {
         }
         self.submit(
             cluster,
-            receiver,
+            cluster.main_replica(receiver),
             OperatorAction::Transfer { to },
             false,
             |token, deadline| ClientRequest::Transfer { token, to, deadline },
         );
     }
 
-    fn submit(
+    pub(super) fn submit(
         &mut self,
         cluster: &mut Cluster<'_, impl StateMachine>,
-        receiver: Process,
+        receiver: Replica,
         action: OperatorAction,
         must_succeed: bool,
         request: impl FnOnce(RequestToken, Time) -> ClientRequest,
     ) {
         let token = cluster.new_token();
         cluster
-            .log(|| format!("the operator requests from member {}: {action:?}", receiver.member));
+            .log_about(receiver, |name| format!("the operator requests from {name}: {action:?}"));
         let request_timeout_us = match action {
             // A new member may need a long log, sent one entry at a time.
             _ if must_succeed => cluster.plan.patience_us * 30,
-            OperatorAction::Change { .. } => cluster.plan.patience_us * 2,
             OperatorAction::Transfer { .. } => cluster.plan.patience_us / 2,
+            _ => cluster.plan.patience_us * 2,
         };
-        let clock = cluster.members[&receiver.member].clock;
+        let clock = cluster.members[&receiver.process.member].clock;
         let deadline = clock.at(cluster.now).after(request_timeout_us);
         let sent_at = cluster.now;
         let pending = OperatorRequest { receiver, sent_at, action, must_succeed };
         self.requests.insert(token, pending);
-        let event = ToNode::Event(Event::Client(request(token, deadline)));
         let travel_us = cluster.random.between(20, 500);
-        cluster.after(travel_us, SimEvent::Node(receiver, event));
+        cluster.after(travel_us, SimEvent::request(receiver, request(token, deadline)));
         // Measured by the slowest clock, with a margin.
         cluster.after(request_timeout_us * 3 + 1_000_000, OperatorEvent::OperatorTimeout(token));
     }
@@ -282,24 +290,24 @@ impl Operator {
     pub(crate) fn on_operator_answer(
         &mut self,
         cluster: &mut Cluster<'_, impl StateMachine>,
-        process: Process,
+        replica: Replica,
         token: RequestToken,
         answer: &Answer,
     ) -> Result<bool, Breach> {
         let Some(request) = self.requests.remove(&token) else { return Ok(false) };
+        let process = replica.process;
         ensure!(
-            request.receiver == process,
+            request.receiver == replica,
             AnsweredOnce,
             "{request:?} is answered by {process:?}"
         );
-        cluster.log(|| format!("member {} answers the operator: {answer:?}", process.member));
+        cluster.log_about(replica, |name| format!("{name} answers the operator: {answer:?}"));
         match (&request.action, answer) {
             (
                 OperatorAction::Change { changes, reason, sent_to_leader, removes_leader },
                 Answer::Changed,
             ) => {
-                let node =
-                    &cluster.members[&process.member].running.as_ref().expect("it runs").node;
+                let node = cluster.node(replica).expect("the replica is running");
                 let members = node.members();
                 // A member that removes itself may have learned of its removal from a peer, and not
                 // from its log.
@@ -336,8 +344,7 @@ impl Operator {
                 }
             }
             (OperatorAction::Transfer { to }, Answer::Transferred) => {
-                let node =
-                    &cluster.members[&process.member].running.as_ref().expect("it runs").node;
+                let node = cluster.node(replica).expect("the replica is running");
                 let leader = node.status().leader;
                 ensure!(
                     leader == Some(*to),
@@ -356,6 +363,11 @@ impl Operator {
                     _ => Situation::TransferRefused,
                 });
             }
+            (OperatorAction::Directory(command), Answer::Applied { reply, .. }) => {
+                self.groups.on_reply(cluster, command, reply)?;
+            }
+            (OperatorAction::Directory(_), Answer::Refused(_))
+            | (OperatorAction::InHostedGroup, _) => {}
             (action, answer) => {
                 ensure!(false, AnsweredOnce, "{action:?} is answered with {answer:?}");
             }
@@ -392,7 +404,7 @@ impl Operator {
             !request.must_succeed,
             Liveness,
             "all faults are over and member {} does not execute {changes:?}: {error}",
-            request.receiver.member
+            request.receiver.process.member
         );
         Ok(())
     }
@@ -409,7 +421,7 @@ impl Operator {
             !request.must_succeed && responsive_since.is_none_or(|since| since > request.sent_at),
             AnsweredOnce,
             "member {} was never paused and did not answer {:?} by its deadline",
-            request.receiver.member,
+            request.receiver.process.member,
             request.action
         );
         cluster.count(Situation::ChangeUnknown);

@@ -7,11 +7,12 @@
 pub(crate) mod distance;
 mod draw;
 mod fault;
-pub(crate) mod slow_applies;
-pub(crate) mod slow_snapshots;
+pub(crate) mod impairment;
+pub(crate) mod scenario;
 pub(crate) mod witnesses;
 
 pub use fault::{Fault, PlannedFault, RequestedChange, Sabotage, Target};
+pub use impairment::{Impairment, ImpairmentKind};
 // Names of the first release. Variants cannot be imported through a type alias.
 #[doc(hidden)]
 pub use fault::{PlannedFault as Planned, RequestedChange as Wish, Target as Who};
@@ -115,7 +116,7 @@ pub struct Plan {
     pub asks_leader: bool,
     /// The faults, in order of time.
     pub faults: Vec<PlannedFault>,
-    /// A mutation of the host, to show that the checks detect it.
+    /// A mutation of the simulated process, to show that the checks detect it.
     pub sabotage: Option<Sabotage>,
     /// Properties that are not checked, to show that others detect the mutation too.
     pub unchecked: Vec<Property>,

@@ -1,10 +1,10 @@
 //! The state machine and the snapshots of a member.
 
-use crate::cluster::member::SnapshotWork;
+use crate::cluster::single::SnapshotWork;
 use crate::cluster::{Cluster, JobOutcome};
-use crate::engine::event::{SimEvent, ToNode};
+use crate::engine::event::{SimEvent, SingleWork};
 use crate::engine::network::Process;
-use crate::plan::{Sabotage, slow_snapshots};
+use crate::plan::Sabotage;
 use crate::property::{Breach, Property, ensure};
 use crate::random::hash_bytes;
 use crate::report::Situation;
@@ -23,14 +23,14 @@ impl<M: StateMachine> Cluster<'_, M> {
         let id = process.member;
         let member = &self.members[&id];
         let running = member.running.as_ref().expect("the process is running");
-        let (raft, durable) = (running.node.raft(), member.durable.log_terms());
+        let (raft, durable) = (running.node().raft(), member.durable.log_terms());
         let check = self.invariants.check_apply(id, raft, durable, job.through);
         self.enforce(check, ())?;
-        let running = self.running(process);
-        assert!(running.apply.is_none(), "one apply is outstanding at most");
-        running.apply = Some(job);
-        let takes_us = self.random.below(200) + self.slow_applies.delay_us(id, self.now);
-        self.after(takes_us, SimEvent::Node(process, ToNode::Apply));
+        let single = self.single(process);
+        assert!(single.apply.is_none(), "one apply is outstanding at most");
+        single.apply = Some(job);
+        let takes_us = self.apply_us(id);
+        self.after(takes_us, SimEvent::single(process, SingleWork::Apply));
         Ok(())
     }
 
@@ -38,24 +38,24 @@ impl<M: StateMachine> Cluster<'_, M> {
     pub(crate) fn apply(&mut self, process: Process) -> Result<Option<Event>, Breach> {
         let id = process.member;
         let sabotage = self.plan.sabotage.filter(|_| self.random.chance(1, 40));
-        let running = self.running(process);
-        let Some(mut job) = running.apply.take() else { return Ok(None) };
-        let (applied, after) = (running.applied, running.applied_through);
+        let single = self.single(process);
+        let Some(mut job) = single.apply.take() else { return Ok(None) };
+        let (applied, after) = (single.applied, single.applied_through);
         let event = match sabotage {
             Some(Sabotage::ApplyTwice) if !job.commands.is_empty() => {
-                apply_first_command(&mut running.machine, &job);
-                apply_inline(&running.node, &mut running.machine, &job)
+                apply_first_command(&mut single.machine, &job);
+                apply_inline(&single.node, &mut single.machine, &job)
             }
             Some(Sabotage::SkipApply) if !job.commands.is_empty() => {
-                let before = frozen_bytes(&mut running.machine);
-                let event = apply_inline(&running.node, &mut running.machine, &job);
-                running
+                let before = frozen_bytes(&mut single.machine);
+                let event = apply_inline(&single.node, &mut single.machine, &job);
+                single
                     .machine
                     .restore(&mut before.as_slice())
                     .expect("it was a snapshot of this machine");
                 event
             }
-            _ => apply_inline(&running.node, &mut running.machine, &job),
+            _ => apply_inline(&single.node, &mut single.machine, &job),
         };
         // A batch may end early. The node then asks for the rest.
         let mut through = Some(job.through.index);
@@ -65,14 +65,14 @@ impl<M: StateMachine> Cluster<'_, M> {
             job.commands.truncate(replies.len());
             through = None;
         }
-        running.applied_through = through.unwrap_or(after);
+        single.applied_through = through.unwrap_or(after);
         let commands: Vec<u64> = job.commands.iter().map(|command| hash_bytes(command)).collect();
         for command in &commands {
             self.trace.digest.word(*command);
         }
         let check = self.invariants.check_applied(id, applied, &commands, through);
         let count = self.enforce(check, applied + commands.len())?;
-        self.running(process).applied = count;
+        self.single(process).applied = count;
         if self.invariants.repeated_between(after, through.unwrap_or(after)) > 0 {
             self.count(Situation::DuplicateSuppressed);
         }
@@ -81,18 +81,18 @@ impl<M: StateMachine> Cluster<'_, M> {
 
     pub(crate) fn queue_snapshot_job(&mut self, process: Process, job: SnapshotJob) {
         let job = self.corrupt_snapshot(process, job);
-        let running = self.running(process);
+        let single = self.single(process);
         let work = match job {
             SnapshotJob::Save { meta, sidecar, maker } => {
-                let frozen = running.machine.snapshot();
+                let frozen = single.machine.snapshot();
                 SnapshotWork::Save { meta, sidecar, maker, frozen }
             }
             job => {
-                running.comparing.take_if(|_| matches!(job, SnapshotJob::Load { .. }));
+                single.comparing.take_if(|_| matches!(job, SnapshotJob::Load { .. }));
                 SnapshotWork::Other(job)
             }
         };
-        running.snapshot_queue.push_back(work);
+        single.snapshot_queue.push_back(work);
         self.schedule_snapshot_work(process);
     }
 
@@ -108,7 +108,13 @@ impl<M: StateMachine> Cluster<'_, M> {
             }
             Some(Sabotage::PurgeEarly) => {
                 let done = SnapshotDone::Saved { result: Ok(meta.clone()) };
-                self.after(0, SimEvent::Node(process, ToNode::Event(Event::Snapshot(done))));
+                self.after(
+                    0,
+                    SimEvent::single(
+                        process,
+                        SingleWork::EarlyResult(Box::new(Event::Snapshot(done))),
+                    ),
+                );
             }
             _ => {}
         }
@@ -116,15 +122,15 @@ impl<M: StateMachine> Cluster<'_, M> {
     }
 
     fn schedule_snapshot_work(&mut self, process: Process) {
-        let running = self.running(process);
-        if !running.snapshot_busy && !running.snapshot_queue.is_empty() {
-            running.snapshot_busy = true;
-            let saves = matches!(running.snapshot_queue.front(), Some(SnapshotWork::Save { .. }));
-            let mut takes_us = self.disk_us(process.member);
+        let single = self.single(process);
+        if !single.snapshot_busy && !single.snapshot_queue.is_empty() {
+            single.snapshot_busy = true;
+            let saves = matches!(single.snapshot_queue.front(), Some(SnapshotWork::Save { .. }));
+            let mut takes_us = self.file_job_us(process.member);
             if saves {
-                takes_us += slow_snapshots::delay_us(&self.plan, self.now, &mut self.random);
+                takes_us += self.slow_snapshot_us();
             }
-            self.after(takes_us, SimEvent::Node(process, ToNode::SnapshotWork));
+            self.after(takes_us, SimEvent::single(process, SingleWork::SnapshotWork));
         }
     }
 
@@ -151,9 +157,9 @@ impl<M: StateMachine> Cluster<'_, M> {
             Ok(Some(_)) => {
                 let check = self.invariants.check_restored(id, index);
                 let count = self.enforce(check, 0)?;
-                let running = self.running(process);
-                running.applied = count;
-                running.applied_through = index;
+                let single = self.single(process);
+                single.applied = count;
+                single.applied_through = index;
                 self.log(|| format!("member {id} loaded the snapshot at {index}"));
             }
         }
@@ -161,16 +167,13 @@ impl<M: StateMachine> Cluster<'_, M> {
     }
 
     pub(crate) fn snapshot_work(&mut self, process: Process) -> Result<JobOutcome<Event>, Breach> {
-        if self.is_postponed_by_disk(process, ToNode::SnapshotWork) {
-            return Ok(JobOutcome::Nothing);
-        }
         let id = process.member;
-        let running = self.running(process);
-        let loads = match running.snapshot_queue.front() {
+        let single = self.single(process);
+        let loads = match single.snapshot_queue.front() {
             Some(SnapshotWork::Other(SnapshotJob::Load { meta })) => Some(meta.last.index),
             _ => None,
         };
-        let done = running.run_snapshot_job();
+        let done = single.run_snapshot_job();
         if self.members[&id].disk.memory.is_off() {
             return Ok(JobOutcome::PowerLost);
         }

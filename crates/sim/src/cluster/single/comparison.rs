@@ -1,12 +1,12 @@
 //! The jobs with which members compare their states.
 
 use crate::cluster::{Cluster, JobOutcome};
-use crate::engine::event::{SimEvent, ToNode};
+use crate::engine::event::{SimEvent, SingleWork};
 use crate::engine::network::Process;
-use crate::property::{Breach, ensure};
+
 use driftless_node::machine::StateMachine;
-use driftless_node::raft::NodeId;
-use driftless_node::{Action, Report};
+
+use driftless_node::Action;
 
 impl<M: StateMachine> Cluster<'_, M> {
     /// Starts the job that the node of `process` has for a comparison, if any.
@@ -16,24 +16,24 @@ impl<M: StateMachine> Cluster<'_, M> {
         }
         let now = self.now;
         let moment = self.member(process.member).moment(now);
-        let running = self.running(process);
-        let job = running.node.freeze_for_comparison(moment, &mut running.machine, actions);
-        if job.is_some() && std::mem::replace(&mut running.comparing, job).is_none() {
+        let single = self.single(process);
+        let job = single.node.freeze_for_comparison(moment, &mut single.machine, actions);
+        if job.is_some() && std::mem::replace(&mut single.comparing, job).is_none() {
             self.schedule_comparing(process);
         }
     }
 
     fn schedule_comparing(&mut self, process: Process) {
         let takes_us = self.disk_us(process.member);
-        self.after(takes_us, SimEvent::Node(process, ToNode::Compare));
+        self.after(takes_us, SimEvent::single(process, SingleWork::Compare));
     }
 
     /// Does a part of the comparison job. When the job is complete, returns the actions of the node.
     pub(crate) fn compare(&mut self, process: Process) -> JobOutcome<Vec<Action>> {
         let (id, now) = (process.member, self.now);
-        let running = self.running(process);
-        let Some(job) = &mut running.comparing else { return JobOutcome::Nothing };
-        let done = running.snapshots.compare(job);
+        let single = self.single(process);
+        let Some(job) = &mut single.comparing else { return JobOutcome::Nothing };
+        let done = single.snapshots.compare(job);
         if self.members[&id].disk.memory.is_off() {
             return JobOutcome::PowerLost;
         }
@@ -42,21 +42,9 @@ impl<M: StateMachine> Cluster<'_, M> {
             return JobOutcome::Nothing;
         };
         let (moment, mut actions) = (self.member(id).moment(now), Vec::new());
-        let running = self.running(process);
-        running.comparing = None;
-        running.node.comparison_done(moment, done, 0, &mut actions);
+        let single = self.single(process);
+        single.comparing = None;
+        single.node.comparison_done(moment, done, 0, &mut actions);
         JobOutcome::Done(actions)
-    }
-
-    /// Members never differ without a fault.
-    pub(super) fn check_comparison(&self, id: NodeId, report: &Report) -> Result<(), Breach> {
-        let is_found =
-            matches!(report, Report::StateDiffers { .. } | Report::StatesUndecided { .. });
-        ensure!(
-            !is_found || self.has_spoiled_state,
-            SameState,
-            "member {id} reports without a cause: {report}"
-        );
-        Ok(())
     }
 }

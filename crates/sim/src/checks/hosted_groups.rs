@@ -1,0 +1,116 @@
+//! Decides whether the groups of hosts have recovered from all faults.
+
+use crate::checks::{Condition, NEW_GROUPS, require};
+use crate::cluster::Cluster;
+use crate::engine::clock::WorldTime;
+use crate::operator::Operator;
+use crate::plan::Plan;
+use crate::property::{Breach, ensure};
+use crate::system::System;
+use crate::workload::Workload;
+use driftless_host::internal::{GroupRecord, host_of};
+use driftless_node::machine::StateMachine;
+use driftless_node::raft::{GroupId, NodeId};
+use std::collections::BTreeSet;
+
+/// A new group starts within this many election timeouts, which is less than the pause before a retry.
+const START_TIMEOUTS: u64 = 7;
+
+/// Whether each host runs exactly the members that the directory names, all moves have ended, and all
+/// members have applied the whole log of their group. A cluster of single members has no such groups.
+pub(super) fn hosted_groups_converged(
+    cluster: &Cluster<'_, impl StateMachine>,
+    operator: &Operator,
+) -> Condition {
+    let records = cluster.group_records();
+    if let Some(lost) = operator.groups.live.iter().find(|group| !records.contains_key(group)) {
+        return Err(format!("group {} is not in the directory", lost.0));
+    }
+    for (process, host) in cluster.hosts() {
+        let id = process.member;
+        require(host.is_serving && cluster.committed.is_voter(id), || {
+            format!("host {id} does not serve or vote")
+        })?;
+        let placed =
+            records.iter().filter(|(_, record)| record.on(id).is_some()).map(|(group, _)| group);
+        require(placed.clone().eq(host.members.keys()), || {
+            format!(
+                "host {id} runs {:?} instead of {:?}",
+                host.members.keys(),
+                placed.collect::<Vec<_>>()
+            )
+        })?;
+    }
+    for (&group, record) in &records {
+        group_converged(cluster, group, record, operator.groups.target_of(group)).map_err(
+            |why| {
+                format!("group {} {why} ({record:?}; {})", group.0, describe_group(cluster, group))
+            },
+        )?;
+    }
+    Ok(())
+}
+
+fn group_converged(
+    cluster: &Cluster<'_, impl StateMachine>,
+    group: GroupId,
+    record: &GroupRecord,
+    target: Option<&BTreeSet<NodeId>>,
+) -> Condition {
+    require(record.moving.is_none(), || "still moves".into())?;
+    let leader = cluster.leader_of(group).ok_or("has no leader")?.raft();
+    let membership = leader.membership();
+    require(membership.returning.is_empty(), || "has not promoted a member again".into())?;
+    for id in membership.iter() {
+        // An application may have added a second member on one host, which never starts.
+        let placed = record.on(host_of(id)).map(|placement| placement.member);
+        if placed.is_some_and(|placed| placed != id && membership.contains(placed)) {
+            continue;
+        }
+        let node =
+            cluster.replicas(group).map(|(_, node)| node).find(|node| node.raft().id() == id);
+        let is_current = node.is_some_and(|node| node.applied_position() == leader.last());
+        require(is_current, || format!("waits for member {id}"))?;
+    }
+    // A move without an answer may have had no effect.
+    let hosts: BTreeSet<NodeId> = membership.voters.iter().copied().map(host_of).collect();
+    let is_unmoved = record.initial_members.iter().eq(&hosts);
+    require(is_unmoved || target.is_none_or(|target| *target == hosts), || {
+        format!("is not on {target:?}")
+    })
+}
+
+/// Whether all members of the newest groups know their leader and reach each other. That must not be late.
+pub(super) fn check_new_groups<M: StateMachine>(
+    system: &System<'_, M, impl Workload<M>>,
+    created_at: WorldTime,
+) -> Result<Condition, Breach> {
+    let cluster = &system.cluster;
+    let mut started = require(system.operator.is_idle(), || "the creations have no answer".into());
+    for (group, record) in cluster.group_records().into_iter().rev().take(NEW_GROUPS) {
+        let size = record.placed.len();
+        let ready = cluster
+            .replicas(group)
+            .filter(|(_, node)| node.reached().len() + 1 >= size && node.raft().leader().is_some());
+        started = started
+            .and(require(ready.count() == size, || format!("group {} has not started", group.0)));
+    }
+    // With a low limit, a new group can wait behind others.
+    let may_wait = cluster.host_settings.is_some_and(|settings| settings.waking_max <= 8);
+    let is_late = cluster.now - created_at > START_TIMEOUTS * longest_timeout_us(&cluster.plan);
+    ensure!(started.is_ok() || may_wait || !is_late, Liveness, "after a creation: {started:?}");
+    Ok(started)
+}
+
+/// With leases, some processes are started with twice the election timeout of the plan.
+pub(super) fn longest_timeout_us(plan: &Plan) -> u64 {
+    plan.election_timeout_us * if plan.lease_drift_ppm.is_some() { 2 } else { 1 }
+}
+
+/// The state of each member of a group, for a failure report.
+pub(super) fn describe_group(cluster: &Cluster<'_, impl StateMachine>, group: GroupId) -> String {
+    let members = cluster
+        .replicas(group)
+        .map(|(_, node)| format!("{:?} {:?}", node.status(), node.raft().membership()));
+    members.collect::<Vec<_>>().join("; ")
+}

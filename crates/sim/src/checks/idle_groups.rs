@@ -1,0 +1,165 @@
+//! The last phase of hosts. Groups without clients must cost nothing, and still survive the loss of a host.
+
+use crate::checks::hosted_groups::{describe_group, longest_timeout_us};
+use crate::checks::{Condition, converged, require};
+use crate::cluster::Cluster;
+use crate::engine::clock::WorldTime;
+use crate::engine::event::Phase;
+use crate::property::{Breach, ensure};
+use crate::report::HostSituation;
+use crate::system::System;
+use crate::workload::Workload;
+use driftless_host::internal::{Slot, host_of};
+use driftless_node::internal::Memory;
+use driftless_node::machine::StateMachine;
+use driftless_node::raft::{NodeId, Raft, Role};
+
+/// No member may work for this many election timeouts, which is longer than any pause before a retry.
+const QUIET_TIMEOUTS: u64 = 20;
+/// The first groups elect their leaders within this many election timeouts after the loss of a host.
+const FAILOVER_TIMEOUTS: u64 = 8;
+/// With fewer groups, the spread of their leaders is a matter of chance.
+const SPREAD_GROUPS_MIN: usize = 40;
+/// The host that is cut off.
+const ISOLATED: NodeId = NodeId(1);
+
+/// Each stage waits for a condition.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) enum IdleStage {
+    /// No member works, no stream is open, the logs are small, and no memory is used for entries.
+    #[default]
+    Quiescing,
+    /// One host was cut off at this time. The groups that have a quorum without it elect leaders.
+    FailingOver(WorldTime),
+    /// No member works, although a host is cut off.
+    QuiescingWithoutHost,
+    /// The host has returned at this time, and leads groups again.
+    Returning(WorldTime),
+}
+
+impl IdleStage {
+    /// Begins the next stage if the condition of this stage holds. The last stage ends the run.
+    pub(super) fn advance<M: StateMachine>(
+        &mut self,
+        system: &mut System<'_, M, impl Workload<M>>,
+    ) -> Result<Condition, Breach> {
+        let condition = self.condition(system);
+        let cluster = &mut system.cluster;
+        if let Err(why) = &condition {
+            let is_late = matches!(*self, Self::FailingOver(since) if cluster.now - since > failover_us(cluster));
+            ensure!(!is_late, Liveness, "after host {ISOLATED} was cut off, {why}");
+            return Ok(condition);
+        }
+        cluster.log(|| format!("the stage {self:?} has ended"));
+        match self {
+            Self::Quiescing if cluster.members.len() >= 3 => {
+                // No connection breaks, so the hosts must notice the silence themselves.
+                for other in cluster.all_members() {
+                    cluster.network.cut(ISOLATED, other);
+                    cluster.network.cut(other, ISOLATED);
+                }
+                *self = Self::FailingOver(cluster.now);
+            }
+            Self::FailingOver(_) => *self = Self::QuiescingWithoutHost,
+            Self::QuiescingWithoutHost => {
+                cluster.reconnect_all();
+                *self = Self::Returning(cluster.now);
+            }
+            Self::Quiescing | Self::Returning(_) => cluster.phase = Phase::Ended,
+        }
+        Ok(condition)
+    }
+
+    fn condition<M: StateMachine>(self, system: &mut System<'_, M, impl Workload<M>>) -> Condition {
+        match self {
+            Self::Quiescing => {
+                quiesced(&system.cluster, 0)?;
+                require(system.clients.stream_count() == 0, || {
+                    "idle clients keep their streams".into()
+                })?;
+                converged(system)?;
+                resources_freed(&system.cluster)
+            }
+            Self::FailingOver(_) => failed_over(&system.cluster),
+            Self::QuiescingWithoutHost => quiesced(&system.cluster, 0),
+            Self::Returning(since) => {
+                quiesced(&system.cluster, since)?;
+                converged(system)?;
+                leaders_spread(&mut system.cluster)
+            }
+        }
+    }
+}
+
+/// Whether no member has worked for a while, which began at `since` at the earliest.
+fn quiesced(cluster: &Cluster<'_, impl StateMachine>, since: WorldTime) -> Condition {
+    let from = cluster.now.saturating_sub(QUIET_TIMEOUTS * cluster.plan.election_timeout_us);
+    match cluster.hosted.working_since(from) {
+        Some(group) => {
+            Err(format!("group {} still works ({})", group.0, describe_group(cluster, group)))
+        }
+        None => require(from >= since, || "the host has only just returned".into()),
+    }
+}
+
+fn resources_freed(cluster: &Cluster<'_, impl StateMachine>) -> Condition {
+    for (process, host) in cluster.hosts() {
+        let id = process.member;
+        let memory = host.core.memory();
+        require(memory == Memory::default(), || format!("host {id} uses {memory:?}"))?;
+        let members = host.members.len() as u64 + 1;
+        let bytes_max = 5 * cluster.plan.segment_bytes + (32 << 10) + members * (12 << 10);
+        let bytes = host.log.used_bytes();
+        require(bytes <= bytes_max, || format!("the log of host {id} has {bytes} bytes"))?;
+        for name in cluster.members[&id].disk.memory.names() {
+            let is_orphan =
+                slot_of_snapshot(&name).is_some_and(|slot| host.core.group_in(slot).is_none());
+            require(!is_orphan, || format!("host {id} keeps {name} of an erased member"))?;
+        }
+    }
+    Ok(())
+}
+
+fn slot_of_snapshot(file_name: &str) -> Option<Slot> {
+    let digits = file_name.strip_prefix("snapshots/")?.get(..16)?;
+    u64::from_str_radix(digits, 16).ok().map(Slot)
+}
+
+/// The time in which all groups must elect leaders. A host wakes only a limited number of them at once.
+fn failover_us(cluster: &Cluster<'_, impl StateMachine>) -> u64 {
+    let waking_max = cluster.host_settings.map_or(1, |settings| settings.waking_max);
+    let waves = (cluster.workload_groups().len() / waking_max) as u64;
+    (FAILOVER_TIMEOUTS + waves) * longest_timeout_us(&cluster.plan)
+}
+
+fn failed_over(cluster: &Cluster<'_, impl StateMachine>) -> Condition {
+    for group in cluster.workload_groups() {
+        let connected =
+            cluster.replicas(group).filter(|(replica, _)| replica.process.member != ISOLATED);
+        let connected: Vec<&Raft> = connected.map(|(_, node)| node.raft()).collect();
+        let is_connected = |id| connected.iter().any(|raft| raft.id() == id);
+        let has_quorum = connected.iter().any(|raft| raft.membership().is_quorum(is_connected));
+        let has_leader = connected.iter().any(|raft| raft.role() == Role::Leader);
+        require(has_leader || !has_quorum, || format!("group {} has no leader", group.0))?;
+    }
+    Ok(())
+}
+
+/// The host that has returned leads a third of its share at least, among its groups of three voters.
+fn leaders_spread(cluster: &mut Cluster<'_, impl StateMachine>) -> Condition {
+    let mut groups = 0;
+    let mut led = 0;
+    for leader in cluster.workload_groups().into_iter().filter_map(|group| cluster.leader_of(group))
+    {
+        let voters = &leader.raft().membership().voters;
+        if voters.len() == 3 && voters.iter().any(|id| host_of(*id) == ISOLATED) {
+            groups += 1;
+            led += usize::from(host_of(leader.raft().id()) == ISOLATED);
+        }
+    }
+    if groups >= SPREAD_GROUPS_MIN {
+        require(9 * led >= groups, || format!("host {ISOLATED} leads {led} of {groups} groups"))?;
+        cluster.count_on_hosts(HostSituation::LeadersSpread);
+    }
+    Ok(())
+}

@@ -1,0 +1,52 @@
+//! The facts from which a host decides about a new stream.
+
+use crate::cluster::Cluster;
+use crate::engine::network::{Process, Replica};
+use driftless_host::internal::{Reply, host_of};
+use driftless_node::machine::StateMachine;
+use driftless_typed::internal::GroupLookup;
+use std::collections::BTreeMap;
+
+/// The addresses of all hosts, as far as `host` knows them.
+pub(super) fn client_addresses(
+    cluster: &mut Cluster<'_, impl StateMachine>,
+    host: Process,
+) -> Vec<String> {
+    let hosts = cluster.running(host).node().members().members.into_keys();
+    let directory = cluster.host(host).core.directory();
+    directory
+        .read(|state| hosts.filter_map(|id| state.client_address(id)).map(str::to_owned).collect())
+}
+
+/// Looks up a group at a host. After [`GroupLookup::NotCurrent`], waiting may help.
+pub(super) fn look_up(
+    cluster: &mut Cluster<'_, impl StateMachine>,
+    replica: Replica,
+) -> GroupLookup {
+    let Replica { process, group } = replica;
+    if cluster
+        .node(replica)
+        .is_some_and(|node| node.members().members.contains_key(&node.raft().id()))
+    {
+        return GroupLookup::TypedMember;
+    }
+    let host = cluster.host(process);
+    if !host.is_serving {
+        return GroupLookup::NotCurrent;
+    }
+    let has_started = host.core.node(group).is_some();
+    host.core.directory().read(|state| match state.group(group) {
+        Ok(record) if has_started || record.on(process.member).is_none() => {
+            let mut hosts = BTreeMap::new();
+            for id in record.placed.iter().map(|placement| host_of(placement.member)) {
+                if let Some(address) = state.client_address(id) {
+                    hosts.insert(id, address.to_owned());
+                }
+            }
+            GroupLookup::Elsewhere { hosts }
+        }
+        Err(Reply::Deleted) => GroupLookup::NoSuchGroup { why: "the group was deleted".into() },
+        // Clients name only groups that were created, so an unknown group shows an outdated directory.
+        Ok(_) | Err(_) => GroupLookup::NotCurrent,
+    })
+}

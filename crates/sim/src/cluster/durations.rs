@@ -1,0 +1,60 @@
+//! The virtual time that the work of a process takes, under the faults that slow it down.
+
+use crate::cluster::Cluster;
+use crate::plan::impairment::ImpairmentKind;
+use driftless_node::machine::StateMachine;
+use driftless_node::raft::NodeId;
+
+impl<M: StateMachine> Cluster<'_, M> {
+    /// The time that the disk takes for a batch.
+    pub(crate) fn disk_us(&mut self, id: NodeId) -> u64 {
+        let usual_us = match self.random.below(10) {
+            0..8 => self.plan.disk_us_max / 10,
+            _ => self.plan.disk_us_max,
+        };
+        let slowness = self.members[&id].disk_slowness;
+        (20 + self.random.below(usual_us)) * slowness
+    }
+
+    /// The time that a state machine in the process of `id` takes for a batch.
+    pub(super) fn apply_us(&mut self, id: NodeId) -> u64 {
+        let mut blocked_us = 0;
+        for impairment in &self.impairments {
+            if impairment.kind == (ImpairmentKind::BlockedMachines { member: id.0 }) {
+                blocked_us = blocked_us.max(impairment.remaining_us(self.now));
+            }
+        }
+        self.random.below(200) + blocked_us + self.slow_job_us()
+    }
+
+    /// The time of a job that reads or writes a snapshot, or opens a state machine.
+    pub(super) fn file_job_us(&mut self, id: NodeId) -> u64 {
+        self.disk_us(id) + self.slow_job_us()
+    }
+
+    /// The additional time of a job that saves a snapshot.
+    pub(super) fn slow_snapshot_us(&mut self) -> u64 {
+        let mut total_us = 0;
+        for impairment in &self.impairments {
+            if let ImpairmentKind::SlowSnapshots { delay_us_max } = impairment.kind {
+                // Members take turns only if a snapshot outlasts a heartbeat.
+                let delay_us =
+                    2 * self.plan.heartbeat_interval_us + self.random.below(delay_us_max);
+                total_us += delay_us.min(impairment.remaining_us(self.now));
+            }
+        }
+        total_us
+    }
+
+    fn slow_job_us(&mut self) -> u64 {
+        let mut total_us = 0;
+        for impairment in &self.impairments {
+            if let ImpairmentKind::SlowJobs { one_in, delay_us_max } = impairment.kind
+                && self.random.chance(1, one_in)
+            {
+                total_us += self.random.below(delay_us_max).min(impairment.remaining_us(self.now));
+            }
+        }
+        total_us
+    }
+}

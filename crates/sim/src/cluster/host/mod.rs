@@ -1,0 +1,49 @@
+//! A process that runs a host: the unmodified `HostCore`, with the real log on a disk in memory.
+
+mod jobs;
+mod log_work;
+pub(crate) mod machine;
+mod start;
+mod step;
+
+use crate::cluster::host::machine::{NextMachine, SharedMachine};
+use crate::engine::clock::WorldTime;
+use driftless_host::internal::{DIRECTORY, HostCore, LogPort, LogTask};
+use driftless_node::Node;
+use driftless_node::machine::StateMachine;
+use driftless_node::raft::GroupId;
+use std::collections::BTreeMap;
+
+/// A host, and the work that it has requested.
+pub(crate) struct SimHost<M: StateMachine> {
+    pub(crate) core: HostCore,
+    pub(crate) log: LogPort,
+    pub(crate) started_at: WorldTime,
+    /// Whether its directory is current, so that it starts members.
+    pub(crate) is_serving: bool,
+    /// The members of hosted groups that have started, and have not stopped.
+    pub(crate) members: BTreeMap<GroupId, HostedMember<M>>,
+    /// The tasks for the next batch of the log.
+    pub(super) log_tasks: Vec<LogTask>,
+    /// Whether that batch is scheduled.
+    pub(super) is_log_busy: bool,
+    /// The log does no idle work before this time.
+    log_idle_at: WorldTime,
+    next_machine: NextMachine<M>,
+}
+
+/// A running member of a hosted group.
+pub(crate) struct HostedMember<M: StateMachine> {
+    pub(crate) machine: SharedMachine<M>,
+    pub(crate) started_at: WorldTime,
+    /// Number of commands that the machine has applied.
+    pub(crate) applied: usize,
+}
+
+impl<M: StateMachine> SimHost<M> {
+    /// The node of the member of `group`, if that member runs.
+    pub(super) fn node(&self, group: GroupId) -> Option<&Node> {
+        let runs = group == DIRECTORY || self.members.contains_key(&group);
+        self.core.node(group).filter(|_| runs)
+    }
+}

@@ -1,0 +1,87 @@
+//! Creates a host from its disk. The host starts its members later, when its directory is current.
+
+use crate::cluster::Cluster;
+use crate::cluster::host::machine::{NextMachine, SharedMachine};
+use crate::cluster::host::{HostedMember, SimHost};
+use crate::cluster::running::{Program, Running};
+use crate::cluster::start::{Start, StartFailure};
+use crate::engine::network::Replica;
+use crate::plan::scenario::HostSettings;
+use crate::property::{Breach, Check};
+use driftless_host::internal::{Files, HostCore, LogPort, Settings, erased};
+use driftless_node::log::OpenError;
+use driftless_node::machine::StateMachine;
+use std::any::Any;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// The time from a command to the next comparison of its group.
+const COMPARE_EVERY_US: u64 = 3_000_000;
+
+impl<M: StateMachine> Cluster<'_, M> {
+    pub(in crate::cluster) fn start_host(
+        &mut self,
+        start: &mut Start,
+        host_settings: HostSettings,
+    ) -> Result<Program<M>, StartFailure> {
+        let id = start.process.member;
+        let files = Files::open(self.members[&id].disk.clone()).map_err(OpenError::Io)?;
+        let mut opened = self.open_log(id, files.for_log())?;
+        let options = self.recover(start, &mut opened)?;
+        match self.hosted.check_recovered(id, &opened.groups) {
+            Err(Breach(_, why)) if self.members[&id].is_damaged() => {
+                return Err(StartFailure::NeedsDisk(why));
+            }
+            check => self.enforce(check, ())?,
+        }
+        let (log, stored) = LogPort::new(opened);
+
+        let next_machine = NextMachine::<M>::default();
+        let prepared = next_machine.clone();
+        let settings = Settings {
+            options,
+            factory: Arc::new(move |_, _| prepared.lock().ok()?.take().map(erased)),
+            compare_every_us: COMPARE_EVERY_US,
+            client_address: id.0.to_string(),
+            adds_itself: self.members[&id].join.is_some(),
+            waking_max: host_settings.waking_max,
+            throttle: Arc::new(|frozen| frozen),
+        };
+        let now = self.now;
+        let moment = self.member(id).moment(now);
+        let core = HostCore::new(settings, files, stored, moment)
+            .map_err(|error| self.node_failure(id, &error))?;
+        Ok(Program::Host(Box::new(SimHost {
+            core,
+            log,
+            started_at: now,
+            is_serving: false,
+            members: BTreeMap::new(),
+            log_tasks: Vec::new(),
+            is_log_busy: false,
+            log_idle_at: 0,
+            next_machine,
+        })))
+    }
+
+    /// A host has started a member, whose state machine has this reader.
+    pub(crate) fn hosted_member_started(
+        &mut self,
+        replica: Replica,
+        reader: Box<dyn Any + Send>,
+    ) -> Check {
+        let Replica { process, group } = replica;
+        let machine: SharedMachine<M> = *reader.downcast().expect("the factory has returned it");
+        let host = self.members[&process.member].running.as_ref().and_then(Running::as_host);
+        // The host may have erased the member in the same turn.
+        let Some(node) = host.and_then(|host| host.core.node(group)) else { return Ok(()) };
+        self.hosted.member_started(group, node.raft())?;
+        if let Some(command) = machine.initial_command() {
+            self.checker(group).command_requested(&command);
+        }
+        let member = HostedMember { machine, started_at: self.now, applied: 0 };
+        self.host(process).members.insert(group, member);
+        self.log_about(replica, |name| format!("{name} starts"));
+        Ok(())
+    }
+}

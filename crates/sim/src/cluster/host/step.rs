@@ -1,0 +1,44 @@
+//! The steps of a host: it handles any number of events, and returns their actions when it is flushed.
+
+use crate::cluster::Cluster;
+use crate::cluster::running::Running;
+use crate::engine::clock::wall_clock;
+use crate::engine::network::{Process, Replica};
+use crate::property::Breach;
+use driftless_host::internal::{GroupRecord, HostAction, HostEvent};
+use driftless_node::machine::StateMachine;
+use driftless_node::raft::GroupId;
+use std::collections::BTreeMap;
+
+impl<M: StateMachine> Cluster<'_, M> {
+    pub(crate) fn step_host(&mut self, process: Process, event: HostEvent) {
+        let now = self.members[&process.member].clock.at(self.now);
+        self.host(process).core.handle(now, event);
+    }
+
+    pub(crate) fn flush_host(&mut self, process: Process) -> Vec<HostAction> {
+        let now = self.members[&process.member].clock.at(self.now);
+        let wall_clock = wall_clock(process.member, self.now);
+        let mut actions = Vec::new();
+        self.host(process).core.flush(now, wall_clock, &mut actions);
+        actions
+    }
+
+    pub(in crate::cluster) fn check_hosted_step(
+        &mut self,
+        replica: Replica,
+    ) -> Result<bool, Breach> {
+        let host =
+            self.members[&replica.process.member].running.as_ref().and_then(Running::as_host);
+        let node = host.and_then(|host| host.node(replica.group)).expect("the replica is running");
+        self.hosted.check_step(replica.group, node.raft(), self.now)
+    }
+
+    /// The groups in the directory of the first host that runs.
+    pub(crate) fn group_records(&self) -> BTreeMap<GroupId, GroupRecord> {
+        let Some((_, host)) = self.hosts().next() else { return BTreeMap::new() };
+        host.core
+            .directory()
+            .read(|state| state.groups().map(|(id, record)| (id, record.clone())).collect())
+    }
+}

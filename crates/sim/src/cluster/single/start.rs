@@ -1,0 +1,74 @@
+//! Creates the node and the state machine of a single member.
+
+use crate::cluster::Cluster;
+use crate::cluster::running::Program;
+use crate::cluster::single::{GROUP, SingleMember};
+use crate::cluster::start::{Start, StartFailure};
+use crate::property::{Breach, Property};
+use crate::workload::Workload;
+use driftless_node::log::{OpenError, Opened, SnapshotStore};
+use driftless_node::machine::StateMachine;
+use driftless_node::raft::Index;
+use driftless_node::{Node, SnapshotPort};
+use std::collections::VecDeque;
+
+impl<M: StateMachine> Cluster<'_, M> {
+    pub(in crate::cluster) fn start_single(
+        &mut self,
+        start: &mut Start,
+        workload: &mut impl Workload<M>,
+    ) -> Result<Program<M>, StartFailure> {
+        let id = start.process.member;
+        let disk = self.members[&id].disk.clone();
+        let mut opened = self.open_log(id, disk.clone())?;
+        let store = SnapshotStore::open(disk).map_err(OpenError::Io)?;
+        let options = self.recover(start, &mut opened)?;
+        let Opened { log, identity, mut groups } = opened;
+        let recovered = groups.pop().expect("a single member has one group");
+
+        let mut machine = workload.machine(id);
+        let durable = machine.open();
+        let applied_through = Index(durable.position.index);
+        let applied = match applied_through {
+            Index(0) => 0,
+            through => self.invariants.check_restored(id, through)?,
+        };
+        let known = log.known_peers().clone();
+        let now = self.now;
+        let moment = self.member(id).moment(now);
+        let mut node = Node::new(options, identity, recovered, known, &durable, moment)
+            .map_err(|error| self.node_failure(id, &error))?;
+        node.set_machine_version(machine.newest_version());
+        node.set_frees_space(M::frees_space);
+        node.observe_machine(&machine, &mut Vec::new());
+        if let Some(failure) = machine.failure() {
+            return Err(Breach(Property::Starts, format!("member {id}: {failure:?}")).into());
+        }
+        if let Some(command) = machine.initial_command() {
+            self.invariants.command_requested(&command);
+        }
+        if let Some(interval_us) = self.comparison_interval_us {
+            node.compare_states(&mut machine, interval_us);
+        }
+        if self.is_observed() {
+            node.record_notes();
+        }
+        if self.members[&id].join.is_some() {
+            node.add_itself();
+        }
+        Ok(Program::Single(Box::new(SingleMember {
+            node,
+            log,
+            machine,
+            snapshots: SnapshotPort::new(store, GROUP),
+            applied,
+            applied_through,
+            log_queue: VecDeque::new(),
+            log_batch: VecDeque::new(),
+            apply: None,
+            snapshot_queue: VecDeque::new(),
+            snapshot_busy: false,
+            comparing: None,
+        })))
+    }
+}

@@ -1,0 +1,43 @@
+//! A step of a single member's node.
+
+use crate::cluster::Cluster;
+use crate::engine::clock::wall_clock;
+use crate::engine::network::Process;
+use crate::observer::StepInput;
+use driftless_node::machine::StateMachine;
+use driftless_node::{Action, Event, SnapshotDone};
+
+impl<M: StateMachine> Cluster<'_, M> {
+    /// Passes an event to the node of a running process, and returns the node's actions.
+    pub(crate) fn step_node(&mut self, process: Process, event: Event) -> Vec<Action> {
+        let now = self.now;
+        let moment = self.member(process.member).moment(now);
+        let single = self.single(process);
+        let mut actions = Vec::new();
+        let input = StepInput::of(&event);
+        if has_changed_machine(&event) {
+            single.node.observe_machine(&single.machine, &mut actions);
+        }
+        single.node.handle(moment, event, &mut actions);
+        self.observe_step(process, input, &actions);
+        actions
+    }
+
+    /// Completes the batch of a running process, and returns the node's actions.
+    pub(crate) fn flush_node(&mut self, process: Process) -> Vec<Action> {
+        let now = self.now;
+        let moment = self.member(process.member).moment(now);
+        let single = self.single(process);
+        let mut actions = Vec::new();
+        single.node.set_wall_clock(wall_clock(process.member, now));
+        single.node.flush(moment, &mut actions);
+        self.begin_comparing(process, &mut actions);
+        self.observe_step(process, StepInput::Other, &actions);
+        actions
+    }
+}
+
+/// Whether the state machine has changed before this event.
+pub(crate) fn has_changed_machine(event: &Event) -> bool {
+    matches!(event, Event::Applied { .. } | Event::Snapshot(SnapshotDone::Loaded { .. }))
+}

@@ -1,0 +1,33 @@
+//! The items for the other packages of Driftless. They may change in any version.
+
+pub use crate::typed::typed_world;
+
+use crate::plan::scenario::Scenario;
+use crate::report::RunReport;
+use crate::workload::Workload;
+use crate::workloads::Workloads;
+use crate::world::World;
+use driftless_node::machine::StateMachine;
+
+/// Makes each member of `scenario` a host. Run the result with [`world_of_groups`] or [`typed_world`].
+pub fn on_hosts(scenario: Scenario) -> Scenario {
+    scenario.on_hosts()
+}
+
+/// A simulation in which each group runs a workload that `workload` returns.
+pub fn world_of_groups<'a, M: StateMachine, W: Workload<M>>(
+    scenario: Scenario,
+    workload: impl FnMut() -> W + 'a,
+) -> World<'a, M, W> {
+    World::with_workloads(scenario, Workloads::for_any_group(workload))
+}
+
+/// The number of faults that [`Scenario::with_faults`] chooses from.
+pub fn fault_count(scenario: &Scenario) -> usize {
+    scenario.fault_times_us().len()
+}
+
+/// The situations of hosts that never occurred.
+pub fn missing_on_hosts(report: &RunReport) -> Vec<&'static str> {
+    report.of_hosts().filter(|(_, count)| *count == 0).map(|(text, _)| text).collect()
+}

@@ -1,0 +1,237 @@
+//! The operator of hosts: it creates, moves and deletes groups all the time. The membership changes of the
+//! plan add hosts, or go to the handle of a hosted group.
+
+use crate::cluster::Cluster;
+use crate::engine::clock::WorldTime;
+use crate::engine::event::{FaultEnd, OperatorEvent, Phase};
+use crate::engine::network::Replica;
+use crate::operator::{Operator, OperatorAction};
+use crate::plan::RequestedChange;
+use crate::property::{Check, ensure};
+use crate::random::Random;
+use crate::report::HostSituation;
+use bytes::Bytes;
+use driftless_host::internal::{Command, Reply, host_of};
+use driftless_node::machine::StateMachine;
+use driftless_node::raft::{Change, GroupId, NodeId};
+use driftless_node::{ClientRequest, MemberChange};
+use std::collections::{BTreeMap, BTreeSet};
+
+const HOSTS_MAX: usize = 6;
+
+/// The operator's knowledge of the hosted groups.
+#[derive(Default)]
+pub(crate) struct KnownGroups {
+    /// The groups whose creation was acknowledged, until their deletion is requested.
+    pub(crate) live: BTreeSet<GroupId>,
+    /// When the deletion of each group was acknowledged.
+    deleted_at: BTreeMap<GroupId, WorldTime>,
+    /// The target of each group's only move. `None` after any other change, which may have overlapped.
+    moves: BTreeMap<GroupId, Option<BTreeSet<NodeId>>>,
+    next_id: u64,
+}
+
+impl KnownGroups {
+    /// The hosts of `group` if it has moved, and if they are certain.
+    pub(crate) fn target_of(&self, group: GroupId) -> Option<&BTreeSet<NodeId>> {
+        self.moves.get(&group)?.as_ref()
+    }
+
+    /// A host that has started after the deletion of a group must not start a member of it.
+    pub(crate) fn check_start(&self, replica: Replica, host_started_at: WorldTime) -> Check {
+        ensure!(
+            self.deleted_at.get(&replica.group).is_none_or(|at| *at >= host_started_at),
+            Starts,
+            "the deleted group {} returns on host {}",
+            replica.group.0,
+            replica.process.member
+        );
+        Ok(())
+    }
+
+    pub(super) fn on_reply(
+        &mut self,
+        cluster: &mut Cluster<'_, impl StateMachine>,
+        command: &Command,
+        reply: &Bytes,
+    ) -> Check {
+        match (command, Reply::decode(reply)) {
+            (&Command::Create(group, _), Reply::Done)
+                if !cluster.doomed_groups.contains(&group) =>
+            {
+                cluster.count_on_hosts(HostSituation::GroupCreated);
+                self.live.insert(group);
+            }
+            (&Command::Delete(group), reply) => {
+                ensure!(
+                    reply == Reply::Done,
+                    ChangeIsDone,
+                    "deleting group {}: {reply:?}",
+                    group.0
+                );
+                cluster.count_on_hosts(HostSituation::GroupDeleted);
+                self.deleted_at.entry(group).or_insert(cluster.now);
+            }
+            (Command::Move { .. }, Reply::Done) => {
+                cluster.count_on_hosts(HostSituation::GroupMoved)
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn pick(&self, random: &mut Random) -> Option<GroupId> {
+        self.live.iter().nth(random.below(self.live.len() as u64) as usize).copied()
+    }
+}
+
+impl Operator {
+    /// Creates, moves or deletes a group, and schedules the next such request.
+    pub(super) fn change_groups(&mut self, cluster: &mut Cluster<'_, impl StateMachine>) {
+        let Some(settings) = cluster.host_settings.filter(|_| cluster.phase == Phase::Faults)
+        else {
+            return;
+        };
+        // Creations without an answer may have succeeded too, so their number has a limit.
+        let ids_max = cluster.doomed_groups.len() as u64 + 2 * settings.groups + 20;
+        let lacks_groups =
+            (self.groups.live.len() as u64) < settings.groups && self.groups.next_id < ids_max;
+        let mut random = cluster.random.split();
+        let pause_us_max = if lacks_groups { 1_000_000 / settings.groups } else { 600_000 };
+        cluster.after(random.below(pause_us_max), OperatorEvent::ChangeGroups);
+        match (random.below(8), self.groups.pick(&mut random)) {
+            // A second creation must change nothing, also after a deletion.
+            (0, _) => {
+                let group = GroupId(random.below(self.groups.next_id));
+                let hosts = pick_hosts(cluster);
+                self.change_directory(cluster, Command::Create(group, hosts));
+            }
+            _ if lacks_groups => self.create_group(cluster),
+            (1 | 2, Some(group)) => {
+                if self.change_directory(cluster, Command::Delete(group)) {
+                    self.groups.live.remove(&group);
+                    cluster.doomed_groups.insert(group);
+                }
+            }
+            (_, Some(group)) => self.move_group(cluster, group),
+            (_, None) => {}
+        }
+    }
+
+    pub(crate) fn create_group(&mut self, cluster: &mut Cluster<'_, impl StateMachine>) {
+        let command = Command::Create(GroupId(self.groups.next_id), pick_hosts(cluster));
+        if self.change_directory(cluster, command) {
+            self.groups.next_id += 1;
+        }
+    }
+
+    fn move_group(&mut self, cluster: &mut Cluster<'_, impl StateMachine>, group: GroupId) {
+        let hosts = pick_hosts(cluster);
+        if self.change_directory(cluster, Command::Move(group, hosts.clone())) {
+            let is_first = !self.groups.moves.contains_key(&group);
+            self.groups.moves.insert(group, is_first.then_some(hosts));
+        }
+    }
+
+    /// Sends a command to a host that serves. Returns false if there is none.
+    fn change_directory(
+        &mut self,
+        cluster: &mut Cluster<'_, impl StateMachine>,
+        command: Command,
+    ) -> bool {
+        let serving = cluster.hosts().filter(|(_, host)| host.is_serving);
+        let serving: Vec<Replica> =
+            serving.map(|(process, _)| cluster.main_replica(process)).collect();
+        let Some(&receiver) = cluster.random.pick(&serving) else { return false };
+        let encoded = command.encode();
+        self.submit(
+            cluster,
+            receiver,
+            OperatorAction::Directory(command),
+            false,
+            |token, deadline| ClientRequest::Propose { token, command: encoded, deadline },
+        );
+        true
+    }
+
+    /// Requests what corresponds to a planned membership change. Hosts have neither witnesses nor changing
+    /// addresses.
+    pub(super) fn request_change_on_hosts(
+        &mut self,
+        cluster: &mut Cluster<'_, impl StateMachine>,
+        requested: RequestedChange,
+        mut random: Random,
+        cut_us: u64,
+    ) {
+        let adds_host =
+            matches!(requested, RequestedChange::ReplaceVoters | RequestedChange::ChangeAddress(_));
+        if adds_host && cluster.members.len() < HOSTS_MAX {
+            return self.create_joining_member(cluster, random);
+        }
+        let Some(receiver) = self.pick_replica(cluster, &mut random) else { return };
+        if cut_us > 0
+            && let Some(leader) = cluster.leader_of(receiver.group)
+        {
+            let isolate = FaultEnd::Isolate(host_of(leader.raft().id()), cut_us);
+            cluster.after(random.below(4 * cluster.plan.latency_us + 1_000), isolate);
+        }
+        let id = pick_host(cluster);
+        let change = match requested {
+            RequestedChange::AddLearner => Change::AddLearner(id),
+            RequestedChange::AddVoter => Change::AddVoter(id),
+            RequestedChange::Promote => Change::Promote(id),
+            RequestedChange::Demote(_) if !cluster.plan.loses_disks => Change::Demote(id),
+            RequestedChange::Remove(_) if !cluster.plan.loses_disks => Change::Remove(id),
+            _ => return self.move_group(cluster, receiver.group),
+        };
+        cluster.log(|| format!("the change of group {} is {change:?}", receiver.group.0));
+        self.groups.moves.insert(receiver.group, None);
+        let contacts = BTreeMap::from([(id, cluster.members[&id].address.to_string())]);
+        let change = MemberChange { contacts, ..change.into() };
+        self.submit(cluster, receiver, OperatorAction::InHostedGroup, false, |token, deadline| {
+            ClientRequest::Change { token, change, deadline }
+        });
+    }
+
+    pub(super) fn request_transfer_on_hosts(
+        &mut self,
+        cluster: &mut Cluster<'_, impl StateMachine>,
+        mut random: Random,
+        cut: bool,
+    ) {
+        let Some(receiver) = self.pick_replica(cluster, &mut random) else { return };
+        let to = pick_host(cluster);
+        if cut && to != receiver.process.member {
+            cluster.after(0, FaultEnd::Isolate(to, cluster.plan.patience_us));
+        }
+        self.submit(cluster, receiver, OperatorAction::InHostedGroup, false, |token, deadline| {
+            ClientRequest::Transfer { token, to, deadline }
+        });
+    }
+
+    fn pick_replica(
+        &self,
+        cluster: &Cluster<'_, impl StateMachine>,
+        random: &mut Random,
+    ) -> Option<Replica> {
+        let group = self.groups.pick(random)?;
+        let replicas: Vec<Replica> = cluster.replicas(group).map(|(replica, _)| replica).collect();
+        random.pick(&replicas).copied()
+    }
+}
+
+fn pick_host(cluster: &mut Cluster<'_, impl StateMachine>) -> NodeId {
+    let hosts: Vec<NodeId> = cluster.committed.iter().collect();
+    *cluster.random.pick(&hosts).expect("a cluster has members")
+}
+
+/// Hosts for a group. The group must survive the loss of a disk, if one is planned.
+fn pick_hosts(cluster: &mut Cluster<'_, impl StateMachine>) -> BTreeSet<NodeId> {
+    let sizes: &[usize] = if cluster.plan.loses_disks { &[3] } else { &[1, 2, 3, 3, 3, 3, 4] };
+    let size = *cluster.random.pick(sizes).expect("not empty");
+    let mut hosts = BTreeSet::new();
+    while hosts.len() < size.min(cluster.committed.iter().count()) {
+        hosts.insert(pick_host(cluster));
+    }
+    hosts
+}

@@ -1,0 +1,94 @@
+//! A plan together with the faults that it cannot contain.
+
+use crate::plan::Plan;
+use crate::plan::distance::Distance;
+use crate::plan::impairment::Impairment;
+use crate::random::Random;
+use std::fmt;
+
+/// All settings and faults of one simulation.
+///
+/// Its faults are numbered from 0: first those of the plan, then the impairments, then the packet losses.
+#[derive(Clone, Debug)]
+pub struct Scenario {
+    /// The members, their settings, and most faults.
+    pub plan: Plan,
+    /// The latencies between the members, and the packet losses.
+    pub distance: Distance,
+    /// The faults of state machines and snapshots.
+    pub impairments: Vec<Impairment>,
+    /// Set if the members are hosts.
+    pub(crate) host_settings: Option<HostSettings>,
+}
+
+/// The settings that only a cluster of hosts has.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct HostSettings {
+    /// The operator keeps about this many groups.
+    pub(crate) groups: u64,
+    /// The number of groups that a host wakes at once.
+    pub(crate) waking_max: usize,
+}
+
+/// The scenario that [`World::new`](crate::World::new) runs: the range of the plan's seed decides about the
+/// distance and the impairments.
+impl From<Plan> for Scenario {
+    fn from(plan: Plan) -> Self {
+        let distance = Distance::of(plan.seed);
+        let impairments = plan.impairments_of_seed();
+        Self { plan, distance, impairments, host_settings: None }
+    }
+}
+
+impl Scenario {
+    /// A copy of the scenario with only the faults that have these numbers.
+    #[must_use]
+    pub fn with_faults(&self, kept: &[usize]) -> Self {
+        let mut numbers = 0..;
+        let mut keeps_next = || numbers.next().is_some_and(|number| kept.contains(&number));
+        let mut scenario = self.clone();
+        scenario.plan.faults.retain(|_| keeps_next());
+        scenario.impairments.retain(|_| keeps_next());
+        scenario.distance.losses.retain(|_| keeps_next());
+        scenario
+    }
+
+    /// When each fault begins, in the order of their numbers.
+    pub(crate) fn fault_times_us(&self) -> Vec<u64> {
+        let planned = self.plan.faults.iter().map(|planned| planned.at_us);
+        let impairments = self.impairments.iter().map(|impairment| impairment.during_us.start);
+        let losses = self.distance.losses.iter().map(|loss| loss.at_us);
+        planned.chain(impairments).chain(losses).collect()
+    }
+
+    /// Makes each member a host. The faults remain the same.
+    pub(crate) fn on_hosts(mut self) -> Self {
+        let plan = &mut self.plan;
+        // Hosts require these settings.
+        plan.pre_vote = true;
+        plan.check_quorum = true;
+        plan.readmits = true;
+        plan.zones = 1;
+        // All groups share these limits.
+        plan.pending_bytes_max *= 4;
+        plan.reserve_bytes = plan.segment_bytes / 2;
+        // The last checks wait several times until all groups are idle.
+        plan.settle_us += 200 * plan.election_timeout_us;
+        let mut random = Random::new(plan.seed ^ u64::from_le_bytes(*b"on hosts"));
+        self.host_settings = Some(HostSettings {
+            groups: if plan.seed % 16 == 3 { 100 } else { 8 },
+            waking_max: *random.pick(&[2, 8, 1024]).expect("not empty"),
+        });
+        self
+    }
+}
+
+impl fmt::Display for HostSettings {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { groups, waking_max } = self;
+        write!(
+            f,
+            "each member is a host: about {groups} groups, of which {waking_max} wake at once"
+        )
+    }
+}

@@ -1,0 +1,190 @@
+//! Passes events to a host, and executes its actions.
+
+use crate::cluster::JobOutcome;
+use crate::cluster::host::machine::INJECTED_FAILURE;
+use crate::engine::event::{HostWork, Input, SimEvent};
+use crate::engine::network::{Process, Replica};
+use crate::property::{Breach, Check, Property, ensure};
+use crate::report::HostSituation;
+use crate::system::{APPLY_RETRY_US, System};
+use crate::workload::Workload;
+use driftless_host::internal::{
+    DIRECTORY, HostAction, HostEvent, Job, JobDone, JobKind, LogReport, MemberEvent,
+};
+use driftless_node::machine::StateMachine;
+use driftless_node::raft::GroupId;
+use driftless_node::{Action, StopReason};
+use std::collections::BTreeSet;
+
+/// The work that remains after the actions of a turn.
+#[derive(Default)]
+struct TurnEnd {
+    /// The groups whose members must be checked.
+    worked: BTreeSet<GroupId>,
+    /// The reason why the host stops.
+    stop: Option<StopReason>,
+    /// The failure of a member that only a damaged disk can explain.
+    damage: Option<String>,
+}
+
+impl<M: StateMachine, W: Workload<M>> System<'_, M, W> {
+    pub(super) fn pass_to_host(&mut self, process: Process, input: Input) -> Check {
+        let event = match input {
+            Input::Accepted(link) => HostEvent::Accepted(link),
+            Input::Connected { link, peer } => HostEvent::Connected(link, peer),
+            Input::Frame { link, frame, .. } => HostEvent::Frame(link, frame),
+            Input::Closed(link) => HostEvent::Closed(link),
+            Input::Request(group, request) => {
+                HostEvent::Member(group, MemberEvent::Request(request))
+            }
+            Input::LeaderReply { group, to, reply } => {
+                HostEvent::Member(group, MemberEvent::LeaderReply(to, Ok(reply)))
+            }
+        };
+        self.cluster.step_host(process, event);
+        self.flush_soon(process)
+    }
+
+    pub(super) fn do_host_work(&mut self, process: Process, work: HostWork) -> Check {
+        match work {
+            HostWork::LogWork => {
+                let outcome = self.cluster.host_log_work(process);
+                self.pass_log_report(process, outcome)
+            }
+            HostWork::LogIdle => {
+                let outcome = self.cluster.host_log_idle(process);
+                self.pass_log_report(process, outcome)
+            }
+            HostWork::Job(job) => self.run_job(process, job),
+            HostWork::LateResult(done) => self.complete_job(process, *done),
+        }
+    }
+
+    fn pass_log_report(&mut self, process: Process, outcome: JobOutcome<LogReport>) -> Check {
+        let Some(report) = self.result_of(process, outcome) else { return Ok(()) };
+        self.cluster.step_host(process, HostEvent::Log(report));
+        self.flush_soon(process)
+    }
+
+    fn run_job(&mut self, process: Process, job: Job) -> Check {
+        if job.kind == JobKind::Apply
+            && let Some(group) = self.cluster.host(process).core.group_in(job.slot)
+            && self.clients.blocks_apply(Replica { process, group })
+        {
+            self.cluster.after(APPLY_RETRY_US, SimEvent::host(process, HostWork::Job(job)));
+            return Ok(());
+        }
+        let outcome = self.cluster.run_job(self.clients.workloads(), process, job);
+        let Some(done) = self.result_of(process, outcome) else { return Ok(()) };
+        self.complete_job(process, done)
+    }
+
+    fn complete_job(&mut self, process: Process, done: JobDone) -> Check {
+        if let Some(group) = self.cluster.host(process).core.group_in(done.slot()) {
+            self.clients.on_machine_change(&mut self.cluster, Replica { process, group });
+        }
+        self.cluster.complete_job(process, done)?;
+        self.flush_soon(process)
+    }
+
+    /// Ends the turn of a host: executes its actions, and checks the members that have worked.
+    pub(super) fn flush_host(&mut self, process: Process) -> Check {
+        let id = process.member;
+        let mut end = TurnEnd::default();
+        for action in self.cluster.flush_host(process) {
+            self.execute(process, action, &mut end)?;
+        }
+        for group in end.worked {
+            self.check_hosted(Replica { process, group })?;
+        }
+        if let Some(reason) = end.stop {
+            self.on_stop(process, &reason)?;
+        } else if let Some(why) = end.damage {
+            ensure!(self.cluster.members[&id].is_damaged(), Starts, "host {id}: {why}");
+            self.end_process(id, false);
+            self.cluster.replace_damaged_disk(self.clients.workloads(), id, &why);
+        } else {
+            self.cluster.schedule_wake(process);
+        }
+        Ok(())
+    }
+
+    fn execute(&mut self, process: Process, action: HostAction, end: &mut TurnEnd) -> Check {
+        let replica = |group| Replica { process, group };
+        let cluster = &mut self.cluster;
+        match action {
+            HostAction::Log(task) => cluster.queue_log_task(process, task)?,
+            HostAction::Run(job) => cluster.queue_job(process, job),
+            HostAction::Write(link, frame) => cluster.write(process, link, &frame)?,
+            HostAction::Close(link) => cluster.close(process, link),
+            HostAction::Dial(peer, address) => cluster.on_dial_request(process, peer, &address),
+            HostAction::HangUp(peer) => cluster.on_hang_up(process, peer),
+            HostAction::Started(group, reader) => {
+                self.operator
+                    .groups
+                    .check_start(replica(group), cluster.host(process).started_at)?;
+                cluster.hosted_member_started(replica(group), reader)?;
+                self.clients.on_replica_start(cluster, replica(group));
+            }
+            HostAction::NotStarted(group, why) => {
+                end.damage = Some(format!("the member of group {} does not start: {why}", group.0));
+            }
+            HostAction::Member(group, Action::Stop(reason)) if group != DIRECTORY => {
+                self.on_member_stop(replica(group), reason, end)?;
+            }
+            HostAction::Member(group, action) => {
+                if cluster.node(replica(group)).is_some() {
+                    self.notify(replica(group), action).map_err(|breach| breach.in_group(group))?;
+                }
+            }
+            HostAction::Worked(group) => {
+                end.worked.insert(group);
+            }
+            HostAction::KeepsLog(group) => {
+                cluster.log_about(replica(group), |name| {
+                    format!("{name} keeps the log from shrinking")
+                });
+            }
+            HostAction::Erased(group) => {
+                cluster.log_about(replica(group), |name| format!("{name} is erased"));
+                self.end_replica(replica(group));
+            }
+            HostAction::Serving { .. } => {
+                cluster.hosted.check_serving(process.member)?;
+                cluster.host(process).is_serving = true;
+            }
+            HostAction::Stop(reason) => end.stop = Some(reason),
+        }
+        Ok(())
+    }
+
+    fn on_member_stop(&mut self, replica: Replica, reason: StopReason, end: &mut TurnEnd) -> Check {
+        // The member may have committed entries in its last turn.
+        self.check_hosted(replica)?;
+        self.end_replica(replica);
+        let text = format!("{} stops: {reason}", self.cluster.name(replica));
+        self.cluster.log(|| text.clone());
+        match reason {
+            StopReason::Removed => {}
+            StopReason::MachineFailed { why, .. } if why == INJECTED_FAILURE => {
+                self.cluster.count_on_hosts(HostSituation::MachineFailed);
+            }
+            StopReason::MachineFailed { .. } => return Err(Breach(Property::Machine, text)),
+            _ => end.damage = Some(text),
+        }
+        Ok(())
+    }
+
+    fn check_hosted(&mut self, replica: Replica) -> Check {
+        if self.cluster.node(replica).is_none() {
+            return Ok(());
+        }
+        self.check_step(replica).map_err(|breach| breach.in_group(replica.group))
+    }
+
+    fn end_replica(&mut self, replica: Replica) {
+        if self.cluster.host(replica.process).members.remove(&replica.group).is_some() {
+            self.clients.on_replica_end(&mut self.cluster, replica);
+        }
+    }
+}
