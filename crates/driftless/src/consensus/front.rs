@@ -2,7 +2,7 @@
 
 use crate::clock::Reading;
 use crate::consensus::application::Application;
-use crate::consensus::host::Host;
+use crate::consensus::driven_node::DrivenNode;
 use crate::consensus::report_logger::log_leadership;
 use crate::consensus::snapshot_demands::SnapshotDemands;
 use crate::consensus::views::{StatusPublishers, publish_change};
@@ -74,7 +74,7 @@ impl Front {
     pub(crate) fn execute(
         &mut self,
         action: Action,
-        node: Option<&impl Host>,
+        node: Option<&impl DrivenNode>,
         answers: &mut Answers,
     ) {
         match (action, node) {
@@ -110,7 +110,7 @@ impl Front {
     }
 
     /// Publishes the status. Watchers are notified only of changes of role, term and leader.
-    pub(crate) fn publish(&mut self, node: &impl Host, now: Time) {
+    pub(crate) fn publish(&mut self, node: &impl DrivenNode, now: Time) {
         let status = node.status();
         let newest_snapshot = status.snapshot;
         self.counters.reads_by_lease.store(node.reads_by_lease(), Relaxed);

@@ -7,8 +7,8 @@
 mod application;
 mod apply_thread;
 pub(crate) mod deadline_timer;
+pub(crate) mod driven_node;
 pub(crate) mod front;
-pub(crate) mod host;
 pub(crate) mod leadership;
 pub(crate) mod report_logger;
 pub(crate) mod snapshot_demands;
@@ -18,8 +18,8 @@ pub(crate) mod wait_history;
 use crate::clock::{Clock, Reading};
 use crate::consensus::apply_thread::ApplyThread;
 use crate::consensus::deadline_timer::DeadlineTimer;
+use crate::consensus::driven_node::DrivenNode;
 use crate::consensus::front::Front;
-use crate::consensus::host::Host;
 use crate::consensus::report_logger::{ReportLogger, log_pause};
 use crate::consensus::views::StatusPublishers;
 use crate::consensus::wait_history::TurnTimes;
@@ -50,8 +50,8 @@ const APPLY_TIME_MAX: Duration = Duration::from_millis(2);
 const PRESENT: &str = "the node does not use the state machine before its last job is done";
 
 /// The state of a consensus thread.
-pub(crate) struct Consensus<H, M> {
-    host: H,
+pub(crate) struct Consensus<N, M> {
+    node: N,
     /// `None` while it loads a snapshot or applies a long batch on another thread.
     machine: Option<M>,
     /// Started for the first long batch.
@@ -92,10 +92,10 @@ enum Turn {
     Stop(Ended),
 }
 
-impl<H: Host, M: StateMachine> Consensus<H, M> {
+impl<N: DrivenNode, M: StateMachine> Consensus<N, M> {
     #[expect(clippy::too_many_arguments, reason = "one owner of everything, made in one place")]
     pub(crate) fn new(
-        host: H,
+        node: N,
         machine: M,
         inbox: Arc<Inbox>,
         log: impl Into<LogWorker>,
@@ -107,7 +107,7 @@ impl<H: Host, M: StateMachine> Consensus<H, M> {
         dialler: Dialler,
     ) -> Self {
         Self {
-            host,
+            node,
             machine: Some(machine),
             apply_thread: None,
             front: Front::new(inbox.clone(), counters.clone(), publishers),
@@ -141,7 +141,7 @@ impl<H: Host, M: StateMachine> Consensus<H, M> {
     /// Runs the node until it is stopped or stops by itself.
     pub(crate) async fn run(mut self) -> Ended {
         let closing = CloseInbox(self.inbox.clone());
-        self.host.observe_machine(self.machine.as_ref().expect(PRESENT), &mut self.actions);
+        self.node.observe_machine(self.machine.as_ref().expect(PRESENT), &mut self.actions);
         // A new node may already have actions, such as loading its snapshot.
         let mut turn = self.finish_turn();
         let ended = loop {
@@ -186,9 +186,9 @@ impl<H: Host, M: StateMachine> Consensus<H, M> {
         if !self.deferred.is_empty() || !self.log_done.is_empty() {
             return;
         }
-        let deadline = self.host.deadline();
+        let deadline = self.node.deadline();
         // Deferred reads are taken with the confirmation, or at the deadline.
-        self.inbox.defer_reads(deadline.is_some() && self.host.is_confirming_reads());
+        self.inbox.defer_reads(deadline.is_some() && self.node.is_confirming_reads());
         poll_fn(|context| {
             // Poll both, so that each of them has the waker.
             let inbox = self.inbox.poll_waiting(context);
@@ -209,7 +209,7 @@ impl<H: Host, M: StateMachine> Consensus<H, M> {
         let now = self.clock.read();
         self.turn_began = now.time;
         let late = self.inbox.overdue_by(now.time);
-        log_pause(late, || self.host.status().node_id);
+        log_pause(late, || self.node.status().node_id);
         let expired = now.instant.checked_sub(late).unwrap_or(now.instant);
         let due = arrived.map_or(expired, |arrived| arrived.min(expired));
         self.turn_times = TurnTimes { due, applying: Duration::ZERO };
@@ -222,10 +222,10 @@ impl<H: Host, M: StateMachine> Consensus<H, M> {
             return Turn::Stop(Ok(()));
         }
         let now = self.clock.now();
-        if let Some(deadline) = self.host.deadline().filter(|deadline| *deadline <= now) {
+        if let Some(deadline) = self.node.deadline().filter(|deadline| *deadline <= now) {
             self.counters.timer_delay_us.add(now.since(deadline));
-            if let Some(due) = self.host.next_heartbeat().filter(|due| *due <= now) {
-                self.counters.heartbeat_began(now.since(due), self.host.followers().count());
+            if let Some(due) = self.node.next_heartbeat().filter(|due| *due <= now) {
+                self.counters.heartbeat_began(now.since(due), self.node.followers().count());
             }
             self.handle_event(now, Event::Wake);
         }
@@ -261,12 +261,12 @@ impl<H: Host, M: StateMachine> Consensus<H, M> {
             }
             Message::Compared(compared) => {
                 let ((done, busy), moment) = (*compared, self.moment(now.time));
-                self.host.comparison_done(moment, done, busy.as_micros() as u64, &mut self.actions);
+                self.node.comparison_done(moment, done, busy.as_micros() as u64, &mut self.actions);
             }
             Message::Snapshot(reply) => {
                 self.front
                     .snapshot_demands
-                    .add(self.host.demand_snapshot(&mut self.actions), reply);
+                    .add(self.node.demand_snapshot(&mut self.actions), reply);
             }
             Message::OpenSnapshot(reply) => self.snapshots.submit(SnapshotWork::Open(reply)),
             Message::Stop => return true,
@@ -285,9 +285,9 @@ impl<H: Host, M: StateMachine> Consensus<H, M> {
         if matches!(event, Event::Applied { .. } | Event::Snapshot(SnapshotDone::Loaded { .. }))
             && let Some(machine) = &self.machine
         {
-            self.host.observe_machine(machine, &mut self.actions);
+            self.node.observe_machine(machine, &mut self.actions);
         }
-        self.host.handle(moment, event, &mut self.actions);
+        self.node.handle(moment, event, &mut self.actions);
     }
 
     fn moment(&mut self, now: Time) -> Moment {
@@ -306,10 +306,10 @@ impl<H: Host, M: StateMachine> Consensus<H, M> {
             }
             self.log_done = done;
             let moment = self.moment(now);
-            self.host.flush(moment, &mut self.actions);
+            self.node.flush(moment, &mut self.actions);
             if let Some(machine) = &mut self.machine
                 && let Some(job) =
-                    self.host.freeze_for_comparison(moment, machine, &mut self.actions)
+                    self.node.freeze_for_comparison(moment, machine, &mut self.actions)
             {
                 self.snapshots.submit(SnapshotWork::Compare(job));
             }
@@ -363,7 +363,7 @@ impl<H: Host, M: StateMachine> Consensus<H, M> {
                 self.counters.forget_peer(peer);
             }
             Action::Report(report) => {
-                let status = self.host.status();
+                let status = self.node.status();
                 let from = match &report {
                     Report::BadFrame { link, .. } => self.links.get(link),
                     _ => None,
@@ -376,7 +376,7 @@ impl<H: Host, M: StateMachine> Consensus<H, M> {
                 );
             }
             Action::Stop(reason) => *stop = Some(reason),
-            action => self.front.execute(action, Some(&self.host), &mut self.answers),
+            action => self.front.execute(action, Some(&self.node), &mut self.answers),
         }
     }
 
@@ -404,15 +404,15 @@ impl<H: Host, M: StateMachine> Consensus<H, M> {
         add(&self.counters.applied, job.commands.len() as u64);
         let machine = self.machine.as_mut().expect(PRESENT);
         let began = self.clock.now();
-        if let Some(applied) = self.host.try_apply(machine, &job) {
+        if let Some(applied) = self.node.try_apply(machine, &job) {
             let now = self.clock.now();
             self.turn_times.applying += Duration::from_micros(now.since(began));
             return self.handle_event(now, applied);
         }
         add(&self.counters.long_batches, 1);
-        let work = self.host.detach(job);
+        let work = self.node.detach(job);
         if self.apply_thread.is_none() {
-            let name = format!("apply-{}", self.host.status().node_id);
+            let name = format!("apply-{}", self.node.status().node_id);
             let started = ApplyThread::start(name, self.inbox.clone());
             let warn = |error| log::warn!("cannot start a thread for long batches: {error}");
             self.apply_thread = started.map_err(warn).ok();
@@ -426,11 +426,11 @@ impl<H: Host, M: StateMachine> Consensus<H, M> {
     }
 
     fn publish(&mut self) {
-        self.front.publishers.waits.record(self.turn_times, Instant::now(), self.host.waits());
+        self.front.publishers.waits.record(self.turn_times, Instant::now(), self.node.waits());
         // A timer that this turn has enabled may have expired long ago, such as the heartbeat for a
         // first follower. That is no delay.
-        self.inbox.set_deadline(self.host.deadline().map(|due| due.max(self.turn_began)));
-        self.front.publish(&self.host, self.clock.now());
+        self.inbox.set_deadline(self.node.deadline().map(|due| due.max(self.turn_began)));
+        self.front.publish(&self.node, self.clock.now());
     }
 }
 

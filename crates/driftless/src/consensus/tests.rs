@@ -34,7 +34,7 @@ struct ScriptedNode {
     next: u64,
 }
 
-impl Host for ScriptedNode {
+impl DrivenNode for ScriptedNode {
     fn handle(&mut self, moment: Moment, event: Event, actions: &mut Vec<Action>) {
         match event {
             Event::Client(ClientRequest::Propose { token, command, deadline }) => {
@@ -245,11 +245,11 @@ fn start(client_bytes_max: usize) -> TestNode {
     let log = LogThread::start("log".into(), SlowLog(slow), inbox.clone(), counters.clone());
     let snapshots = SnapshotThread::start("snapshots".into(), Files, inbox.clone());
     let (ended_out, ended_in) = tokio::sync::watch::channel(None);
-    let host = ScriptedNode::default();
-    let woken = host.woken.clone();
-    let (publishers, views) = views(&host);
+    let scripted = ScriptedNode::default();
+    let woken = scripted.woken.clone();
+    let (publishers, views) = views(&scripted);
     let node = Consensus::new(
-        host,
+        scripted,
         Echo::default(),
         inbox.clone(),
         log.unwrap(),

@@ -1,6 +1,6 @@
 //! The published state of a node, for handles.
 
-use crate::consensus::host::Host;
+use crate::consensus::driven_node::DrivenNode;
 use crate::consensus::leadership::Leadership;
 use crate::consensus::wait_history::WaitHistory;
 use driftless_node::internal::Readmission;
@@ -49,7 +49,7 @@ pub(crate) fn publish_change<T: PartialEq>(publisher: &watch::Sender<T>, value: 
 }
 
 impl StatusPublishers {
-    pub(crate) fn set_leadership(&self, node: &impl Host, status: &Status) {
+    pub(crate) fn set_leadership(&self, node: &impl DrivenNode, status: &Status) {
         let term = (status.role == Role::Leader).then_some(status.term);
         self.leadership.send_if_modified(|current| {
             let changed = current.as_ref().map(|leadership| leadership.term) != term;
@@ -66,7 +66,7 @@ impl StatusPublishers {
 
     /// Publishes the node's elections, the new ones with the current time. Returns the last if it is
     /// new.
-    pub(crate) fn set_elections(&self, node: &impl Host) -> Option<Election> {
+    pub(crate) fn set_elections(&self, node: &impl DrivenNode) -> Option<Election> {
         let mut newest = None;
         self.elections.send_modify(|published| {
             let with_time = |election| {
@@ -94,7 +94,7 @@ impl StatusReceivers {
 }
 
 /// Both sides, with the current state of `node`.
-pub(crate) fn views(node: &impl Host) -> (StatusPublishers, StatusReceivers) {
+pub(crate) fn views(node: &impl DrivenNode) -> (StatusPublishers, StatusReceivers) {
     let (status, status_view) = watch::channel(node.status());
     let (members, members_view) = watch::channel(node.members());
     let (reached, reached_view) = watch::channel(node.reached());

@@ -138,7 +138,7 @@ impl ConnectionPool {
     }
 
     fn slot(&self, address: &str) -> Arc<ConnectionSlot> {
-        let endpoint = address::parse(address).next().map_or("", |address| address.host);
+        let endpoint = address::parse(address).next().map_or("", |address| address.endpoint);
         self.slots.lock().entry(endpoint.to_owned()).or_default().clone()
     }
 }

@@ -54,7 +54,7 @@ pub(crate) async fn accept(context: Arc<LinkContext>, listener: PeerListener) {
         let context = context.clone();
         links.spawn(async move {
             let from = peer_address(&stream);
-            let host = from.rsplit_once(':').map_or(&*from, |(host, _)| host).to_owned();
+            let ip = from.rsplit_once(':').map_or(&*from, |(ip, _)| ip).to_owned();
             let end = match open(&context, stream, uses_tls).await {
                 Ok(mut connection) => match answer_if_http(&context, &mut connection).await {
                     Ok(first) => {
@@ -67,7 +67,7 @@ pub(crate) async fn accept(context: Arc<LinkContext>, listener: PeerListener) {
             if end.is_expected() {
                 log::debug!("the link from {from} ended: {end}");
             } else {
-                context.failures.log(format!("a link from {host} ended: {end}"));
+                context.failures.log(format!("a link from {ip} ended: {end}"));
             }
         });
     }

@@ -171,7 +171,7 @@ async fn connect<'a>(
 }
 
 async fn open(context: &LinkContext, address: &Address<'_>) -> io::Result<Connection> {
-    let stream = connect_to(context, address.host).await?;
+    let stream = connect_to(context, address.endpoint).await?;
     configure_socket(&stream)?;
     let opening = Connection::open(stream, address, context.security.as_deref());
     let silent = |_| io::Error::new(io::ErrorKind::TimedOut, super::contact::NoHandshake);
@@ -185,15 +185,15 @@ async fn open(context: &LinkContext, address: &Address<'_>) -> io::Result<Connec
     }
 }
 
-/// Connects to one of the addresses of `host`. Each has its own timeout, because some may belong to
+/// Connects to one of the addresses of `endpoint`. Each has its own timeout, because some may belong to
 /// machines that do not respond.
-async fn connect_to(context: &LinkContext, host: &str) -> io::Result<TcpStream> {
+async fn connect_to(context: &LinkContext, endpoint: &str) -> io::Result<TcpStream> {
     let connect_timeout = context.limits.handshake_max;
-    if let Some(path) = unix_path(host) {
+    if let Some(path) = unix_path(endpoint) {
         return timeout(connect_timeout, connect_unix(path)).await?;
     }
     let mut last_error = io::Error::from(io::ErrorKind::NotFound);
-    for address in timeout(connect_timeout, resolve(host)).await?? {
+    for address in timeout(connect_timeout, resolve(endpoint)).await?? {
         match timeout(connect_timeout, TcpStream::connect(address)).await {
             Ok(Ok(stream)) => return Ok(stream),
             Ok(Err(error)) => last_error = error,

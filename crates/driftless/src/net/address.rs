@@ -1,5 +1,5 @@
 //! Addresses of members: `host:port` or a URL, or several separated by commas. Only the scheme, the
-//! host and the port of a URL are used.
+//! host name and the port of a URL are used.
 
 use crate::net::unix_socket::unix_path;
 use driftless_url::{Scheme, host_and_port, split_scheme};
@@ -10,28 +10,28 @@ pub(crate) struct Address<'a> {
     /// The address as it was given.
     pub(crate) text: &'a str,
     /// `host:port`, or the URL of a Unix socket.
-    pub(crate) host: &'a str,
+    pub(crate) endpoint: &'a str,
     /// Whether the scheme of the URL requires TLS. `None` without a scheme.
     requires_tls: Option<bool>,
 }
 
 /// All addresses in `addresses`, in their order.
 pub(crate) fn parse(addresses: &str) -> impl Iterator<Item = Address<'_>> {
-    addresses.split(',').map(Address::new).filter(|address| !address.host.is_empty())
+    addresses.split(',').map(Address::new).filter(|address| !address.endpoint.is_empty())
 }
 
 impl<'a> Address<'a> {
     fn new(text: &'a str) -> Self {
         let text = text.trim();
         let (scheme, rest) = split_scheme(text);
-        let host = rest.split('/').next().unwrap_or(rest);
-        let (host, requires_tls) = match scheme {
+        let endpoint = rest.split('/').next().unwrap_or(rest);
+        let (endpoint, requires_tls) = match scheme {
             Scheme::Unix { tls } => (text, Some(tls)),
-            Scheme::Tcp { tls } => (host, Some(tls)),
-            Scheme::Unknown => (host, Some(false)),
-            Scheme::Missing => (host, None),
+            Scheme::Tcp { tls } => (endpoint, Some(tls)),
+            Scheme::Unknown => (endpoint, Some(false)),
+            Scheme::Missing => (endpoint, None),
         };
-        Self { text, host, requires_tls }
+        Self { text, endpoint, requires_tls }
     }
 
     /// Whether connections to this address are encrypted. Without a scheme, they are if this member
@@ -40,16 +40,16 @@ impl<'a> Address<'a> {
         self.requires_tls.unwrap_or(has_certificate)
     }
 
-    /// Whether it has a host and a port, or is a Unix socket.
+    /// Whether it has a host name and a port, or is a Unix socket.
     pub(crate) fn is_complete(&self) -> bool {
-        let is_one = !self.host.contains([' ', ';']);
-        unix_path(self.host).is_some() || is_one && host_and_port(self.host).is_ok()
+        let is_one = !self.endpoint.contains([' ', ';']);
+        unix_path(self.endpoint).is_some() || is_one && host_and_port(self.endpoint).is_ok()
     }
 
     /// The name that the certificate of the member must have: `host:port`, or the path of a Unix
     /// socket.
     pub(crate) fn authority(&self) -> &'a str {
-        unix_path(self.host).unwrap_or(self.host)
+        unix_path(self.endpoint).unwrap_or(self.endpoint)
     }
 }
 
@@ -61,7 +61,7 @@ mod tests {
     fn only_scheme_host_and_port_of_a_url_are_used() {
         let all = |addresses| {
             parse(addresses)
-                .map(|address| (address.host, address.uses_tls(false)))
+                .map(|address| (address.endpoint, address.uses_tls(false)))
                 .collect::<Vec<_>>()
         };
         assert_eq!(all("10.0.0.1:7000"), [("10.0.0.1:7000", false)]);

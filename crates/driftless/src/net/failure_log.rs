@@ -22,7 +22,7 @@ pub struct FailureLog {
 }
 
 impl FailureLog {
-    /// Logs a message, which should name the host and not its port.
+    /// Logs a message, which should name the IP address and not its port.
     pub fn log(&self, mut message: String) {
         if let Some((end, _)) = message.char_indices().nth(CHARS_MAX) {
             message.truncate(end);

@@ -15,7 +15,7 @@ use tokio::net::TcpStream;
 
 /// Binds the ports of a process, and remembers them, so that no address is bound twice.
 ///
-/// - For a host name, it listens on all addresses of the host.
+/// - For a host name, it listens on all of its addresses.
 /// - `0.0.0.0` and `[::]` mean all addresses of the machine, including IPv6.
 /// - The backlog of connections is as long as the kernel allows.
 #[derive(Debug, Default)]
@@ -146,24 +146,24 @@ impl PeerListener {
     ) -> Result<Self, StartError> {
         let mut parsed: Vec<Address<'_>> = address::parse(addresses).collect();
         let unspecified = |address: &Address<'_>| {
-            let (ip, _) = ip_address(host_and_port(address.host).ok()?.0)?;
+            let (ip, _) = ip_address(host_and_port(address.endpoint).ok()?.0)?;
             ip.is_unspecified().then_some(ip)
         };
         parsed.sort_by_key(|address| unspecified(address).is_none());
         let mut listeners: Vec<PeerPort<tokio::net::TcpListener>> = Vec::new();
         let mut unix_listeners = Vec::new();
         for address in &parsed {
-            let failed = |error| StartError::Listen { address: address.host.to_owned(), error };
+            let failed = |error| StartError::Listen { address: address.endpoint.to_owned(), error };
             let uses_tls = address.uses_tls(security.is_some_and(Security::has_certificate));
             if uses_tls && !security.is_some_and(Security::has_certificate) {
                 return Err(failed(no_tls(address)));
             }
-            if let Some(path) = unix_path(address.host) {
+            if let Some(path) = unix_path(address.endpoint) {
                 let listener = UnixPeerListener::bind(path).map_err(failed)?;
                 unix_listeners.push(PeerPort { listener, uses_tls });
                 continue;
             }
-            let bound = binder.bind(address.host).map_err(failed)?;
+            let bound = binder.bind(address.endpoint).map_err(failed)?;
             // An earlier address covers this one. It must not decide whether this one is encrypted.
             if bound.is_empty() && listeners.iter().any(|port| port.uses_tls != uses_tls) {
                 return Err(failed(io::Error::other(

@@ -82,7 +82,7 @@ pub(crate) async fn ask(
             Ok(Err(error)) => error,
             Err(_) => io::ErrorKind::TimedOut.into(),
         };
-        last_error = LookupError::NoAnswer { address: address.host.to_owned(), error };
+        last_error = LookupError::NoAnswer { address: address.endpoint.to_owned(), error };
     }
     Err(last_error)
 }
@@ -105,7 +105,7 @@ async fn query(
     own: &str,
     security: Option<&dyn Security>,
 ) -> io::Result<LookupResult> {
-    let stream = connect(address.host).await?;
+    let stream = connect(address.endpoint).await?;
     query_over(Connection::open(stream, address, security).await?, own).await
 }
 

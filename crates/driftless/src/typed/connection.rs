@@ -220,7 +220,7 @@ impl Driver {
 pub(crate) async fn open(address: String, security: Option<Arc<dyn Security>>) -> Opened {
     let invalid = || io::Error::new(io::ErrorKind::InvalidInput, "this is no address");
     let address = address::parse(&address).next().ok_or_else(invalid)?;
-    let stream = connect(address.host).await?;
+    let stream = connect(address.endpoint).await?;
     configure_socket(&stream)?;
     Ok(match Connection::open(stream, &address, security.as_deref()).await? {
         Connection::Plain(stream) => Box::new(stream),

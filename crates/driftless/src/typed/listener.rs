@@ -105,17 +105,17 @@ pub(crate) fn advertised(options: &ClientPort, bound: SocketAddr, peer_address: 
 
 /// The address at which clients reach a port that listens on `listen`.
 fn derived(listen: &str, bound: SocketAddr, peer_address: &str, has_certificate: bool) -> String {
-    let host_of = |address: &str| {
-        let host = address::parse(address).next()?.host;
-        host.rsplit_once(':').map(|(host, _)| host.to_owned())
+    let host_name_of = |address: &str| {
+        let endpoint = address::parse(address).next()?.endpoint;
+        endpoint.rsplit_once(':').map(|(host_name, _)| host_name.to_owned())
     };
     let Some(first) = address::parse(listen).next() else { return listen.to_owned() };
-    let host = host_of(if bound.ip().is_unspecified() { peer_address } else { listen });
-    match host.filter(|_| first.authority() == first.host) {
-        Some(host) => {
+    let host_name = host_name_of(if bound.ip().is_unspecified() { peer_address } else { listen });
+    match host_name.filter(|_| first.authority() == first.endpoint) {
+        Some(host_name) => {
             // Without a scheme, a client would decide by whether it has a certificate itself.
             let scheme = if first.uses_tls(has_certificate) { "https" } else { "http" };
-            format!("{scheme}://{host}:{}", bound.port())
+            format!("{scheme}://{host_name}:{}", bound.port())
         }
         None => first.text.to_owned(),
     }

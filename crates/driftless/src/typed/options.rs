@@ -23,7 +23,7 @@ pub struct ClientPort {
 
 impl ClientPort {
     /// Listens on `host:port`. Clients learn this address from the other members. For `0.0.0.0`, they
-    /// learn the host of the member's peer address.
+    /// learn the host name of the member's peer address.
     pub fn new(address: impl Into<String>) -> Self {
         Self {
             address: address.into(),
@@ -36,7 +36,7 @@ impl ClientPort {
         }
     }
 
-    /// Lets clients learn this address instead, for example that of a container's host. Write `host:port`,
+    /// Lets clients learn this address instead, for example that of a container's machine. Write `host:port`,
     /// or a URL.
     pub fn advertise(self, address: impl Into<String>) -> Self {
         Self { advertised: Some(address.into()), ..self }

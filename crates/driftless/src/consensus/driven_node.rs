@@ -13,8 +13,8 @@ use driftless_node::{
 use std::collections::BTreeMap;
 use std::time::UNIX_EPOCH;
 
-/// A node. The tests of the consensus thread use a scripted one.
-pub(crate) trait Host: Send + 'static {
+/// The node that a consensus thread drives. The tests of that thread use a scripted one.
+pub(crate) trait DrivenNode: Send + 'static {
     /// Handles one event.
     fn handle(&mut self, moment: Moment, event: Event, actions: &mut Vec<Action>);
     /// Handles the end of a batch of events.
@@ -85,7 +85,7 @@ pub(crate) trait Host: Send + 'static {
     fn detach<M: StateMachine>(&self, job: ApplyJob) -> ApplyWork<M>;
 }
 
-impl Host for Node {
+impl DrivenNode for Node {
     fn handle(&mut self, moment: Moment, event: Event, actions: &mut Vec<Action>) {
         Node::handle(self, moment, event, actions);
     }
