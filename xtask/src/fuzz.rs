@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// The programs in `checks/fuzz/src/bin`.
-const TARGETS: [&str; 12] = [
+const TARGETS: [&str; 13] = [
     "http2",
     "hpack",
     "grpc",
@@ -22,6 +22,7 @@ const TARGETS: [&str; 12] = [
     "host_directory",
     "typed",
     "typed_value",
+    "typed_streams",
     "redis",
 ];
 

@@ -4,5 +4,6 @@
 mod budget;
 mod formats;
 mod snapshots;
+mod streams;
 mod support;
 mod values;

@@ -1,0 +1,17 @@
+//! The streams between a client and a host of many groups, at either end of their connection.
+
+#![no_main]
+
+#[path = "../../../../crates/typed/tests/fuzz/streams.rs"]
+mod streams;
+
+// For `streams`. The tests of `driftless-typed` get this type from another package.
+use driftless_raft::GroupId;
+
+libfuzzer_sys::fuzz_target!(
+    init: driftless_fuzz::write_seeds(&streams::seeds()),
+    |input: &[u8]| {
+        // Refusing an invalid frame is correct.
+        let _ = streams::check_input(input);
+    }
+);
