@@ -9,13 +9,13 @@ use crate::storage::Snapshots;
 use crate::storage::log_worker::LogWorker;
 use crate::storage::release::LockRelease;
 use crate::storage::snapshot_thread::SnapshotThread;
-use crate::typed::local::{LocalPort, LocalPorts};
 use driftless_node::log::Identity;
 use driftless_node::log::memory::MemoryDisk;
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::{Membership, NodeId};
 use driftless_node::{MemberKind, MemoryLog, NodeOptions};
 use parking_lot::Mutex;
+use std::any::Any;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
@@ -75,6 +75,16 @@ pub struct LocalCluster<M: StateMachine> {
     network: LocalNetwork,
     /// Dropping it ends the thread.
     _thread: Option<oneshot::Sender<()>>,
+}
+
+/// The ports of the members that were started. The address of a port is the ID of its member.
+pub(crate) type LocalPorts<M> = Arc<Mutex<BTreeMap<NodeId, LocalPort<M>>>>;
+
+pub(crate) struct LocalPort<M: StateMachine> {
+    pub(crate) handle: Handle<M>,
+    pub(crate) command_bytes_max: usize,
+    /// The `Service` of a typed state machine, which starts when a client dials this member.
+    pub(crate) service: Option<Arc<dyn Any + Send + Sync>>,
 }
 
 /// A member and its data.

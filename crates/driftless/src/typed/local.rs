@@ -5,31 +5,15 @@ use super::connection::{Opened, Opening};
 use super::options::ClientPort;
 use super::service::Service;
 use crate::cluster_id::ClusterId;
-use crate::handle::Handle;
-use crate::local::LocalCluster;
-use driftless_node::machine::StateMachine;
+use crate::local::{LocalCluster, LocalPort};
 use driftless_node::raft::NodeId;
 use driftless_typed::internal::{explain, unavailable};
 use driftless_typed::{App, CallError, Typed};
-use parking_lot::Mutex;
-use std::any::Any;
-use std::collections::BTreeMap;
 use std::io;
-use std::sync::Arc;
 use tokio::runtime;
 
 const CLUSTER: ClusterId = ClusterId(0);
 const PIPE_BYTES: usize = 256 << 10;
-
-/// The ports of the members that were started. The address of a port is the ID of its member.
-pub(crate) type LocalPorts<M> = Arc<Mutex<BTreeMap<NodeId, LocalPort<M>>>>;
-
-pub(crate) struct LocalPort<M: StateMachine> {
-    pub(crate) handle: Handle<M>,
-    pub(crate) command_bytes_max: usize,
-    /// The [`Service`], which starts when a client dials this member.
-    pub(crate) service: Option<Arc<dyn Any + Send + Sync>>,
-}
 
 impl<A: App> LocalCluster<Typed<A>> {
     /// A client of this cluster, which needs no sockets. Like any [`Client`], it fails over when its
