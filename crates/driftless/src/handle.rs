@@ -6,7 +6,7 @@ use crate::consensus::views::StatusReceivers;
 use crate::consensus::wait_history::WaitHistory;
 use crate::error::NodeFailure;
 
-use crate::inbox::{Inbox, Message, Operation, RequestHandler};
+use crate::inbox::{ApplicationInbox, ApplicationMessage, Operation, RequestHandler};
 use crate::metrics::{Counters, Metrics, PendingProposal};
 use bytes::Bytes;
 use driftless_node::machine::StateMachine;
@@ -86,7 +86,7 @@ type Answered<T> = (Result<T, RequestError>, Option<std::time::Instant>);
 
 /// Shared by all handles of a node.
 pub(crate) struct Shared<R> {
-    pub(crate) inbox: Arc<Inbox>,
+    pub(crate) inbox: Arc<dyn ApplicationInbox>,
     pub(crate) clock: Clock,
     pub(crate) reader: R,
     pub(crate) views: StatusReceivers,
@@ -411,7 +411,7 @@ impl<M: StateMachine> Handle<M> {
     /// # Panics
     /// Outside a tokio runtime.
     pub fn answer_requests(&self, handler: RequestHandler) {
-        self.shared.inbox.push(Message::Handler(handler, runtime::Handle::current()));
+        self.shared.inbox.send(ApplicationMessage::Handler(handler, runtime::Handle::current()));
     }
 
     /// Sends one of the less frequent requests to the node.
@@ -447,7 +447,7 @@ impl<M: StateMachine> Handle<M> {
     /// Stops the node, and waits until its files and ports are free. Pending requests fail
     /// with [`RequestError::Stopped`].
     pub async fn stop(self) {
-        self.shared.inbox.push(Message::Stop);
+        self.shared.inbox.send(ApplicationMessage::Stop);
         let _ = self.ended().await;
     }
 

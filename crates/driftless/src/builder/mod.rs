@@ -20,7 +20,8 @@ use crate::storage::log_thread::LogThread;
 use crate::storage::release::LockRelease;
 use crate::storage::snapshot_thread::SnapshotThread;
 use crate::storage::{self, InitialState, Storage, owner_of};
-use crate::typed::port::PortPlan;
+use crate::typed::options::ClientPort;
+use crate::typed::port::{BoundPort, PortPlan};
 use driftless_node::log::{OpenError, Options as LogOptions, Owner};
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::{Membership, NodeId};
@@ -96,7 +97,7 @@ pub struct Builder<M> {
     reuses_port: bool,
     has_admin_socket: bool,
     pub(crate) security: Option<Arc<dyn Security>>,
-    pub(crate) client_port: Option<PortPlan>,
+    pub(crate) client_port: Option<PortPlan<M>>,
     /// An address in [`Builder::members`] that cannot work. It would be a voter for ever.
     bad_member: Option<String>,
 }
@@ -310,6 +311,16 @@ impl<M> Builder<M> {
         PeerListener::bind_with(binder, listen_at, self.security.as_deref())
     }
 
+    /// Listens for clients, if the application has asked for that.
+    fn bind_client_port(
+        &self,
+        options: Option<&ClientPort>,
+    ) -> Result<Option<BoundPort>, StartError> {
+        let Some(options) = options else { return Ok(None) };
+        let security = self.security.clone();
+        BoundPort::bind(options.clone(), self.cluster_id, &self.options, security).map(Some)
+    }
+
     /// The state with which a new directory begins. `import` creates one that begins with an export.
     fn initial_state(
         &self,
@@ -409,9 +420,8 @@ impl<M: StateMachine> Builder<M> {
         }
         let initial = self.initial_state(|file| self.import(file))?;
         let peer_address = listener.local_addr();
-        let open =
-            |port: PortPlan| port.open(self.cluster_id, &self.options, self.security.clone());
-        let mut client_port = self.client_port.take().map(open).transpose()?;
+        let port_plan = self.client_port.take();
+        let client_port = self.bind_client_port(port_plan.as_ref().map(|plan| &plan.options))?;
 
         let mut assembly = Assembly::new(&self.options)?;
         let (inbox, counters) = (assembly.inbox.clone(), assembly.counters.clone());
@@ -471,12 +481,16 @@ impl<M: StateMachine> Builder<M> {
                 joining::complete(self.directory, node_id, members).await;
             }
         };
-        let client_address = client_port.as_mut().map(|port| port.serve(&handle));
+        let client_address = client_port.as_ref().map(BoundPort::address);
+        let mut port_thread = None;
+        if let Some((port, plan)) = client_port.zip(port_plan) {
+            port_thread = Some(port.serve(|port| plan.server.serve(handle.clone(), port)));
+        }
         let running = Running { handle, node_id, peer_address, client_address, runtime };
         let node = async move {
             let (outcome, ()) = tokio::join!(run(consensus, links, listener, release), joined);
-            if let Some(port) = client_port {
-                port.finish().await;
+            if let Some(thread) = port_thread {
+                thread.finish().await;
             }
             if let Some(admin) = admin {
                 admin.finish(&outcome).await;

@@ -130,7 +130,7 @@ impl<A: App> Builder<Typed<A>> {
     /// Serves [`Client`](crate::Client)s in other processes, on an address or a [`ClientPort`].
     #[must_use]
     pub fn listen_for_clients(mut self, port: impl Into<ClientPort>) -> Self {
-        self.client_port = Some(PortPlan::new::<A>(port.into()));
+        self.client_port = Some(PortPlan::new(port.into()));
         self
     }
 }

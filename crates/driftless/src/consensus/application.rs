@@ -3,23 +3,23 @@
 //! The handler runs on the runtime of the application, outside of the consensus thread's turn. So a
 //! slow answer does not delay the node.
 
-use crate::inbox::{Inbox, Message, RequestHandler};
+use crate::inbox::{ApplicationInbox, ApplicationMessage, RequestHandler};
 use bytes::Bytes;
-use driftless_node::{Event, LeaderReply, LeaderRequestRefusal, ReplyTo};
+use driftless_node::{LeaderReply, LeaderRequestRefusal, ReplyTo};
 
 use std::sync::Arc;
 use tokio::runtime;
 
 /// The application, as the consensus thread uses it.
 pub(crate) struct Application {
-    inbox: Arc<Inbox>,
+    inbox: Arc<dyn ApplicationInbox>,
     /// The handler and its runtime, if the application has registered one.
     handler: Option<(RequestHandler, runtime::Handle)>,
 }
 
 impl Application {
     /// An application without a handler, whose replies go to `inbox`.
-    pub(crate) fn new(inbox: Arc<Inbox>) -> Self {
+    pub(crate) fn new(inbox: Arc<dyn ApplicationInbox>) -> Self {
         Self { inbox, handler: None }
     }
 
@@ -46,7 +46,7 @@ impl Application {
 /// The pending reply to a request. The node gets a reply even if the handler panics or its runtime
 /// ends.
 struct PendingReply {
-    inbox: Arc<Inbox>,
+    inbox: Arc<dyn ApplicationInbox>,
     /// `None` after the reply was sent.
     to: Option<ReplyTo>,
 }
@@ -54,7 +54,7 @@ struct PendingReply {
 impl PendingReply {
     fn send(&mut self, reply: LeaderReply) {
         if let Some(to) = self.to.take() {
-            self.inbox.push(Message::event(Event::LeaderReply { to, reply }));
+            self.inbox.send(ApplicationMessage::LeaderReply { to, reply: Box::new(reply) });
         }
     }
 }

@@ -1,7 +1,7 @@
 //! The thread for batches that the state machine declines to apply on the consensus thread, because
 //! they could take long. The state machine moves to this thread and back.
 
-use crate::inbox::{Inbox, PanicGuard};
+use crate::inbox::{Inbox, Message, PanicGuard};
 use driftless_node::Event;
 use std::io;
 use std::sync::{Arc, mpsc};
@@ -25,7 +25,7 @@ impl<M: Send + 'static> ApplyThread<M> {
         let (end, ended) = oneshot::channel();
         std::thread::Builder::new().name(name).spawn(move || {
             let _end: oneshot::Sender<()> = end;
-            let _guard = PanicGuard { inbox: inbox.clone(), thread: "the state machine" };
+            let _guard = PanicGuard::new(inbox.clone(), Message::Panicked("the state machine"));
             for (mut machine, work) in waiting {
                 inbox.wait_for_budget();
                 let applied = work(&mut machine);

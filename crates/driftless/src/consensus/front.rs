@@ -7,13 +7,14 @@ use crate::consensus::report_logger::log_leadership;
 use crate::consensus::snapshot_demands::SnapshotDemands;
 use crate::consensus::views::{StatusPublishers, publish_change};
 use crate::inbox::answers::{Answers, Clients};
-use crate::inbox::{Inbox, Message};
+use crate::inbox::{ApplicationInbox, Request, RequestHandler};
 use crate::metrics::{Counters, add};
 use driftless_node::raft::{GroupId, Time};
 use driftless_node::{Action, Answer, ClientRequest, RequestError, RequestToken, SnapshotDone};
 use slab::Slab;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
+use tokio::runtime;
 
 /// The state that the thread of a node keeps for the node's handles.
 pub(crate) struct Front {
@@ -30,7 +31,7 @@ pub(crate) struct Front {
 
 impl Front {
     pub(crate) fn new(
-        inbox: Arc<Inbox>,
+        inbox: Arc<dyn ApplicationInbox>,
         counters: Arc<Counters>,
         publishers: StatusPublishers,
     ) -> Self {
@@ -45,28 +46,28 @@ impl Front {
         }
     }
 
-    /// Takes a message of the application, and returns the request for the node, if there is one.
+    /// Keeps the clients of a request until its answer, and returns the request for the node.
     #[inline]
-    pub(crate) fn admit(&mut self, now: Reading, message: Message) -> Option<ClientRequest> {
+    pub(crate) fn admit(&mut self, now: Reading, request: Request) -> ClientRequest {
         let mut token = |clients| RequestToken(self.clients.insert(clients) as u64);
-        Some(match message {
-            Message::Propose { command, deadline, client } => {
+        match request {
+            Request::Propose { command, deadline, client } => {
                 add(&self.counters.proposals, 1);
                 let (token, deadline) = (token(Clients::One(client)), now.at(deadline));
                 ClientRequest::Propose { token, command, deadline }
             }
-            Message::Reads { deadline, clients } => {
+            Request::Reads { deadline, clients } => {
                 let readers = Clients::Readers(clients);
                 add(&self.counters.reads, readers.count());
                 ClientRequest::Read { token: token(readers), deadline: now.at(deadline) }
             }
-            Message::Request { request, client } => request(token(Clients::One(client))),
-            Message::Handler(handler, runtime) => {
-                self.application.register(handler, runtime);
-                return None;
-            }
-            _ => unreachable!("the thread handles all other messages"),
-        })
+            Request::Other { request, client } => request(token(Clients::One(client))),
+        }
+    }
+
+    /// Registers the handler for requests to the leader, which replaces the previous one.
+    pub(crate) fn register_handler(&mut self, handler: RequestHandler, runtime: runtime::Handle) {
+        self.application.register(handler, runtime);
     }
 
     /// Executes an answer, a request to the application, or a notification.

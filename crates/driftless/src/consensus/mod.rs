@@ -24,7 +24,9 @@ use crate::consensus::report_logger::{ReportLogger, log_pause};
 use crate::consensus::views::StatusPublishers;
 use crate::consensus::wait_history::TurnTimes;
 use crate::inbox::answers::Answers;
-use crate::inbox::{Inbox, Message, PeerLink};
+use crate::inbox::{
+    ApplicationInbox, ApplicationMessage, CloseInbox, Inbox, LinkMessage, Message, PeerLink,
+};
 use crate::links::Dialler;
 use crate::metrics::{Counters, add};
 use crate::storage::log_worker::LogWorker;
@@ -237,9 +239,6 @@ impl<N: DrivenNode, M: StateMachine> Consensus<N, M> {
         match message {
             Message::Event(event) => {
                 match &*event {
-                    Event::Closed { link } => {
-                        self.links.remove(link);
-                    }
                     Event::Applied { .. } => {
                         self.machine =
                             self.apply_thread.as_ref().and_then(ApplyThread::take_machine);
@@ -254,30 +253,66 @@ impl<N: DrivenNode, M: StateMachine> Consensus<N, M> {
                 }
                 self.handle_event(now.time, *event);
             }
-            Message::Opened(opened) => {
-                let (link, event) = *opened;
-                self.links.insert(link.id(), link);
-                self.handle_event(now.time, event);
+            Message::Application(message) => return self.handle_application_message(now, message),
+            Message::Link(message) => self.handle_link_message(now.time, message),
+            Message::Compared { done, busy } => {
+                let moment = self.moment(now.time);
+                self.node.comparison_done(
+                    moment,
+                    *done,
+                    busy.as_micros() as u64,
+                    &mut self.actions,
+                );
             }
-            Message::Compared(compared) => {
-                let ((done, busy), moment) = (*compared, self.moment(now.time));
-                self.node.comparison_done(moment, done, busy.as_micros() as u64, &mut self.actions);
-            }
-            Message::Snapshot(reply) => {
-                self.front
-                    .snapshot_demands
-                    .add(self.node.demand_snapshot(&mut self.actions), reply);
-            }
-            Message::OpenSnapshot(reply) => self.snapshots.submit(SnapshotWork::Open(reply)),
-            Message::Stop => return true,
             Message::Panicked(thread) => panic!("{thread} panicked: this node must stop"),
-            message => {
-                if let Some(request) = self.front.admit(now, message) {
-                    self.handle_event(now.time, Event::Client(request));
-                }
-            }
         }
         false
+    }
+
+    /// Returns whether the message asks to stop.
+    fn handle_application_message(&mut self, now: Reading, message: ApplicationMessage) -> bool {
+        match message {
+            ApplicationMessage::Request(request) => {
+                let request = self.front.admit(now, request);
+                self.handle_event(now.time, Event::Client(request));
+            }
+            ApplicationMessage::Handler(handler, runtime) => {
+                self.front.register_handler(handler, runtime);
+            }
+            ApplicationMessage::LeaderReply { to, reply } => {
+                self.handle_event(now.time, Event::LeaderReply { to, reply: *reply });
+            }
+            ApplicationMessage::Snapshot(reply) => {
+                let least = self.node.demand_snapshot(&mut self.actions);
+                self.front.snapshot_demands.add(least, reply);
+            }
+            ApplicationMessage::OpenSnapshot(reply) => {
+                self.snapshots.submit(SnapshotWork::Open(reply));
+            }
+            ApplicationMessage::Stop => return true,
+        }
+        false
+    }
+
+    fn handle_link_message(&mut self, now: Time, message: LinkMessage) {
+        let event = match message {
+            LinkMessage::Accepted(link) => {
+                let id = link.id();
+                self.links.insert(id, link);
+                Event::Accepted { link: id }
+            }
+            LinkMessage::Connected { link, peer } => {
+                let id = link.id();
+                self.links.insert(id, link);
+                Event::Connected { link: id, peer }
+            }
+            LinkMessage::Frame { link, frame } => Event::Frame { link, frame },
+            LinkMessage::Closed(link) => {
+                self.links.remove(&link);
+                Event::Closed { link }
+            }
+        };
+        self.handle_event(now, event);
     }
 
     fn handle_event(&mut self, now: Time, event: Event) {
@@ -447,15 +482,6 @@ pub(crate) async fn yield_to_other_tasks() {
         Poll::Pending
     })
     .await;
-}
-
-/// Closes the inbox even if the node panics, so that no client waits forever.
-pub(crate) struct CloseInbox(pub(crate) Arc<Inbox>);
-
-impl Drop for CloseInbox {
-    fn drop(&mut self) {
-        self.0.close();
-    }
 }
 
 #[cfg(test)]

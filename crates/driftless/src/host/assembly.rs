@@ -1,134 +1,198 @@
-//! The parts of a running host, put together.
+//! Starts the threads of a host, connects them, and ends them in the right order.
 
-use super::client_port::{Hosted, PortOfHost};
-use super::consensus::{HostConsensus, Threads};
-use super::pool::PoolOwner;
-use super::{Groups, Host, View, log_thread};
+use super::client_port;
+use super::consensus::HostConsensus;
+use super::groups::{GroupKinds, Groups};
+use super::handle::Host;
+use super::inbox::HostInbox;
+use super::member::EndSender;
+use super::pool::Pool;
+use super::thread_tracker::ThreadTracker;
+use super::workers::Workers;
 use crate::clock::Clock;
 use crate::consensus::FAILED_DISK_TIMEOUT;
 use crate::error::{NodeFailure, StartError};
-use crate::links::{LinkContext, accept};
+use crate::links::{LinkContext, LinkLimits, accept};
+use crate::metrics::Counters;
 use crate::net::listen::PeerListener;
+use crate::net::security::Security;
 use crate::running::catch_panic;
 use crate::storage::snapshot_thread::{CancelOnDrop, ThrottledSnapshot};
-use crate::typed::port::PortThread;
+use crate::typed::port::{BoundPort, PortThread};
 use driftless_host::internal::{Files, HostCore, LogPort, Settings, Stored};
+use driftless_node::NodeOptions;
 use driftless_node::raft::Moment;
-use driftless_node::{Members, NodeOptions};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 /// How many idle groups may elect a leader or connect at once.
 const WAKING_MAX: usize = 256;
 
-/// The open directory, the ports and the settings of a host.
-pub(crate) struct Parts {
+/// The settings, the data and the ports of a host, as its builder has prepared them.
+pub(crate) struct HostParts {
     pub(crate) groups: Groups,
     pub(crate) options: NodeOptions,
     pub(crate) compare_every: Duration,
-    pub(crate) adds_itself: bool,
-    pub(crate) files: Files,
-    pub(crate) log: (LogPort, Stored),
-    pub(crate) links: Arc<LinkContext>,
+    /// Whether the host must ask the other hosts to add it.
+    pub(crate) is_joining: bool,
+    pub(crate) storage: HostStorage,
+    pub(crate) counters: Arc<Counters>,
+    pub(crate) security: Option<Arc<dyn Security>>,
     pub(crate) listener: PeerListener,
-    pub(crate) client_port: Option<PortThread>,
+    pub(crate) client_port: Option<BoundPort>,
 }
 
-impl Host {
-    /// Returns the host, a view of all hosts, and the future that runs the host.
-    pub(crate) fn assemble(
-        parts: Parts,
-    ) -> Result<(Self, watch::Receiver<Members>, impl Future<Output = ()> + Send + use<>), StartError>
-    {
-        let Parts {
-            groups,
-            options,
-            files,
-            log: (log, stored),
-            links,
-            listener,
-            mut client_port,
-            ..
-        } = parts;
-        let (id, kinds, cancel) =
-            (options.raft.id, Arc::new(groups.kinds), CancelOnDrop::default());
-        let peer_address =
-            options.addresses.get(&id).or(stored.identity.cluster.addresses.get(&id));
-        let advertised =
-            client_port.as_ref().and_then(|it| it.advertised(peer_address.map_or("", |it| it)));
-        let (factory, is_cancelled, pending_bytes_max) =
-            (kinds.clone(), cancel.0.clone(), options.pending_bytes_max);
-        let settings = Settings {
-            options,
+/// The open data directory of a host.
+pub(crate) struct HostStorage {
+    pub(crate) files: Files,
+    pub(crate) log: LogPort,
+    /// The content of the log when it was opened.
+    pub(crate) stored: Stored,
+}
+
+/// A host that is ready to run. It owns all threads and ports.
+pub(crate) struct HostRunner {
+    consensus: HostConsensus,
+    links: Arc<LinkContext>,
+    listener: PeerListener,
+    client_threads: Option<ClientThreads>,
+    threads: ThreadTracker,
+    end_sender: EndSender,
+}
+
+/// The threads of a host that listens for clients.
+struct ClientThreads {
+    port: PortThread,
+    query_pool: Pool,
+}
+
+/// Starts all threads of a host but the consensus thread, on which the caller must run the runner.
+pub(crate) fn assemble(mut parts: HostParts) -> Result<(Host, HostRunner), StartError> {
+    let id = parts.options.raft.id;
+    let pending_bytes_max = parts.options.pending_bytes_max;
+    let kinds = Arc::new(std::mem::take(&mut parts.groups.kinds));
+    let cancel_snapshots = CancelOnDrop::default();
+    let settings = parts.core_settings(kinds.clone(), &cancel_snapshots);
+
+    let HostStorage { files, log, stored } = parts.storage;
+    let clock = Clock::start();
+    let random = getrandom::u64().map_err(|error| StartError::System(error.into()))?;
+    let moment = Moment { now: clock.now(), random };
+    let core = HostCore::new(settings, files, stored, moment).map_err(StartError::Node)?;
+
+    let inbox = Arc::new(HostInbox::new(pending_bytes_max));
+    let limits = link_limits(pending_bytes_max);
+    let links =
+        Arc::new(LinkContext::new(inbox.clone(), parts.counters.clone(), limits, parts.security));
+    let threads = ThreadTracker::new();
+    let workers =
+        Workers::start(id, log, inbox.clone(), parts.counters, cancel_snapshots, &threads)
+            .map_err(StartError::System)?;
+    let (consensus, handles) = HostConsensus::new(
+        core,
+        inbox,
+        links.clone(),
+        workers,
+        kinds.clone(),
+        pending_bytes_max,
+        clock,
+    );
+
+    let host = Host {
+        directory: handles.directory,
+        view: handles.view,
+        kinds,
+        timeout: None,
+        peer_address: parts.listener.local_addr(),
+        client_address: parts.client_port.as_ref().map(BoundPort::address),
+    };
+    let client_threads = match parts.client_port {
+        Some(port) => Some(ClientThreads::start(&host, port, &threads)?),
+        None => None,
+    };
+    let runner = HostRunner {
+        consensus,
+        links,
+        listener: parts.listener,
+        client_threads,
+        threads,
+        end_sender: handles.end_sender,
+    };
+    Ok((host, runner))
+}
+
+impl HostRunner {
+    /// Runs the host until it stops, and reports its end once its ports and files are free.
+    pub(crate) async fn run(self) {
+        let mut accepting = JoinSet::new();
+        accepting.spawn(accept(self.links, self.listener));
+        // The end of this future drops the workers, which tells their threads to end.
+        let outcome = match catch_panic(self.consensus.run()).await {
+            Some(ended) => ended.map_err(NodeFailure::Stopped),
+            None => Err(NodeFailure::Panicked),
+        };
+        accepting.shutdown().await;
+        if let Some(client_threads) = self.client_threads {
+            client_threads.port.finish().await;
+            drop(client_threads.query_pool);
+        }
+        let threads_end = self.threads.wait_for_all();
+        if outcome.is_ok() {
+            threads_end.await;
+        } else if timeout(FAILED_DISK_TIMEOUT, threads_end).await.is_err() {
+            // A supervisor must learn of the failure now, even if the disk never responds.
+            log::error!("the disk or a state machine does not respond; stopping without it");
+        }
+        self.end_sender.send_replace(Some(outcome));
+    }
+}
+
+impl HostParts {
+    fn core_settings(&self, kinds: Arc<GroupKinds>, cancel_snapshots: &CancelOnDrop) -> Settings {
+        let is_cancelled = cancel_snapshots.0.clone();
+        Settings {
+            options: self.options.clone(),
             factory: Arc::new(move |group, member| {
-                Some((factory.of(group)?.machine)(group, member))
+                let kind = kinds.of(group)?;
+                Some((kind.new_machine)(group, member))
             }),
-            compare_every_us: parts.compare_every.as_micros().try_into().unwrap_or(u64::MAX),
-            client_address: advertised.unwrap_or_default(),
-            adds_itself: parts.adds_itself,
+            compare_every_us: self.compare_every.as_micros().try_into().unwrap_or(u64::MAX),
+            client_address: self.advertised_client_address().unwrap_or_default(),
+            adds_itself: self.is_joining,
             waking_max: WAKING_MAX,
             throttle: Arc::new(move |frozen| {
                 Box::new(ThrottledSnapshot::new(frozen, is_cancelled.clone()))
             }),
-        };
-        let (clock, random) =
-            (Clock::start(), getrandom::u64().map_err(|it| StartError::System(it.into()))?);
-        let core = HostCore::new(settings, files, stored, Moment { now: clock.now(), random })
-            .map_err(StartError::Node)?;
-
-        let (alive, mut all_ended) = mpsc::channel(1);
-        let pool =
-            |name| PoolOwner::start(&format!("{name}-{id}"), &alive).map_err(StartError::System);
-        let shared = (links.inbox.clone(), links.counters.clone());
-        let log = log_thread::start(format!("log-{id}"), log, shared, alive.clone())
-            .map_err(StartError::System)?;
-        let threads =
-            Threads { log, apply: pool("apply")?, files: pool("snapshots")?, _cancel: cancel };
-        let queries = client_port.as_ref().map(|_| pool("queries")).transpose()?;
-
-        let (publisher, view) = watch::channel(View::default());
-        let (consensus, directory, ended) = HostConsensus::new(
-            core,
-            &links,
-            (kinds.clone(), pending_bytes_max),
-            threads,
-            clock,
-            publisher,
-        );
-        let mut host = Self {
-            directory,
-            view,
-            kinds: kinds.clone(),
-            timeout: None,
-            peer_address: listener.local_addr(),
-            client_address: None,
-        };
-        if let Some((port, PoolOwner(queries))) = client_port.as_mut().zip(queries.as_ref()) {
-            let hosted =
-                Hosted { directory: host.directory.reader().clone(), queries: queries.clone() };
-            host.client_address = Some(port.serve(&PortOfHost { host: host.clone(), hosted }));
         }
-        let running = async move {
-            let mut tasks = JoinSet::new();
-            tasks.spawn(accept(links, listener));
-            let outcome = catch_panic(consensus.run()).await;
-            let outcome =
-                outcome.map_or(Err(NodeFailure::Panicked), |it| it.map_err(NodeFailure::Stopped));
-            tasks.shutdown().await;
-            if let Some(port) = client_port {
-                port.finish().await;
-            }
-            drop(queries);
-            if outcome.is_ok() {
-                all_ended.recv().await;
-            } else if timeout(FAILED_DISK_TIMEOUT, all_ended.recv()).await.is_err() {
-                log::error!("the disk or a state machine does not respond; stopping without it");
-            }
-            ended.send_replace(Some(outcome));
-        };
-        Ok((host.clone(), host.directory.watch_members(), running))
     }
+
+    /// The address that the host registers in the directory, so that other hosts can redirect clients.
+    fn advertised_client_address(&self) -> Option<String> {
+        let port = self.client_port.as_ref()?;
+        let id = self.options.raft.id;
+        // A host with data can start without being given its own peer address.
+        let stored_addresses = &self.storage.stored.identity.cluster.addresses;
+        let peer_address = self.options.addresses.get(&id).or(stored_addresses.get(&id));
+        Some(port.advertised(peer_address.map_or("", String::as_str)))
+    }
+}
+
+impl ClientThreads {
+    fn start(host: &Host, port: BoundPort, threads: &ThreadTracker) -> Result<Self, StartError> {
+        let name = format!("queries-{}", host.id());
+        let query_pool = Pool::start(&name, threads).map_err(StartError::System)?;
+        let queries = query_pool.queue().clone();
+        let port = port.serve(|port| client_port::serve(host.clone(), queries, port));
+        Ok(Self { port, query_pool })
+    }
+}
+
+/// The commands of all groups share the queue of a link, so it is larger than that of a single group.
+fn link_limits(pending_bytes_max: usize) -> LinkLimits {
+    let mut limits = LinkLimits::default();
+    // The sum must not overflow if the application has set no real limit.
+    limits.queue_bytes_max += 2 * pending_bytes_max.min(usize::MAX / 8);
+    limits
 }

@@ -1,25 +1,15 @@
 //! The state machines of a host's groups, by the IDs of the groups.
 
-use super::client_port::{self, GroupService, GroupStreams};
-use crate::clock::Clock;
-use crate::consensus::views::StatusReceivers;
-use crate::error::NodeFailure;
-use crate::handle::{Handle, Shared};
-use crate::inbox::Inbox;
-use crate::metrics::Counters;
+use super::member_handle::{HandleParts, MemberHandle};
 use crate::typed::options::ClientPort;
-use crate::typed::port::PortPlan;
 use driftless_host::internal::{Machine, erased};
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::{GroupId, NodeId};
 use driftless_typed::internal::{EventBudget, share_events};
 use driftless_typed::{App, Typed};
-use std::any::Any;
 use std::fmt;
 use std::ops::{Bound, RangeBounds};
-use std::pin::Pin;
 use std::sync::Arc;
-use tokio::sync::watch;
 
 /// Says which state machine each group of a [`Host`](crate::Host) has. Pass it to
 /// [`Builder::new`](crate::Builder::new) in the place of a state machine.
@@ -27,39 +17,34 @@ use tokio::sync::watch;
 /// The first range that contains the ID of a group decides. Give all hosts the same ranges.
 #[must_use]
 pub struct Groups {
-    pub(super) kinds: Kinds,
-    pub(crate) port: Option<PortPlan>,
+    pub(super) kinds: GroupKinds,
+    pub(crate) port: Option<ClientPort>,
+    /// One limit for the events of all typed groups, so that their memory does not grow with their number.
     events: Arc<EventBudget>,
 }
 
+/// The kinds of groups, in the order in which the application has named them.
 #[derive(Default)]
-pub(super) struct Kinds(Vec<Kind>);
+pub(super) struct GroupKinds(Vec<GroupKind>);
 
-/// The groups with one type of state machine.
-pub(super) struct Kind {
+/// The groups with one type of state machine. Only its two functions know that type.
+///
+/// Invariant: `new_handle` expects the reader of a state machine from `new_machine`.
+pub(super) struct GroupKind {
+    /// The standard library's form of any range.
     ids: (Bound<u64>, Bound<u64>),
-    pub(super) machine: Box<dyn Fn(GroupId, NodeId) -> Box<dyn Machine> + Send + Sync>,
-    pub(super) handle: fn(HandleParts) -> Arc<dyn Any + Send + Sync>,
-    /// Serves the streams of clients with such a handle, if the state machine is typed.
-    pub(super) serve: Option<Serve>,
-}
-
-type Serve = fn(&dyn Any, GroupService, GroupStreams) -> Pin<Box<dyn Future<Output = ()> + Send>>;
-
-/// The parts of a handle whose type is not known.
-pub(super) struct HandleParts {
-    pub(super) inbox: Arc<Inbox>,
-    pub(super) clock: Clock,
-    pub(super) reader: Box<dyn Any + Send>,
-    pub(super) views: StatusReceivers,
-    pub(super) counters: Arc<Counters>,
-    pub(super) ended: watch::Receiver<Option<Result<(), NodeFailure>>>,
+    pub(super) new_machine: Box<dyn Fn(GroupId, NodeId) -> Box<dyn Machine> + Send + Sync>,
+    pub(super) new_handle: fn(HandleParts) -> MemberHandle,
 }
 
 impl Groups {
     /// No state machines yet.
     pub fn new() -> Self {
-        Self { kinds: Kinds::default(), port: None, events: EventBudget::new(EventBudget::BYTES) }
+        Self {
+            kinds: GroupKinds::default(),
+            port: None,
+            events: EventBudget::new(EventBudget::BYTES),
+        }
     }
 
     /// The groups with these IDs, such as `..` or `100..200`, run an [`App`]. `machine` returns a new
@@ -70,18 +55,12 @@ impl Groups {
         machine: impl Fn(GroupId) -> Typed<A> + Send + Sync + 'static,
     ) -> Self {
         let events = self.events.clone();
-        let mut groups = self.bytes(ids, move |group, _| {
+        let new_machine = move |group, _member| {
             let machine = machine(group);
             share_events(&machine.reader(), events.clone());
             machine
-        });
-        groups.kinds.0.last_mut().expect("it was added").serve =
-            Some(|handle, service, streams| {
-                let handle: &Handle<Typed<A>> =
-                    handle.downcast_ref().expect("a handle of this kind");
-                Box::pin(client_port::serve_group(handle.clone(), service, streams))
-            });
-        groups
+        };
+        self.with_kind(ids, new_machine, MemberHandle::typed::<A>)
     }
 
     /// The groups with these IDs run a [`StateMachine`] that works on bytes.
@@ -89,23 +68,31 @@ impl Groups {
     /// `machine` gets the IDs of the group and of the member. A state machine with its own files must name
     /// them after both, because a group that returns to a host does so with a new member.
     pub fn bytes<M: StateMachine>(
-        mut self,
+        self,
         ids: impl RangeBounds<u64>,
         machine: impl Fn(GroupId, NodeId) -> M + Send + Sync + 'static,
     ) -> Self {
-        self.kinds.0.push(Kind {
-            ids: (ids.start_bound().cloned(), ids.end_bound().cloned()),
-            machine: Box::new(move |group, member| erased(machine(group, member))),
-            handle: |parts| Arc::new(parts.into_handle::<M>()),
-            serve: None,
-        });
-        self
+        self.with_kind(ids, machine, MemberHandle::untyped::<M>)
     }
 
     /// Serves [`HostClient`](crate::HostClient)s in other processes, on an address or a [`ClientPort`].
     /// Its limits of sessions and requests apply to each group.
     pub fn listen_for_clients(self, port: impl Into<ClientPort>) -> Self {
-        Self { port: Some(PortPlan::served_by(port.into(), client_port::serve)), ..self }
+        Self { port: Some(port.into()), ..self }
+    }
+
+    fn with_kind<M: StateMachine>(
+        mut self,
+        ids: impl RangeBounds<u64>,
+        new_machine: impl Fn(GroupId, NodeId) -> M + Send + Sync + 'static,
+        new_handle: fn(HandleParts) -> MemberHandle,
+    ) -> Self {
+        self.kinds.0.push(GroupKind {
+            ids: (ids.start_bound().cloned(), ids.end_bound().cloned()),
+            new_machine: Box::new(move |group, member| erased(new_machine(group, member))),
+            new_handle,
+        });
+        self
     }
 }
 
@@ -121,16 +108,9 @@ impl fmt::Debug for Groups {
     }
 }
 
-impl Kinds {
-    pub(super) fn of(&self, group: GroupId) -> Option<&Kind> {
+impl GroupKinds {
+    /// The kind of `group`, unless no range contains its ID.
+    pub(super) fn of(&self, group: GroupId) -> Option<&GroupKind> {
         self.0.iter().find(|kind| kind.ids.contains(&group.0))
-    }
-}
-
-impl HandleParts {
-    pub(super) fn into_handle<M: StateMachine>(self) -> Handle<M> {
-        let Self { inbox, clock, reader, views, counters, ended } = self;
-        let reader = *reader.downcast().expect("the reader of this state machine");
-        Handle::new(Shared { inbox, clock, reader, views, counters, ended })
     }
 }

@@ -1,69 +1,100 @@
-//! The thread of a host's log. Tasks that arrive during a sync form the next batch.
+//! The thread of a host's log. Tasks that arrive during a sync form the next batch, so the records of all
+//! groups share one write and one sync. The [`LogPort`] decides in which order the tasks run.
 
-use super::pool::Alive;
-use crate::inbox::{Inbox, Message, PanicGuard};
+use super::inbox::{HostInbox, HostMessage};
+use super::thread_tracker::ThreadTracker;
+use crate::inbox::PanicGuard;
 use crate::metrics::Counters;
 use crate::storage::log_thread::IDLE_AFTER;
 use crate::storage::{FULL_DISK_RETRY, IDLE_CHECK_INTERVAL};
-use driftless_host::internal::{HostEvent, LogPort, LogReport, LogTask, NextRun};
+use driftless_host::internal::{LogPort, LogReport, LogTask, NextRun};
 use driftless_node::LogDone;
 use std::io;
 use std::sync::Arc;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
-/// Starts the thread. It ends after the last task, once the sender is dropped.
-pub(super) fn start(
-    name: String,
-    log: LogPort,
-    (inbox, counters): (Arc<Inbox>, Arc<Counters>),
-    alive: Alive,
-) -> io::Result<mpsc::Sender<Vec<LogTask>>> {
-    let (sender, batches) = mpsc::channel();
-    std::thread::Builder::new().name(name).spawn(move || {
-        // Dropped last, after the log and its lock of the directory.
-        let _alive = alive;
-        let _guard = PanicGuard { inbox: inbox.clone(), thread: "the log's thread" };
-        run(log, &batches, &counters, |report| {
-            inbox.push(Message::Host(Box::new(HostEvent::Log(report))));
-        });
-    })?;
-    Ok(sender)
+/// The consensus thread's side of the log thread. Dropping it ends the thread after the last batch.
+pub(super) struct LogThread {
+    sender: mpsc::Sender<Vec<LogTask>>,
 }
 
-fn run(
-    mut log: LogPort,
-    batches: &mpsc::Receiver<Vec<LogTask>>,
-    counters: &Counters,
-    send: impl Fn(LogReport),
-) {
-    let (mut next, mut wait) = (NextRun::Now, Duration::ZERO);
-    loop {
-        let mut tasks = match batches.recv_timeout(wait) {
-            Ok(tasks) => tasks,
-            Err(RecvTimeoutError::Disconnected) => return,
-            Err(RecvTimeoutError::Timeout) if next == NextRun::Idle => {
-                let (report, has_more) = log.idle();
-                report.into_iter().for_each(&send);
-                wait = if has_more { Duration::ZERO } else { IDLE_CHECK_INTERVAL };
-                continue;
-            }
-            Err(RecvTimeoutError::Timeout) => Vec::new(),
-        };
-        tasks.extend(batches.try_iter().flatten());
-        let (began, report);
-        (began, (report, next)) = (Instant::now(), log.run(&mut tasks));
-        let records =
-            report.done.iter().filter(|(_, done)| matches!(done, LogDone::Appended { .. })).count();
-        if records > 0 {
-            counters.records_per_turn.add(records as u64);
-            counters.committed(began.elapsed());
+/// The state of the log thread.
+struct LogWriter {
+    log: LogPort,
+    /// Each message has the tasks of one turn.
+    receiver: mpsc::Receiver<Vec<LogTask>>,
+    inbox: Arc<HostInbox>,
+    counters: Arc<Counters>,
+    /// Whether the log has finished all of its tasks.
+    is_idle: bool,
+}
+
+impl LogThread {
+    pub(super) fn start(
+        name: &str,
+        log: LogPort,
+        inbox: Arc<HostInbox>,
+        counters: Arc<Counters>,
+        threads: &ThreadTracker,
+    ) -> io::Result<Self> {
+        let (sender, receiver) = mpsc::channel();
+        threads.spawn(name, move || {
+            let _guard = PanicGuard::new(inbox.clone(), HostMessage::LogPanicked);
+            LogWriter { log, receiver, inbox, counters, is_idle: false }.run();
+        })?;
+        Ok(Self { sender })
+    }
+
+    pub(super) fn submit(&self, tasks: Vec<LogTask>) {
+        // Fails only if the thread has panicked, which the consensus thread learns from its inbox.
+        let _ = self.sender.send(tasks);
+    }
+}
+
+impl LogWriter {
+    fn run(mut self) {
+        // The first batch may be empty: its report tells the host the free disk space.
+        let mut wait = Duration::ZERO;
+        loop {
+            wait = match self.receiver.recv_timeout(wait) {
+                Ok(tasks) => self.run_batch(tasks),
+                Err(RecvTimeoutError::Timeout) if self.is_idle => self.run_idle_work(),
+                Err(RecvTimeoutError::Timeout) => self.run_batch(Vec::new()),
+                Err(RecvTimeoutError::Disconnected) => return,
+            };
         }
-        send(report);
-        wait = match next {
+    }
+
+    /// Passes `tasks` and those of all later turns to the log. Returns how long to wait for new tasks.
+    fn run_batch(&mut self, mut tasks: Vec<LogTask>) -> Duration {
+        tasks.extend(self.receiver.try_iter().flatten());
+        let began = Instant::now();
+        let (report, next_run) = self.log.run(&mut tasks);
+        let records = appended_records(&report);
+        if records > 0 {
+            self.counters.records_per_turn.add(records as u64);
+            self.counters.committed(began.elapsed());
+        }
+        self.inbox.push(HostMessage::Log(Box::new(report)));
+        self.is_idle = next_run == NextRun::Idle;
+        match next_run {
             NextRun::Now => Duration::ZERO,
             NextRun::Later => FULL_DISK_RETRY,
             NextRun::Idle => IDLE_AFTER,
-        };
+        }
     }
+
+    /// Does one step of the work for which no member waits. Returns how long to wait for new tasks.
+    fn run_idle_work(&mut self) -> Duration {
+        let (report, has_more) = self.log.idle();
+        if let Some(report) = report {
+            self.inbox.push(HostMessage::Log(Box::new(report)));
+        }
+        if has_more { Duration::ZERO } else { IDLE_CHECK_INTERVAL }
+    }
+}
+
+fn appended_records(report: &LogReport) -> usize {
+    report.done.iter().filter(|(_, done)| matches!(done, LogDone::Appended { .. })).count()
 }

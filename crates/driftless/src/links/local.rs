@@ -4,9 +4,10 @@
 //! As with sockets, a link that ended is dialled again while the peer runs, until the node hangs
 //! up. A link that is cut closes, and is dialled again when it is healed.
 
-use crate::inbox::{Inbox, Message, PeerLink};
+use crate::inbox::{Inbox, LinkInbox, LinkMessage, PeerLink};
+use bytes::Bytes;
 use driftless_node::raft::NodeId;
-use driftless_node::{Event, Frame, LinkId};
+use driftless_node::{Frame, LinkId};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -179,8 +180,8 @@ impl OpenLink {
             Arc::new(LocalLink { id, remote, state, queue: Mutex::default() })
         };
         // The accepting end comes first, because the dialling end sends its hello at once.
-        to.push(Message::opened(end(from), Event::Accepted { link: id }));
-        from.push(Message::opened(end(to), Event::Connected { link: id, peer }));
+        to.push_link_message(LinkMessage::Accepted(end(from)));
+        from.push_link_message(LinkMessage::Connected { link: end(to), peer });
         Self { id, ends: [from.clone(), to.clone()], state }
     }
 
@@ -193,7 +194,7 @@ impl Drop for OpenLink {
     fn drop(&mut self) {
         self.state.close();
         for end in &self.ends {
-            end.push(Message::event(Event::Closed { link: self.id }));
+            end.push_link_message(LinkMessage::Closed(self.id));
         }
     }
 }
@@ -209,7 +210,7 @@ pub(crate) struct LocalLink {
 
 #[derive(Default)]
 struct Queue {
-    frames: Vec<Event>,
+    frames: Vec<Bytes>,
     bytes: usize,
 }
 
@@ -226,14 +227,14 @@ impl PeerLink for LocalLink {
         };
         let mut queue = self.queue.lock();
         queue.bytes += frame.len();
-        queue.frames.push(Event::Frame { link: self.id, frame });
+        queue.frames.push(frame);
     }
 
     fn flush(&self) {
         let mut queue = self.queue.lock();
         let bytes = std::mem::take(&mut queue.bytes);
         if !self.state.is_closed.load(Ordering::Relaxed) {
-            self.remote.push_frames(queue.frames.drain(..), bytes);
+            self.remote.push_frames(self.id, &mut queue.frames, bytes);
         }
     }
 

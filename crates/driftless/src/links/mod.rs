@@ -23,14 +23,14 @@ pub(crate) use dial::Dialler;
 pub(crate) use http::HttpHandler;
 pub(crate) use local::LocalNetwork;
 
-use crate::inbox::{Inbox, Message, PeerLink};
+use crate::inbox::{LinkInbox, LinkMessage, PeerLink};
 use crate::metrics::{Counters, add};
 use crate::net::failure_log::FailureLog;
 use crate::net::security::{Connection, Security};
 use crate::net::unix_socket::is_unix;
 use crate::system;
 use bytes::{Buf, Bytes};
-use driftless_node::{Event, Frame, LinkId};
+use driftless_node::{Frame, LinkId};
 use frame_decoder::FrameDecoder;
 use halves::{ReadHalf, WriteHalf, split};
 use parking_lot::Mutex;
@@ -47,7 +47,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 /// The state that all links of a node share.
 pub(crate) struct LinkContext {
-    pub(crate) inbox: Arc<Inbox>,
+    pub(crate) inbox: Arc<dyn LinkInbox>,
     pub(crate) counters: Arc<Counters>,
     pub(crate) limits: LinkLimits,
     /// Encrypts links. `None`: the options name no certificates.
@@ -92,7 +92,7 @@ impl Default for LinkLimits {
 
 impl LinkContext {
     pub(crate) fn new(
-        inbox: Arc<Inbox>,
+        inbox: Arc<dyn LinkInbox>,
         counters: Arc<Counters>,
         limits: LinkLimits,
         security: Option<Arc<dyn Security>>,
@@ -332,13 +332,13 @@ async fn run_link(
         queue_bytes_max: context.limits.queue_bytes_max,
         counters: context.counters.clone(),
     });
-    let (event, first) = match direction {
-        Direction::Accepted(first) => (Event::Accepted { link: id }, first),
-        Direction::Dialled(peer) => (Event::Connected { link: id, peer }, &[][..]),
+    let (message, first) = match direction {
+        Direction::Accepted(first) => (LinkMessage::Accepted(link.clone()), first),
+        Direction::Dialled(peer) => (LinkMessage::Connected { link: link.clone(), peer }, &[][..]),
     };
     // Notifies the consensus thread of the end, even if this future is dropped.
     let closing = Closing { context, link: link.clone() };
-    context.inbox.push(Message::opened(link.clone(), event));
+    context.inbox.push_link_message(message);
     let mut hello_received = false;
     let sender = sender::Sender::of(direction);
     let end = tokio::select! {
@@ -364,7 +364,7 @@ struct Closing<'a> {
 impl Drop for Closing<'_> {
     fn drop(&mut self) {
         self.link.end(&mut self.link.outbound.lock(), LinkEnd::ByNode);
-        self.context.inbox.push(Message::event(Event::Closed { link: self.link.id }));
+        self.context.inbox.push_link_message(LinkMessage::Closed(self.link.id));
     }
 }
 
@@ -402,7 +402,7 @@ async fn read_frames(
         };
         let malformed = loop {
             match decoder.next() {
-                Ok(Some(frame)) => frames.push(Event::Frame { link, frame }),
+                Ok(Some(frame)) => frames.push(frame),
                 Ok(None) => break None,
                 Err(error) => break Some(error),
             }
@@ -417,7 +417,7 @@ async fn read_frames(
         }
         add(&context.counters.bytes_in, bytes as u64);
         // The frames before the invalid one are still valid.
-        context.inbox.push_frames(frames.drain(..), bytes);
+        context.inbox.push_frames(link, &mut frames, bytes);
         if let Some(error) = malformed {
             return LinkEnd::Malformed(error.to_string());
         }

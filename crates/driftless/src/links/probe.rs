@@ -5,7 +5,7 @@
 use super::LinkContext;
 use crate::net::address::Address;
 use crate::net::lookup::round_trip;
-use driftless_node::Event;
+use bytes::Bytes;
 use driftless_node::codec::PeerFrame;
 use driftless_node::raft::NodeId;
 use std::convert::Infallible;
@@ -34,7 +34,6 @@ pub(super) async fn probe(
 
 /// Whether a frame is a lookup request, from a probe or from a member that looks up its cluster. A
 /// link that begins with one ends after the reply.
-pub(super) fn is_lookup(event: &Event) -> bool {
-    let Event::Frame { frame, .. } = event else { return false };
+pub(super) fn is_lookup(frame: &Bytes) -> bool {
     matches!(PeerFrame::decode(frame), Ok((_, PeerFrame::Lookup { .. })))
 }

@@ -3,7 +3,7 @@
 use super::Direction;
 use super::contact::ContactMeter;
 use crate::metrics::Counters;
-use driftless_node::Event;
+use bytes::Bytes;
 use driftless_node::codec::PeerFrame;
 use driftless_node::raft::NodeId;
 use std::sync::Arc;
@@ -28,16 +28,16 @@ impl Sender {
 
     /// Notes the arrival of frames, of which `first` is the first. The hello does not count, because the
     /// node may refuse it.
-    pub(super) fn received(&mut self, first: &Event, counters: &Counters) {
-        match (&*self, first) {
-            (Self::Unknown, Event::Frame { frame, .. }) => {
-                *self = match PeerFrame::decode(frame) {
+    pub(super) fn received(&mut self, first: &Bytes, counters: &Counters) {
+        match &*self {
+            Self::Unknown => {
+                *self = match PeerFrame::decode(first) {
                     Ok((_, PeerFrame::Hello(hello))) => Self::Named(hello.node_id),
                     _ => Self::Nobody,
                 };
                 return;
             }
-            (Self::Named(peer), _) => {
+            Self::Named(peer) => {
                 *self = counters.known_contact(*peer).map_or(Self::Named(*peer), Self::Peer);
             }
             _ => {}

@@ -2,6 +2,7 @@
 
 use super::dial::dial;
 use super::*;
+use crate::inbox::Inbox;
 use crate::net::listen::PeerListener;
 use driftless_node::codec::frame::HEADER_BYTES;
 use driftless_node::raft::NodeId;
@@ -11,22 +12,23 @@ use tokio::io::AsyncWriteExt;
 /// Receives the messages of links, in place of a consensus thread.
 struct TestNode {
     context: Arc<LinkContext>,
-    messages: VecDeque<Message>,
+    inbox: Arc<Inbox<LinkMessage>>,
+    messages: VecDeque<LinkMessage>,
 }
 
 impl TestNode {
     fn new(limits: LinkLimits) -> Self {
         let inbox = Arc::new(Inbox::new(1 << 20));
-        let context = Arc::new(LinkContext::new(inbox, Arc::default(), limits, None));
-        Self { context, messages: VecDeque::new() }
+        let context = Arc::new(LinkContext::new(inbox.clone(), Arc::default(), limits, None));
+        Self { context, inbox, messages: VecDeque::new() }
     }
 
-    async fn next(&mut self) -> Message {
+    async fn next(&mut self) -> LinkMessage {
         let waiting = async {
             while self.messages.is_empty() {
-                poll_fn(|context| self.context.inbox.poll_waiting(context)).await;
+                poll_fn(|context| self.inbox.poll_waiting(context)).await;
                 let mut batch = Vec::new();
-                self.context.inbox.take(&mut batch);
+                self.inbox.take(&mut batch);
                 self.messages.extend(batch);
             }
         };
@@ -35,30 +37,22 @@ impl TestNode {
     }
 
     async fn opened(&mut self) -> Arc<dyn PeerLink> {
-        let Message::Opened(opened) = self.next().await else { panic!("expected an open link") };
-        match *opened {
-            (link, Event::Accepted { .. } | Event::Connected { .. }) => link,
+        match self.next().await {
+            LinkMessage::Accepted(link) | LinkMessage::Connected { link, .. } => link,
             _ => panic!("expected an open link"),
         }
     }
 
-    async fn event(&mut self) -> Event {
-        match self.next().await {
-            Message::Event(event) => *event,
-            _ => panic!("expected an event"),
-        }
-    }
-
     async fn frame(&mut self) -> Bytes {
-        match self.event().await {
-            Event::Frame { frame, .. } => frame,
+        match self.next().await {
+            LinkMessage::Frame { frame, .. } => frame,
             _ => panic!("expected a frame"),
         }
     }
 
     async fn closed(&mut self, link: &dyn PeerLink) {
-        match self.event().await {
-            Event::Closed { link: closed } => assert_eq!(closed, link.id()),
+        match self.next().await {
+            LinkMessage::Closed(closed) => assert_eq!(closed, link.id()),
             _ => panic!("expected a closed link"),
         }
     }

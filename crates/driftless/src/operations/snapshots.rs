@@ -4,7 +4,7 @@
 //! and a slow destination delays nothing else.
 
 use crate::handle::Handle;
-use crate::inbox::Message;
+use crate::inbox::ApplicationMessage;
 use crate::storage::export_file::{self, Export};
 use driftless_node::RequestError;
 use driftless_node::machine::StateMachine;
@@ -50,7 +50,7 @@ impl<M: StateMachine> Handle<M> {
             self.read_barrier(self.deadline()).await?;
         }
         let (reply, saved) = oneshot::channel();
-        self.shared.inbox.push(Message::Snapshot(reply));
+        self.shared.inbox.send(ApplicationMessage::Snapshot(reply));
         saved.await.map_err(|_| RequestError::Stopped)?.map_err(SnapshotError::Save)
     }
 
@@ -80,7 +80,7 @@ impl<M: StateMachine> Handle<M> {
     pub(crate) async fn open_new_snapshot(&self) -> Result<io::Result<Export>, SnapshotError> {
         self.snapshot().await?;
         let (reply, opened) = oneshot::channel();
-        self.shared.inbox.push(Message::OpenSnapshot(reply));
+        self.shared.inbox.send(ApplicationMessage::OpenSnapshot(reply));
         Ok(opened.await.map_err(|_| RequestError::Stopped)?)
     }
 }

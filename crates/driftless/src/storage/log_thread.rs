@@ -4,7 +4,7 @@
 //! The thread is the only owner of the log. Jobs that arrive during a sync form the next
 //! batch, so batches grow when the disk is slow.
 
-use crate::inbox::{Inbox, PanicGuard};
+use crate::inbox::{Inbox, Message, PanicGuard};
 use crate::metrics::Counters;
 use driftless_node::{Event, LogDone, LogJob};
 use parking_lot::{Condvar, Mutex};
@@ -59,7 +59,7 @@ impl LogThread {
         std::thread::Builder::new().name(name).spawn(move || {
             // Dropped last, after the log and its lock of the directory.
             let _ending = ending;
-            let _guard = PanicGuard { inbox: inbox.clone(), thread: "the log's thread" };
+            let _guard = PanicGuard::new(inbox.clone(), Message::Panicked("the log's thread"));
             run(work, &waiting, &inbox, &counters);
         })?;
         Ok(Self { queue, ended: Some(ended) })

@@ -74,13 +74,8 @@ pub(crate) fn open(
     let refused = |error| StartError::Data { directory: directory.to_owned(), error };
     let real_disk = RealDisk::open(directory).map_err(refused)?;
     let snapshots = Metered::new(real_disk.clone(), counters.clone());
-    let Opened { mut log, identity, groups } = open_log(
-        (directory, real_disk.path()),
-        snapshots.clone(),
-        (owner, GROUP),
-        initial,
-        options,
-    )?;
+    let Opened { mut log, identity, groups } =
+        open_log(directory, real_disk.path(), snapshots.clone(), owner, GROUP, initial, options)?;
     let is_longer = promise_us > identity.lease_promise_us;
     if is_longer {
         log.persist_lease_promise(promise_us).map_err(|error| refused(error.into()))?;
@@ -102,9 +97,11 @@ pub(crate) fn open(
 
 /// Opens the log on `disk`, or creates it with `group`. The files of `directory` are in `files`.
 pub(crate) fn open_log<D: Disk>(
-    (directory, files): (&Path, &Path),
+    directory: &Path,
+    files: &Path,
     disk: D,
-    (owner, group): (Owner, GroupId),
+    owner: Owner,
+    group: GroupId,
     initial: &InitialState,
     mut options: Options,
 ) -> Result<Opened<D>, StartError> {

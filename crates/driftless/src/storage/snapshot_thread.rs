@@ -70,7 +70,7 @@ impl<M: Send + 'static> SnapshotThread<M> {
         let back = returned.clone();
         std::thread::Builder::new().name(name).spawn(move || {
             let _end: oneshot::Sender<()> = end;
-            let _guard = PanicGuard { inbox: inbox.clone(), thread: "the snapshots' thread" };
+            let _guard = PanicGuard::new(inbox.clone(), Message::Panicked("the snapshots' thread"));
             let mut comparing = None;
             while let Some(work) = next_work(&waiting, &mut comparing, &mut files, &inbox) {
                 if let SnapshotWork::Compare(job) = work {
@@ -131,7 +131,7 @@ fn next_work<M>(
         let took = began.elapsed();
         *busy += took;
         if let Some(done) = done {
-            inbox.push(Message::Compared(Box::new((done, *busy))));
+            inbox.push(Message::Compared { done: Box::new(done), busy: *busy });
             *comparing = None;
         }
         match waiting.recv_timeout(took.min(PAUSE_MAX)) {

@@ -13,8 +13,8 @@ use crate::net::listen::PeerListener;
 use crate::net::security::Security;
 use crate::system::open_files_max;
 use driftless_node::NodeOptions;
+use driftless_node::machine::StateMachine;
 use driftless_typed::{App, Typed};
-use std::any::Any;
 use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
@@ -22,45 +22,60 @@ use std::sync::Arc;
 use tokio::runtime::{self, Runtime};
 use tokio::sync::oneshot;
 
-/// Serves the port with a handle, whose type the builder of any state machine does not name.
-pub(crate) type Serve = fn(&dyn Any, OpenPort) -> Pin<Box<dyn Future<Output = ()> + Send>>;
-
-/// A port that a builder will open.
-pub(crate) struct PortPlan {
-    options: ClientPort,
-    serve: Serve,
+/// The port that the builder of a single group's member will open. `M` is the state machine.
+pub(crate) struct PortPlan<M> {
+    pub(crate) options: ClientPort,
+    pub(crate) server: Box<dyn PortServer<M>>,
 }
 
-/// A port that listens, with a thread that waits for the member.
+/// Serves the clients of the state machine `M`. The builder starts any state machine, so it needs this
+/// trait to reach the code that exists only for typed ones.
+pub(crate) trait PortServer<M>: Send {
+    fn serve(&self, handle: Handle<M>, port: OpenPort) -> Pin<Box<dyn Future<Output = ()> + Send>>
+    where
+        M: StateMachine;
+}
+
+struct TypedServer;
+
+/// A port that listens, with a thread that waits until the member or the host has started.
+pub(crate) struct BoundPort {
+    port: OpenPort,
+    thread: PortThread,
+}
+
+/// The thread of a port.
 pub(crate) struct PortThread {
-    address: SocketAddr,
-    waiting: Option<(OpenPort, Serve)>,
     runtime: runtime::Handle,
     /// Dropping it ends the thread.
     stop: oneshot::Sender<()>,
     ended: oneshot::Receiver<()>,
 }
 
-impl PortPlan {
-    pub(crate) fn new<A: App>(options: ClientPort) -> Self {
-        let serve: Serve = |handle, port| {
-            let handle: &Handle<Typed<A>> = handle.downcast_ref().expect("the builder's handle");
-            Box::pin(listener::serve(handle.clone(), port))
-        };
-        Self { options, serve }
+impl<A: App> PortPlan<Typed<A>> {
+    pub(crate) fn new(options: ClientPort) -> Self {
+        Self { options, server: Box::new(TypedServer) }
     }
+}
 
-    pub(crate) fn served_by(options: ClientPort, serve: Serve) -> Self {
-        Self { options, serve }
+impl<A: App> PortServer<Typed<A>> for TypedServer {
+    fn serve(
+        &self,
+        handle: Handle<Typed<A>>,
+        port: OpenPort,
+    ) -> Pin<Box<dyn Future<Output = ()> + Send>> {
+        Box::pin(listener::serve(handle, port))
     }
+}
 
-    pub(crate) fn open(
-        self,
+impl BoundPort {
+    /// Checks the options, and listens.
+    pub(crate) fn bind(
+        mut options: ClientPort,
         cluster: ClusterId,
         node: &NodeOptions,
         peer_security: Option<Arc<dyn Security>>,
-    ) -> Result<PortThread, StartError> {
-        let Self { mut options, serve } = self;
+    ) -> Result<Self, StartError> {
         if let Some(security) = &options.security {
             let is_encrypted = address::parse(&options.address).all(|it| it.uses_tls(true));
             if !is_encrypted || !security.has_certificate() {
@@ -80,7 +95,8 @@ impl PortPlan {
         // The log must still be able to open files.
         let files = open_files_max();
         options.connections_max = (options.connections_max as u64).min(files / 2) as usize;
-        let (runtime, stop, ended) = start_thread().map_err(StartError::System)?;
+        let thread = PortThread::start().map_err(StartError::System)?;
+        let runtime = thread.runtime.clone();
         let _within = runtime.enter();
         let listener = PeerListener::bind(&options.address, options.security.as_deref());
         let listener = listener.map_err(|error| match error {
@@ -89,44 +105,44 @@ impl PortPlan {
             }
             error => error,
         })?;
-        let (address, command_bytes_max) = (listener.local_addr(), node.command_bytes_max);
-        let port = OpenPort { options, listener, cluster, command_bytes_max };
-        Ok(PortThread {
-            address,
-            waiting: Some((port, serve)),
-            runtime: runtime.clone(),
-            stop,
-            ended,
-        })
+        let port =
+            OpenPort { options, listener, cluster, command_bytes_max: node.command_bytes_max };
+        Ok(Self { port, thread })
     }
-}
 
-fn start_thread() -> io::Result<(runtime::Handle, oneshot::Sender<()>, oneshot::Receiver<()>)> {
-    let runtime: Runtime = runtime::Builder::new_current_thread().enable_all().build()?;
-    let handle = runtime.handle().clone();
-    let ((stop, stopped), (end, ended)) = (oneshot::channel(), oneshot::channel::<()>());
-    std::thread::Builder::new().name("clients".into()).spawn(move || {
-        let _ = runtime.block_on(stopped);
-        // This closes the port and the connections.
-        drop(runtime);
-        drop(end);
-    })?;
-    Ok((handle, stop, ended))
+    /// The address on which the port listens.
+    pub(crate) fn address(&self) -> SocketAddr {
+        self.port.listener.local_addr()
+    }
+
+    /// The address at which clients reach the port.
+    pub(crate) fn advertised(&self, peer_address: &str) -> String {
+        listener::advertised(&self.port.options, self.address(), peer_address)
+    }
+
+    /// Runs the future of `serve` on the thread of the port.
+    pub(crate) fn serve<F: Future<Output = ()> + Send + 'static>(
+        self,
+        serve: impl FnOnce(OpenPort) -> F,
+    ) -> PortThread {
+        self.thread.runtime.spawn(serve(self.port));
+        self.thread
+    }
 }
 
 impl PortThread {
-    /// The address at which clients reach the port, before it is served.
-    pub(crate) fn advertised(&self, peer_address: &str) -> Option<String> {
-        let (port, _) = self.waiting.as_ref()?;
-        Some(listener::advertised(&port.options, self.address, peer_address))
-    }
-
-    /// Begins to serve clients. Returns the address.
-    pub(crate) fn serve(&mut self, handle: &dyn Any) -> SocketAddr {
-        if let Some((port, serve)) = self.waiting.take() {
-            self.runtime.spawn(serve(handle, port));
-        }
-        self.address
+    fn start() -> io::Result<Self> {
+        let runtime: Runtime = runtime::Builder::new_current_thread().enable_all().build()?;
+        let handle = runtime.handle().clone();
+        let (stop, stopped) = oneshot::channel();
+        let (end, ended) = oneshot::channel::<()>();
+        std::thread::Builder::new().name("clients".into()).spawn(move || {
+            let _ = runtime.block_on(stopped);
+            // This closes the port and the connections.
+            drop(runtime);
+            drop(end);
+        })?;
+        Ok(Self { runtime: handle, stop, ended })
     }
 
     /// Waits until the port is free.

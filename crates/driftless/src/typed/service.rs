@@ -2,7 +2,6 @@
 
 use crate::aborting::{Afterwards, refusing_panics};
 use crate::handle::Handle;
-use crate::host::Hosted;
 use crate::inbox::Operation;
 use crate::inbox::mailbox::Mailbox;
 use bytes::Bytes;
@@ -33,12 +32,22 @@ const READ_BYTES: usize = 16 << 10;
 /// Returns the address for clients, given the member's peer address.
 type ClientAddressOf = Box<dyn Fn(&str) -> String + Send + Sync>;
 
+/// The resources that the services of all groups on a host share. A member of a single group announces
+/// its address in its own log instead, and has its own thread for queries.
+pub(crate) trait HostResources: Send + Sync {
+    /// The address at which clients reach the host of `member`.
+    fn client_address(&self, member: NodeId) -> Option<String>;
+
+    /// Runs `query` on a thread that may block.
+    fn spawn_query(&self, query: Box<dyn FnOnce() + Send>);
+}
+
 /// The state that the tasks of one port share.
 pub(crate) struct Service<A: App> {
     handle: Handle<Typed<A>>,
     address: ClientAddressOf,
-    /// The host, if the member is one of many. It knows the addresses, and has the threads for queries.
-    host: Option<Hosted>,
+    /// The host, if the member is one of many.
+    host: Option<Arc<dyn HostResources>>,
     port: Mutex<Port>,
     mailbox: Arc<Mailbox>,
     has_events: Arc<HasEvents>,
@@ -79,10 +88,10 @@ impl<A: App> Service<A> {
         handle: Handle<Typed<A>>,
         limits: Limits,
         address: impl Fn(&str) -> String + Send + Sync + 'static,
-        host: Option<Hosted>,
+        host: Option<Arc<dyn HostResources>>,
     ) -> Arc<Self> {
-        let (budget, has_events) =
-            (handle.shared.inbox.budget.clone(), Arc::<HasEvents>::default());
+        let budget = handle.shared.inbox.budget().clone();
+        let has_events = Arc::<HasEvents>::default();
         Arc::new(Self {
             address: Box::new(address),
             host,
@@ -130,7 +139,7 @@ impl<A: App> Service<A> {
         let result = call(&mut port, Time(self.began.elapsed().as_micros() as u64), &mut member);
         drop(port);
         if !member.requests.is_empty() {
-            self.handle.shared.inbox.submit_all(member.requests.into_iter(), &self.mailbox);
+            self.handle.shared.inbox.submit_all(member.requests, &self.mailbox);
         }
         if member.has_queries {
             self.wake_query_thread();
@@ -143,12 +152,14 @@ impl<A: App> Service<A> {
         if let Some(host) = &self.host {
             let service = Arc::downgrade(self);
             // One query at a time, so that the groups take turns.
-            return host.queries.submit([Box::new(move || {
-                service
-                    .upgrade()
-                    .filter(|_| Self::run_query(&service))
-                    .inspect(Service::wake_query_thread);
-            }) as _]);
+            host.spawn_query(Box::new(move || {
+                if Self::run_query(&service)
+                    && let Some(service) = service.upgrade()
+                {
+                    service.wake_query_thread();
+                }
+            }));
+            return;
         }
         let mut thread = self.query_thread.lock();
         if thread.is_none() {

@@ -1,16 +1,19 @@
 //! Local links end at both ends, and are dialled again.
 
 use super::*;
+use crate::inbox::Message;
 
-/// The next open link in `inbox`. Other messages are dropped.
-async fn next_link(inbox: &Inbox) -> (Arc<dyn PeerLink>, Event) {
+/// The next open link in `inbox`, with its peer if it was dialled. Other messages are dropped.
+async fn next_link(inbox: &Inbox) -> (Arc<dyn PeerLink>, Option<NodeId>) {
     loop {
         std::future::poll_fn(|context| inbox.poll_waiting(context)).await;
         let mut batch = Vec::new();
         inbox.take(&mut batch);
         for message in batch {
-            if let Message::Opened(opened) = message {
-                return *opened;
+            match message {
+                Message::Link(LinkMessage::Accepted(link)) => return (link, None),
+                Message::Link(LinkMessage::Connected { link, peer }) => return (link, Some(peer)),
+                _ => {}
             }
         }
     }
@@ -25,10 +28,10 @@ async fn a_link_closed_by_either_end_is_redialled() {
     // The peer starts later than it is dialled.
     let registration = network.register(peer, there.clone());
     for which in [0, 1, 0] {
-        let (accepted, event) = next_link(&there).await;
-        assert!(matches!(event, Event::Accepted { .. }));
-        let (connected, event) = next_link(&here).await;
-        assert!(matches!(event, Event::Connected { peer: NodeId(2), .. }));
+        let (accepted, dialled) = next_link(&there).await;
+        assert_eq!(dialled, None);
+        let (connected, dialled) = next_link(&here).await;
+        assert_eq!(dialled, Some(peer));
         assert_eq!(accepted.id(), connected.id());
         [&accepted, &connected][which].close();
     }
@@ -45,9 +48,7 @@ async fn a_link_closed_by_either_end_is_redialled() {
     // Hanging up closes the link at the other end.
     task.abort();
     let is_end = |message: &Message| match message {
-        Message::Event(event) => {
-            matches!(&**event, Event::Closed { link: closed } if *closed == link.id())
-        }
+        Message::Link(LinkMessage::Closed(closed)) => *closed == link.id(),
         _ => false,
     };
     let mut batch = Vec::new();

@@ -1,0 +1,65 @@
+//! The handle of a member, without the type of its state machine. The groups of one host can have
+//! different types.
+
+use super::group_service::TypedMember;
+use crate::clock::Clock;
+use crate::consensus::views::StatusReceivers;
+use crate::error::NodeFailure;
+use crate::handle::{Handle, Shared};
+use crate::inbox::ApplicationInbox;
+use crate::metrics::Counters;
+use driftless_node::machine::StateMachine;
+use driftless_typed::{App, Typed};
+use std::any::Any;
+use std::sync::Arc;
+use tokio::sync::watch;
+
+/// A [`Handle`] of any state machine.
+pub(super) struct MemberHandle {
+    /// The application names the type when it asks for the handle.
+    handle: Box<dyn Any + Send + Sync>,
+    /// The same handle for the port for clients, if the state machine is typed.
+    typed: Option<Box<dyn TypedMember>>,
+}
+
+/// The parts of a handle, as the consensus thread creates them.
+pub(super) struct HandleParts {
+    pub(super) inbox: Arc<dyn ApplicationInbox>,
+    pub(super) clock: Clock,
+    /// The [`StateMachine::Reader`].
+    pub(super) reader: Box<dyn Any + Send>,
+    pub(super) views: StatusReceivers,
+    pub(super) counters: Arc<Counters>,
+    pub(super) ended: watch::Receiver<Option<Result<(), NodeFailure>>>,
+}
+
+impl MemberHandle {
+    /// The handle of a member that serves only its own process.
+    pub(super) fn untyped<M: StateMachine>(parts: HandleParts) -> Self {
+        Self { handle: Box::new(parts.into_handle::<M>()), typed: None }
+    }
+
+    /// The handle of a member that can also serve clients.
+    pub(super) fn typed<A: App>(parts: HandleParts) -> Self {
+        let handle = parts.into_handle::<Typed<A>>();
+        Self { handle: Box::new(handle.clone()), typed: Some(Box::new(handle)) }
+    }
+
+    /// The handle, if the state machine has the type `M`.
+    pub(super) fn downcast<M: StateMachine>(&self) -> Option<&Handle<M>> {
+        self.handle.downcast_ref()
+    }
+
+    pub(super) fn as_typed(&self) -> Option<&dyn TypedMember> {
+        self.typed.as_deref()
+    }
+}
+
+impl HandleParts {
+    /// `M` must be the member's state machine.
+    pub(super) fn into_handle<M: StateMachine>(self) -> Handle<M> {
+        let Self { inbox, clock, reader, views, counters, ended } = self;
+        let reader = *reader.downcast().expect("the same kind has created the state machine");
+        Handle::new(Shared { inbox, clock, reader, views, counters, ended })
+    }
+}

@@ -1,0 +1,31 @@
+//! The state that the consensus thread of a host publishes, so that a lookup does not wake that thread.
+
+use super::member_handle::MemberHandle;
+use driftless_node::raft::{GroupId, Index};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// The state of a host, as of the last turn of its consensus thread.
+///
+/// Invariant: the directory's member is not in `members`, so no application gets its handle.
+#[derive(Default)]
+pub(super) struct View {
+    /// `None` until the host serves, for which its directory must be current.
+    pub(super) progress: Option<DirectoryProgress>,
+    /// A member stays here until it is erased, even if it has stopped: its handle then reports why.
+    pub(super) members: BTreeMap<GroupId, MemberStart>,
+}
+
+/// The last entry of the directory for which hosts have begun to start and erase their members.
+#[derive(Clone, Copy)]
+pub(super) struct DirectoryProgress {
+    pub(super) this_host: Index,
+    /// The lowest such index of all connected hosts.
+    pub(super) all_hosts: Index,
+}
+
+/// The outcome of a member's start.
+pub(super) enum MemberStart {
+    Started(Arc<MemberHandle>),
+    Failed { why: String },
+}
