@@ -29,7 +29,7 @@ impl Cleaner {
         if self.copier.proceed(log, std::mem::take(&mut self.written_bytes))? {
             return Ok(());
         }
-        let (room, wants_snapshot) = log.0.room_and_wants_snapshot();
+        let (room, wants_snapshot) = log.inner.room_and_wants_snapshot();
         log.recycle()?;
         let is_oversized = log.is_oversized(room.low_space || wants_snapshot);
         let pins = if is_oversized { log.pins() } else { Vec::new() };
@@ -60,7 +60,7 @@ impl Cleaner {
         let (mut records, mut bytes, mut releasing) = (Vec::new(), 0, Vec::new());
         for pin in pins.iter().take(4 * PORTION_TASKS) {
             let slot = Slot(pin.group.0);
-            if let Some(record) = log.rewriting(pin.group) {
+            if let Some(record) = log.rewrite_record(pin.group) {
                 bytes += record.entries.payload_bytes();
                 records.push(record);
             } else if self.copier.begin(log, pin.group) {

@@ -78,15 +78,15 @@ impl Files {
 
 impl Index {
     fn set(&mut self, path: &str, exists: bool) {
-        let Some((GroupId(slot), _)) = snapshot_file(path) else { return };
-        let (slot, name) = (Slot(slot), path.rsplit('/').next().unwrap_or(path));
+        let Some(file) = snapshot_file(path) else { return };
+        let (slot, name) = (Slot(file.group.0), path.rsplit('/').next().unwrap_or(path));
         let names = self.names.entry(slot).or_default();
         if exists {
             names.insert(name.to_owned());
         } else {
             names.remove(name);
         }
-        let is_part = |name: &String| snapshot_file(name).is_some_and(|(_, is_part)| is_part);
+        let is_part = |name: &String| snapshot_file(name).is_some_and(|file| file.is_part);
         if names.len() > 1 || names.iter().any(is_part) {
             self.changing.insert(slot);
         } else {

@@ -9,7 +9,7 @@ use crate::files::GroupDisk;
 use bytes::{Buf, BufMut};
 use driftless_node::codec::Entries;
 use driftless_node::internal::record_bytes;
-use driftless_node::log::internal::{Notes, SharedLog};
+use driftless_node::log::internal::{Compaction, Notes, SharedLog};
 use driftless_node::log::{
     AcknowledgedState, AppendError, Identity, KnownPeer, Opened, Record, Recovered, Room,
     SnapshotMeta,
@@ -102,11 +102,11 @@ pub struct LogPort {
 impl LogPort {
     /// Takes over an open log.
     pub fn new(Opened { log, identity, groups }: Opened<GroupDisk>) -> (Self, Stored) {
-        let log = SharedLog(log);
+        let log = SharedLog { inner: log };
         let member = |recovered: Recovered| {
             let slot = Slot(recovered.group.0);
             let peers = match slot {
-                Slot::DIRECTORY => log.0.known_peers().clone(),
+                Slot::DIRECTORY => log.inner.known_peers().clone(),
                 _ => decode_peers(log.note(recovered.group)),
             };
             (slot, (recovered, peers))
@@ -159,7 +159,7 @@ impl LogPort {
     /// Does a part of the work of an idle log. Returns a report if there is news, and whether there is
     /// more work.
     pub fn idle(&mut self) -> (Option<LogReport>, bool) {
-        let more = self.log.0.idle().and_then(|()| self.log.0.prepare_spare());
+        let more = self.log.inner.idle().and_then(|()| self.log.inner.prepare_spare());
         let (has_more, before) = (matches!(more, Ok(true)), self.reported);
         let report = self.complete(LogReport::default(), more.map(drop));
         ((report.failure.is_some() || self.reported != before).then_some(report), has_more)
@@ -167,11 +167,11 @@ impl LogPort {
 
     /// The size of the segments that hold records.
     pub fn used_bytes(&self) -> u64 {
-        self.log.0.used_bytes()
+        self.log.inner.used_bytes()
     }
 
     fn complete(&mut self, mut report: LogReport, result: Result<(), AppendError>) -> LogReport {
-        let (room, wants_snapshot) = self.log.0.room_and_wants_snapshot();
+        let (room, wants_snapshot) = self.log.inner.room_and_wants_snapshot();
         let low_space = room.low_space || report.room.low_space || self.is_full;
         report.room = Room { low_space, ..room };
         report.is_oversized = self.log.is_oversized(low_space || wants_snapshot);
@@ -344,7 +344,7 @@ impl LogPort {
                     self.cleaner.without_snapshot.insert(slot);
                 }
                 LogTask::Job(slot, LogJob::Compact { snapshot, through }) => {
-                    let exists = self.log.0.span(slot.in_log()).is_some();
+                    let exists = self.log.inner.span(slot.in_log()).is_some();
                     compactions.extend(exists.then_some((slot, snapshot, through)));
                 }
                 LogTask::Job(slot, job) => bytes += self.run_job(slot, job, report),
@@ -365,7 +365,7 @@ impl LogPort {
     /// Returns the size of the entries that the job has read.
     fn run_job(&mut self, slot: Slot, job: LogJob, report: &mut LogReport) -> usize {
         let (mut jobs, mut results, mut bytes) = (VecDeque::from([job]), Vec::new(), 0);
-        run_log_jobs(&mut self.log.0, slot.in_log(), &mut jobs, &mut results);
+        run_log_jobs(&mut self.log.inner, slot.in_log(), &mut jobs, &mut results);
         self.postponed.extend(jobs.into_iter().map(|job| LogTask::Job(slot, job)));
         for done in results {
             match &done {
@@ -393,8 +393,10 @@ impl LogPort {
         if all.is_empty() {
             return Ok(());
         }
-        let of_log = |(slot, snapshot, through): &(Slot, SnapshotMeta, Position)| {
-            (slot.in_log(), snapshot.clone(), through.index)
+        let of_log = |(slot, snapshot, through): &(Slot, SnapshotMeta, Position)| Compaction {
+            group: slot.in_log(),
+            snapshot: snapshot.clone(),
+            through: *through,
         };
         match self.log.compact(&all.iter().map(of_log).collect::<Vec<_>>()) {
             Ok(()) => report.done.extend(

@@ -77,7 +77,9 @@ impl ClusterScan {
             return;
         }
         if self.group < Some(state.group) {
-            *self = Self { group: Some(state.group), ..Self::new(std::mem::take(&mut self.known)) };
+            // The records so far were those of another group, so the scan begins again.
+            *self = Self::new(std::mem::take(&mut self.known));
+            self.group = Some(state.group);
         }
         if let Some((last, members)) = &state.snapshot
             && last.index == Index(0)

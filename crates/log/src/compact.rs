@@ -79,11 +79,13 @@ impl<D: Disk> Log<D> {
         let mut items: Vec<Item<'_>> = carried.iter().map(Item::Record).collect();
         let mut notes = Notes::default();
         for (id, group) in &self.groups {
-            if let Some((note, _)) = group.note.as_ref().filter(|(_, at)| *at < first_needed) {
-                notes.set(*id, note);
+            if let Some(note) = &group.note
+                && note.segment < first_needed
+            {
+                notes.set(*id, &note.bytes);
             }
         }
-        items.push(if notes.0.is_empty() { Item::Mark } else { Item::Notes(&notes.0) });
+        items.push(if notes.is_empty() { Item::Mark } else { Item::Notes(notes.as_bytes()) });
         let before = std::mem::replace(&mut self.first_segment, first_needed);
         if let Err(error) = self.append_items(&items) {
             self.first_segment = before;
@@ -117,9 +119,13 @@ impl<D: Disk> Log<D> {
         if !self.has_plenty_of_space() {
             return self.release_surplus();
         }
-        let next = if self.ready.is_empty() { self.surplus.pop() } else { None };
-        let activated = next.map_or(Ok(()), |segment| self.activate(segment));
-        self.check_recycling(activated)
+        if self.ready.is_empty()
+            && let Some(segment) = self.surplus.pop()
+        {
+            let activated = self.activate(segment);
+            self.check_recycling(activated)?;
+        }
+        Ok(())
     }
 
     /// Returns the space of the surplus segments to the file system.
@@ -147,7 +153,7 @@ impl<D: Disk> Log<D> {
             self.disk.rename(&segment_name(segment.id), &free_name(segment.id))?;
         }
         self.disk.sync_directory("")?;
-        // The entries between two snapshots did not need these.
+        // The log has not used the surplus of the previous compaction, so it does not need that many.
         self.remove_surplus()?;
         for segment in released {
             self.reuse(segment)?;
@@ -174,7 +180,8 @@ impl<D: Disk> Log<D> {
 
     /// Gives a released file the next ID.
     fn activate(&mut self, Segment { id, file, len }: Segment<D::File>) -> io::Result<()> {
-        let (incarnation, name) = (self.identity.incarnation, free_name(id));
+        let incarnation = self.identity.incarnation;
+        let name = free_name(id);
         let segment =
             segment::activate(&self.disk, incarnation, &name, file, len, self.next_segment)?;
         // Sync after each rename. If a later name were durable without this one, opening the

@@ -9,7 +9,7 @@ use driftless_raft::{
 use std::collections::VecDeque;
 use std::sync::OnceLock;
 
-/// The group that collects the entries of another one, while they are rewritten in portions.
+/// The group that collects the entries of another group, while they are copied in batches.
 pub(crate) const COPY: GroupId = GroupId(u64::MAX - 1);
 
 /// The location of a record.
@@ -70,14 +70,22 @@ pub(crate) struct Group {
     damaged: Vec<Position>,
     /// The state of the group after the records of the current call.
     draft: Draft,
-    /// The newest note, and its segment.
-    pub(crate) note: Option<(Box<[u8]>, u64)>,
+    /// The newest note. Only the groups of a host have one.
+    pub(crate) note: Option<StoredNote>,
     /// The node does not read the entries up to here.
     released: Index,
     /// The size of the records that have last rewritten the entries since the base.
     pub(crate) rewritten_bytes: u64,
     /// The size of the records with entries after the base.
     pub(crate) uncovered_bytes: u64,
+}
+
+/// The bytes that the log keeps for a group beside its records.
+#[derive(Clone, Debug)]
+pub(crate) struct StoredNote {
+    pub(crate) bytes: Box<[u8]>,
+    /// The segment with the note. The note is written again before that segment is recycled.
+    pub(crate) segment: u64,
 }
 
 /// See [`Group::draft_record`].
@@ -128,8 +136,14 @@ impl Group {
 
     /// Whether the payloads of its records have at most this size.
     pub(crate) fn has_at_most(&self, bytes_max: u64) -> bool {
-        let mut sizes = self.entry_ranges.iter().map(|range| u64::from(range.place.body_len));
-        sizes.try_fold(bytes_max, u64::checked_sub).is_some()
+        let mut bytes = 0;
+        for range in &self.entry_ranges {
+            bytes += u64::from(range.place.body_len);
+            if bytes > bytes_max {
+                return false;
+            }
+        }
+        true
     }
 
     /// Whether the node may still read entries that the snapshot covers.
@@ -137,17 +151,22 @@ impl Group {
         self.first().max(self.released.next()) <= self.base_index()
     }
 
-    /// Whether `other` has the base and all entries of this group. By Raft's log matching, the last one decides.
+    /// Whether `other` has the base and all entries of this group. By Raft's log matching, the last entry decides.
     pub(crate) fn is_prefix_of(&self, other: &Self) -> bool {
         let last = self.last();
-        let term = |it: &Self| it.runs.iter().find(|run| run.last >= last).map(|run| run.term);
+        let term =
+            |group: &Self| group.runs.iter().find(|run| run.last >= last).map(|run| run.term);
         self.base() == other.base() && term(self) == term(other)
     }
 
     /// Takes the records of `copy` instead of its own.
     pub(crate) fn replace_with(&mut self, mut copy: Self) {
-        copy.base.iter_mut().for_each(|base| base.bytes = OnceLock::new());
-        let rewritten_bytes = copy.entry_ranges.iter().map(|it| u64::from(it.place.body_len)).sum();
+        if let Some(base) = &mut copy.base {
+            // No snapshot file has the name of the copy, so the size must be measured again.
+            base.bytes = OnceLock::new();
+        }
+        let rewritten_bytes =
+            copy.entry_ranges.iter().map(|range| u64::from(range.place.body_len)).sum();
         *self = Self { note: self.note.take(), rewritten_bytes, ..copy };
     }
 
@@ -225,11 +244,12 @@ impl Group {
                 self.memberships.clear();
                 self.damaged.clear();
             }
-            let same = self.base.take().filter(|base| base.meta.last == meta.last);
-            if change.truncate_from.is_some() || same.is_none() {
+            // Recycling and rewriting repeat the base. Only a rewrite also truncates the entries.
+            let same_base = self.base.take().filter(|base| base.meta.last == meta.last);
+            if change.truncate_from.is_some() || same_base.is_none() {
                 self.rewritten_bytes = change.place.body_len.into();
             }
-            let bytes = same.map(|base| base.bytes).unwrap_or_default();
+            let bytes = same_base.map(|base| base.bytes).unwrap_or_default();
             self.base = Some(Base { meta, segment: change.place.segment, bytes });
         }
         if shrinks {

@@ -1,8 +1,8 @@
 //! The items for the other packages of Driftless. They may change in any version.
 
-pub use crate::notes::Notes;
+pub use crate::notes::{Notes, replay_notes};
 pub use crate::rewrite::Copier;
-pub use crate::shared::{Pin, SharedLog};
+pub use crate::shared::{Compaction, Pin, SharedLog};
 
 use crate::snapshot::{FileName, SnapshotStore};
 use driftless_raft::GroupId;
@@ -12,7 +12,17 @@ pub fn opened_store<D>(disk: D) -> SnapshotStore<D> {
     SnapshotStore { disk }
 }
 
-/// The group of the snapshot file with this name, and whether the file is incomplete.
-pub fn snapshot_file(name: &str) -> Option<(GroupId, bool)> {
-    FileName::parse(name).map(|file| (file.group, file.is_part))
+/// The facts in the name of a snapshot file.
+#[derive(Clone, Copy, Debug)]
+pub struct SnapshotFile {
+    /// The group of the snapshot.
+    pub group: GroupId,
+    /// Whether the file is incomplete.
+    pub is_part: bool,
+}
+
+/// Parses the name of a snapshot file. `None` for any other file.
+pub fn snapshot_file(name: &str) -> Option<SnapshotFile> {
+    let FileName { group, is_part, .. } = FileName::parse(name)?;
+    Some(SnapshotFile { group, is_part })
 }

@@ -38,6 +38,7 @@ mod segment;
 mod shared;
 pub mod snapshot;
 mod space;
+mod totals;
 pub mod verify;
 
 pub use api::*;

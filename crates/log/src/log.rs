@@ -12,7 +12,7 @@ use crate::notes;
 use crate::options::{Options, PAGE, whole_pages};
 use crate::reached::{REACHED, Reached};
 use crate::segment::{Filling, Segment};
-use crate::space::Totals;
+use crate::totals::Totals;
 use driftless_codec::internal::encode_notes;
 use driftless_codec::record::{
     self, Content, MARK_BYTES, RECORD_ALIGNMENT, RECORD_BYTES_MAX, Salt, Stamp, State, encode,
@@ -45,6 +45,7 @@ pub struct Log<D: Disk> {
     /// The sequence number at the last call of [`Log::prepare_spare`].
     pub(crate) idle_at: u64,
     pub(crate) filling: Option<Filling<D::File>>,
+    /// Computed on demand, and cleared by a record that makes them outdated.
     pub(crate) totals: OnceLock<Totals>,
     /// The size of the newest snapshots of all groups.
     pub(crate) snapshots_bytes: OnceLock<u64>,
@@ -170,7 +171,7 @@ impl<D: Disk> Log<D> {
             // Remove a group whose creation failed.
             for item in items {
                 if let Item::Record(Record { group, .. }) = item
-                    && self.groups.get(group).is_some_and(|it| it.base().is_none())
+                    && self.groups.get(group).is_some_and(|held| held.base().is_none())
                 {
                     self.groups.remove(group);
                 }
@@ -393,9 +394,11 @@ impl<D: Disk> Log<D> {
             let record = match item {
                 Item::Mark => continue,
                 Item::Notes(notes) => {
-                    if notes::apply(&mut self.groups, notes, place.segment).expect("they are valid")
-                    {
-                        (self.totals, self.snapshots_bytes) = Default::default();
+                    let applied = notes::apply(&mut self.groups, notes, place.segment)
+                        .expect("`Notes` has encoded them");
+                    if applied.has_changed_records {
+                        self.totals.take();
+                        self.snapshots_bytes.take();
                     }
                     continue;
                 }
@@ -404,13 +407,12 @@ impl<D: Disk> Log<D> {
             if record.snapshot.is_some() {
                 self.snapshots_bytes.take();
             }
-            if self.totals.get().is_some_and(|totals| totals.change_with(record)) {
-                self.totals.take();
-            } else if let Some(totals) = self.totals.get_mut()
-                && record.group != COPY
-                && !record.entries.is_empty()
-            {
-                totals.uncovered_bytes += place.bytes();
+            if let Some(totals) = self.totals.get_mut() {
+                if totals.are_outdated_by(record) {
+                    self.totals.take();
+                } else {
+                    totals.add(record, *place);
+                }
             }
             let group = self.groups.get_mut(&record.group).expect("`draft` has created the group");
             let follows = group.apply(RecordContent {

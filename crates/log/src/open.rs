@@ -9,7 +9,7 @@ use crate::group::{COPY, Group, Place, RecordContent};
 use crate::identity::{self, IDENTITY, PEERS};
 use crate::log::{Item, Log, creation_record};
 use crate::mirrored_file;
-use crate::notes;
+use crate::notes::{self, InvalidNotes};
 use crate::options::{Options, PAGE};
 use crate::reached::{self, REACHED, Reached};
 use crate::scan::{End, Found, scan, segment_ids};
@@ -192,7 +192,9 @@ impl<D: Disk> Log<D> {
         log.active().file.drop_cache(page_start);
         log.ready.iter().for_each(|segment| segment.file.drop_cache(0));
         // A node begins at its snapshot.
-        log.groups.values_mut().for_each(Group::forget_retained);
+        for group in log.groups.values_mut() {
+            group.forget_retained();
+        }
         log.remove_leftovers()?;
         log.idle().map_err(opening)?;
         log.note_end();
@@ -334,10 +336,12 @@ pub(crate) fn load<D: Disk>(
         match &found.head.content {
             HeadContent::Mark { first_segment: first } => {
                 first_segment = Some(*first);
-                notes::apply(&mut groups, found.tables, found.segment).ok_or_else(|| Damage {
-                    file: segment_name(found.segment),
-                    offset: found.offset,
-                    what: "the notes of a mark are invalid",
+                notes::apply(&mut groups, found.tables, found.segment).map_err(|InvalidNotes| {
+                    Damage {
+                        file: segment_name(found.segment),
+                        offset: found.offset,
+                        what: "the notes of a mark are invalid",
+                    }
                 })?;
             }
             HeadContent::State(state) => {

@@ -103,6 +103,7 @@ impl<D: Disk> Log<D> {
         let HeadContent::State(state) = &head.content else {
             return Err(unreadable("the kind of a record has changed since the log was opened"));
         };
+        // The records of a copy keep its ID after they have replaced the original.
         if state.group != group && state.group != COPY {
             return Err(unreadable("the group of a record has changed since the log was opened"));
         }

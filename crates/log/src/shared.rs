@@ -7,10 +7,10 @@
 use crate::api::{Record, SnapshotMeta};
 use crate::disk::Disk;
 use crate::error::AppendError;
-use crate::group::{COPY, Group};
+use crate::group::COPY;
 use crate::log::{Item, Log};
 use crate::notes::Notes;
-use driftless_raft::{GroupId, Index};
+use driftless_raft::{GroupId, Index, Position};
 
 /// The log may always have this many segments, unless the disk is filling up.
 const SEGMENTS_MIN: u64 = 4;
@@ -20,9 +20,23 @@ const GROUP_BYTES: u64 = 512;
 const SMALL_BYTES: u64 = 4096;
 
 /// A log with the operations that only a host of many groups needs.
-pub struct SharedLog<D: Disk>(pub Log<D>);
+pub struct SharedLog<D: Disk> {
+    /// The log, for the operations that a single group needs too.
+    pub inner: Log<D>,
+}
 
-/// A group with entries in the oldest segment.
+/// The arguments of [`Log::compact`] for one group.
+#[derive(Debug)]
+pub struct Compaction {
+    /// The group, which must exist.
+    pub group: GroupId,
+    /// Its newest snapshot, which is durable.
+    pub snapshot: SnapshotMeta,
+    /// The last entry that may be removed.
+    pub through: Position,
+}
+
+/// A group that *pins* the oldest segment: the segment cannot be recycled while it has these entries.
 #[derive(Clone, Copy, Debug)]
 pub struct Pin {
     /// The group.
@@ -39,42 +53,48 @@ impl<D: Disk> SharedLog<D> {
     /// Appends records like [`Log::append`], and then `notes`, with one sync.
     pub fn append(&mut self, records: &[Record], notes: &Notes) -> Result<(), AppendError> {
         let mut items: Vec<Item<'_>> = records.iter().map(Item::Record).collect();
-        items.extend((!notes.0.is_empty()).then_some(Item::Notes(&notes.0)));
+        if !notes.is_empty() {
+            items.push(Item::Notes(notes.as_bytes()));
+        }
         if items.is_empty() {
             return Ok(());
         }
-        self.0.append_items(&items)?;
-        self.0.note_segment();
-        self.0.fill_ahead()
+        self.inner.append_items(&items)?;
+        self.inner.note_segment();
+        self.inner.fill_ahead()
     }
 
     /// The note of `group`; no bytes if it has none.
     pub fn note(&self, group: GroupId) -> &[u8] {
-        let note = self.0.groups.get(&group).and_then(|group| group.note.as_ref());
-        note.map_or(&[], |(note, _)| note)
+        let note = self.inner.groups.get(&group).and_then(|group| group.note.as_ref());
+        note.map_or(&[], |note| &note.bytes)
     }
 
     /// Does [`Log::compact`] for several groups, with one sync.
-    pub fn compact(&mut self, all: &[(GroupId, SnapshotMeta, Index)]) -> Result<(), AppendError> {
-        let base = |(group, snapshot, _): &(_, _, _)| self.0.record_of_base(*group, snapshot);
-        let records: Vec<Record> = all.iter().filter_map(base).collect();
+    pub fn compact(&mut self, compactions: &[Compaction]) -> Result<(), AppendError> {
+        let records: Vec<Record> = compactions
+            .iter()
+            .filter_map(|Compaction { group, snapshot, .. }| {
+                self.inner.record_of_base(*group, snapshot)
+            })
+            .collect();
         self.append(&records, &Notes::default())?;
-        for (group, _, through) in all {
-            self.release(*group, *through);
+        for compaction in compactions {
+            self.release(compaction.group, compaction.through.index);
         }
         self.recycle()
     }
 
     /// Drops the entries of `group` up to `through`, as far as its snapshot covers them.
     pub fn release(&mut self, group: GroupId, through: Index) {
-        if let Some(group) = self.0.groups.get_mut(&group) {
+        if let Some(group) = self.inner.groups.get_mut(&group) {
             group.release(through);
         }
     }
 
     /// Recycles the segments that no group needs. On a full disk, the next call tries again.
     pub fn recycle(&mut self) -> Result<(), AppendError> {
-        match self.0.recycle() {
+        match self.inner.recycle() {
             Err(AppendError::Full { .. }) => Ok(()),
             other => other,
         }
@@ -83,7 +103,8 @@ impl<D: Disk> SharedLog<D> {
     /// Whether the oldest segment should be freed. The limit is twice the size of the data that
     /// freeing all segments would write. So snapshots and rewrites add at most half to the writes.
     pub fn is_oversized(&self, is_disk_filling: bool) -> bool {
-        let log = &self.0;
+        let log = &self.inner;
+        // The active segment cannot be freed.
         if log.segments.len() == 1 {
             return false;
         }
@@ -96,17 +117,22 @@ impl<D: Disk> SharedLog<D> {
         log.used_bytes() > allowed + 2 * rewritten
     }
 
-    /// The groups with entries in the oldest segment.
+    /// The groups with entries in the oldest segment, in the order of their IDs.
     pub fn pins(&self) -> Vec<Pin> {
-        let oldest = self.0.segments.front().map_or(0, |segment| segment.id);
-        let pin = |(id, group): (&GroupId, &Group)| {
-            Some(Pin {
-                group: *id,
-                through: group.last_in_segment(oldest)?,
-                is_small: group.has_at_most(SMALL_BYTES),
-                retains_entries: group.retains_entries(),
-            })
-        };
-        self.0.groups.iter().filter(|(id, _)| **id != COPY).filter_map(pin).collect()
+        let oldest = self.inner.segments.front().map_or(0, |segment| segment.id);
+        let mut pins = Vec::new();
+        for (&group, held) in &self.inner.groups {
+            if group != COPY
+                && let Some(through) = held.last_in_segment(oldest)
+            {
+                pins.push(Pin {
+                    group,
+                    through,
+                    is_small: held.has_at_most(SMALL_BYTES),
+                    retains_entries: held.retains_entries(),
+                });
+            }
+        }
+        pins
     }
 }

@@ -5,15 +5,16 @@
 //! snapshot, it can never shrink again. The size of that snapshot is estimated: the size of
 //! the newest one, and the bytes appended since.
 
-use crate::api::{Record, Room};
+use crate::api::Room;
 use crate::disk::{Disk, DiskFile};
 use crate::error::{AppendError, is_full};
-use crate::group::{COPY, Group, Place};
+use crate::group::Group;
 use crate::log::Log;
 use crate::mutation::{Mutation, on};
 use crate::options::{PAGE, whole_pages};
 use crate::segment::{self, Filling};
 use crate::snapshot::{DIRECTORY, FileName};
+use crate::totals::Totals;
 use driftless_codec::record::RECORD_BYTES_MAX;
 use driftless_raft::GroupId;
 use std::io;
@@ -36,23 +37,6 @@ struct DiskSpace {
     next_snapshot_fits: bool,
     /// Bytes appended since the newest snapshot.
     since_snapshot: u64,
-}
-
-/// Sums over all groups. They are kept, because every append needs them and few records change them.
-#[derive(Debug)]
-pub(crate) struct Totals {
-    /// The oldest record with entries that no snapshot covers.
-    first_since_snapshot: Option<Place>,
-    pub(crate) rewritten_bytes: u64,
-    pub(crate) uncovered_bytes: u64,
-}
-
-impl Totals {
-    pub(crate) fn change_with(&self, record: &Record) -> bool {
-        record.snapshot.is_some()
-            || record.truncate_from.is_some()
-            || self.first_since_snapshot.is_none() && !record.entries.is_empty()
-    }
 }
 
 impl<D: Disk> Log<D> {
@@ -155,7 +139,9 @@ impl<D: Disk> Log<D> {
             return Err(AppendError::Poisoned);
         }
         self.use_surplus()?;
-        if std::mem::replace(&mut self.idle_at, self.sequence) == self.sequence {
+        let has_stayed_idle = self.idle_at == self.sequence;
+        self.idle_at = self.sequence;
+        if has_stayed_idle {
             self.release_surplus()?;
         }
         let len = self.filling.as_ref().map_or_else(|| self.next_len(), |filling| filling.len);
@@ -226,7 +212,8 @@ impl<D: Disk> Log<D> {
             };
         }
         let since_snapshot = self.bytes_since_snapshot();
-        // Among the entries of one group may be many of others, which their snapshots cover.
+        // After an old entry of a quiet group, the log has many entries that the snapshots of other groups
+        // cover already. Those entries do not make the next snapshots larger.
         let growth =
             if self.groups.len() > 1 { self.totals().uncovered_bytes } else { since_snapshot };
         let next_snapshot = self.newest_snapshot_bytes() + growth;
@@ -247,19 +234,7 @@ impl<D: Disk> Log<D> {
     }
 
     pub(crate) fn totals(&self) -> &Totals {
-        let first_since = |group: &Group| {
-            let base = group.base()?.last.index;
-            group.entry_ranges_from(base.next()).next().map(|range| range.place)
-        };
-        self.totals.get_or_init(|| {
-            let places = self.groups.values().filter_map(first_since);
-            let originals = self.groups.iter().filter(|(id, _)| **id != COPY);
-            Totals {
-                first_since_snapshot: places.min_by_key(|place| (place.segment, place.offset)),
-                rewritten_bytes: self.groups.values().map(|group| group.rewritten_bytes).sum(),
-                uncovered_bytes: originals.map(|(_, group)| group.uncovered_bytes).sum(),
-            }
-        })
+        self.totals.get_or_init(|| Totals::of(&self.groups))
     }
 
     /// Bytes appended since the newest snapshots.

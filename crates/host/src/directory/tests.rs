@@ -6,7 +6,8 @@ use driftless_node::raft::{GroupId, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 
 fn command(random: u64) -> Command {
-    let (group, host) = (GroupId((random >> 8) % 6), NodeId(1 + (random >> 16) % 4));
+    let group = GroupId((random >> 8) % 6);
+    let host = NodeId(1 + (random >> 16) % 4);
     let member = NodeId(host.0 + (random >> 24) % 3 * 1_000_000);
     let hosts = (1..=4).filter(|id| random >> 32 >> id & 1 == 1).map(NodeId).collect();
     match random % 32 {
@@ -25,9 +26,11 @@ fn command(random: u64) -> Command {
 #[test]
 fn a_member_that_is_gone_never_returns_and_no_slot_is_used_twice() {
     for seed in 0..50 {
-        let (mut state, mut members_by_slot) = (State::default(), BTreeMap::new());
-        let (mut placed, mut gone, mut deleted) =
-            (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
+        let mut state = State::default();
+        let mut members_by_slot = BTreeMap::new();
+        let mut placed = BTreeSet::new();
+        let mut gone = BTreeSet::new();
+        let mut deleted = BTreeSet::new();
         for step in 0..200 {
             let command = command(mix(seed << 32 | step));
             assert_eq!(Command::decode(&command.encode()), Ok(command.clone()));

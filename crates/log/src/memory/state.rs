@@ -168,7 +168,11 @@ impl DiskState {
                 })
         };
         let gone: Vec<FileId> = self.files.keys().filter(|id| !reachable(id)).copied().collect();
-        self.unlinked.extend(gone.iter().filter_map(|id| self.files.remove_entry(id)));
+        for id in gone {
+            if let Some(file) = self.files.remove(&id) {
+                self.unlinked.insert(id, file);
+            }
+        }
         self.handles.retain(|_, handle| handle.strong_count() > 0);
         self.unlinked.retain(|id, _| self.handles.contains_key(id));
     }

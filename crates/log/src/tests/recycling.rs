@@ -126,7 +126,8 @@ fn cycle(disk: &MemoryDisk, log: &mut Log<MemoryDisk>, next: &mut u64) -> bool {
 
 #[test]
 fn the_segments_between_two_snapshots_are_reused_until_their_space_is_needed() {
-    let (disk, mut next) = (MemoryDisk::new(), 1);
+    let disk = MemoryDisk::new();
+    let mut next = 1;
     let mut log = create(&disk);
     let has_grown: Vec<bool> = (0..3).map(|_| cycle(&disk, &mut log, &mut next)).collect();
     assert_eq!((has_grown[0], has_grown[2]), (true, false));
@@ -141,7 +142,8 @@ fn the_segments_between_two_snapshots_are_reused_until_their_space_is_needed() {
 #[test]
 fn a_power_failure_while_surplus_segments_are_reused_loses_no_records() {
     for operations in 0..120 {
-        let (disk, mut first) = (MemoryDisk::new(), 1);
+        let disk = MemoryDisk::new();
+        let mut first = 1;
         let mut log = create(&disk);
         cycle(&disk, &mut log, &mut first);
         let appended =
@@ -156,7 +158,8 @@ fn a_power_failure_while_surplus_segments_are_reused_loses_no_records() {
 
 #[test]
 fn a_log_that_stays_idle_releases_the_surplus() {
-    let (disk, mut next) = (MemoryDisk::new(), 1);
+    let disk = MemoryDisk::new();
+    let mut next = 1;
     let mut log = create(&disk);
     cycle(&disk, &mut log, &mut next);
     let with_surplus = disk.used_bytes();
@@ -169,7 +172,8 @@ fn a_log_that_stays_idle_releases_the_surplus() {
 /// On a copy-on-write file system, even a write into an existing segment can fail.
 #[test]
 fn a_write_that_finds_the_disk_full_releases_the_surplus() {
-    let (disk, mut next) = (MemoryDisk::new(), 1);
+    let disk = MemoryDisk::new();
+    let mut next = 1;
     let mut log = create(&disk);
     cycle(&disk, &mut log, &mut next);
     let with_surplus = disk.used_bytes();
