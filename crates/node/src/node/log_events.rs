@@ -43,7 +43,7 @@ impl Node {
     fn evict_unapplied(&mut self) {
         let leads = self.raft.role() == Role::Leader;
         // On a host, blocked followers must leave the memory for waiting commands to other groups.
-        let share = self.pending_share.map_or(usize::MAX, |bytes| bytes / 16);
+        let share = self.sharing.pending_bytes_max().map_or(usize::MAX, |bytes| bytes / 16);
         let bytes_max = self.storage.payloads.cache.bytes_max.min(share);
         if !leads && self.storage.payloads.unapplied_bytes() > bytes_max {
             let durable = self.raft.durable_index();

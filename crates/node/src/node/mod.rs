@@ -17,6 +17,7 @@ mod log_repair;
 pub(crate) mod machine_port;
 pub(crate) mod member_changes;
 pub(crate) mod shared;
+mod sharing;
 mod slow_apply;
 pub(crate) mod snapshot_turns;
 mod snapshots;
@@ -32,6 +33,7 @@ use crate::membership::slow_apply::SlowApply;
 use crate::node::elections::Elections;
 use crate::node::eligibility::WhileCorrupt;
 use crate::node::lifecycle::Lifecycle;
+use crate::node::sharing::Sharing;
 use crate::node::steps::Steps;
 use crate::peers::Peers;
 use crate::peers::dialling::MembershipView;
@@ -83,11 +85,7 @@ pub struct Node {
     slow_apply: SlowApply,
     /// Whether this member does not lead, because it has handed over during the current batch.
     yields_while_blocked: bool,
-    /// If this member shares its process with other groups: its limit for waiting entries, in bytes.
-    pending_share: Option<usize>,
-    /// Whether that host was paused since the last event. It skips the deadlines of a node that waits
-    /// for a quorum, so a missed deadline proves no pause.
-    host_was_paused: Option<bool>,
+    sharing: Sharing,
 }
 
 impl NodeOptions {
@@ -187,8 +185,7 @@ impl Node {
             yields_while_loading: false,
             slow_apply: SlowApply::new(options.raft.election_timeout_us),
             yields_while_blocked: false,
-            pending_share: None,
-            host_was_paused: None,
+            sharing: Sharing::Alone,
             options,
             raft,
         })
@@ -213,7 +210,7 @@ impl Node {
         let (raft, stalls, housekeeping) =
             (&self.raft, &mut self.storage.stalls, self.lifecycle.housekeeping_at);
         let of_raft = || raft.deadline().filter(|_| !is_repairing);
-        let of_host = self.host_was_paused.as_mut().map(std::mem::take);
+        let of_host = self.sharing.take_pause();
         let deadline = || match of_host {
             Some(was_paused) => was_paused.then_some(Time(0)),
             None => of_raft().into_iter().chain(housekeeping).min(),
@@ -323,8 +320,9 @@ impl Node {
             self.lifecycle.housekeeping_at = None;
         } else if self.lifecycle.housekeeping_at.is_none() {
             // Thousands of groups may wait at once, and must not occupy their host with these checks.
-            let of_host = self.pending_share.map(|_| self.options.raft.election_timeout_us / 4);
-            let after_us = HOUSEKEEPING_US.max(of_host.unwrap_or(0));
+            let of_host =
+                if self.sharing.is_alone() { 0 } else { self.options.raft.election_timeout_us / 4 };
+            let after_us = HOUSEKEEPING_US.max(of_host);
             self.lifecycle.housekeeping_at = Some(moment.now.after(after_us));
         }
     }

@@ -1,6 +1,7 @@
 //! A node that shares its log, its connections and its memory with the nodes of other groups.
 
 use crate::node::Node;
+use crate::node::sharing::Sharing;
 use crate::port::{Action, LinkId, StopReason};
 use driftless_raft::{Index, Membership, Moment, NodeId};
 use std::collections::BTreeSet;
@@ -61,12 +62,12 @@ pub struct Memory {
 impl Node {
     /// The size of the entries that may wait at this leader.
     pub(super) fn pending_bytes_max(&self) -> usize {
-        self.pending_share.unwrap_or(self.options.pending_bytes_max)
+        self.sharing.pending_bytes_max().unwrap_or(self.options.pending_bytes_max)
     }
 
     /// A link has opened or closed. A leader that has quiesced without a peer must now reach it.
     pub(super) fn report_connected(&mut self, moment: Moment, actions: &mut Vec<Action>) {
-        if self.pending_share.is_some() {
+        if !self.sharing.is_alone() {
             let reached = self.peers.reached().keys().copied();
             driftless_raft::internal::set_connected(&mut self.raft, reached);
             self.end_quiescence(moment, actions);
@@ -76,14 +77,16 @@ impl Node {
 
 impl SharedNode for Node {
     fn begin_sharing(&mut self) {
-        self.pending_share = Some(self.options.pending_bytes_max);
-        self.host_was_paused = Some(false);
+        self.sharing = Sharing::OnHost {
+            pending_bytes_max: self.options.pending_bytes_max,
+            was_paused: false,
+        };
         self.comparer.follow_commands();
         driftless_raft::internal::set_connected(&mut self.raft, std::iter::empty());
     }
 
     fn host_was_paused(&mut self) {
-        self.host_was_paused = self.host_was_paused.map(|_| true);
+        self.sharing.note_pause();
     }
 
     fn commands_applied(&mut self, moment: Moment) {
@@ -101,7 +104,7 @@ impl SharedNode for Node {
     }
 
     fn limit_memory(&mut self, limit: Memory) {
-        self.pending_share = Some(limit.pending);
+        self.sharing.limit_pending(limit.pending);
         let through = self.applier.applied().index.min(self.raft.durable_index());
         let cache = &mut self.storage.payloads.cache;
         cache.bytes_max = limit.cached;

@@ -1,0 +1,57 @@
+//! Whether a node shares its process with the nodes of other groups, and what its host has told it.
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Sharing {
+    /// The node has the memory that its options allow, and detects a pause by a missed deadline.
+    Alone,
+    /// A host has limited the node's memory, but keeps all of its deadlines. Only the node of a host's
+    /// directory gets here.
+    Limited { pending_bytes_max: usize },
+    /// The node is one of many on a host.
+    OnHost {
+        /// Its share of the host's memory for waiting entries.
+        pending_bytes_max: usize,
+        /// Whether the host was paused since the node's last event. A host skips the deadlines of a
+        /// node that waits for a quorum, so a missed deadline proves no pause.
+        was_paused: bool,
+    },
+}
+
+impl Sharing {
+    pub(super) fn is_alone(self) -> bool {
+        self == Self::Alone
+    }
+
+    /// The host's limit for the waiting entries of this node, if there is one.
+    pub(super) fn pending_bytes_max(self) -> Option<usize> {
+        match self {
+            Self::Alone => None,
+            Self::Limited { pending_bytes_max } | Self::OnHost { pending_bytes_max, .. } => {
+                Some(pending_bytes_max)
+            }
+        }
+    }
+
+    pub(super) fn limit_pending(&mut self, bytes_max: usize) {
+        match self {
+            Self::Alone | Self::Limited { .. } => {
+                *self = Self::Limited { pending_bytes_max: bytes_max }
+            }
+            Self::OnHost { pending_bytes_max, .. } => *pending_bytes_max = bytes_max,
+        }
+    }
+
+    pub(super) fn note_pause(&mut self) {
+        if let Self::OnHost { was_paused, .. } = self {
+            *was_paused = true;
+        }
+    }
+
+    /// Whether the host was paused since the previous call. `None` if the node detects pauses itself.
+    pub(super) fn take_pause(&mut self) -> Option<bool> {
+        match self {
+            Self::Alone | Self::Limited { .. } => None,
+            Self::OnHost { was_paused, .. } => Some(std::mem::take(was_paused)),
+        }
+    }
+}
