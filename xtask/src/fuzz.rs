@@ -10,12 +10,13 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// The programs in `checks/fuzz/src/bin`.
-const TARGETS: [&str; 12] = [
+const TARGETS: [&str; 13] = [
     "http2",
     "hpack",
     "grpc",
     "peer_frame",
     "log_record",
+    "log_notes",
     "etcd_database",
     "etcd_wal",
     "backup_log",

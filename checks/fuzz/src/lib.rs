@@ -6,6 +6,7 @@ pub mod etcd_files;
 pub mod host;
 #[path = "../../../crates/http2/tests/fuzz/targets.rs"]
 pub mod http2;
+pub mod log;
 #[path = "../../../examples/redis/src/request.rs"]
 pub mod redis;
 pub mod typed;
