@@ -70,7 +70,8 @@ struct SourceMutation {
     find: String,
     replace: String,
     test: String,
-    /// The file of the simulator's tests that contains `test`. `None`: the node contains it.
+    /// The file of the simulator's tests that contains `test`. `None`: it is a unit test of `node`,
+    /// or of `host` if that package is mutated.
     simulation: Option<String>,
 }
 
@@ -83,6 +84,12 @@ impl SourceMutation {
                 package: "driftless-sim",
                 folder: "crates/sim",
                 target: vec!["--test".to_owned(), "all".to_owned()],
+            },
+            None if self.file.starts_with("crates/host/") => NamedTest {
+                name,
+                package: "driftless-host",
+                folder: "crates/host",
+                target: vec!["--lib".to_owned()],
             },
             None => NamedTest {
                 name,
@@ -266,7 +273,10 @@ fn test_node_mutations(
                 mutated.word()
             ));
         }
-        let package = if simulation.is_some() { "simulator" } else { "node" };
+        let package = match simulation {
+            Some(_) => "simulator",
+            None => mutation.named_test().package.trim_start_matches("driftless-"),
+        };
         rows.push(Row {
             number: number.to_string(),
             what: what.clone(),

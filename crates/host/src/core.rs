@@ -4,7 +4,7 @@ use crate::connections::Connections;
 use crate::directory::{DIRECTORY, Directory, Slot, host_of};
 use crate::files::Files;
 use crate::job::{JobDone, Outcome};
-use crate::log_port::{LogReport, LogTask, Stored};
+use crate::log::{LogReport, LogTask, Stored};
 use crate::machine::erased;
 use crate::member::channels::send_close;
 use crate::member::{Member, OWN_TOKENS};
@@ -391,7 +391,15 @@ impl HostCore {
     }
 
     fn on_log(&mut self, report: LogReport) {
-        let LogReport { done, settled_bytes, room, is_oversized, pins, stuck, failure } = report;
+        let LogReport {
+            done,
+            settled_bytes,
+            free_space: room,
+            is_oversized,
+            releases: pins,
+            stuck,
+            failure,
+        } = report;
         if let Some(why) = failure {
             return self.shared.actions.push(HostAction::Stop(StopReason::LogFailed(why)));
         }
@@ -412,7 +420,7 @@ impl HostCore {
             self.shared.actions.extend(group.map(HostAction::KeepsLog));
         }
         let mut saving = 0;
-        for (slot, through) in pins.into_iter().flatten() {
+        for crate::log::Release { slot, through } in pins.into_iter().flatten() {
             match self.group_in(slot).filter(|group| self.members.contains_key(group)) {
                 Some(group) if saving < RELEASING_MAX => self.with(group, |member, shared| {
                     member.release_log(through, shared);

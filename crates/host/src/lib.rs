@@ -28,13 +28,12 @@
 
 #![forbid(unsafe_code)]
 
-mod cleaner;
 mod connections;
 mod core;
 mod directory;
 mod files;
 mod job;
-mod log_port;
+mod log;
 mod machine;
 mod member;
 mod placement;
@@ -52,7 +51,7 @@ pub mod internal {
     };
     pub use crate::files::{Files, GroupDisk};
     pub use crate::job::{Job, JobDone, JobKind};
-    pub use crate::log_port::{LogPort, LogReport, LogTask, NextRun, Stored};
+    pub use crate::log::{LogPort, LogReport, LogTask, NextRun, Stored};
     pub use crate::machine::{Machine, erased};
     pub use crate::port::{Factory, HostAction, HostEvent, MemberEvent, Settings};
 }

@@ -6,7 +6,7 @@
 use crate::directory::{Command, GroupRecord, Placement, Slot, State, host_of};
 use crate::files::Files;
 use crate::job::{Job, JobKind, Outcome, catching};
-use crate::log_port::{KnownPeers, LogTask};
+use crate::log::{KnownPeers, LogTask};
 use crate::machine::Machine;
 use crate::member::Member;
 use crate::port::HostAction;

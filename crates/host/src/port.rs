@@ -2,7 +2,7 @@
 
 use crate::files::GroupDisk;
 use crate::job::{Job, JobDone};
-use crate::log_port::{LogReport, LogTask};
+use crate::log::{LogReport, LogTask};
 use crate::machine::Machine;
 use bytes::Bytes;
 use driftless_node::machine::Snapshot;

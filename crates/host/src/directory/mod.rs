@@ -36,6 +36,11 @@ impl Slot {
     /// The slot of each host's member of the directory.
     pub const DIRECTORY: Self = Self(DIRECTORY.0);
 
+    /// The member whose records the log stores as `group`.
+    pub(crate) fn from_log(group: GroupId) -> Self {
+        Self(group.0)
+    }
+
     /// The group of the log that has the member's records.
     pub fn in_log(self) -> GroupId {
         GroupId(self.0)

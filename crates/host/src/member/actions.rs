@@ -3,7 +3,7 @@
 use super::{Member, OWN_TOKENS, Phase};
 use crate::directory::{DIRECTORY, host_of};
 use crate::job::{Job, JobKind, Outcome, catching};
-use crate::log_port::LogTask;
+use crate::log::LogTask;
 use crate::port::HostAction;
 use crate::shared::{Read, Shared};
 use driftless_node::codec::EntryKind;

@@ -8,7 +8,7 @@ mod jobs;
 use crate::directory::{DIRECTORY, Slot, host_of};
 use crate::files::Files;
 use crate::job::{FilesOutcome, Outcome, catching};
-use crate::log_port::LogTask;
+use crate::log::LogTask;
 use crate::machine::Machine;
 use crate::port::{HostAction, MemberEvent};
 use crate::shared::{Read, Shared, Source};
