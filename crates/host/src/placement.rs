@@ -44,15 +44,15 @@ impl Placements {
     /// Whether the directory knows this host with its current disk.
     pub(crate) fn knows_disk(&self, state: &State) -> bool {
         let registered = state.registration(self.identity.node_id);
-        registered.is_some_and(|(incarnation, _)| incarnation == self.identity.incarnation)
+        registered.is_some_and(|host| host.incarnation == self.identity.incarnation)
     }
 
     /// The command that registers this host, unless the directory is up to date.
     pub(crate) fn registration(&self, state: &State, client_address: &str) -> Option<Command> {
         let Identity { node_id: host, incarnation, .. } = self.identity;
-        (state.registration(host) != Some((incarnation, client_address))).then(|| {
-            Command::Register { host, incarnation, client_address: client_address.to_owned() }
-        })
+        (state.registration(host).map(|known| (known.incarnation, &*known.client_address))
+            != Some((incarnation, client_address)))
+        .then(|| Command::Register { host, incarnation, client_address: client_address.to_owned() })
     }
 
     /// Whether the member that this host has of `group` is not the one in `record`.

@@ -1,12 +1,33 @@
 //! The commands, replies and snapshots of the directory as bytes (`docs/contributors/log-format.md`).
 
-use super::{Command, GroupRecord, HostRecord, Placement, Reply, Slot, State};
+use super::command::{Command, Reply};
+use super::ids::Slot;
+use super::state::{GroupRecord, HostRecord, Placement, State};
 use bytes::{BufMut, Bytes, BytesMut};
 use driftless_node::codec::wire::{DecodeError, Reader, put_bytes};
 use driftless_node::machine::RestoreError;
 use driftless_node::raft::{GroupId, NodeId};
 
+/// The format of snapshots. Format 1 has no retired hosts.
 const FORMAT: u32 = 2;
+
+// The kinds of commands.
+const REGISTER: u8 = 1;
+const CREATE: u8 = 2;
+const DELETE: u8 = 3;
+const MOVE: u8 = 4;
+const MOVED: u8 = 5;
+const PLACE: u8 = 6;
+const REMOVE: u8 = 7;
+const RETIRE: u8 = 8;
+const KEEP: u8 = 9;
+
+// The sizes with which a count is checked against the remaining bytes.
+const ID_BYTES: usize = 8;
+const PLACEMENT_BYTES: usize = 24;
+const HOST_BYTES_MIN: usize = 28;
+
+/// A reply is one byte: its position in this list, which has the order of the enum.
 const REPLIES: [Reply; 5] =
     [Reply::Done, Reply::Exists, Reply::Deleted, Reply::Unknown, Reply::Retired];
 
@@ -14,69 +35,67 @@ impl Command {
     /// The bytes to propose: the kind, the ID of the group or host, and the other fields.
     pub fn encode(&self) -> Bytes {
         let mut out = BytesMut::new();
-        let mut begin = |kind: u8, words: &[u64]| {
-            out.put_u8(kind);
-            for word in words {
-                out.put_u64_le(*word);
-            }
-        };
         match self {
             Self::Register { host, incarnation, client_address } => {
-                begin(1, &[host.0, *incarnation]);
+                put_head(&mut out, REGISTER, host.0);
+                out.put_u64_le(*incarnation);
                 put_bytes(&mut out, client_address.as_bytes());
             }
-            Self::Create(group, hosts) | Self::Move(group, hosts) => {
-                begin(if matches!(self, Self::Create(..)) { 2 } else { 4 }, &[group.0]);
+            Self::Create(group, hosts) => {
+                put_head(&mut out, CREATE, group.0);
                 put_ids(&mut out, hosts.iter());
             }
-            Self::Delete(group) => begin(3, &[group.0]),
-            Self::Moved(group, number) => begin(5, &[group.0, *number]),
-            Self::Place(group, member) => begin(6, &[group.0, member.0]),
-            Self::Remove(group, member) => begin(7, &[group.0, member.0]),
-            Self::Retire(host) => begin(8, &[host.0]),
-            Self::Keep(host) => begin(9, &[host.0]),
+            Self::Delete(group) => put_head(&mut out, DELETE, group.0),
+            Self::Move(group, hosts) => {
+                put_head(&mut out, MOVE, group.0);
+                put_ids(&mut out, hosts.iter());
+            }
+            Self::Moved(group, number) => {
+                put_head(&mut out, MOVED, group.0);
+                out.put_u64_le(*number);
+            }
+            Self::Place(group, member) => {
+                put_head(&mut out, PLACE, group.0);
+                out.put_u64_le(member.0);
+            }
+            Self::Remove(group, member) => {
+                put_head(&mut out, REMOVE, group.0);
+                out.put_u64_le(member.0);
+            }
+            Self::Retire(host) => put_head(&mut out, RETIRE, host.0),
+            Self::Keep(host) => put_head(&mut out, KEEP, host.0),
         }
         out.freeze()
     }
 
     pub(super) fn decode(bytes: &Bytes) -> Result<Self, DecodeError> {
         let mut reader = Reader::new(bytes.clone());
-        let (kind, id) = (reader.u8("the kind")?, reader.u64("the ID")?);
+        let kind = reader.u8("the kind")?;
+        let id = reader.u64("the ID")?;
         let command = match kind {
-            1 => Self::Register {
+            REGISTER => Self::Register {
                 host: NodeId(id),
                 incarnation: reader.u64("the incarnation")?,
                 client_address: reader.address("the address")?,
             },
-            2 => Self::Create(GroupId(id), ids(&mut reader)?),
-            3 => Self::Delete(GroupId(id)),
-            4 => Self::Move(GroupId(id), ids(&mut reader)?),
-            5 => Self::Moved(GroupId(id), reader.u64("the move")?),
-            6 => Self::Place(GroupId(id), NodeId(reader.u64("the member")?)),
-            7 => Self::Remove(GroupId(id), NodeId(reader.u64("the member")?)),
-            8 => Self::Retire(NodeId(id)),
-            9 => Self::Keep(NodeId(id)),
+            CREATE => Self::Create(GroupId(id), read_ids(&mut reader)?),
+            DELETE => Self::Delete(GroupId(id)),
+            MOVE => Self::Move(GroupId(id), read_ids(&mut reader)?),
+            MOVED => Self::Moved(GroupId(id), reader.u64("the move")?),
+            PLACE => Self::Place(GroupId(id), NodeId(reader.u64("the member")?)),
+            REMOVE => Self::Remove(GroupId(id), NodeId(reader.u64("the member")?)),
+            RETIRE => Self::Retire(NodeId(id)),
+            KEEP => Self::Keep(NodeId(id)),
             _ => return Err(DecodeError::Invalid { what: "the kind", value: kind.into() }),
         };
-        reader.end().map(|()| command)
-    }
-
-    pub(super) fn group(&self) -> Option<GroupId> {
-        match *self {
-            Self::Register { .. } | Self::Retire(_) | Self::Keep(_) => None,
-            Self::Create(group, _)
-            | Self::Delete(group)
-            | Self::Move(group, _)
-            | Self::Moved(group, _)
-            | Self::Place(group, _)
-            | Self::Remove(group, _) => Some(group),
-        }
+        reader.end()?;
+        Ok(command)
     }
 }
 
 impl Reply {
     pub(super) fn encode(self) -> Bytes {
-        Bytes::from_static(&[0, 1, 2, 3, 4]).slice(self as usize..=self as usize)
+        Bytes::copy_from_slice(&[self as u8])
     }
 
     /// Decodes the reply of the state machine.
@@ -92,38 +111,33 @@ impl State {
         out.put_u32_le(FORMAT);
         out.put_u64_le(self.issued);
         out.put_u32_le(self.hosts.len() as u32);
-        for (id, HostRecord { incarnation, disk, client_address }) in &self.hosts {
-            for word in [id.0, *incarnation, *disk] {
+        for (id, HostRecord { incarnation, replaced_disks, client_address }) in &self.hosts {
+            for word in [id.0, *incarnation, *replaced_disks] {
                 out.put_u64_le(word);
             }
             put_bytes(&mut out, client_address.as_bytes());
         }
         put_ids(&mut out, self.retired.iter());
         out.put_u32_le(self.deleted.len() as u32);
-        self.deleted.iter().for_each(|group| out.put_u64_le(group.0));
-        for (id, GroupRecord { initial_members, placed, removed, moving }) in &self.groups {
+        for group in &self.deleted {
+            out.put_u64_le(group.0);
+        }
+        for (id, group) in &self.groups {
             out.put_u64_le(id.0);
-            put_ids(&mut out, initial_members.iter());
-            put_ids(&mut out, removed.iter());
-            out.put_u32_le(placed.len() as u32);
-            let words = placed.iter().flat_map(|it| [it.member.0, it.slot.0, it.disk]);
-            words.for_each(|word| out.put_u64_le(word));
-            out.put_u8(moving.is_some().into());
-            if let Some((number, hosts)) = moving {
-                out.put_u64_le(*number);
-                put_ids(&mut out, hosts.iter());
-            }
+            group.put(&mut out);
         }
         out.into()
     }
 
     pub(super) fn decode(bytes: Bytes) -> Result<Self, RestoreError> {
-        let (length, mut reader) = (bytes.len(), Reader::new(bytes));
+        let length = bytes.len();
+        let mut reader = Reader::new(bytes);
         let state = match reader.u32("the format") {
             Ok(found) if found > FORMAT => {
                 return Err(RestoreError::NewerVersion { found, known: FORMAT });
             }
-            format => format.and_then(|format| Self::read(&mut reader, format)),
+            Ok(format) => Self::read(&mut reader, format),
+            Err(error) => Err(error),
         };
         let offset = (length - reader.remaining()) as u64;
         state.map_err(|_| RestoreError::Damaged { offset, what: "it is no directory of groups" })
@@ -131,41 +145,82 @@ impl State {
 
     fn read(reader: &mut Reader, format: u32) -> Result<Self, DecodeError> {
         let mut state = Self { issued: reader.u64("the number of slots")?, ..Self::default() };
-        for _ in 0..reader.count(28, "the number of hosts")? {
-            let [id, incarnation, disk] = words(reader)?;
-            let client_address = reader.address("an address")?;
-            state.hosts.insert(NodeId(id), HostRecord { incarnation, disk, client_address });
+        for _ in 0..reader.count(HOST_BYTES_MIN, "the number of hosts")? {
+            let id = NodeId(reader.u64("a host")?);
+            let host = HostRecord {
+                incarnation: reader.u64("an incarnation")?,
+                replaced_disks: reader.u64("the number of disks")?,
+                client_address: reader.address("an address")?,
+            };
+            state.hosts.insert(id, host);
         }
         if format >= 2 {
-            state.retired = ids(reader)?;
+            state.retired = read_ids(reader)?;
         }
-        state.deleted = ids::<Vec<_>>(reader)?.into_iter().map(|id| GroupId(id.0)).collect();
+        for _ in 0..reader.count(ID_BYTES, "the number of deleted groups")? {
+            state.deleted.insert(GroupId(reader.u64("a deleted group")?));
+        }
         while reader.remaining() > 0 {
             let id = GroupId(reader.u64("a group")?);
-            let (initial_members, removed) = (ids(reader)?, ids(reader)?);
-            let mut group = GroupRecord { initial_members, removed, ..GroupRecord::default() };
-            for _ in 0..reader.count(24, "the number of members")? {
-                let [member, slot, disk] = words(reader)?;
-                group.placed.push(Placement { member: NodeId(member), slot: Slot(slot), disk });
-            }
-            if reader.bool("whether the group moves")? {
-                group.moving = Some((reader.u64("the move")?, ids(reader)?));
-            }
-            state.groups.insert(id, group);
+            state.groups.insert(id, GroupRecord::read(reader)?);
         }
         Ok(state)
     }
 }
 
+impl GroupRecord {
+    fn put(&self, out: &mut BytesMut) {
+        let Self { initial_members, placed, removed, moving } = self;
+        put_ids(out, initial_members.iter());
+        put_ids(out, removed.iter());
+        out.put_u32_le(placed.len() as u32);
+        for placement in placed {
+            out.put_u64_le(placement.member.0);
+            out.put_u64_le(placement.slot.0);
+            out.put_u64_le(placement.replaced_disks);
+        }
+        out.put_u8(moving.is_some().into());
+        if let Some((number, hosts)) = moving {
+            out.put_u64_le(*number);
+            put_ids(out, hosts.iter());
+        }
+    }
+
+    fn read(reader: &mut Reader) -> Result<Self, DecodeError> {
+        let initial_members = read_ids(reader)?;
+        let removed = read_ids(reader)?;
+        let mut placed = Vec::new();
+        for _ in 0..reader.count(PLACEMENT_BYTES, "the number of members")? {
+            placed.push(Placement {
+                member: NodeId(reader.u64("a member")?),
+                slot: Slot(reader.u64("a slot")?),
+                replaced_disks: reader.u64("the number of disks")?,
+            });
+        }
+        let moving = if reader.bool("whether the group moves")? {
+            let number = reader.u64("the move")?;
+            let hosts = read_ids(reader)?;
+            Some((number, hosts))
+        } else {
+            None
+        };
+        Ok(Self { initial_members, placed, removed, moving })
+    }
+}
+
+fn put_head(out: &mut BytesMut, kind: u8, id: u64) {
+    out.put_u8(kind);
+    out.put_u64_le(id);
+}
+
 fn put_ids<'a>(out: &mut BytesMut, ids: impl ExactSizeIterator<Item = &'a NodeId>) {
     out.put_u32_le(ids.len() as u32);
-    ids.for_each(|id| out.put_u64_le(id.0));
+    for id in ids {
+        out.put_u64_le(id.0);
+    }
 }
 
-fn ids<C: FromIterator<NodeId>>(reader: &mut Reader) -> Result<C, DecodeError> {
-    (0..reader.count(8, "the number of IDs")?).map(|_| reader.u64("an ID").map(NodeId)).collect()
-}
-
-fn words(reader: &mut Reader) -> Result<[u64; 3], DecodeError> {
-    Ok([reader.u64("a number")?, reader.u64("a number")?, reader.u64("a number")?])
+fn read_ids<C: FromIterator<NodeId>>(reader: &mut Reader) -> Result<C, DecodeError> {
+    let count = reader.count(ID_BYTES, "the number of IDs")?;
+    (0..count).map(|_| reader.u64("an ID").map(NodeId)).collect()
 }

@@ -40,7 +40,7 @@ fn a_member_that_is_gone_never_returns_and_no_slot_is_used_twice() {
             let before = std::mem::take(&mut placed);
             for (group, record) in state.groups() {
                 let hosts: BTreeSet<_> =
-                    record.placed.iter().map(|it| host_of(it.member)).collect();
+                    record.placed.iter().map(|placement| host_of(placement.member)).collect();
                 assert_eq!(hosts.len(), record.placed.len());
                 for placement in &record.placed {
                     let member = (group, placement.member);
@@ -63,10 +63,13 @@ fn no_group_is_created_on_a_retired_host_or_moved_there() {
     for seed in 0..200 {
         let mut state = State::default();
         let commands = (0..200).map(|step| command(mix(seed << 32 | step)));
-        for command in commands.filter(|it| !matches!(it, Command::Place(..))) {
+        for command in commands.filter(|command| !matches!(command, Command::Place(..))) {
             refusals += u64::from(state.apply(command) == Err(Reply::Retired));
             let mut members = state.groups().flat_map(|(_, record)| &record.placed);
-            assert!(members.all(|it| !state.retired.contains(&host_of(it.member))), "seed {seed}");
+            assert!(
+                members.all(|placement| !state.retired.contains(&host_of(placement.member))),
+                "seed {seed}"
+            );
         }
     }
     assert!(refusals > 0);

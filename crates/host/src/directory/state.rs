@@ -1,0 +1,249 @@
+//! The replicated state of the directory, and the effect of each command on it.
+
+use super::command::{Command, Reply};
+use super::ids::{DIRECTORY, Slot, first_unremoved_id, host_of};
+use driftless_node::raft::{GroupId, NodeId};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The replicated state.
+///
+/// # Invariants
+///
+/// - No slot is issued twice.
+/// - A deleted group is never created again, and a removed member is never placed again.
+/// - A group has at most one placed member on each host.
+///
+/// Commands and snapshots come from peers, so tests check these rules instead of assertions.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct State {
+    pub(super) hosts: BTreeMap<NodeId, HostRecord>,
+    pub(super) groups: BTreeMap<GroupId, GroupRecord>,
+    pub(super) deleted: BTreeSet<GroupId>,
+    /// The host of each `Retire` that is in effect. A host occurs twice if two callers are removing it.
+    pub(super) retired: Vec<NodeId>,
+    /// The number of slots and moves so far.
+    pub(super) issued: u64,
+}
+
+/// The last registration of a host.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(crate) struct HostRecord {
+    /// The incarnation of its data directory.
+    pub(crate) incarnation: u64,
+    /// How often the host has replaced its disk.
+    pub(super) replaced_disks: u64,
+    /// Empty if the host has no port for clients.
+    pub(crate) client_address: String,
+}
+
+/// A group.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct GroupRecord {
+    /// The members that bootstrap the group.
+    pub initial_members: Vec<NodeId>,
+    /// The members that their hosts must run, at most one on each host.
+    pub placed: Vec<Placement>,
+    /// The members that are gone for good.
+    pub removed: Vec<NodeId>,
+    /// The number of the move that is in progress, and its hosts.
+    pub moving: Option<(u64, BTreeSet<NodeId>)>,
+}
+
+/// A member on its host.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Placement {
+    /// The ID of the member.
+    pub member: NodeId,
+    /// Its slot.
+    pub slot: Slot,
+    /// How often its host had replaced its disk when the member was placed.
+    pub(super) replaced_disks: u64,
+}
+
+impl GroupRecord {
+    /// The member on `host`.
+    pub fn on(&self, host: NodeId) -> Option<Placement> {
+        self.placed.iter().copied().find(|placement| host_of(placement.member) == host)
+    }
+}
+
+impl State {
+    /// The record of a group that exists.
+    pub fn group(&self, group: GroupId) -> Result<&GroupRecord, Reply> {
+        match self.groups.get(&group) {
+            Some(record) => Ok(record),
+            None if self.deleted.contains(&group) => Err(Reply::Deleted),
+            None => Err(Reply::Unknown),
+        }
+    }
+
+    /// All groups that exist.
+    pub fn groups(&self) -> impl Iterator<Item = (GroupId, &GroupRecord)> {
+        self.groups.iter().map(|(id, record)| (*id, record))
+    }
+
+    /// One of `hosts` that gets no further groups.
+    pub fn retired_among(&self, hosts: &BTreeSet<NodeId>) -> Option<NodeId> {
+        self.retired.iter().copied().find(|host| hosts.contains(host))
+    }
+
+    /// The address of a host for clients, if it has one.
+    pub fn client_address(&self, host: NodeId) -> Option<&str> {
+        let address = &self.hosts.get(&host)?.client_address;
+        if address.is_empty() { None } else { Some(address) }
+    }
+
+    pub(crate) fn registration(&self, host: NodeId) -> Option<&HostRecord> {
+        self.hosts.get(&host)
+    }
+
+    /// Whether the member may have had data on an earlier disk of its host.
+    pub(crate) fn has_lost_disk(&self, placement: Placement) -> bool {
+        placement.replaced_disks < self.replaced_disks_of(placement.member)
+    }
+
+    pub(super) fn apply(&mut self, command: Command) -> Result<(), Reply> {
+        match command {
+            Command::Register { host, incarnation, client_address } => {
+                self.register(host, incarnation, client_address);
+            }
+            Command::Create(group, hosts) => self.create(group, hosts)?,
+            Command::Delete(group) => self.delete(group)?,
+            Command::Move(group, hosts) => self.begin_move(group, hosts)?,
+            Command::Moved(group, number) => self.end_move(group, number)?,
+            Command::Place(group, member) => self.place(group, member)?,
+            Command::Remove(group, member) => self.remove(group, member)?,
+            Command::Retire(host) => self.retire(host)?,
+            Command::Keep(host) => self.cancel_retirement(host),
+        }
+        Ok(())
+    }
+
+    fn register(&mut self, host: NodeId, incarnation: u64, client_address: String) {
+        let replaced_disks = match self.hosts.get(&host) {
+            None => 0,
+            Some(known) if known.incarnation == incarnation => known.replaced_disks,
+            Some(known) => known.replaced_disks + 1,
+        };
+        self.hosts.insert(host, HostRecord { incarnation, replaced_disks, client_address });
+    }
+
+    fn create(&mut self, id: GroupId, hosts: BTreeSet<NodeId>) -> Result<(), Reply> {
+        if let Some(group) = self.groups.get(&id) {
+            // The same command succeeds again, so that a caller can repeat it.
+            let is_repeated = group.initial_members.iter().eq(&hosts);
+            return if is_repeated { Ok(()) } else { Err(Reply::Exists) };
+        }
+        if self.deleted.contains(&id) {
+            return Err(Reply::Deleted);
+        }
+        if self.retired_among(&hosts).is_some() {
+            return Err(Reply::Retired);
+        }
+        if id == DIRECTORY || hosts.is_empty() {
+            return Err(Reply::Unknown);
+        }
+        // The first member on a host has the ID of that host.
+        let initial_members = hosts.iter().copied().collect();
+        self.groups.insert(id, GroupRecord { initial_members, ..GroupRecord::default() });
+        for member in hosts {
+            self.place(id, member)?;
+        }
+        Ok(())
+    }
+
+    fn delete(&mut self, id: GroupId) -> Result<(), Reply> {
+        if self.group(id) == Err(Reply::Unknown) {
+            return Err(Reply::Unknown);
+        }
+        self.groups.remove(&id);
+        self.deleted.insert(id);
+        Ok(())
+    }
+
+    fn begin_move(&mut self, id: GroupId, hosts: BTreeSet<NodeId>) -> Result<(), Reply> {
+        if self.retired_among(&hosts).is_some() {
+            return Err(Reply::Retired);
+        }
+        // A move without effect uses up a number too. Later slots depend on this, so all versions must agree.
+        self.issued += 1;
+        let number = self.issued;
+        let group = self.group_mut(id)?;
+        let is_repeated = group.moving.as_ref().is_some_and(|current| current.1 == hosts);
+        if !hosts.is_empty() && !is_repeated {
+            group.moving = Some((number, hosts));
+        }
+        self.place_for_move(id)
+    }
+
+    fn end_move(&mut self, id: GroupId, number: u64) -> Result<(), Reply> {
+        let group = self.group_mut(id)?;
+        // Another move may have replaced the move that the leader has completed.
+        if group.moving.as_ref().is_some_and(|current| current.0 == number) {
+            group.moving = None;
+        }
+        Ok(())
+    }
+
+    /// Places a member, unless it was removed or its host has a member of the group.
+    fn place(&mut self, id: GroupId, member: NodeId) -> Result<(), Reply> {
+        let group = self.group(id)?;
+        if group.removed.contains(&member) || group.on(host_of(member)).is_some() {
+            return Ok(());
+        }
+        self.issued += 1;
+        // Slots begin at 2, so that `Builder::start` does not find its group 1 in this log.
+        let slot = Slot(self.issued + 1);
+        let replaced_disks = self.replaced_disks_of(member);
+        self.group_mut(id)?.placed.push(Placement { member, slot, replaced_disks });
+        Ok(())
+    }
+
+    /// Places a member with an unused ID on each host of the move that has none.
+    fn place_for_move(&mut self, id: GroupId) -> Result<(), Reply> {
+        let Some(current) = self.group(id)?.moving.clone() else { return Ok(()) };
+        for host in current.1 {
+            let member = first_unremoved_id(host, &self.group(id)?.removed);
+            self.place(id, member)?;
+        }
+        Ok(())
+    }
+
+    fn remove(&mut self, id: GroupId, member: NodeId) -> Result<(), Reply> {
+        let group = self.group_mut(id)?;
+        group.placed.retain(|placement| placement.member != member);
+        if !group.removed.contains(&member) {
+            group.removed.push(member);
+        }
+        // A move may need a new member on the host of the removed member.
+        self.place_for_move(id)
+    }
+
+    fn retire(&mut self, host: NodeId) -> Result<(), Reply> {
+        let has_members = self.groups.values().any(|group| group.on(host).is_some());
+        if has_members {
+            return Err(Reply::Exists);
+        }
+        let is_last = self.hosts.keys().all(|other| *other == host || self.retired.contains(other));
+        if is_last {
+            return Err(Reply::Retired);
+        }
+        self.retired.push(host);
+        Ok(())
+    }
+
+    fn cancel_retirement(&mut self, host: NodeId) {
+        if let Some(position) = self.retired.iter().position(|retired| *retired == host) {
+            self.retired.remove(position);
+        }
+    }
+
+    fn replaced_disks_of(&self, member: NodeId) -> u64 {
+        self.hosts.get(&host_of(member)).map_or(0, |host| host.replaced_disks)
+    }
+
+    fn group_mut(&mut self, id: GroupId) -> Result<&mut GroupRecord, Reply> {
+        self.group(id)?;
+        self.groups.get_mut(&id).ok_or(Reply::Unknown)
+    }
+}
