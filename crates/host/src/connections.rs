@@ -4,10 +4,13 @@
 //! all groups, which then elect leaders as they do after any lost link.
 
 use crate::port::HostAction;
-use driftless_node::codec::internal::HostHeartbeat;
+use driftless_node::codec::internal::{HostFrame, HostHeartbeat};
 use driftless_node::raft::{GroupId, Index, NodeId, Time};
 use driftless_node::{Frame, LinkId};
 use std::collections::{BTreeMap, BTreeSet};
+
+#[cfg(test)]
+mod tests;
 
 /// A connection may be silent for this many election timeouts. An active group does not wait that long,
 /// and a false alarm would wake all idle groups.
@@ -15,43 +18,79 @@ const SILENT_TIMEOUTS: u64 = 2;
 /// A handshake includes two writes to disks.
 const HANDSHAKE_TIMEOUTS: u64 = 10;
 
+/// The open connections of a host.
+///
+/// # Invariants
+///
+/// - Each connection in `outbound` is open and dialled, and its host has announced that it serves.
+/// - No heartbeat is sent before the handshake of its connection is complete.
 #[derive(Debug)]
-pub(crate) struct Connection {
-    /// The other host, once the directory's node has completed the handshake.
-    pub(crate) host: Option<NodeId>,
-    pub(crate) is_dialled: bool,
-    /// The groups whose channels this end has closed, until the other end confirms it. Frames of the old
-    /// channel would otherwise be taken for frames of the next one.
-    pub(crate) closing: BTreeSet<GroupId>,
-    heard_at: Time,
-    /// The last heartbeat of the other end.
-    theirs: HostHeartbeat,
-    sent_bytes: u64,
-    received_bytes: u64,
-    reported_bytes: u64,
-}
-
-#[derive(Debug, Default)]
 pub(crate) struct Connections {
     all: BTreeMap<LinkId, Connection>,
     /// The connections on which channels to a host can be opened.
     outbound: BTreeMap<NodeId, LinkId>,
-    /// Whether this host serves, and the last entry of the directory that it has carried out.
-    own: (bool, Index),
-    checked_at: Time,
+    own: OwnStatus,
+    last_tick_at: Time,
+    election_timeout_us: u64,
+    /// A heartbeat is sent early after this many received bytes, because transfers wait for it.
+    acknowledge_every_bytes: u64,
+}
+
+/// Two hosts dial each other. Only the dialling end of a connection opens channels on it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Direction {
+    Dialled,
+    Accepted,
+}
+
+#[derive(Debug)]
+pub(crate) struct Connection {
+    /// The other host, once the directory's node has completed the handshake.
+    pub(crate) host: Option<NodeId>,
+    pub(crate) direction: Direction,
+    /// The groups whose channels this end has closed, until the other end confirms it. Frames of the old
+    /// channel would otherwise be taken for frames of the next channel.
+    pub(crate) closing: BTreeSet<GroupId>,
+    heard_at: Time,
+    /// The last heartbeat of the other end.
+    theirs: HostHeartbeat,
+    /// The size of the frames in each direction, without heartbeats.
+    sent_bytes: u64,
+    received_bytes: u64,
+    /// The value of `received_bytes` in the last heartbeat of this end.
+    acknowledged_bytes: u64,
+}
+
+/// The facts about this host in its heartbeats.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+struct OwnStatus {
+    is_serving: bool,
+    /// The last entry of the directory that this host has applied.
+    directory_index: Index,
 }
 
 impl Connections {
-    pub(crate) fn open(&mut self, now: Time, link: LinkId, is_dialled: bool) {
+    pub(crate) fn new(election_timeout_us: u64, acknowledge_every_bytes: u64) -> Self {
+        Self {
+            all: BTreeMap::new(),
+            outbound: BTreeMap::new(),
+            own: OwnStatus::default(),
+            last_tick_at: Time(0),
+            election_timeout_us,
+            acknowledge_every_bytes,
+        }
+    }
+
+    pub(crate) fn open(&mut self, now: Time, link: LinkId, direction: Direction) {
         let connection = Connection {
             host: None,
-            is_dialled,
+            direction,
             closing: BTreeSet::new(),
             heard_at: now,
             theirs: HostHeartbeat::default(),
             sent_bytes: 0,
             received_bytes: 0,
-            reported_bytes: 0,
+            acknowledged_bytes: 0,
         };
         self.all.insert(link, connection);
     }
@@ -62,16 +101,23 @@ impl Connections {
         self.all.remove(&link)?.host
     }
 
-    pub(crate) fn get(&mut self, link: LinkId) -> Option<&mut Connection> {
+    pub(crate) fn is_open(&self, link: LinkId) -> bool {
+        self.all.contains_key(&link)
+    }
+
+    pub(crate) fn get_mut(&mut self, link: LinkId) -> Option<&mut Connection> {
         self.all.get_mut(&link)
     }
 
-    pub(crate) fn outbound(&self, host: NodeId) -> Option<LinkId> {
-        self.outbound.get(&host).copied()
+    /// The connection on which a member of `group` can open a channel to `host` now.
+    pub(crate) fn for_new_channel(&self, host: NodeId, group: GroupId) -> Option<LinkId> {
+        let link = *self.outbound.get(&host)?;
+        let connection = self.all.get(&link).expect("an outbound connection is open");
+        if connection.closing.contains(&group) { None } else { Some(link) }
     }
 
-    /// Notes the handshakes that are complete. Returns the hosts to which channels can be opened from now
-    /// on.
+    /// Notes the handshakes that are complete, for which `host_on` returns the other host. Returns the
+    /// hosts to which channels can be opened from now on.
     pub(crate) fn update(
         &mut self,
         host_on: impl Fn(LinkId) -> Option<NodeId>,
@@ -83,17 +129,19 @@ impl Connections {
                 connection.host = host_on(link);
                 connection.send_heartbeat(link, self.own, actions);
             }
-            if let Some(host) = connection.host
-                && connection.is_dialled
-                && connection.theirs.is_serving
-                && self.outbound.insert(host, link) != Some(link)
-            {
-                reached.push(host);
+            let Some(host) = connection.host else { continue };
+            // A host that does not serve has no members yet, and would refuse every channel.
+            if connection.direction == Direction::Dialled && connection.theirs.is_serving {
+                let previous = self.outbound.insert(host, link);
+                if previous != Some(link) {
+                    reached.push(host);
+                }
             }
         }
         reached
     }
 
+    /// Sends a frame, unless the connection has ended.
     pub(crate) fn write(&mut self, link: LinkId, frame: Frame, actions: &mut Vec<HostAction>) {
         if let Some(connection) = self.all.get_mut(&link) {
             connection.sent_bytes += frame.len() as u64;
@@ -101,78 +149,111 @@ impl Connections {
         }
     }
 
-    /// A frame of `bytes` has arrived, which is no heartbeat. Acknowledges every `step_bytes`.
-    pub(crate) fn received(
+    /// Tells the other end that the channel of `group` is closed or refused.
+    pub(crate) fn send_close(
+        &mut self,
+        link: LinkId,
+        group: GroupId,
+        actions: &mut Vec<HostAction>,
+    ) {
+        self.write(link, Frame { parts: HostFrame::close(group) }, actions);
+    }
+
+    /// A frame of this size has arrived, which is no heartbeat.
+    pub(crate) fn on_frame(
         &mut self,
         now: Time,
         link: LinkId,
-        (bytes, step_bytes): (usize, usize),
+        bytes: usize,
         actions: &mut Vec<HostAction>,
     ) {
         let Some(connection) = self.all.get_mut(&link) else { return };
         connection.heard_at = now;
         connection.received_bytes += bytes as u64;
-        if connection.received_bytes - connection.reported_bytes >= step_bytes as u64 {
+        let unacknowledged_bytes = connection.received_bytes - connection.acknowledged_bytes;
+        if unacknowledged_bytes >= self.acknowledge_every_bytes {
             connection.send_heartbeat(link, self.own, actions);
         }
     }
 
-    pub(crate) fn heard(&mut self, now: Time, link: LinkId, heartbeat: HostHeartbeat) {
+    pub(crate) fn on_heartbeat(&mut self, now: Time, link: LinkId, heartbeat: HostHeartbeat) {
         if let Some(connection) = self.all.get_mut(&link) {
-            (connection.heard_at, connection.theirs) = (now, heartbeat);
+            connection.heard_at = now;
+            connection.theirs = heartbeat;
         }
     }
 
     /// The size of the frames to `host` whose arrival it has not acknowledged.
     pub(crate) fn unacknowledged_bytes(&self, host: NodeId) -> u64 {
-        let connection = self.outbound(host).and_then(|link| self.all.get(&link));
-        connection.map_or(0, |it| it.sent_bytes.saturating_sub(it.theirs.received_bytes))
+        let Some(link) = self.outbound.get(&host) else { return 0 };
+        let connection = self.all.get(link).expect("an outbound connection is open");
+        // The peer may report any number.
+        connection.sent_bytes.saturating_sub(connection.theirs.received_bytes)
     }
 
-    /// Tells all hosts at once that this host serves, with the directory up to `index`.
-    pub(crate) fn serve(&mut self, index: Index, actions: &mut Vec<HostAction>) {
-        if std::mem::replace(&mut self.own, (true, index)) != self.own {
+    /// This host serves, and has applied the directory up to this index. The others learn a change at once.
+    pub(crate) fn announce_serving(
+        &mut self,
+        directory_index: Index,
+        actions: &mut Vec<HostAction>,
+    ) {
+        let status = OwnStatus { is_serving: true, directory_index };
+        if self.own != status {
+            self.own = status;
             self.send_heartbeats(actions);
         }
     }
 
-    /// The last entry of the directory that this host and all connected hosts have carried out.
+    /// The last entry of the directory that this host and all connected, serving hosts have applied.
     pub(crate) fn directory_index_of_all(&self) -> Index {
-        let serving = self.all.values().map(|it| it.theirs).filter(|it| it.is_serving);
-        serving.map(|it| it.directory_index).fold(self.own.1, Index::min)
+        let mut lowest = self.own.directory_index;
+        for connection in self.all.values() {
+            if connection.theirs.is_serving {
+                lowest = lowest.min(connection.theirs.directory_index);
+            }
+        }
+        lowest
     }
 
     /// Sends the heartbeats, and returns the connections that have been silent for too long.
-    pub(crate) fn tick(
-        &mut self,
-        now: Time,
-        election_timeout_us: u64,
-        actions: &mut Vec<HostAction>,
-    ) -> Vec<LinkId> {
+    pub(crate) fn tick(&mut self, now: Time, actions: &mut Vec<HostAction>) -> Vec<LinkId> {
         self.send_heartbeats(actions);
-        if now.since(std::mem::replace(&mut self.checked_at, now)) > election_timeout_us {
-            // This process did not run, so heartbeats may be waiting in its sockets.
-            self.all.values_mut().for_each(|connection| connection.heard_at = now);
+        let was_paused = now.since(self.last_tick_at) > self.election_timeout_us;
+        self.last_tick_at = now;
+        let mut silent = Vec::new();
+        for (&link, connection) in &mut self.all {
+            if was_paused {
+                // This process did not run, so heartbeats may be waiting in its sockets.
+                connection.heard_at = now;
+            }
+            let timeouts =
+                if connection.host.is_some() { SILENT_TIMEOUTS } else { HANDSHAKE_TIMEOUTS };
+            if now.since(connection.heard_at) > timeouts * self.election_timeout_us {
+                silent.push(link);
+            }
         }
-        let is_silent = |connection: &Connection| {
-            let timeouts = connection.host.map_or(HANDSHAKE_TIMEOUTS, |_| SILENT_TIMEOUTS);
-            now.since(connection.heard_at) > timeouts * election_timeout_us
-        };
-        self.all.iter().filter(|(_, it)| is_silent(it)).map(|(link, _)| *link).collect()
+        silent
     }
 
     fn send_heartbeats(&mut self, actions: &mut Vec<HostAction>) {
-        self.all.iter_mut().for_each(|(link, it)| it.send_heartbeat(*link, self.own, actions));
+        for (&link, connection) in &mut self.all {
+            connection.send_heartbeat(link, self.own, actions);
+        }
     }
 }
 
 impl Connection {
-    fn send_heartbeat(&mut self, link: LinkId, own: (bool, Index), actions: &mut Vec<HostAction>) {
-        if self.host.is_some() {
-            let ((is_serving, directory_index), received_bytes) = (own, self.received_bytes);
-            let heartbeat = HostHeartbeat { is_serving, directory_index, received_bytes };
-            self.reported_bytes = received_bytes;
-            actions.push(HostAction::Write(link, Frame { parts: heartbeat.encode() }));
+    /// Does nothing during the handshake.
+    fn send_heartbeat(&mut self, link: LinkId, own: OwnStatus, actions: &mut Vec<HostAction>) {
+        if self.host.is_none() {
+            return;
         }
+        let heartbeat = HostHeartbeat {
+            is_serving: own.is_serving,
+            directory_index: own.directory_index,
+            received_bytes: self.received_bytes,
+        };
+        self.acknowledged_bytes = self.received_bytes;
+        actions.push(HostAction::Write(link, Frame { parts: heartbeat.encode() }));
     }
 }

@@ -2,10 +2,10 @@
 
 use crate::directory::Slot;
 use crate::files::GroupDisk;
-use crate::machine::Machine;
+use crate::machine::{Applied, Machine};
+use crate::panics::catch_panic;
 use driftless_node::machine::Durable;
 use driftless_node::{ComparisonDone, ComparisonJob, Event, SnapshotDone, SnapshotPort};
-use std::panic::{AssertUnwindSafe, catch_unwind};
 
 /// Each kind has its own threads, so that commands do not wait for files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,18 +32,35 @@ pub struct JobDone {
 }
 
 pub(crate) enum Outcome {
-    Opened(Box<dyn Machine>, Durable),
-    Applied(Box<dyn Machine>, Event),
-    Files(Box<SnapshotPort<GroupDisk>>, FilesOutcome),
-    /// The member cannot continue, for this reason.
+    /// The state machine of a placed member is open, so the member can start.
+    Opened { machine: Box<dyn Machine>, durable: Durable },
+    /// A job of a started member is done.
+    Member(MemberOutcome),
+    /// The member cannot start or continue, for this reason.
     Failed(String),
+    /// The files of the member are gone.
     Erased,
 }
 
+/// Returns what the member has lent to the job, with the result.
+pub(crate) enum MemberOutcome {
+    Applied(Applied),
+    Files { snapshots: Box<SnapshotPort<GroupDisk>>, outcome: FilesOutcome },
+}
+
 pub(crate) enum FilesOutcome {
-    Done(Option<SnapshotDone>),
-    Loaded(Box<dyn Machine>, SnapshotDone),
-    Compared(Box<ComparisonJob>, Option<ComparisonDone>),
+    /// The node waits for no result.
+    Nothing,
+    Done(SnapshotDone),
+    Loaded {
+        machine: Box<dyn Machine>,
+        done: SnapshotDone,
+    },
+    /// One step of a comparison. Only the last step has a result.
+    Compared {
+        job: Box<ComparisonJob>,
+        done: Option<ComparisonDone>,
+    },
 }
 
 impl Job {
@@ -57,7 +74,7 @@ impl Job {
 
     /// Does the work. A panic stops only the member.
     pub fn run(self) -> JobDone {
-        JobDone { slot: self.slot, outcome: catching(self.work).unwrap_or_else(Outcome::Failed) }
+        JobDone { slot: self.slot, outcome: catch_panic(self.work).unwrap_or_else(Outcome::Failed) }
     }
 }
 
@@ -69,27 +86,21 @@ impl JobDone {
 
     /// The number of commands that the job has applied.
     pub fn applied(&self) -> usize {
-        match &self.outcome {
-            Outcome::Applied(_, Event::Applied { replies }) => replies.len(),
+        let Outcome::Member(MemberOutcome::Applied(applied)) = &self.outcome else { return 0 };
+        match &applied.event {
+            Event::Applied { replies } => replies.len(),
             _ => 0,
         }
     }
 
     /// The result of a job for snapshots.
     pub fn snapshot_done(&self) -> Option<&SnapshotDone> {
-        match &self.outcome {
-            Outcome::Files(_, FilesOutcome::Done(done)) => done.as_ref(),
-            Outcome::Files(_, FilesOutcome::Loaded(_, done)) => Some(done),
-            _ => None,
+        let Outcome::Member(MemberOutcome::Files { outcome, .. }) = &self.outcome else {
+            return None;
+        };
+        match outcome {
+            FilesOutcome::Done(done) | FilesOutcome::Loaded { done, .. } => Some(done),
+            FilesOutcome::Nothing | FilesOutcome::Compared { .. } => None,
         }
     }
-}
-
-/// Calls code of the application, and turns its panic into an error.
-pub(crate) fn catching<T>(work: impl FnOnce() -> T) -> Result<T, String> {
-    catch_unwind(AssertUnwindSafe(work)).map_err(|panic| {
-        let text = panic.downcast_ref::<String>().map(String::as_str);
-        let text = text.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("no message");
-        format!("it has panicked ({text}): fix the program, and restart the host")
-    })
 }

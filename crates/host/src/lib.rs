@@ -1,33 +1,49 @@
 //! Part of the library: the state that the groups of one process share. All items of this package are
 //! internal, and may change in any version. Applications use `driftless::Host`.
 //!
-//! A `HostCore` has a [`Node`](driftless_node::Node) for each of its members. Like a node, it takes
+//! A *host* is a process with members of many groups. Its `HostCore` has a [`Node`](driftless_node::Node) for each of its members. Like a node, it takes
 //! events and returns actions, and has no threads, sockets or clocks. So the simulator runs it too.
 //!
 //! All hosts are members of one further group, the *directory*, which records where each group has its
 //! members. The links of the directory's node are the connections between the hosts. The other nodes
 //! get *channels* on these connections, and use them as their links.
 //!
+//! # The path of a command
+//!
+//! | read | for this step at the leader |
+//! |---|---|
+//! | 1. `port.rs`, `core/mod.rs` | `HostCore::handle` gets the command as a `HostEvent`. |
+//! | 2. `core/turns.rs`, `member/events.rs` | The group's member begins a *turn*, and passes the command to its node. |
+//! | 3. `member/turn.rs` | `HostCore::flush` ends the turn. The node makes a record and frames of its commands. |
+//! | 4. `member/actions.rs` | The record becomes a `LogTask`. The frames go to the followers, whose hosts store the entries likewise. |
+//! | 5. `log/port.rs`, `log/writer.rs` | The log's thread writes the records of all groups with one sync. The command is now durable on this host. |
+//! | 6. `core/log_reports.rs`, `core/frames.rs` | The node learns of this sync and of those of its followers. With a quorum, the command is committed. |
+//! | 7. `job.rs`, `core/job_results.rs` | Another thread applies the command, and the node answers. |
+//!
 //! # Code map
 //!
 //! | path | job |
 //! |---|---|
 //! | `port.rs` | the events and the actions |
-//! | `core.rs` | passes events to the members, and wakes them |
-//! | `placement.rs` | starts and erases members, as the directory says |
+//! | `core/` | passes events to the members, and follows the directory |
+//! | `member/` | one member: its node, its channels, its jobs, and its duties as a leader |
+//! | `log/` | the work of the log's thread |
+//! | `job.rs` | the work of the other threads |
 //! | `directory/` | the state machine of the directory |
-//! | `member/` | one member: its node and its actions, its channels, its jobs, and its duties as a leader |
-//! | `shared.rs` | the resources that all members use: disk space, memory and bandwidth |
-//! | `connections.rs` | the connections, and the heartbeats between hosts |
+//! | `placement.rs` | starts and erases members |
 //! | `schedule.rs` | the timers of the members, and the order in which they wake after a failure |
-//! | `log_port.rs`, `job.rs` | the work of the log's thread, and of the other threads |
-//! | `cleaner.rs` | frees the oldest segment of the log |
-//! | `files.rs`, `machine.rs` | the disk and the state machines, without their types |
+//! | `shared.rs` | the part of the host that members use |
+//! | `connections.rs` | the connections, and the heartbeats between hosts |
+//! | `budgets.rs`, `catch_up.rs` | divide memory, disk space and bandwidth among the members |
+//! | `files/`, `machine.rs` | the disk and the state machines, without their types |
+//! | `panics.rs`, `random.rs` | the panics of applications, and random numbers |
 //!
 //! `docs/contributors/adr/0013-many-groups.md` has the reasons.
 
 #![forbid(unsafe_code)]
 
+mod budgets;
+mod catch_up;
 mod connections;
 mod core;
 mod directory;
@@ -36,8 +52,10 @@ mod job;
 mod log;
 mod machine;
 mod member;
+mod panics;
 mod placement;
 mod port;
+mod random;
 mod schedule;
 mod shared;
 

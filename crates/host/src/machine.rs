@@ -1,7 +1,7 @@
 //! A state machine without its type, because the groups of a host can have different ones.
 
 use crate::files::GroupDisk;
-use crate::job::catching;
+use crate::panics::catch_panic;
 use driftless_node::log::SnapshotMeta;
 use driftless_node::machine::{Durable, Snapshot, StateMachine};
 use driftless_node::raft::Moment;
@@ -10,8 +10,14 @@ use driftless_node::{
 };
 use std::any::Any;
 
-/// Applies a batch, and returns the state machine with the event for its node.
-pub(crate) type Applying = Box<dyn FnOnce() -> (Box<dyn Machine>, Event) + Send>;
+/// Applies a batch. It owns the state machine, so that it can run on any thread.
+pub(crate) type Applying = Box<dyn FnOnce() -> Applied + Send>;
+
+/// The state machine after a batch, and the event that tells its node the result.
+pub struct Applied {
+    pub(crate) machine: Box<dyn Machine>,
+    pub(crate) event: Event,
+}
 
 /// The uses of a [`StateMachine`]. [`erased`] returns one.
 pub trait Machine: Send {
@@ -44,25 +50,27 @@ pub trait Machine: Send {
 
 /// Erases the type of `machine`.
 pub fn erased<M: StateMachine>(machine: M) -> Box<dyn Machine> {
-    Box::new(Erased(machine))
+    Box::new(Erased { machine })
 }
 
-struct Erased<M>(M);
+struct Erased<M> {
+    machine: M,
+}
 
 impl<M: StateMachine> Machine for Erased<M> {
     fn open(&mut self) -> Durable {
-        self.0.open()
+        self.machine.open()
     }
 
     fn introduce(&mut self, node: &mut Node, compare_every_us: u64) -> Box<dyn Any + Send> {
-        node.set_machine_version(self.0.newest_version());
-        node.set_frees_space(|command| catching(|| M::frees_space(command)).unwrap_or(false));
-        node.compare_states(&mut self.0, compare_every_us);
-        Box::new(self.0.reader())
+        node.set_machine_version(self.machine.newest_version());
+        node.set_frees_space(|command| catch_panic(|| M::frees_space(command)).unwrap_or(false));
+        node.compare_states(&mut self.machine, compare_every_us);
+        Box::new(self.machine.reader())
     }
 
     fn observe(&self, node: &mut Node, actions: &mut Vec<Action>) {
-        node.observe_machine(&self.0, actions);
+        node.observe_machine(&self.machine, actions);
     }
 
     fn freeze_for_comparison(
@@ -71,22 +79,22 @@ impl<M: StateMachine> Machine for Erased<M> {
         moment: Moment,
         actions: &mut Vec<Action>,
     ) -> Option<ComparisonJob> {
-        node.freeze_for_comparison(moment, &mut self.0, actions)
+        node.freeze_for_comparison(moment, &mut self.machine, actions)
     }
 
     fn snapshot(&mut self) -> Box<dyn Snapshot> {
-        self.0.snapshot()
+        self.machine.snapshot()
     }
 
     fn apply(mut self: Box<Self>, node: &Node, job: ApplyJob) -> Applying {
         let apply = apply_detached(node, job);
         Box::new(move || {
-            let applied = apply(&mut self.0);
-            (self, applied)
+            let event = apply(&mut self.machine);
+            Applied { machine: self, event }
         })
     }
 
     fn load(&mut self, port: &SnapshotPort<GroupDisk>, meta: &SnapshotMeta) -> SnapshotDone {
-        port.load(meta, &mut self.0)
+        port.load(meta, &mut self.machine)
     }
 }

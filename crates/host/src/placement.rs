@@ -1,14 +1,15 @@
 //! Starts and erases the members of a host, as the directory says.
 //!
-//! After its start, a host first waits until its copy of the directory is current. An older copy could
-//! name a member that the host has erased, or a group that was deleted while the host was down.
+//! A member starts in two steps, because opening a state machine can take long. [`Placements::place`]
+//! opens it in a job, and [`Placements::start`] then creates the node.
 
-use crate::directory::{Command, GroupRecord, Placement, Slot, State, host_of};
+use crate::directory::{Command, DIRECTORY, GroupRecord, Placement, Slot, State, host_of};
 use crate::files::Files;
-use crate::job::{Job, JobKind, Outcome, catching};
+use crate::job::{Job, JobKind, Outcome};
 use crate::log::{KnownPeers, LogTask};
 use crate::machine::Machine;
 use crate::member::Member;
+use crate::panics::catch_panic;
 use crate::port::HostAction;
 use crate::shared::Shared;
 use driftless_node::log::{Identity, KnownCluster, Recovered};
@@ -18,8 +19,14 @@ use driftless_node::{Node, NodeOptions};
 use std::collections::BTreeMap;
 
 /// The members that a host has data of, or is about to start.
+///
+/// # Invariants
+///
+/// - `groups` is the inverse of `placed`, and also has the directory.
+/// - A member is erased before the next member of its group is placed. Late results for its slot then
+///   find no group, so they never reach the new member.
 pub(crate) struct Placements {
-    pub(crate) files: Files,
+    files: Files,
     identity: Identity,
     /// The data of the members that have not started.
     stored: BTreeMap<Slot, (Recovered, KnownPeers)>,
@@ -33,7 +40,7 @@ impl Placements {
         identity: Identity,
         stored: BTreeMap<Slot, (Recovered, KnownPeers)>,
     ) -> Self {
-        let groups = BTreeMap::from([(Slot::DIRECTORY, crate::directory::DIRECTORY)]);
+        let groups = BTreeMap::from([(Slot::DIRECTORY, DIRECTORY)]);
         Self { files, identity, stored, placed: BTreeMap::new(), groups }
     }
 
@@ -50,119 +57,172 @@ impl Placements {
     /// The command that registers this host, unless the directory is up to date.
     pub(crate) fn registration(&self, state: &State, client_address: &str) -> Option<Command> {
         let Identity { node_id: host, incarnation, .. } = self.identity;
-        (state.registration(host).map(|known| (known.incarnation, &*known.client_address))
-            != Some((incarnation, client_address)))
-        .then(|| Command::Register { host, incarnation, client_address: client_address.to_owned() })
-    }
-
-    /// Whether the member that this host has of `group` is not the one in `record`.
-    pub(crate) fn is_outdated(&self, group: GroupId, record: Option<&GroupRecord>) -> bool {
-        self.placed.get(&group).copied() != record.and_then(|it| it.on(self.identity.node_id))
-    }
-
-    /// Erases the member of `group`, if there is one, and begins to start the member in `record`.
-    pub(crate) fn replace(
-        &mut self,
-        group: GroupId,
-        member: Option<Box<Member>>,
-        record: Option<&GroupRecord>,
-        shared: &mut Shared,
-    ) {
-        if let Some(Placement { slot, .. }) = self.placed.remove(&group) {
-            self.groups.remove(&slot);
-            self.stored.remove(&slot);
-            shared
-                .actions
-                .extend([HostAction::Log(LogTask::Remove(slot)), HostAction::Erased(group)]);
-            self.erase_files(slot, member, shared);
+        if let Some(known) = state.registration(host)
+            && known.incarnation == incarnation
+            && known.client_address == client_address
+        {
+            return None;
         }
-        let Some(placement) = record.and_then(|it| it.on(self.identity.node_id)) else { return };
-        self.placed.insert(group, placement);
+        Some(Command::Register { host, incarnation, client_address: client_address.to_owned() })
+    }
+
+    /// The member of `group` that the directory wants on this host.
+    pub(crate) fn wanted(&self, state: &State, group: GroupId) -> Option<Placement> {
+        state.group(group).ok()?.on(self.identity.node_id)
+    }
+
+    /// The member of `group` that this host runs, or has tried to start.
+    pub(crate) fn current(&self, group: GroupId) -> Option<Placement> {
+        self.placed.get(&group).copied()
+    }
+
+    /// Begins to start a member: a job creates and opens its state machine.
+    pub(crate) fn place(&mut self, group: GroupId, placement: Placement, shared: &mut Shared) {
+        let previous = self.placed.insert(group, placement);
+        assert!(previous.is_none(), "the previous member of the group was not erased");
         self.groups.insert(placement.slot, group);
         let factory = shared.settings.factory.clone();
-        shared.actions.push(HostAction::Run(Job::new(JobKind::Files, placement.slot, move || {
+        let open = move || {
             let Some(mut machine) = factory(group, placement.member) else {
                 return Outcome::Failed("this program has no state machine for the group".into());
             };
             let durable = machine.open();
-            Outcome::Opened(machine, durable)
-        })));
-    }
-
-    /// Erases the data of the members that the directory has dropped while this host was down.
-    pub(crate) fn erase_unplaced(&mut self, shared: &mut Shared) {
-        let unplaced = |slot: &Slot| !self.groups.contains_key(slot);
-        for slot in self.stored.keys().copied().filter(unplaced).collect::<Vec<_>>() {
-            self.stored.remove(&slot);
-            shared.actions.push(HostAction::Log(LogTask::Remove(slot)));
-        }
-        for slot in self.files.slots().into_iter().filter(unplaced) {
-            self.erase_files(slot, (), shared);
-        }
-    }
-
-    /// Removes the snapshots in a slot, and drops `remains`, which can take long too.
-    pub(crate) fn erase_files(
-        &self,
-        slot: Slot,
-        remains: impl Send + 'static,
-        shared: &mut Shared,
-    ) {
-        let files = self.files.clone();
-        shared.actions.push(HostAction::Run(Job::new(JobKind::Files, slot, move || {
-            let _ = catching(|| drop(remains));
-            files.erase(slot);
-            Outcome::Erased
-        })));
+            Outcome::Opened { machine, durable }
+        };
+        shared.actions.push(HostAction::Run(Job::new(JobKind::Files, placement.slot, open)));
     }
 
     /// Creates the member of `group`, whose state machine is open.
     pub(crate) fn start(
         &mut self,
         group: GroupId,
-        (mut machine, durable): (Box<dyn Machine>, Durable),
+        mut machine: Box<dyn Machine>,
+        durable: &Durable,
         shared: &mut Shared,
     ) -> Result<Member, String> {
-        let placement @ Placement { member, slot, .. } = self.placed[&group];
-        let (record, replacement) = shared.directory.read(|state| {
-            (state.group(group).cloned().unwrap_or_default(), state.has_lost_disk(placement))
-        });
-        let (recovered, peers) = self.stored.remove(&slot).unwrap_or_else(|| {
-            let bootstraps = record.initial_members.contains(&member) && !replacement;
-            let initial_members = || Membership::of(record.initial_members.iter().copied());
-            let membership = bootstraps.then(initial_members).unwrap_or_default();
-            shared.actions.push(HostAction::Log(LogTask::Create(slot, membership.clone())));
-            let (hard_state, trail) = (HardState::default(), LogTerms::of(membership.clone()));
-            let (snapshot, damaged) = (None, Vec::new());
-            (
-                Recovered { group, hard_state, trail, membership, snapshot, damaged },
-                KnownPeers::new(),
-            )
-        });
-        let cluster = KnownCluster::default();
-        let identity = Identity { node_id: member, replacement, cluster, ..self.identity.clone() };
-        let (options, recovered) =
-            (options(member, &record, shared), Recovered { group, ..recovered });
-        let mut node = Node::new(options, identity, recovered, peers, &durable, shared.moment())
-            .map_err(|error| error.to_string())?;
-        let (reader, member) = catching(|| {
+        let placement = self.current(group).expect("a member is placed before it starts");
+        let mut node = self.create_node(group, placement, durable, shared)?;
+        catch_panic(|| {
             let reader = machine.introduce(&mut node, shared.settings.compare_every_us);
-            (reader, Member::new((group, slot), node, machine, &self.files))
-        })?;
-        shared.actions.push(HostAction::Started(group, reader));
-        Ok(member)
+            let member = Member::new(group, placement.slot, node, machine, &self.files);
+            shared.actions.push(HostAction::Started(group, reader));
+            member
+        })
+    }
+
+    /// Erases the placed member of `group`, if there is one. `stopped` is that member, if it had started.
+    pub(crate) fn erase(
+        &mut self,
+        group: GroupId,
+        stopped: Option<Box<Member>>,
+        shared: &mut Shared,
+    ) {
+        let Some(Placement { slot, .. }) = self.placed.remove(&group) else { return };
+        self.groups.remove(&slot);
+        self.stored.remove(&slot);
+        shared.actions.push(HostAction::Log(LogTask::Remove(slot)));
+        shared.actions.push(HostAction::Erased(group));
+        self.erase_files(slot, stopped, shared);
+    }
+
+    /// Erases the data of the members that the directory has dropped while this host was down.
+    pub(crate) fn erase_unplaced(&mut self, shared: &mut Shared) {
+        let in_log: Vec<Slot> = self.stored.keys().copied().collect();
+        for slot in in_log {
+            if self.group_in(slot).is_none() {
+                self.stored.remove(&slot);
+                shared.actions.push(HostAction::Log(LogTask::Remove(slot)));
+            }
+        }
+        // A crash can leave the snapshots of a member that the log has removed already.
+        for slot in self.files.slots() {
+            if self.group_in(slot).is_none() {
+                self.erase_files(slot, (), shared);
+            }
+        }
+    }
+
+    /// Removes the snapshots in a slot. The job also drops `remains`, because dropping a large state
+    /// machine would delay all groups.
+    pub(crate) fn erase_files(
+        &self,
+        slot: Slot,
+        remains: impl Send + 'static,
+        shared: &mut Shared,
+    ) {
+        assert!(self.group_in(slot).is_none(), "the files of a placed member must stay");
+        let files = self.files.clone();
+        let erase = move || {
+            // The member is gone already, so a panic of its destructor changes nothing.
+            let _ = catch_panic(|| drop(remains));
+            files.erase(slot);
+            Outcome::Erased
+        };
+        shared.actions.push(HostAction::Run(Job::new(JobKind::Files, slot, erase)));
+    }
+
+    fn create_node(
+        &mut self,
+        group: GroupId,
+        placement: Placement,
+        durable: &Durable,
+        shared: &mut Shared,
+    ) -> Result<Node, String> {
+        let Placement { member, slot, .. } = placement;
+        // The group may have been deleted during the job. The next flush then erases the member.
+        let record = shared.directory.read(|state| state.group(group).cloned().unwrap_or_default());
+        let has_lost_disk = shared.directory.read(|state| state.has_lost_disk(placement));
+        let (recovered, peers) = if let Some(stored) = self.stored.remove(&slot) {
+            stored
+        } else {
+            // A member that has lost its disk may have voted before. Like a member that is added later,
+            // it begins without a membership, and waits for the leader.
+            let membership = if record.initial_members.contains(&member) && !has_lost_disk {
+                Membership::of(record.initial_members.iter().copied())
+            } else {
+                Membership::default()
+            };
+            shared.actions.push(HostAction::Log(LogTask::Create(slot, membership.clone())));
+            (empty_log(group, membership), KnownPeers::new())
+        };
+        // The log knows the member by its slot, but the node's frames must name the group.
+        let recovered = Recovered { group, ..recovered };
+        let identity = Identity {
+            node_id: member,
+            replacement: has_lost_disk,
+            cluster: KnownCluster::default(),
+            ..self.identity.clone()
+        };
+        let options = node_options(member, &record, shared);
+        Node::new(options, identity, recovered, peers, durable, shared.moment())
+            .map_err(|error| error.to_string())
     }
 }
 
-/// The options of a member's node.
-fn options(member: NodeId, record: &GroupRecord, shared: &Shared) -> NodeOptions {
+/// The content of the log after [`LogTask::Create`].
+fn empty_log(group: GroupId, membership: Membership) -> Recovered {
+    Recovered {
+        group,
+        hard_state: HardState::default(),
+        trail: LogTerms::of(membership.clone()),
+        membership,
+        snapshot: None,
+        damaged: Vec::new(),
+    }
+}
+
+fn node_options(member: NodeId, record: &GroupRecord, shared: &Shared) -> NodeOptions {
     let mut options = shared.settings.options.clone();
     options.raft.id = member;
     // The hosts exchange the frequent heartbeats. Those of a thousand active groups would occupy a core.
-    let interval_us = &mut options.raft.heartbeat_interval_us;
-    *interval_us = (options.raft.election_timeout_us / 5).max(*interval_us);
-    options.raft.quiesce_after_us.get_or_insert(options.raft.heartbeat_interval_us);
-    let address = |id| shared.address(host_of(id));
-    options.addresses = record.placed.iter().map(|it| (it.member, address(it.member))).collect();
+    let interval_us = shared.heartbeat_interval_us().max(shared.election_timeout_us() / 5);
+    options.raft.heartbeat_interval_us = interval_us;
+    if options.raft.quiesce_after_us.is_none() {
+        options.raft.quiesce_after_us = Some(interval_us);
+    }
+    options.addresses.clear();
+    for placement in &record.placed {
+        options.addresses.insert(placement.member, shared.address(host_of(placement.member)));
+    }
     options
 }

@@ -39,7 +39,7 @@ pub struct Settings {
     pub throttle: Arc<Throttle>,
 }
 
-/// An input of the host.
+/// An input of the host. Each connection must have a [`LinkId`] that no earlier connection had.
 pub enum HostEvent {
     /// Another host has connected to this host.
     Accepted(LinkId),
@@ -101,7 +101,7 @@ pub enum HostAction {
     KeepsLog(GroupId),
     /// The member of this group is gone, with its data.
     Erased(GroupId),
-    /// The host serves. It has carried out the directory up to the first index, and all connected hosts
+    /// The host serves. It has applied the directory up to the first index, and all connected hosts
     /// have up to the second index.
     Serving(Index, Index),
     /// The whole host must stop.

@@ -1,157 +1,137 @@
-//! The resources that all members use: disk space, memory and the bandwidth of the connections.
+//! The part of the host that a member can use during its turn.
+//!
+//! A member never calls the host or another member. It leaves its outputs in the queues of [`Shared`],
+//! and the host empties them.
 
+use crate::budgets::{MemoryBudget, SpaceBudget};
+use crate::catch_up::{CatchUp, Read};
 use crate::connections::Connections;
-use crate::directory::{Command, Directory, Slot};
+use crate::directory::{Command, Directory};
 use crate::port::{HostAction, Settings};
+use crate::random::Random;
 use driftless_node::internal::Memory;
-use driftless_node::log::Room;
 use driftless_node::raft::{GroupId, Moment, NodeId, Time};
-use driftless_node::{Action, Event, LinkId, LogJob, SnapshotJob};
+use driftless_node::{Action, Answer, Event, LinkId, RequestToken};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-/// No data is read for a host while this many chunks are on their way to it. Commits of other groups wait
-/// behind them.
-const UNACKNOWLEDGED_CHUNKS_MAX: u64 = 8;
-/// The most reads for one host that are in progress.
-const READING_MAX: usize = 16;
+/// The tokens from here on belong to requests of the host itself, and not of an application.
+pub(crate) const OWN_TOKENS: u64 = 1 << 62;
 
-/// The part of the host that its members can use.
 pub(crate) struct Shared {
     pub(crate) settings: Settings,
     pub(crate) directory: Directory,
     /// The peer addresses of the hosts.
     pub(crate) addresses: BTreeMap<NodeId, String>,
-    pub(crate) connections: Connections,
-    pub(crate) space: Space,
-    /// The memory that all members use together.
-    pub(crate) memory: Memory,
-    pub(crate) transfers: Transfers,
+
+    /// The time of the newest input. It never decreases.
     pub(crate) now: Time,
-    /// How often the process has been paused.
-    pub(crate) pauses: u64,
+    /// The time since 1970.
     pub(crate) wall_clock: Duration,
-    pub(crate) random: u64,
+    /// How often the process has been paused. A member compares it in its next turn, so a pause wakes no group.
+    pub(crate) pauses: u64,
+    random: Random,
+
+    pub(crate) connections: Connections,
+    pub(crate) space: SpaceBudget,
+    pub(crate) memory: MemoryBudget,
+    pub(crate) catch_up: CatchUp,
+    /// Members borrow these for a turn, so that thousands of idle members hold no buffers.
+    pub(crate) spare_buffers: Vec<Buffers>,
+
+    /// The output of the host's next flush.
     pub(crate) actions: Vec<HostAction>,
-    /// Requests of leaders to the directory: a command, or else a read barrier.
-    pub(crate) to_directory: Vec<(GroupId, Option<Command>)>,
-    /// The connections that the directory's node has closed.
-    pub(crate) closed: Vec<LinkId>,
-    /// Empty buffers, which members borrow for a turn.
-    pub(crate) buffers: Vec<(Vec<Action>, VecDeque<Event>)>,
+    /// The requests that the directory's node has not received yet.
+    pub(crate) to_directory: Vec<DirectoryRequest>,
+    /// Its answers to such requests.
+    pub(crate) from_directory: Vec<DirectoryAnswer>,
+    /// The connections that the directory's node wants closed.
+    pub(crate) links_to_close: Vec<LinkId>,
+}
+
+/// Empty queues for the inputs and outputs of a node.
+#[derive(Default)]
+pub(crate) struct Buffers {
+    pub(crate) events: VecDeque<Event>,
+    pub(crate) actions: Vec<Action>,
+}
+
+pub(crate) struct DirectoryRequest {
+    pub(crate) from: Requester,
+    pub(crate) operation: Operation,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Requester {
+    /// The host itself, which starts or registers.
+    Host,
+    /// The host's member of this group, which does a duty as the leader.
+    Leader(GroupId),
+}
+
+pub(crate) enum Operation {
+    Propose(Command),
+    /// Waits until this host's copy of the directory is current.
+    ReadBarrier,
+}
+
+pub(crate) struct DirectoryAnswer {
+    pub(crate) token: RequestToken,
+    pub(crate) answer: Answer,
 }
 
 impl Shared {
+    pub(crate) fn new(settings: Settings, moment: Moment) -> Self {
+        let options = &settings.options;
+        let chunk_bytes = options.snapshot_chunk_bytes as u64;
+        let memory_limit =
+            Memory { pending: options.pending_bytes_max, cached: options.cache_bytes_max };
+        Self {
+            directory: Directory::default(),
+            addresses: options.addresses.clone(),
+            now: moment.now,
+            wall_clock: Duration::ZERO,
+            pauses: 0,
+            random: Random::new(moment.random),
+            connections: Connections::new(options.raft.election_timeout_us, chunk_bytes),
+            space: SpaceBudget::default(),
+            memory: MemoryBudget::new(memory_limit),
+            catch_up: CatchUp::new(chunk_bytes),
+            spare_buffers: Vec::new(),
+            actions: Vec::new(),
+            to_directory: Vec::new(),
+            from_directory: Vec::new(),
+            links_to_close: Vec::new(),
+            settings,
+        }
+    }
+
     /// The current time, with a new random number.
     pub(crate) fn moment(&mut self) -> Moment {
-        self.random = self.random.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        Moment { now: self.now, random: mix(self.random) }
+        Moment { now: self.now, random: self.random.next_u64() }
     }
 
-    /// The address of a host. A channel finds its host by the member's ID, so any text serves a node.
+    pub(crate) fn election_timeout_us(&self) -> u64 {
+        self.settings.options.raft.election_timeout_us
+    }
+
+    /// The interval of the heartbeats between hosts.
+    pub(crate) fn heartbeat_interval_us(&self) -> u64 {
+        self.settings.options.raft.heartbeat_interval_us
+    }
+
+    /// The address of a host. A node needs one for each peer, but a placeholder is enough: a channel finds
+    /// its host by the peer's ID.
     pub(crate) fn address(&self, host: NodeId) -> String {
-        self.addresses.get(&host).map_or("unknown", |it| it).to_owned()
+        self.addresses.get(&host).map_or("unknown", String::as_str).to_owned()
     }
 
-    /// The memory that no member uses. A member may use as much as remains free. So one group gets half
-    /// of the budget at most, and however many groups are stuck, some memory is left for the others.
-    pub(crate) fn free_memory(&self) -> Memory {
-        let options = &self.settings.options;
-        Memory {
-            pending: options.pending_bytes_max.saturating_sub(self.memory.pending),
-            cached: options.cache_bytes_max.saturating_sub(self.memory.cached),
-        }
+    pub(crate) fn ask_directory(&mut self, from: Requester, operation: Operation) {
+        self.to_directory.push(DirectoryRequest { from, operation });
     }
 
-    /// A member now uses `now`, and has used `before`.
-    pub(crate) fn count_memory(&mut self, before: Memory, now: Memory) {
-        self.memory.pending = self.memory.pending - before.pending + now.pending;
-        self.memory.cached = self.memory.cached - before.cached + now.cached;
-    }
-
-    /// Takes a read for which its connection has room. With `is_tick`, a connection that commands keep
-    /// busy gets one too.
-    pub(crate) fn next_transfer(&mut self, is_tick: bool) -> Option<(Slot, NodeId, Read)> {
-        let bytes_max =
-            UNACKNOWLEDGED_CHUNKS_MAX * self.settings.options.snapshot_chunk_bytes as u64;
-        self.transfers.0.iter_mut().find_map(|(&(host, _), queue)| {
-            let is_busy = || self.connections.unacknowledged_bytes(host) > bytes_max;
-            let has_room = !queue.waiting.is_empty()
-                && queue.reading.len() < READING_MAX
-                && (is_tick && queue.reading.is_empty() || !is_busy());
-            let (slot, read) = has_room.then(|| queue.waiting.pop_front())??;
-            queue.reading.push(slot);
-            Some((slot, host, read))
-        })
-    }
-}
-
-/// Mixes all bits (the last step of SplitMix64).
-pub(crate) fn mix(word: u64) -> u64 {
-    let word = (word ^ word >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    let word = (word ^ word >> 27).wrapping_mul(0x94d0_49bb_1331_11eb);
-    word ^ word >> 31
-}
-
-/// The space that the log has claimed. A member gets what the waiting records of all members leave.
-#[derive(Debug, Default)]
-pub(crate) struct Space {
-    pub(crate) reported: Room,
-    pub(crate) waiting_bytes: u64,
-}
-
-impl Space {
-    pub(crate) fn room(&self) -> Room {
-        let claimed_bytes = self.reported.claimed_bytes.saturating_sub(self.waiting_bytes);
-        Room { claimed_bytes, ..self.reported }
-    }
-}
-
-/// Data to read for a member on another host that is behind.
-pub(crate) enum Read {
-    Entries(LogJob),
-    Chunk(SnapshotJob),
-}
-
-/// Reads of snapshots can wait long for their threads, so those of the log have another queue.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Source {
-    Log,
-    Snapshot,
-}
-
-impl Read {
-    pub(crate) fn source(&self) -> Source {
-        if matches!(self, Self::Entries(_)) { Source::Log } else { Source::Snapshot }
-    }
-}
-
-/// The reads for each host. They take turns, because thousands of members may be behind at once.
-#[derive(Default)]
-pub(crate) struct Transfers(BTreeMap<(NodeId, Source), Queue>);
-
-#[derive(Default)]
-struct Queue {
-    waiting: VecDeque<(Slot, Read)>,
-    reading: Vec<Slot>,
-}
-
-impl Transfers {
-    pub(crate) fn add(&mut self, host: NodeId, slot: Slot, read: Read) {
-        self.0.entry((host, read.source())).or_default().waiting.push_back((slot, read));
-    }
-
-    /// A read of the member for `host` has ended.
-    pub(crate) fn done(&mut self, host: NodeId, source: Source, slot: Slot) {
-        if let Some(Queue { reading, .. }) = self.0.get_mut(&(host, source))
-            && let Some(at) = reading.iter().position(|it| *it == slot)
-        {
-            reading.swap_remove(at);
-        }
-    }
-
-    /// The member has stopped.
-    pub(crate) fn forget(&mut self, slot: Slot) {
-        self.0.values_mut().for_each(|queue| queue.reading.retain(|it| *it != slot));
+    /// Takes a read whose data the connection to its receiver can take now.
+    pub(crate) fn next_catch_up_read(&mut self, is_tick: bool) -> Option<Read> {
+        self.catch_up.start_next(is_tick, |host| self.connections.unacknowledged_bytes(host))
     }
 }

@@ -102,7 +102,7 @@ impl State {
         placement.replaced_disks < self.replaced_disks_of(placement.member)
     }
 
-    pub(super) fn apply(&mut self, command: Command) -> Result<(), Reply> {
+    pub(crate) fn apply(&mut self, command: Command) -> Result<(), Reply> {
         match command {
             Command::Register { host, incarnation, client_address } => {
                 self.register(host, incarnation, client_address);

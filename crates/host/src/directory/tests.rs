@@ -1,7 +1,7 @@
 //! Random commands keep the promises of the directory, and survive its encodings.
 
 use super::{Command, Reply, State, host_of};
-use crate::shared::mix;
+use crate::random::mix;
 use driftless_node::raft::{GroupId, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,106 +1,118 @@
 //! Executes the actions of a member's node with the resources of the host.
 
-use super::{Member, OWN_TOKENS, Phase};
-use crate::directory::{DIRECTORY, host_of};
-use crate::job::{Job, JobKind, Outcome, catching};
+use super::duties::CHANGE_TOKEN;
+use super::{Member, Phase};
+use crate::catch_up::{Read, ReadJob};
+use crate::directory::host_of;
+use crate::job::{Job, JobKind, MemberOutcome, Outcome};
 use crate::log::LogTask;
+use crate::panics::catch_panic;
 use crate::port::HostAction;
-use crate::shared::{Read, Shared};
+use crate::shared::{DirectoryAnswer, OWN_TOKENS, Shared};
 use driftless_node::codec::EntryKind;
 use driftless_node::internal::{Memory, SharedNode, record_bytes};
-use driftless_node::raft::Role;
-use driftless_node::{Action, Event, LogDone, LogJob, Report, SnapshotJob, StopReason};
-use std::collections::BTreeMap;
+use driftless_node::{
+    Action, Answer, ApplyJob, Event, LogDone, LogJob, Report, RequestToken, SnapshotJob, StopReason,
+};
 
 impl Member {
+    /// Executes the waiting actions, and those that the node adds meanwhile.
     pub(super) fn execute_all(&mut self, shared: &mut Shared) {
         while !self.actions.is_empty() {
             let mut actions = std::mem::take(&mut self.actions);
-            // The answers of a node that stops follow its stop.
-            let is_stop = |action: &mut Action| matches!(action, Action::Stop(_));
-            let stops: Vec<Action> = actions.extract_if(.., is_stop).collect();
-            actions.drain(..).chain(stops).for_each(|action| self.execute(action, shared));
+            // A node that stops answers its waiting requests afterwards. The application must get these
+            // answers before it learns of the stop.
+            let mut stops = Vec::new();
+            for action in actions.drain(..) {
+                if matches!(action, Action::Stop(_)) {
+                    stops.push(action);
+                } else {
+                    self.execute(action, shared);
+                }
+            }
+            for stop in stops {
+                self.execute(stop, shared);
+            }
             if self.actions.is_empty() {
+                // Keep the allocation.
                 self.actions = actions;
             }
         }
     }
 
     pub(super) fn execute(&mut self, action: Action, shared: &mut Shared) {
-        let is_directory = self.group == DIRECTORY;
         match action {
-            Action::Answer { token, answer } if token.0 >= OWN_TOKENS => match (token, answer) {
-                (token, answer) if is_directory => self.own_answers.push((token, answer)),
-                (token, answer) => self.on_own_answer(token, &answer, shared),
-            },
-            Action::Answer { .. } => shared.actions.push(HostAction::Member(self.group, action)),
+            Action::Answer { token, answer } => self.deliver_answer(token, answer, shared),
             _ if self.has_stopped() => {}
-            Action::Log(job) => self.submit(job, shared),
-            Action::Apply(job) => {
-                let apply = self.jobs.take_machine().apply(&self.node, job);
-                let job = Job::new(JobKind::Apply, self.slot, || {
-                    let (machine, applied) = apply();
-                    Outcome::Applied(machine, applied)
-                });
-                if is_directory {
-                    // Its commands are quick, and must not wait for those of applications.
-                    let Outcome::Applied(machine, applied) = job.run().outcome else {
-                        panic!("the directory has panicked");
-                    };
-                    self.machine_returned(machine, applied, shared);
-                } else {
-                    shared.actions.push(HostAction::Run(job));
-                }
-            }
-            Action::Snapshot(job @ SnapshotJob::ReadChunk { to, .. }) => {
-                shared.transfers.add(host_of(to), self.slot, Read::Chunk(job));
-            }
-            Action::Snapshot(job) => {
-                if let Err(why) = catching(|| self.jobs.add(job, shared)) {
-                    self.fail(why);
-                }
-            }
-            Action::Write { link, frame } if is_directory => {
+            Action::Log(job) => self.submit_log_job(job, shared),
+            Action::Apply(job) => self.apply(job, shared),
+            Action::Snapshot(job) => self.submit_snapshot_job(job, shared),
+
+            // The links of the directory's node are the connections.
+            Action::Write { link, frame } if self.is_directory() => {
                 shared.connections.write(link, frame, &mut shared.actions);
             }
-            Action::Close { link } if is_directory => shared.closed.push(link),
-            Action::Dial { peer, address } if is_directory => {
+            Action::Close { link } if self.is_directory() => shared.links_to_close.push(link),
+            Action::Dial { peer, address } if self.is_directory() => {
                 shared.actions.push(HostAction::Dial(peer, address));
             }
-            Action::HangUp { peer } if is_directory => {
+            Action::HangUp { peer } if self.is_directory() => {
                 shared.actions.push(HostAction::HangUp(peer));
             }
+
+            // The links of every other node are channels.
             Action::Write { link, frame } => self.channels.write(link, frame, shared),
             Action::Close { link } => self.channels.close(link, shared, &mut self.events),
             Action::Dial { peer, .. } => self.channels.dial(peer),
             Action::HangUp { peer } => self.channels.hang_up(peer, shared, &mut self.events),
+
             Action::Stop(reason) => self.stop(reason, shared),
-            action => {
-                self.notice(&action, shared);
-                shared.actions.push(HostAction::Member(self.group, action));
+            notification => {
+                self.observe(&notification, shared);
+                shared.actions.push(HostAction::Member(self.group, notification));
             }
         }
     }
 
-    fn submit(&mut self, mut job: LogJob, shared: &mut Shared) {
+    /// The token tells which part of the process has made the request.
+    fn deliver_answer(&mut self, token: RequestToken, answer: Answer, shared: &mut Shared) {
+        if token.0 < OWN_TOKENS {
+            shared.actions.push(HostAction::Member(self.group, Action::Answer { token, answer }));
+        } else if self.is_directory() {
+            shared.from_directory.push(DirectoryAnswer { token, answer });
+        } else if token == CHANGE_TOKEN {
+            self.duties.on_answer(&answer, shared);
+        } else {
+            self.balancer.on_answer(&answer, &self.node, shared);
+        }
+    }
+
+    /// Sends a job to the log's thread. Its result returns in [`Member::on_log_done`].
+    fn submit_log_job(&mut self, mut job: LogJob, shared: &mut Shared) {
         match &mut job {
             LogJob::Append { record, .. } => {
-                shared.space.waiting_bytes += record_bytes(record);
+                shared.space.reserve(record_bytes(record));
+                // A membership is in force once it is appended, so a new member needs its place now.
                 if record.entries.iter().any(|entry| entry.kind == EntryKind::Membership) {
-                    self.on_directory(None, shared);
+                    self.duties.request_check(shared.now);
                 }
             }
             LogJob::Read { id, bytes_max, .. } => {
+                // Entries for a peer are paced like the chunks of a snapshot.
                 if let Some(peer) = self.node.receiver_of_read(*id) {
-                    *bytes_max =
-                        (shared.settings.options.snapshot_chunk_bytes as u64).min(*bytes_max);
-                    return shared.transfers.add(host_of(peer), self.slot, Read::Entries(job));
+                    let chunk_bytes = shared.settings.options.snapshot_chunk_bytes as u64;
+                    *bytes_max = chunk_bytes.min(*bytes_max);
+                    let job = ReadJob::Entries(job);
+                    shared.catch_up.add(Read { slot: self.slot, host: host_of(peer), job });
+                    return;
                 }
             }
-            _ if self.group == DIRECTORY => {}
-            LogJob::Claim { bytes: 0 } | LogJob::KnowCluster(_) => return,
-            // The directory's node has made the identity of the peer's disk durable already.
-            &mut LogJob::RememberPeer { peer, known } => {
+            // An empty claim only asks for the free space, which each turn tells the node anyway. The
+            // file with the cluster's addresses belongs to the directory's node.
+            LogJob::Claim { bytes: 0 } | LogJob::KnowCluster(_) if !self.is_directory() => return,
+            // The handshake need not wait for the log: the directory's node has made the identity of the
+            // peer's disk durable already.
+            &mut LogJob::RememberPeer { peer, known } if !self.is_directory() => {
                 self.events.push_back(Event::Log(LogDone::PeerRemembered { peer, known }));
             }
             _ => {}
@@ -108,52 +120,83 @@ impl Member {
         shared.actions.push(HostAction::Log(LogTask::Job(self.slot, job)));
     }
 
-    fn notice(&mut self, action: &Action, shared: &mut Shared) {
-        match action {
-            Action::MembersChanged if self.group == DIRECTORY => {
-                let members = self.node.members().members.into_iter();
-                let addresses = members.filter_map(|(id, member)| Some((id, member.address?)));
-                shared.addresses = addresses.collect::<BTreeMap<_, _>>();
+    /// Applies committed entries in a job, because a slow state machine would delay the heartbeats of all groups.
+    fn apply(&mut self, entries: ApplyJob, shared: &mut Shared) {
+        let apply = self.jobs.take_machine().apply(&self.node, entries);
+        if self.is_directory() {
+            // Its commands are quick, and must not wait for those of applications.
+            self.on_applied(apply(), shared);
+        } else {
+            let work = || Outcome::Member(MemberOutcome::Applied(apply()));
+            shared.actions.push(HostAction::Run(Job::new(JobKind::Apply, self.slot, work)));
+        }
+    }
+
+    fn submit_snapshot_job(&mut self, job: SnapshotJob, shared: &mut Shared) {
+        if let SnapshotJob::ReadChunk { to, .. } = job {
+            let job = ReadJob::Chunk(job);
+            shared.catch_up.add(Read { slot: self.slot, host: host_of(to), job });
+            return;
+        }
+        // Saving first freezes the state, which runs code of the application on this thread.
+        if let Err(why) = catch_panic(|| self.jobs.add(job, shared)) {
+            self.fail(why);
+        }
+    }
+
+    /// Starts a read that has waited for the connection to its receiver.
+    pub(crate) fn start_read(&mut self, job: ReadJob, shared: &mut Shared) {
+        match job {
+            ReadJob::Entries(job) => {
+                shared.actions.push(HostAction::Log(LogTask::Job(self.slot, job)));
             }
-            Action::MembersChanged => {
-                self.on_directory(None, shared);
-                self.plan_balance(shared);
-            }
-            Action::StatusChanged => {
-                self.on_directory(None, shared);
-                // A transfer has no pre-vote. The previous leader or the application had a reason for it.
-                match self.node.raft().role() {
-                    Role::PreCandidate => self.has_pre_voted = true,
-                    Role::Follower => self.has_pre_voted = false,
-                    Role::Leader if self.has_pre_voted => self.plan_balance(shared),
-                    _ => {}
+            ReadJob::Chunk(job) => self.jobs.add(job, shared),
+        }
+    }
+
+    /// Some notifications for the application concern the host too.
+    fn observe(&mut self, notification: &Action, shared: &mut Shared) {
+        match notification {
+            Action::MembersChanged if self.is_directory() => {
+                shared.addresses.clear();
+                for (host, member) in self.node.members().members {
+                    if let Some(address) = member.address {
+                        shared.addresses.insert(host, address);
+                    }
                 }
             }
+            Action::MembersChanged => {
+                self.duties.request_check(shared.now);
+                self.balancer.plan(&self.node, shared);
+            }
+            Action::StatusChanged => {
+                self.duties.request_check(shared.now);
+                self.balancer.on_status_changed(&self.node, shared);
+            }
             Action::Report(Report::PeerReached { peer }) => {
-                self.channels.reached(*peer);
-                self.transfers = 0;
-                self.plan_balance(shared);
+                self.channels.on_peer_reached(*peer);
+                self.balancer.on_peer_reached(&self.node, shared);
             }
             _ => {}
         }
     }
 
+    fn stop(&mut self, reason: StopReason, shared: &mut Shared) {
+        self.halt(shared);
+        shared.actions.push(HostAction::Member(self.group, Action::Stop(reason.clone())));
+        // All members share the disk, and depend on the directory.
+        let is_disk_refused =
+            matches!(reason, StopReason::OlderDisk { .. } | StopReason::UnknownIncarnation { .. });
+        if is_disk_refused || self.is_directory() {
+            shared.actions.push(HostAction::Stop(reason));
+        }
+    }
+
+    /// Returns the resources of a member whose node has stopped.
     pub(super) fn halt(&mut self, shared: &mut Shared) {
         self.phase = Phase::Stopped;
         self.channels.close_all(shared);
         self.node.limit_memory(Memory::default());
-        shared.transfers.forget(self.slot);
-    }
-
-    fn stop(&mut self, reason: StopReason, shared: &mut Shared) {
-        self.halt(shared);
-        // All members share the disk.
-        let concerns_all = self.group == DIRECTORY
-            || matches!(
-                reason,
-                StopReason::OlderDisk { .. } | StopReason::UnknownIncarnation { .. }
-            );
-        shared.actions.push(HostAction::Member(self.group, Action::Stop(reason.clone())));
-        shared.actions.extend(concerns_all.then_some(HostAction::Stop(reason)));
+        shared.catch_up.forget(self.slot);
     }
 }

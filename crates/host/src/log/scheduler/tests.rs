@@ -1,7 +1,7 @@
 //! The three rules of the scheduler.
 
 use super::{Scheduler, Work};
-use crate::shared::mix;
+use crate::random::mix;
 
 fn due<Task>(scheduler: &mut Scheduler<Task>) -> Vec<Task> {
     std::iter::from_fn(|| scheduler.take_due()).collect()

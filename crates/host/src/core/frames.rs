@@ -1,0 +1,139 @@
+//! Passes received frames to the members, and follows the connections.
+//!
+//! The directory's node owns the connections: it dials, runs the handshake, and closes them. The other
+//! members only have channels on connections whose handshake is complete.
+
+use super::HostCore;
+use crate::connections::Direction;
+use crate::directory::{DIRECTORY, host_of};
+use crate::port::HostAction;
+use bytes::Bytes;
+use driftless_node::codec::PeerFrame;
+use driftless_node::codec::internal::HostFrame;
+use driftless_node::internal::SharedNode;
+use driftless_node::raft::{GroupId, NodeId};
+use driftless_node::{Event, LinkId};
+
+impl HostCore {
+    pub(super) fn on_frame(&mut self, link: LinkId, frame: Bytes) {
+        let now = self.shared.now;
+        let kind = HostFrame::decode(&frame);
+        if let Ok(HostFrame::Heartbeat(heartbeat)) = kind {
+            self.shared.connections.on_heartbeat(now, link, heartbeat);
+            self.update_connections();
+            return;
+        }
+        self.shared.connections.on_frame(now, link, frame.len(), &mut self.shared.actions);
+        let Some(connection) = self.shared.connections.get_mut(link) else { return };
+
+        if let Some(host) = connection.host
+            && let Ok(kind) = kind
+            && let Some(group) = channel_of(kind)
+        {
+            let is_closing = connection.closing.contains(&group);
+            match kind {
+                // Only the dialling end may open channels.
+                HostFrame::Hello(_) if connection.direction == Direction::Dialled => {
+                    self.close(link);
+                }
+                // The other end confirms the close, so the member can open its next channel.
+                HostFrame::Close(_) if is_closing => {
+                    connection.closing.remove(&group);
+                    self.wake(group);
+                }
+                // The frame belongs to the closed channel.
+                _ if is_closing => {}
+                HostFrame::Hello(_) => self.on_hello(group, link, host, frame),
+                HostFrame::Close(_) => {
+                    if let Some(turn) = self.turn_of(group) {
+                        turn.member.on_channel_closed(link, turn.shared);
+                    }
+                }
+                _ => {
+                    if let Some(turn) = self.turn_of(group) {
+                        turn.member.on_frame(link, frame, turn.shared);
+                    }
+                }
+            }
+        } else if kind == Ok(HostFrame::Lookup) {
+            self.tell_directory(Event::Frame { link, frame: address_to_directory(frame) });
+        } else {
+            // The directory's node also gets invalid frames. It reports them, and closes the connection.
+            self.tell_directory(Event::Frame { link, frame });
+        }
+    }
+
+    fn on_hello(&mut self, group: GroupId, link: LinkId, host: NodeId, hello: Bytes) {
+        let is_running = self.members.get(&group).is_some_and(|member| member.is_running());
+        if !is_running {
+            // A member that waits for its start dials the caller later.
+            self.shared.connections.send_close(link, group, &mut self.shared.actions);
+        } else if let Some(turn) = self.turn_of(group) {
+            turn.member.on_hello(link, host, hello, turn.shared);
+        }
+    }
+
+    /// Passes an event of a connection to the directory's node.
+    pub(super) fn tell_directory(&mut self, event: Event) {
+        let turn = self.turn_of(DIRECTORY).expect("the directory's member is never erased");
+        turn.member.handle(event, turn.shared);
+        self.update_connections();
+    }
+
+    /// Follows the directory's node, which may have closed connections or completed handshakes.
+    pub(super) fn update_connections(&mut self) {
+        while let Some(link) = self.shared.links_to_close.pop() {
+            self.close(link);
+        }
+        let node = self.members[&DIRECTORY].node();
+        let reached =
+            self.shared.connections.update(|link| node.peer_on(link), &mut self.shared.actions);
+        for host in reached {
+            for (&group, member) in &self.members {
+                if member.dials(host) {
+                    self.schedule.add_to_backlog(group);
+                }
+            }
+        }
+    }
+
+    /// Closes a connection from this end.
+    pub(super) fn close(&mut self, link: LinkId) {
+        if self.shared.connections.is_open(link) {
+            self.shared.actions.push(HostAction::Close(link));
+            self.on_closed(link);
+        }
+    }
+
+    /// A connection has ended. Each member notices the loss of its channel in its next turn.
+    pub(super) fn on_closed(&mut self, link: LinkId) {
+        if let Some(host) = self.shared.connections.remove(link) {
+            for (&group, member) in &self.members {
+                if member.node().raft().leader().map(host_of) == Some(host) {
+                    self.schedule.add_leaderless(group);
+                } else if member.dials(host) || member.has_channel_on(link) {
+                    self.schedule.add_to_backlog(group);
+                }
+            }
+        }
+        self.tell_directory(Event::Closed { link });
+    }
+}
+
+/// The group whose channel a frame belongs to. The directory has no channel.
+fn channel_of(kind: HostFrame) -> Option<GroupId> {
+    match kind {
+        HostFrame::Hello(group) | HostFrame::Close(group) | HostFrame::Other(group) => {
+            (group != DIRECTORY).then_some(group)
+        }
+        HostFrame::Heartbeat(_) | HostFrame::Lookup => None,
+    }
+}
+
+/// Names the directory in a lookup, because its sender does not know which group answers it.
+fn address_to_directory(frame: Bytes) -> Bytes {
+    match PeerFrame::decode(&frame) {
+        Ok((_, lookup)) => lookup.encode(DIRECTORY).concat().into(),
+        Err(_) => frame,
+    }
+}

@@ -1,0 +1,241 @@
+//! The host: [`HostCore::handle`] passes an event to a member, and [`HostCore::flush`] returns the actions.
+//!
+//! | file | job |
+//! |---|---|
+//! | `turns.rs` | gives each member one turn for all of its events, and wakes members |
+//! | `frames.rs` | passes frames to the members, and follows the connections |
+//! | `log_reports.rs` | passes the log's results to the members, and keeps the log small |
+//! | `job_results.rs` | passes the results of jobs to the members |
+//! | `reconcile.rs` | starts the host, and keeps its members equal to those in the directory |
+
+mod frames;
+mod job_results;
+mod log_reports;
+mod reconcile;
+mod turns;
+
+use crate::connections::Direction;
+use crate::directory::{DIRECTORY, Directory, Slot};
+use crate::files::Files;
+use crate::log::Stored;
+use crate::machine::erased;
+use crate::member::Member;
+use crate::placement::Placements;
+use crate::port::{HostAction, HostEvent, Settings};
+use crate::schedule::Schedule;
+use crate::shared::{OWN_TOKENS, Requester, Shared};
+use driftless_node::internal::Memory;
+use driftless_node::machine::Durable;
+use driftless_node::raft::{GroupId, Index, Moment, Time};
+use driftless_node::{Event, Node, RequestToken, StartError};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// A group that has not settled stops counting as waking after this many election timeouts.
+const WAKING_TIMEOUTS: u64 = 4;
+
+/// The members of one host. It is deterministic: its state depends only on the events.
+///
+/// # Invariants
+///
+/// - The directory's member always exists. No other member is placed before the host serves.
+/// - A node gets events only during a turn of its member.
+/// - Each member with an open turn is in `open_turns`, which is empty after a flush.
+pub struct HostCore {
+    shared: Shared,
+    /// The members that have started. A stopped member stays until the directory drops it.
+    members: BTreeMap<GroupId, Box<Member>>,
+    placements: Placements,
+    schedule: Schedule,
+    open_turns: Vec<GroupId>,
+    stage: Stage,
+    /// The requests that the directory's node has not answered yet.
+    directory_requests: BTreeMap<RequestToken, Requester>,
+    last_token: u64,
+    tick_at: Time,
+    cleaning: Cleaning,
+    /// The last member that was reported to pin the log, so that the operator is warned only once.
+    reported_stuck: Option<Slot>,
+}
+
+/// How far the start of the host has come.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Stage {
+    /// The host's copy of the directory may be outdated.
+    Starting,
+    /// The copy is current, but the directory may not know the disk of this host yet.
+    Current,
+    /// The host runs its members. The values are those of the last [`HostAction::Serving`].
+    Serving { applied: Index, applied_by_all: Index },
+}
+
+/// Whether the oldest segment of the log must be freed. The log has at most one such task at a time.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Cleaning {
+    NotNeeded,
+    /// The log is oversized, and gets the task at the next tick.
+    Needed,
+    /// The log has the task, and has not answered yet.
+    Requested,
+}
+
+impl HostCore {
+    /// Creates a host from the content of its log. Call [`HostCore::flush`] immediately afterwards.
+    pub fn new(
+        mut settings: Settings,
+        files: Files,
+        Stored { identity, mut members }: Stored,
+        moment: Moment,
+    ) -> Result<Self, StartError> {
+        // With `Builder::replace_lost_disk`, the operator confirms that the old disk is gone.
+        settings.options.readmit_lost_disks = true;
+        let mut options = settings.options.clone();
+        // There is only one directory, so its heartbeats cost little.
+        options.raft.quiesce_after_us = None;
+        let missing = StartError::Machine("the log has no directory of groups");
+        let (recovered, peers) = members.remove(&Slot::DIRECTORY).ok_or(missing)?;
+        let durable = Durable::default();
+        let mut node = Node::new(options, identity.clone(), recovered, peers, &durable, moment)?;
+        if settings.adds_itself {
+            node.add_itself();
+        }
+
+        let shared = Shared::new(settings, moment);
+        let mut machine = erased(shared.directory.clone());
+        // The hosts do not compare their copies of the directory periodically.
+        machine.introduce(&mut node, u64::MAX);
+        let member = Member::new(DIRECTORY, Slot::DIRECTORY, node, machine, &files);
+        let waking_timeout_us = WAKING_TIMEOUTS * shared.election_timeout_us();
+        let schedule = Schedule::new(shared.settings.waking_max, waking_timeout_us);
+        let mut host = Self {
+            shared,
+            members: BTreeMap::from([(DIRECTORY, Box::new(member))]),
+            placements: Placements::new(files, identity, members),
+            schedule,
+            open_turns: Vec::new(),
+            stage: Stage::Starting,
+            directory_requests: BTreeMap::new(),
+            last_token: OWN_TOKENS,
+            tick_at: moment.now,
+            cleaning: Cleaning::NotNeeded,
+            reported_stuck: None,
+        };
+        host.wake(DIRECTORY);
+        Ok(host)
+    }
+
+    /// Handles one event. Its actions are returned by the next [`HostCore::flush`].
+    pub fn handle(&mut self, now: Time, event: HostEvent) {
+        self.set_time(now);
+        match event {
+            HostEvent::Member(group, event) => {
+                if let Some(turn) = self.turn_of(group) {
+                    turn.member.on_event(event, turn.shared);
+                }
+            }
+            HostEvent::Log(report) => self.on_log_report(report),
+            HostEvent::Done(done, busy_us) => self.on_job_done(done, busy_us),
+            HostEvent::Frame(link, frame) => self.on_frame(link, frame),
+            HostEvent::Accepted(link) => {
+                self.shared.connections.open(now, link, Direction::Accepted);
+                self.tell_directory(Event::Accepted { link });
+            }
+            HostEvent::Connected(link, peer) => {
+                self.shared.connections.open(now, link, Direction::Dialled);
+                self.tell_directory(Event::Connected { link, peer });
+            }
+            HostEvent::Closed(link) => self.on_closed(link),
+        }
+    }
+
+    /// Does the work whose time has come, and ends the turns of all members that have had events. The
+    /// wall clock is the time since 1970.
+    pub fn flush(&mut self, now: Time, wall_clock: Duration, actions: &mut Vec<HostAction>) {
+        self.set_time(now);
+        self.shared.wall_clock = wall_clock;
+        let is_tick = self.tick_at <= self.shared.now;
+        if is_tick {
+            self.tick();
+        }
+        self.wake_members();
+        // The end of a turn can make work for other members, such as a request to the directory.
+        loop {
+            self.reconcile();
+            self.start_catch_up_reads(is_tick);
+            if self.open_turns.is_empty() {
+                break;
+            }
+            self.end_turns();
+            self.update_connections();
+        }
+        actions.append(&mut self.shared.actions);
+    }
+
+    /// When to call [`HostCore::flush`] at the latest.
+    pub fn deadline(&self) -> Time {
+        self.schedule.deadline().map_or(self.tick_at, |deadline| deadline.min(self.tick_at))
+    }
+
+    /// The directory, as far as this host has applied it.
+    pub fn directory(&self) -> &Directory {
+        &self.shared.directory
+    }
+
+    /// The node of this host's member of `group`.
+    pub fn node(&self, group: GroupId) -> Option<&Node> {
+        self.members.get(&group).map(|member| member.node())
+    }
+
+    /// The group of the member in `slot`.
+    pub fn group_in(&self, slot: Slot) -> Option<GroupId> {
+        self.placements.group_in(slot)
+    }
+
+    /// The memory that the entries of all members use, in bytes.
+    pub fn memory(&self) -> Memory {
+        self.shared.memory.used()
+    }
+
+    fn directory_node(&self) -> &Node {
+        self.node(DIRECTORY).expect("the directory's member is never erased")
+    }
+
+    fn is_serving(&self) -> bool {
+        matches!(self.stage, Stage::Serving { .. })
+    }
+
+    fn set_time(&mut self, now: Time) {
+        // A turn must not end at an earlier time than that of its request, or an expired lease is used.
+        let now = now.max(self.shared.now);
+        // A running process calls the host at each tick, so a much later call proves a pause.
+        let expected = self.shared.now.max(self.tick_at);
+        if now.since(expected) > self.shared.election_timeout_us() / 10 {
+            self.shared.pauses += 1;
+        }
+        self.shared.now = now;
+    }
+
+    /// The work of each heartbeat interval.
+    fn tick(&mut self) {
+        self.tick_at = self.shared.now.after(self.shared.heartbeat_interval_us());
+        let silent = self.shared.connections.tick(self.shared.now, &mut self.shared.actions);
+        self.request_cleaning();
+        for link in silent {
+            self.close(link);
+        }
+        self.register();
+    }
+
+    fn start_catch_up_reads(&mut self, is_tick: bool) {
+        while let Some(read) = self.shared.next_catch_up_read(is_tick) {
+            if let Some(group) = self.group_in(read.slot)
+                && let Some(member) = self.members.get_mut(&group)
+                && !member.has_stopped()
+            {
+                member.start_read(read.job, &mut self.shared);
+            } else {
+                self.shared.catch_up.done(read.host, read.source(), read.slot);
+            }
+        }
+    }
+}

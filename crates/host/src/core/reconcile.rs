@@ -1,0 +1,131 @@
+//! Starts the host, and then keeps its members equal to those that the directory has placed on it.
+//!
+//! 1. The host waits until its copy of the directory is current. An older copy could name a member that
+//!    the host has erased, or a group that was deleted while the host was down.
+//! 2. It registers its disk. The directory then tells a new member from a member that has lost its data.
+//! 3. It serves: after each change of the directory, it starts and erases members.
+
+use super::{HostCore, Stage};
+use crate::directory::DIRECTORY;
+use crate::port::{HostAction, MemberEvent};
+use crate::shared::{DirectoryAnswer, DirectoryRequest, Operation, Requester};
+use driftless_node::raft::GroupId;
+use driftless_node::{Answer, ClientRequest, RequestToken};
+
+/// A request to the directory fails after this many election timeouts. Its requester then repeats it.
+const DIRECTORY_TIMEOUTS: u64 = 4;
+
+impl HostCore {
+    /// Makes the request for step 1 or 2, if one is needed. Each tick calls this, which repeats a failed request.
+    pub(super) fn register(&mut self) {
+        if self.directory_requests.values().any(|from| *from == Requester::Host) {
+            return;
+        }
+        if self.stage == Stage::Starting {
+            self.shared.ask_directory(Requester::Host, Operation::ReadBarrier);
+            return;
+        }
+        let address = &self.shared.settings.client_address;
+        let command = self.directory().read(|state| self.placements.registration(state, address));
+        if let Some(command) = command {
+            self.shared.ask_directory(Requester::Host, Operation::Propose(command));
+        }
+    }
+
+    /// Exchanges requests and answers with the directory's node, and acts on the directory's changes.
+    pub(super) fn reconcile(&mut self) {
+        for answer in std::mem::take(&mut self.shared.from_directory) {
+            self.on_directory_answer(answer);
+        }
+        for request in std::mem::take(&mut self.shared.to_directory) {
+            self.send_to_directory(request);
+        }
+        let begins_to_serve = self.stage == Stage::Current
+            && self.directory().read(|state| self.placements.knows_disk(state));
+        if !begins_to_serve && !self.is_serving() {
+            return;
+        }
+        // The first time, these are all groups. So any data that is unplaced afterwards has no owner.
+        for group in self.directory().take_changed() {
+            self.reconcile_group(group);
+        }
+        if begins_to_serve {
+            self.placements.erase_unplaced(&mut self.shared);
+        }
+        self.announce_serving();
+    }
+
+    fn send_to_directory(&mut self, DirectoryRequest { from, operation }: DirectoryRequest) {
+        self.last_token += 1;
+        let token = RequestToken(self.last_token);
+        let deadline =
+            self.shared.now.after(DIRECTORY_TIMEOUTS * self.shared.election_timeout_us());
+        let request = match operation {
+            Operation::Propose(command) => {
+                ClientRequest::Propose { token, command: command.encode(), deadline }
+            }
+            Operation::ReadBarrier => ClientRequest::Read { token, deadline },
+        };
+        self.directory_requests.insert(token, from);
+        let turn = self.turn_of(DIRECTORY).expect("the directory's member is never erased");
+        turn.member.on_event(MemberEvent::Request(request), turn.shared);
+    }
+
+    fn on_directory_answer(&mut self, DirectoryAnswer { token, answer }: DirectoryAnswer) {
+        let Some(requester) = self.directory_requests.remove(&token) else { return };
+        match requester {
+            Requester::Host if answer == Answer::ReadReady => {
+                self.stage = Stage::Current;
+                self.register();
+            }
+            // The state of the directory shows whether a registration has succeeded.
+            Requester::Host => {}
+            Requester::Leader(group) => {
+                if let Some(turn) = self.turn_of(group) {
+                    turn.member.on_directory_answer(&answer, turn.shared);
+                }
+            }
+        }
+    }
+
+    /// The record of `group` may have changed.
+    fn reconcile_group(&mut self, group: GroupId) {
+        assert!(self.stage != Stage::Starting, "the directory may be outdated");
+        let wanted = self.directory().read(|state| self.placements.wanted(state, group));
+        if wanted != self.placements.current(group) {
+            self.erase_member(group);
+            if let Some(placement) = wanted {
+                self.placements.place(group, placement, &mut self.shared);
+            }
+        } else if self.is_moving(group)
+            && let Some(turn) = self.turn_of(group)
+        {
+            turn.member.request_duty_check(turn.shared);
+        }
+    }
+
+    fn erase_member(&mut self, group: GroupId) {
+        let mut started = self.members.remove(&group);
+        if let Some(member) = &mut started {
+            member.on_dropped(&mut self.shared);
+        }
+        self.placements.erase(group, started, &mut self.shared);
+    }
+
+    fn is_moving(&self, group: GroupId) -> bool {
+        self.directory()
+            .read(|state| state.group(group).is_ok_and(|record| record.moving.is_some()))
+    }
+
+    /// Tells the other hosts and the application how far the directory is in effect.
+    fn announce_serving(&mut self) {
+        let applied = self.directory_node().applied_position().index;
+        self.shared.connections.announce_serving(applied, &mut self.shared.actions);
+        let applied_by_all = self.shared.connections.directory_index_of_all();
+        let stage = Stage::Serving { applied, applied_by_all };
+        if self.stage != stage {
+            self.stage = stage;
+            self.shared.actions.push(HostAction::Serving(applied, applied_by_all));
+        }
+    }
+}

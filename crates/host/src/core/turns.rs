@@ -1,0 +1,83 @@
+//! Gives each member one turn for all of its events.
+//!
+//! A *turn* begins with the first event for a member, and ends with the host's flush at the latest. The
+//! node is flushed when the turn ends, so the commands of one turn share a record and a message. A member
+//! without events has no turn, and costs no time.
+
+use super::HostCore;
+use crate::member::Member;
+use crate::port::HostAction;
+use crate::shared::Shared;
+use driftless_node::raft::GroupId;
+
+/// The most members with an open turn. Their turns end while their states are in the CPU's cache.
+const OPEN_TURNS_MAX: usize = 16;
+/// The most timers that fire in one flush, so that sockets are served in between.
+const TIMERS_PER_FLUSH: usize = 2048;
+
+/// A member with an open turn, and the part of the host that it may use.
+pub(super) struct Turn<'a> {
+    pub(super) member: &'a mut Member,
+    pub(super) shared: &'a mut Shared,
+}
+
+impl HostCore {
+    /// Begins or continues the turn of the member of `group`. `None` if no such member has started.
+    pub(super) fn turn_of(&mut self, group: GroupId) -> Option<Turn<'_>> {
+        if self.open_turns.len() >= OPEN_TURNS_MAX && !self.open_turns.contains(&group) {
+            self.end_turns();
+        }
+        let member = self.members.get_mut(&group)?;
+        if !member.has_open_turn() {
+            self.open_turns.push(group);
+            member.begin_turn(&mut self.shared);
+        }
+        Some(Turn { member, shared: &mut self.shared })
+    }
+
+    /// Gives a member a turn without an event. Every turn checks the member's channels and deadlines.
+    pub(super) fn wake(&mut self, group: GroupId) {
+        self.turn_of(group);
+    }
+
+    /// Wakes the members whose deadlines have come, and as many waiting members as the schedule allows.
+    pub(super) fn wake_members(&mut self) {
+        let now = self.shared.now;
+        for _ in 0..TIMERS_PER_FLUSH {
+            let Some(timer) = self.schedule.take_due_timer(now) else { break };
+            let Some(member) = self.members.get_mut(&timer.group) else { continue };
+            let is_due = member.alarm.fire(timer, now, &mut self.schedule);
+            if is_due {
+                self.wake(timer.group);
+            }
+        }
+        while let Some(group) = self.schedule.next_to_wake(now) {
+            if let Some(turn) = self.turn_of(group) {
+                turn.member.on_left_backlog(turn.shared);
+            }
+        }
+    }
+
+    pub(super) fn end_turns(&mut self) {
+        for group in std::mem::take(&mut self.open_turns) {
+            self.end_turn(group);
+        }
+    }
+
+    fn end_turn(&mut self, group: GroupId) {
+        // The member that began the turn may have been erased since.
+        let Some(member) = self.members.get_mut(&group) else { return };
+        if !member.has_open_turn() {
+            return;
+        }
+        let deadline = member.end_turn(&mut self.shared);
+        member.alarm.set(group, deadline, &mut self.schedule);
+        if member.is_settled() {
+            self.schedule.settled(group);
+        }
+        if member.wants_to_balance() {
+            self.schedule.add_to_backlog(group);
+        }
+        self.shared.actions.push(HostAction::Worked(group));
+    }
+}

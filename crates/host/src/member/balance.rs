@@ -1,0 +1,132 @@
+//! Spreads the leaders over the hosts. Each group has a *preferred* voter, and its leader hands over to
+//! that voter. A host that has restarted would otherwise lead no group.
+
+use crate::directory::{DIRECTORY, host_of};
+use crate::random::mix;
+use crate::shared::{OWN_TOKENS, Shared};
+use driftless_node::raft::{GroupId, NodeId, Role, Time};
+use driftless_node::{Answer, ClientRequest, Node, RequestToken};
+
+const TRANSFER_TOKEN: RequestToken = RequestToken(OWN_TOKENS + 1);
+/// A leader hands over this many election timeouts after a voter has returned. The voter's host first
+/// has to start its other members.
+const BALANCE_AFTER_TIMEOUTS: u64 = 3;
+/// The leader tries this often, with growing pauses, because each attempt can delay commands.
+const ATTEMPTS_MAX: u32 = 5;
+
+/// # Invariants
+///
+/// Only a leader plans a transfer, and never the leader of the directory.
+pub(super) struct Balancer {
+    group: GroupId,
+    stage: Stage,
+    /// The attempts to hand over since a peer has returned.
+    attempts: u32,
+    /// Whether the current candidacy or leadership began with a pre-vote.
+    has_pre_voted: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Stage {
+    Idle,
+    PlannedAt(Time),
+    /// The group waits in the host's backlog, because thousands of groups may want to hand over at once.
+    Due,
+}
+
+impl Balancer {
+    pub(super) fn new(group: GroupId) -> Self {
+        Self { group, stage: Stage::Idle, attempts: 0, has_pre_voted: false }
+    }
+
+    /// Plans a transfer, if `node` leads and is not the preferred voter.
+    pub(super) fn plan(&mut self, node: &Node, shared: &Shared) {
+        if self.group == DIRECTORY || node.raft().role() != Role::Leader {
+            return;
+        }
+        if self.preferred(node) != Some(node.raft().id()) {
+            let timeouts = BALANCE_AFTER_TIMEOUTS << self.attempts.min(ATTEMPTS_MAX);
+            self.stage =
+                Stage::PlannedAt(shared.now.after(timeouts * shared.election_timeout_us()));
+        }
+    }
+
+    pub(super) fn on_peer_reached(&mut self, node: &Node, shared: &Shared) {
+        self.attempts = 0;
+        self.plan(node, shared);
+    }
+
+    pub(super) fn on_status_changed(&mut self, node: &Node, shared: &Shared) {
+        match node.raft().role() {
+            Role::PreCandidate => self.has_pre_voted = true,
+            Role::Follower => self.has_pre_voted = false,
+            // A leader without a pre-vote got its role by a transfer. The previous leader or the
+            // application had a reason for that transfer, so it is not undone.
+            Role::Leader if self.has_pre_voted => self.plan(node, shared),
+            _ => {}
+        }
+    }
+
+    /// The node has answered the request for a transfer.
+    pub(super) fn on_answer(&mut self, answer: &Answer, node: &Node, shared: &Shared) {
+        if matches!(answer, Answer::Refused(_)) && self.attempts < ATTEMPTS_MAX {
+            self.plan(node, shared);
+        }
+    }
+
+    /// Follows the role of the node and the time. Each turn calls this at its end.
+    pub(super) fn update(&mut self, node: &Node, now: Time) {
+        if node.raft().role() != Role::Leader {
+            self.stage = Stage::Idle;
+            self.attempts = 0;
+        } else if self.deadline().is_some_and(|deadline| deadline <= now) {
+            self.stage = Stage::Due;
+        }
+    }
+
+    pub(super) fn deadline(&self) -> Option<Time> {
+        match self.stage {
+            Stage::PlannedAt(at) => Some(at),
+            Stage::Idle | Stage::Due => None,
+        }
+    }
+
+    pub(super) fn is_due(&self) -> bool {
+        self.stage == Stage::Due
+    }
+
+    /// The request that makes `node` hand over, if a transfer is due and still needed.
+    pub(super) fn take_transfer(&mut self, node: &Node, shared: &Shared) -> Option<ClientRequest> {
+        if !self.is_due() {
+            return None;
+        }
+        assert_ne!(self.group, DIRECTORY, "the directory has no preferred leader");
+        self.stage = Stage::Idle;
+        let preferred = self.preferred(node)?;
+        if preferred == node.raft().id() {
+            return None;
+        }
+        self.attempts += 1;
+        let deadline = shared.now.after(shared.election_timeout_us());
+        Some(ClientRequest::Transfer { token: TRANSFER_TOKEN, to: preferred, deadline })
+    }
+
+    fn preferred(&self, node: &Node) -> Option<NodeId> {
+        ranked_voters(self.group, node).first().copied()
+    }
+}
+
+/// The voters that may lead and that `node` reaches, with the preferred voter first. All members derive the
+/// same order from the IDs (rendezvous hashing), so the groups of a failed host spread evenly too.
+pub(super) fn ranked_voters(group: GroupId, node: &Node) -> Vec<NodeId> {
+    let membership = node.raft().membership();
+    let mut voters = Vec::new();
+    for &voter in &membership.voters {
+        let is_reached = voter == node.raft().id() || node.reached().contains_key(&voter);
+        if is_reached && membership.may_lead(voter) {
+            voters.push(voter);
+        }
+    }
+    voters.sort_by_key(|voter| mix(mix(group.0) ^ host_of(*voter).0));
+    voters
+}

@@ -1,0 +1,206 @@
+//! The inputs of a member: requests, frames, results of the log and of jobs, and the host's own requests.
+
+use super::Member;
+use super::jobs::Compared;
+use crate::catch_up::Source;
+use crate::directory::host_of;
+use crate::job::{FilesOutcome, MemberOutcome};
+use crate::log::LogTask;
+use crate::machine::{Applied, Machine};
+use crate::panics::catch_panic;
+use crate::port::{HostAction, MemberEvent};
+use crate::shared::Shared;
+use bytes::Bytes;
+use driftless_node::internal::SharedNode;
+use driftless_node::raft::{Index, NodeId};
+use driftless_node::{
+    Action, Answer, ClientRequest, Event, LinkId, LogDone, RequestError, SnapshotDone, StopReason,
+};
+
+impl Member {
+    /// Handles an input from the application.
+    pub(crate) fn on_event(&mut self, event: MemberEvent, shared: &mut Shared) {
+        match event {
+            MemberEvent::Request(request) => self.on_request(request, shared),
+            MemberEvent::LeaderReply(to, reply) => {
+                self.handle(Event::LeaderReply { to, reply }, shared);
+            }
+            MemberEvent::Stop => {
+                self.node.stop_for(None, &mut self.actions);
+                self.halt(shared);
+            }
+            MemberEvent::Snapshot => {
+                self.node.demand_snapshot(&mut self.actions);
+            }
+            MemberEvent::ReadSnapshots(read) => self.jobs.read_snapshots(read, shared),
+        }
+        self.advance(shared);
+    }
+
+    fn on_request(&mut self, request: ClientRequest, shared: &mut Shared) {
+        if let ClientRequest::Propose { token, command, .. } = &request
+            && self.lacks_memory_for(command, shared)
+        {
+            let answer = Answer::Refused(RequestError::Busy);
+            self.execute(Action::Answer { token: *token, answer }, shared);
+        } else {
+            self.handle(Event::Client(request), shared);
+        }
+    }
+
+    fn lacks_memory_for(&self, command: &Bytes, shared: &Shared) -> bool {
+        let options = &shared.settings.options;
+        // The node has a better error for a command that can never fit.
+        let is_too_large = command.len() > options.command_bytes_max.min(options.pending_bytes_max);
+        if self.is_directory() || is_too_large {
+            return false;
+        }
+        self.counted_memory.pending + command.len() > shared.memory.free().pending
+    }
+
+    /// A member on `host` opens a channel.
+    pub(crate) fn on_hello(
+        &mut self,
+        connection: LinkId,
+        host: NodeId,
+        hello: Bytes,
+        shared: &mut Shared,
+    ) {
+        self.channels.accept(connection, host, &mut self.events);
+        self.on_frame(connection, hello, shared);
+    }
+
+    /// A frame for this member has arrived. It is dropped if its channel is closed.
+    pub(crate) fn on_frame(&mut self, connection: LinkId, frame: Bytes, shared: &mut Shared) {
+        if let Some(link) = self.channels.receive(connection) {
+            self.events.push_back(Event::Frame { link, frame });
+        }
+        self.advance(shared);
+    }
+
+    pub(crate) fn on_channel_closed(&mut self, connection: LinkId, shared: &mut Shared) {
+        self.channels.on_closed_by_peer(connection, shared, &mut self.events);
+        self.advance(shared);
+    }
+
+    /// The log has done a job. With [`LogDone::Appended`], the node learns that its record is durable.
+    pub(crate) fn on_log_done(&mut self, mut done: LogDone, shared: &mut Shared) {
+        match &mut done {
+            // The node must not count on space that the waiting records of other members need.
+            LogDone::Appended { room, .. } | LogDone::Room(room) => *room = shared.space.free(),
+            LogDone::Read { id, .. } => {
+                if let Some(peer) = self.node.receiver_of_read(*id) {
+                    shared.catch_up.done(host_of(peer), Source::Log, self.slot);
+                }
+            }
+            _ => {}
+        }
+        self.handle(Event::Log(done), shared);
+    }
+
+    pub(crate) fn on_job_done(
+        &mut self,
+        outcome: MemberOutcome,
+        busy_us: u64,
+        shared: &mut Shared,
+    ) {
+        match outcome {
+            MemberOutcome::Applied(applied) => self.on_applied(applied, shared),
+            MemberOutcome::Files { snapshots, outcome } => {
+                self.on_files_outcome(outcome, busy_us, shared);
+                self.jobs.return_snapshots(snapshots, shared);
+            }
+        }
+        self.advance(shared);
+    }
+
+    pub(crate) fn on_job_failed(&mut self, why: String, shared: &mut Shared) {
+        self.fail(why);
+        self.advance(shared);
+    }
+
+    pub(super) fn on_applied(&mut self, Applied { machine, event }: Applied, shared: &mut Shared) {
+        if let Event::Applied { replies } = &event
+            && !replies.is_empty()
+        {
+            self.node.commands_applied(shared.moment());
+            self.batches_since_idle = self.batches_since_idle.saturating_add(1);
+        }
+        self.return_machine(machine);
+        self.events.push_back(event);
+    }
+
+    fn on_files_outcome(&mut self, outcome: FilesOutcome, busy_us: u64, shared: &mut Shared) {
+        match outcome {
+            FilesOutcome::Nothing => {}
+            FilesOutcome::Done(done) => {
+                if let SnapshotDone::Chunk { to, .. } = done {
+                    shared.catch_up.done(host_of(to), Source::Snapshot, self.slot);
+                }
+                self.events.push_back(Event::Snapshot(done));
+            }
+            FilesOutcome::Loaded { machine, done } => {
+                self.return_machine(machine);
+                self.events.push_back(Event::Snapshot(done));
+            }
+            FilesOutcome::Compared { job, done } => {
+                let compared = self.jobs.on_comparison_step(job, done, busy_us);
+                if let Some(Compared { done, total_us }) = compared {
+                    self.node.comparison_done(shared.moment(), done, total_us, &mut self.actions);
+                }
+            }
+        }
+    }
+
+    /// The node can look at the state machine only between two jobs.
+    fn return_machine(&mut self, machine: Box<dyn Machine>) {
+        if let Err(why) = catch_panic(|| machine.observe(&mut self.node, &mut self.actions)) {
+            self.fail(why);
+        }
+        self.jobs.return_machine(machine);
+    }
+
+    /// Stops the node, because its state machine has panicked.
+    pub(super) fn fail(&mut self, why: String) {
+        let entry = self.node.applied_position().index.next();
+        self.node.stop_for(Some(StopReason::MachineFailed { entry, why }), &mut self.actions);
+    }
+
+    /// The oldest segment of the log has entries of this member up to `through`. The node compacts them
+    /// or takes a snapshot. If it can do neither, the log writes the entries again.
+    pub(crate) fn release_log(&mut self, through: Index, shared: &mut Shared) {
+        let released = if self.has_stopped() {
+            Index(u64::MAX)
+        } else {
+            let will_release = self.node.release_log(shared.moment(), through, &mut self.actions);
+            self.advance(shared);
+            if will_release {
+                return;
+            }
+            self.node.raft().log_terms().base().index
+        };
+        shared.actions.push(HostAction::Log(LogTask::Rewrite(self.slot, released)));
+    }
+
+    /// The group counts as waking now, so a transfer of the leadership that is due may begin.
+    pub(crate) fn on_left_backlog(&mut self, shared: &mut Shared) {
+        if let Some(transfer) = self.balancer.take_transfer(&self.node, shared) {
+            self.handle(Event::Client(transfer), shared);
+        }
+    }
+
+    /// The directory may have a duty for this member.
+    pub(crate) fn request_duty_check(&mut self, shared: &Shared) {
+        self.duties.request_check(shared.now);
+    }
+
+    pub(crate) fn on_directory_answer(&mut self, answer: &Answer, shared: &Shared) {
+        self.duties.on_answer(answer, shared);
+    }
+
+    /// Stops the member, because the directory has dropped it. This needs no turn, because no flush follows.
+    pub(crate) fn on_dropped(&mut self, shared: &mut Shared) {
+        self.node.stop_for(Some(StopReason::Removed), &mut self.actions);
+        self.advance(shared);
+    }
+}
