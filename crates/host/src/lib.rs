@@ -64,12 +64,14 @@ mod shared;
 pub mod internal {
     pub use crate::core::HostCore;
     pub use crate::directory::{
-        Command, DIRECTORY, Directory, GroupRecord, HOST_ID_MAX, Placement, Reply, Slot, State,
-        host_of,
+        Command, DIRECTORY, Directory, GroupRecord, HOST_ID_MAX, Move, Placement, Reply, Slot,
+        State, host_of,
     };
     pub use crate::files::{Files, GroupDisk};
     pub use crate::job::{Job, JobDone, JobKind};
-    pub use crate::log::{LogPort, LogReport, LogTask, NextRun, Stored};
+    pub use crate::log::{
+        IdleRun, LogPort, LogReport, LogRun, LogTask, MemberResult, NextRun, Stored, StoredMember,
+    };
     pub use crate::machine::{Machine, erased};
     pub use crate::port::{Factory, HostAction, HostEvent, MemberEvent, Settings};
 }

@@ -6,7 +6,7 @@
 use crate::directory::{Command, DIRECTORY, GroupRecord, Placement, Slot, State, host_of};
 use crate::files::Files;
 use crate::job::{Job, JobKind, Outcome};
-use crate::log::{KnownPeers, LogTask};
+use crate::log::{LogTask, StoredMember};
 use crate::machine::Machine;
 use crate::member::Member;
 use crate::panics::catch_panic;
@@ -29,7 +29,7 @@ pub(crate) struct Placements {
     files: Files,
     identity: Identity,
     /// The data of the members that have not started.
-    stored: BTreeMap<Slot, (Recovered, KnownPeers)>,
+    stored: BTreeMap<Slot, StoredMember>,
     placed: BTreeMap<GroupId, Placement>,
     groups: BTreeMap<Slot, GroupId>,
 }
@@ -38,7 +38,7 @@ impl Placements {
     pub(crate) fn new(
         files: Files,
         identity: Identity,
-        stored: BTreeMap<Slot, (Recovered, KnownPeers)>,
+        stored: BTreeMap<Slot, StoredMember>,
     ) -> Self {
         let groups = BTreeMap::from([(Slot::DIRECTORY, DIRECTORY)]);
         Self { files, identity, stored, placed: BTreeMap::new(), groups }
@@ -172,7 +172,7 @@ impl Placements {
         // The group may have been deleted during the job. The next flush then erases the member.
         let record = shared.directory.read(|state| state.group(group).cloned().unwrap_or_default());
         let has_lost_disk = shared.directory.read(|state| state.has_lost_disk(placement));
-        let (recovered, peers) = if let Some(stored) = self.stored.remove(&slot) {
+        let StoredMember { recovered, peers } = if let Some(stored) = self.stored.remove(&slot) {
             stored
         } else {
             // A member that has lost its disk may have voted before. Like a member that is added later,
@@ -183,7 +183,7 @@ impl Placements {
                 Membership::default()
             };
             shared.actions.push(HostAction::Log(LogTask::Create(slot, membership.clone())));
-            (empty_log(group, membership), KnownPeers::new())
+            StoredMember { recovered: empty_log(group, membership), peers: BTreeMap::new() }
         };
         // The log knows the member by its slot, but the node's frames must name the group.
         let recovered = Recovered { group, ..recovered };

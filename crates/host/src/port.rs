@@ -51,8 +51,13 @@ pub enum HostEvent {
     Closed(LinkId),
     /// The log has results.
     Log(LogReport),
-    /// A job is done, after this many microseconds of work.
-    Done(JobDone, u64),
+    /// A job is done.
+    Done {
+        /// Its result.
+        done: JobDone,
+        /// How long it has worked.
+        busy_us: u64,
+    },
     /// An input for the member of a group. It is ignored unless that member runs.
     Member(GroupId, MemberEvent),
 }
@@ -98,12 +103,16 @@ pub enum HostAction {
     /// A member has done work in this turn, so its status may have changed.
     Worked(GroupId),
     /// The log cannot be freed until the member of this group takes a snapshot, or is gone.
-    KeepsLog(GroupId),
+    LogPinned(GroupId),
     /// The member of this group is gone, with its data.
     Erased(GroupId),
-    /// The host serves. It has applied the directory up to the first index, and all connected hosts
-    /// have up to the second index.
-    Serving(Index, Index),
+    /// The host serves. This action is repeated whenever one of its indexes changes.
+    Serving {
+        /// The last entry of the directory that this host has applied.
+        applied: Index,
+        /// The last entry that this host and all connected, serving hosts have applied.
+        applied_by_all: Index,
+    },
     /// The whole host must stop.
     Stop(StopReason),
 }

@@ -181,7 +181,7 @@ impl HostConsensus {
             Message::Panicked(thread) => panic!("{thread} panicked: this host must stop"),
             _ => unreachable!("handles send to the inboxes of their members"),
         };
-        if let HostEvent::Done(done, _) = &event
+        if let HostEvent::Done { done, .. } = &event
             && let Some(member) =
                 self.core.group_in(done.slot()).and_then(|it| self.members.get_mut(&it))
         {
@@ -292,10 +292,10 @@ impl HostConsensus {
         Box::new(move || {
             (job.kind == JobKind::Apply).then(|| inbox.wait_for_budget());
             let (began, done) = (Instant::now(), job.run());
-            inbox.push(Message::Host(Box::new(HostEvent::Done(
+            inbox.push(Message::Host(Box::new(HostEvent::Done {
                 done,
-                began.elapsed().as_micros() as u64,
-            ))));
+                busy_us: began.elapsed().as_micros() as u64,
+            })));
         })
     }
 
@@ -318,14 +318,14 @@ impl HostConsensus {
                 let free = move || drop(catch_unwind(AssertUnwindSafe(|| drop(handle))));
                 self.threads.files.0.submit([Box::new(free) as Work]);
             }
-            HostAction::KeepsLog(group) => log::warn!(
+            HostAction::LogPinned(group) => log::warn!(
                 "the log cannot be freed, because the member of group {} takes no snapshot, and its \
                  entries are damaged or too large for the free disk space: fix its state machine, or move or \
                  delete the group",
                 group.0
             ),
-            HostAction::Serving(own, all) => {
-                self.view.send_modify(|view| view.serving = Some((own, all)));
+            HostAction::Serving { applied, applied_by_all } => {
+                self.view.send_modify(|view| view.serving = Some((applied, applied_by_all)));
             }
             HostAction::Member(DIRECTORY, Action::Stop(_)) => {}
             HostAction::Member(group, Action::Stop(reason)) => {

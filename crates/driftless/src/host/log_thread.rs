@@ -5,7 +5,7 @@ use crate::inbox::{Inbox, Message, PanicGuard};
 use crate::metrics::Counters;
 use crate::storage::log_thread::IDLE_AFTER;
 use crate::storage::{FULL_DISK_RETRY, IDLE_CHECK_INTERVAL};
-use driftless_host::internal::{HostEvent, LogPort, LogReport, LogTask, NextRun};
+use driftless_host::internal::{HostEvent, IdleRun, LogPort, LogReport, LogRun, LogTask, NextRun};
 use driftless_node::LogDone;
 use std::io;
 use std::sync::Arc;
@@ -43,7 +43,7 @@ fn run(
             Ok(tasks) => tasks,
             Err(RecvTimeoutError::Disconnected) => return,
             Err(RecvTimeoutError::Timeout) if next == NextRun::Idle => {
-                let (report, has_more) = log.idle();
+                let IdleRun { report, has_more } = log.idle();
                 report.into_iter().for_each(&send);
                 wait = if has_more { Duration::ZERO } else { IDLE_CHECK_INTERVAL };
                 continue;
@@ -52,9 +52,12 @@ fn run(
         };
         tasks.extend(batches.try_iter().flatten());
         let (began, report);
-        (began, (report, next)) = (Instant::now(), log.run(&mut tasks));
-        let records =
-            report.done.iter().filter(|(_, done)| matches!(done, LogDone::Appended { .. })).count();
+        (began, LogRun { report, next }) = (Instant::now(), log.run(&mut tasks));
+        let records = report
+            .done
+            .iter()
+            .filter(|result| matches!(result.done, LogDone::Appended { .. }))
+            .count();
         if records > 0 {
             counters.records_per_turn.add(records as u64);
             counters.committed(began.elapsed());

@@ -170,7 +170,8 @@ impl Host {
         let deadline = self.timeout.map(|timeout| Instant::now() + timeout);
         self.check_hosts(&hosts).await?;
         self.change(group, &hosts, &Command::Move(group, hosts.clone())).await?;
-        let target = move |state: &State| Some(state.group(group).ok()?.moving.as_ref()?.1.clone());
+        let target =
+            move |state: &State| Some(state.group(group).ok()?.moving.as_ref()?.hosts.clone());
         let wanted = hosts.clone();
         self.wait_until(deadline, move |_, state| target(state).is_none_or(|to| to != wanted))
             .await?;

@@ -2,7 +2,7 @@
 
 use super::{Cleaning, HostCore};
 use crate::directory::{DIRECTORY, Slot};
-use crate::log::{LogReport, LogTask, Release};
+use crate::log::{LogReport, LogTask, MemberResult, Release};
 use crate::port::HostAction;
 use driftless_node::StopReason;
 use driftless_node::raft::Index;
@@ -17,7 +17,7 @@ impl HostCore {
             return;
         }
         self.shared.space.on_report(report.free_space, report.settled_bytes);
-        for (slot, done) in report.done {
+        for MemberResult { slot, done } in report.done {
             // The member may have been erased since it sent the task.
             let Some(group) = self.group_in(slot) else { continue };
             if let Some(turn) = self.turn_of(group) {
@@ -57,7 +57,7 @@ impl HostCore {
         }
         self.reported_stuck = Some(slot);
         if let Some(group) = self.group_in(slot) {
-            self.shared.actions.push(HostAction::KeepsLog(group));
+            self.shared.actions.push(HostAction::LogPinned(group));
         }
     }
 

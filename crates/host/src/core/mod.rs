@@ -17,7 +17,7 @@ mod turns;
 use crate::connections::Direction;
 use crate::directory::{DIRECTORY, Directory, Slot};
 use crate::files::Files;
-use crate::log::Stored;
+use crate::log::{Stored, StoredMember};
 use crate::machine::erased;
 use crate::member::Member;
 use crate::placement::Placements;
@@ -93,7 +93,7 @@ impl HostCore {
         // There is only one directory, so its heartbeats cost little.
         options.raft.quiesce_after_us = None;
         let missing = StartError::Machine("the log has no directory of groups");
-        let (recovered, peers) = members.remove(&Slot::DIRECTORY).ok_or(missing)?;
+        let StoredMember { recovered, peers } = members.remove(&Slot::DIRECTORY).ok_or(missing)?;
         let durable = Durable::default();
         let mut node = Node::new(options, identity.clone(), recovered, peers, &durable, moment)?;
         if settings.adds_itself {
@@ -134,7 +134,7 @@ impl HostCore {
                 }
             }
             HostEvent::Log(report) => self.on_log_report(report),
-            HostEvent::Done(done, busy_us) => self.on_job_done(done, busy_us),
+            HostEvent::Done { done, busy_us } => self.on_job_done(done, busy_us),
             HostEvent::Frame(link, frame) => self.on_frame(link, frame),
             HostEvent::Accepted(link) => {
                 self.shared.connections.open(now, link, Direction::Accepted);

@@ -125,7 +125,7 @@ impl HostCore {
         let stage = Stage::Serving { applied, applied_by_all };
         if self.stage != stage {
             self.stage = stage;
-            self.shared.actions.push(HostAction::Serving(applied, applied_by_all));
+            self.shared.actions.push(HostAction::Serving { applied, applied_by_all });
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use super::command::{Command, Reply};
 use super::ids::Slot;
-use super::state::{GroupRecord, HostRecord, Placement, State};
+use super::state::{GroupRecord, HostRecord, Move, Placement, State};
 use bytes::{BufMut, Bytes, BytesMut};
 use driftless_node::codec::wire::{DecodeError, Reader, put_bytes};
 use driftless_node::machine::RestoreError;
@@ -180,7 +180,7 @@ impl GroupRecord {
             out.put_u64_le(placement.replaced_disks);
         }
         out.put_u8(moving.is_some().into());
-        if let Some((number, hosts)) = moving {
+        if let Some(Move { number, hosts }) = moving {
             out.put_u64_le(*number);
             put_ids(out, hosts.iter());
         }
@@ -200,7 +200,7 @@ impl GroupRecord {
         let moving = if reader.bool("whether the group moves")? {
             let number = reader.u64("the move")?;
             let hosts = read_ids(reader)?;
-            Some((number, hosts))
+            Some(Move { number, hosts })
         } else {
             None
         };

@@ -20,7 +20,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 pub use command::{Command, Reply};
 pub use ids::{DIRECTORY, HOST_ID_MAX, Slot, host_of};
-pub use state::{GroupRecord, Placement, State};
+pub use state::{GroupRecord, Move, Placement, State};
 
 /// The state machine of the directory, which is also its own reader.
 #[derive(Clone, Debug, Default)]

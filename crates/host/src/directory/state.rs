@@ -45,8 +45,17 @@ pub struct GroupRecord {
     pub placed: Vec<Placement>,
     /// The members that are gone for good.
     pub removed: Vec<NodeId>,
-    /// The number of the move that is in progress, and its hosts.
-    pub moving: Option<(u64, BTreeSet<NodeId>)>,
+    /// The move that is in progress.
+    pub moving: Option<Move>,
+}
+
+/// A move of a group to other hosts.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Move {
+    /// Identifies the move in [`Command::Moved`].
+    pub number: u64,
+    /// The hosts that will have the voters.
+    pub hosts: BTreeSet<NodeId>,
 }
 
 /// A member on its host.
@@ -169,9 +178,9 @@ impl State {
         self.issued += 1;
         let number = self.issued;
         let group = self.group_mut(id)?;
-        let is_repeated = group.moving.as_ref().is_some_and(|current| current.1 == hosts);
+        let is_repeated = group.moving.as_ref().is_some_and(|current| current.hosts == hosts);
         if !hosts.is_empty() && !is_repeated {
-            group.moving = Some((number, hosts));
+            group.moving = Some(Move { number, hosts });
         }
         self.place_for_move(id)
     }
@@ -179,7 +188,7 @@ impl State {
     fn end_move(&mut self, id: GroupId, number: u64) -> Result<(), Reply> {
         let group = self.group_mut(id)?;
         // Another move may have replaced the move that the leader has completed.
-        if group.moving.as_ref().is_some_and(|current| current.0 == number) {
+        if group.moving.as_ref().is_some_and(|current| current.number == number) {
             group.moving = None;
         }
         Ok(())
@@ -202,7 +211,7 @@ impl State {
     /// Places a member with an unused ID on each host of the move that has none.
     fn place_for_move(&mut self, id: GroupId) -> Result<(), Reply> {
         let Some(current) = self.group(id)?.moving.clone() else { return Ok(()) };
-        for host in current.1 {
+        for host in current.hosts {
             let member = first_unremoved_id(host, &self.group(id)?.removed);
             self.place(id, member)?;
         }

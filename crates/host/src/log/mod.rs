@@ -24,7 +24,6 @@ mod task;
 mod tests;
 mod writer;
 
-pub(crate) use peers::KnownPeers;
-pub use port::{LogPort, NextRun, Stored};
+pub use port::{IdleRun, LogPort, LogRun, NextRun, Stored, StoredMember};
 pub(crate) use task::Release;
-pub use task::{LogReport, LogTask};
+pub use task::{LogReport, LogTask, MemberResult};

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 /// Each peer has a row of eight numbers.
 const ROW_BYTES: usize = 64;
 
-pub(crate) type KnownPeers = BTreeMap<NodeId, KnownPeer>;
+pub(super) type KnownPeers = BTreeMap<NodeId, KnownPeer>;
 
 pub(super) fn encode_peers(peers: &KnownPeers) -> Vec<u8> {
     let mut out = Vec::new();

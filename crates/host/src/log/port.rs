@@ -3,7 +3,7 @@
 use super::cleaner::{Cleaner, Progress};
 use super::peers::{KnownPeers, decode_peers};
 use super::scheduler::{Scheduler, Work};
-use super::task::{LogReport, LogTask};
+use super::task::{LogReport, LogTask, MemberResult};
 use super::writer::Writer;
 use crate::directory::Slot;
 use crate::files::GroupDisk;
@@ -31,6 +31,24 @@ pub struct LogPort {
     last_reported: SpaceStatus,
 }
 
+/// The result of [`LogPort::run`].
+#[derive(Debug)]
+pub struct LogRun {
+    /// The report for the host.
+    pub report: LogReport,
+    /// When the next run is needed.
+    pub next: NextRun,
+}
+
+/// The result of [`LogPort::idle`].
+#[derive(Debug)]
+pub struct IdleRun {
+    /// A report for the host, if there is news.
+    pub report: Option<LogReport>,
+    /// Whether another call has more work.
+    pub has_more: bool,
+}
+
 /// When to call [`LogPort::run`] again, unless there are new tasks before.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NextRun {
@@ -47,8 +65,17 @@ pub enum NextRun {
 pub struct Stored {
     /// The identity of the data directory.
     pub identity: Identity,
-    /// The members, each with the peers that it knows.
-    pub members: BTreeMap<Slot, (Recovered, KnownPeers)>,
+    /// The members, including that of the directory.
+    pub members: BTreeMap<Slot, StoredMember>,
+}
+
+/// The data of one member in the log.
+#[derive(Debug)]
+pub struct StoredMember {
+    /// Its term, its vote, the terms of its entries, and its snapshot.
+    pub recovered: Recovered,
+    /// The peers that it knows.
+    pub peers: KnownPeers,
 }
 
 /// A [`LogTask`] that runs between two writes.
@@ -76,7 +103,7 @@ impl LogPort {
                 Slot::DIRECTORY => log.inner.known_peers().clone(),
                 _ => decode_peers(log.note(recovered.group)),
             };
-            members.insert(slot, (recovered, peers));
+            members.insert(slot, StoredMember { recovered, peers });
         }
         let port = Self {
             log,
@@ -89,7 +116,7 @@ impl LogPort {
     }
 
     /// Takes `tasks`, and does one write or one batch of background tasks.
-    pub fn run(&mut self, tasks: &mut Vec<LogTask>) -> (LogReport, NextRun) {
+    pub fn run(&mut self, tasks: &mut Vec<LogTask>) -> LogRun {
         let mut report = LogReport::default();
         for task in tasks.drain(..) {
             self.add(task, &mut report);
@@ -109,12 +136,11 @@ impl LogPort {
             }
         };
         self.report_space(&mut report);
-        (report, next)
+        LogRun { report, next }
     }
 
-    /// Does a part of the work of an idle log. Returns a report if there is news, and whether there is
-    /// more work.
-    pub fn idle(&mut self) -> (Option<LogReport>, bool) {
+    /// Does a part of the work of an idle log.
+    pub fn idle(&mut self) -> IdleRun {
         let mut report = LogReport::default();
         let has_more = match self.do_idle_work() {
             Ok(has_more) => has_more,
@@ -126,7 +152,7 @@ impl LogPort {
         let before = self.last_reported;
         self.report_space(&mut report);
         let has_news = report.failure.is_some() || self.last_reported != before;
-        (has_news.then_some(report), has_more)
+        IdleRun { report: has_news.then_some(report), has_more }
     }
 
     /// The size of the segments that hold records.
@@ -229,7 +255,7 @@ impl LogPort {
                 }
                 _ => {}
             }
-            report.done.push((slot, done));
+            report.done.push(MemberResult { slot, done });
         }
         read_bytes
     }
@@ -244,7 +270,7 @@ impl LogPort {
                 for compaction in compactions {
                     let slot = Slot::from_log(compaction.group);
                     let done = LogDone::Compacted { snapshot: compaction.snapshot.last };
-                    report.done.push((slot, done));
+                    report.done.push(MemberResult { slot, done });
                 }
             }
             Err(AppendError::Full { .. }) => {

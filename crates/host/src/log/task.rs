@@ -24,7 +24,7 @@ pub enum LogTask {
 #[derive(Debug, Default)]
 pub struct LogReport {
     /// The results for the members.
-    pub done: Vec<(Slot, LogDone)>,
+    pub done: Vec<MemberResult>,
     /// The size of the records that no longer wait, because they are written or their member is removed.
     pub(crate) settled_bytes: u64,
     /// The space for new records after this run.
@@ -37,6 +37,15 @@ pub struct LogReport {
     pub(crate) stuck: Option<Slot>,
     /// The reason why the log has failed. The host must stop.
     pub(crate) failure: Option<String>,
+}
+
+/// The result of a [`LogTask::Job`].
+#[derive(Debug)]
+pub struct MemberResult {
+    /// The member.
+    pub slot: Slot,
+    /// The result for its node.
+    pub done: LogDone,
 }
 
 /// Asks a member to release its entries in the oldest segment, usually by taking a snapshot.

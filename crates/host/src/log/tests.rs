@@ -1,6 +1,6 @@
 //! The log of a host on a simulated disk.
 
-use super::{LogPort, LogReport, LogTask, NextRun, Release, Stored};
+use super::{LogPort, LogReport, LogRun, LogTask, MemberResult, NextRun, Release, Stored};
 use crate::directory::Slot;
 use crate::files::Files;
 use driftless_node::codec::{Entry, EntryKind};
@@ -35,7 +35,7 @@ impl Fixture {
     }
 
     fn run(&mut self, tasks: impl IntoIterator<Item = LogTask>) -> LogReport {
-        let (report, next) = self.port.run(&mut Vec::from_iter(tasks));
+        let LogRun { report, next } = self.port.run(&mut Vec::from_iter(tasks));
         self.next = next;
         report
     }
@@ -92,7 +92,7 @@ fn compact(slot: Slot, index: u64) -> LogTask {
 }
 
 fn acknowledged(report: LogReport) -> Vec<(Slot, Ticket)> {
-    let ticket = |(slot, done)| match done {
+    let ticket = |MemberResult { slot, done }| match done {
         LogDone::Appended { ticket, .. } => (slot, ticket),
         other => panic!("{other:?}"),
     };
@@ -107,8 +107,8 @@ fn the_records_of_all_members_are_durable_after_one_run() {
     assert_eq!(log.next, NextRun::Idle);
 
     let members = log.after_power_loss().members;
-    assert_eq!(members[&FIRST].0.trail.last().index, Index(2));
-    assert_eq!(members[&SECOND].0.hard_state.current_term, Term(5));
+    assert_eq!(members[&FIRST].recovered.trail.last().index, Index(2));
+    assert_eq!(members[&SECOND].recovered.hard_state.current_term, Term(5));
 }
 
 #[test]
@@ -130,7 +130,8 @@ fn a_log_that_always_has_more_records_than_fit_one_write_also_does_its_other_tas
     for index in 4..8 {
         results.extend(log.run([large(index)]).done);
     }
-    let compacted = results.iter().position(|result| matches!(result.1, LogDone::Compacted { .. }));
+    let compacted =
+        results.iter().position(|result| matches!(result.done, LogDone::Compacted { .. }));
     assert!(compacted.is_some_and(|after_appends| after_appends >= 2), "{results:?}");
 }
 
@@ -148,10 +149,10 @@ fn a_full_log_writes_the_votes_of_other_groups_and_acknowledges_only_what_it_wro
     assert_eq!(acknowledged(log.run([])), [(FIRST, Ticket(2))]);
 
     let members = log.after_power_loss().members;
-    assert_eq!(members[&FIRST].0.hard_state.current_term, Term(2));
-    assert_eq!(members[&FIRST].0.trail.last().index, Index(1));
-    assert_eq!(members[&SECOND].0.hard_state.current_term, Term(1));
-    assert_eq!(members[&SECOND].0.trail.last().index, Index(0));
+    assert_eq!(members[&FIRST].recovered.hard_state.current_term, Term(2));
+    assert_eq!(members[&FIRST].recovered.trail.last().index, Index(1));
+    assert_eq!(members[&SECOND].recovered.hard_state.current_term, Term(1));
+    assert_eq!(members[&SECOND].recovered.trail.last().index, Index(0));
 }
 
 #[test]
@@ -183,7 +184,7 @@ fn the_known_peers_of_a_new_member_are_written_with_it_or_after_it() {
 
     let mut log = after_first_write();
     log.run([]);
-    assert_eq!(log.after_power_loss().members[&slot].1, [(NodeId(9), known)].into());
+    assert_eq!(log.after_power_loss().members[&slot].peers, [(NodeId(9), known)].into());
 }
 
 #[test]
@@ -200,5 +201,5 @@ fn a_quiet_member_is_asked_for_a_snapshot_before_its_entries_are_rewritten() {
     log.run([LogTask::Rewrite(FIRST, Index(0))]);
     assert_eq!(log.clean(), []);
     assert!(log.port.used_bytes() < before / 2);
-    assert_eq!(log.after_power_loss().members[&FIRST].0.trail.last().index, Index(1));
+    assert_eq!(log.after_power_loss().members[&FIRST].recovered.trail.last().index, Index(1));
 }

@@ -1,7 +1,7 @@
 //! Makes the waiting records of all members durable, with one write and one sync.
 
 use super::peers::{KnownPeers, decode_peers, encode_peers};
-use super::task::LogReport;
+use super::task::{LogReport, MemberResult};
 use crate::directory::Slot;
 use crate::files::GroupDisk;
 use driftless_node::LogDone;
@@ -218,10 +218,10 @@ impl Writer {
         // The member fills in the free space, because only the host knows all waiting records.
         let done = LogDone::Appended { ticket, room: Room::default() };
         // A ticket also acknowledges the earlier records of its member.
-        if report.done.last().is_some_and(|previous| previous.0 == slot) {
+        if report.done.last().is_some_and(|previous| previous.slot == slot) {
             report.done.pop();
         }
-        report.done.push((slot, done));
+        report.done.push(MemberResult { slot, done });
     }
 
     /// Writes as much of `waiting` as a nearly full disk takes, and queues the rest again. The entries of

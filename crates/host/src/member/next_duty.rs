@@ -5,7 +5,7 @@
 //!
 //! The step follows from the membership and the record alone, so a new leader continues where the group is.
 
-use crate::directory::{Command, GroupRecord, host_of};
+use crate::directory::{Command, GroupRecord, Move, host_of};
 use driftless_node::internal::SharedNode;
 use driftless_node::raft::{Change, GroupId, Membership, NodeId};
 use driftless_node::{MemberChange, Node};
@@ -58,7 +58,7 @@ pub(super) fn next_duty(
         }
     }
 
-    let (number, hosts) = record.moving.as_ref()?;
+    let Move { number, hosts } = record.moving.as_ref()?;
     let is_changing = view.applied != view.in_force || view.applied.is_joint();
     if is_changing {
         return None;

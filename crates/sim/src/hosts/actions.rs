@@ -103,12 +103,12 @@ impl World<'_> {
                 self.after(0, Event::Repair(Repair::ReplaceDisk(process)));
             }
             HostAction::Member(group, action) => self.member_action(process, group, action)?,
-            HostAction::KeepsLog(group) => self.log(|| format!("group {group} keeps the log")),
+            HostAction::LogPinned(group) => self.log(|| format!("group {group} keeps the log")),
             HostAction::Erased(group) => {
                 self.log(|| format!("host {id} erases group {group}"));
                 self.running(process).expect("it runs").states.remove(&group);
             }
-            HostAction::Serving(..) => {
+            HostAction::Serving { .. } => {
                 ensure!(
                     !self.hosts[&id].is_old_copy,
                     NoAmnesia,

@@ -4,7 +4,7 @@ use super::machine::Journal;
 use crate::invariants::InvariantChecker;
 use crate::invariants::expected_log::ExpectedLog;
 use crate::property::{Check, ensure};
-use driftless_host::internal::{Slot, Stored, host_of};
+use driftless_host::internal::{Slot, Stored, StoredMember, host_of};
 use driftless_node::log::Record;
 use driftless_node::raft::{GroupId, HardState, LogTerms, Membership, NodeId, Raft, Ticket};
 use std::collections::BTreeMap;
@@ -100,7 +100,7 @@ impl Oracle {
         let slots = self.slots.keys().filter(|(of, _)| *of == host).map(|(_, slot)| *slot);
         for slot in slots.collect::<Vec<_>>() {
             let (_, id, member) = self.member(host, slot).expect("it was created");
-            if let Some((recovered, _)) = stored.members.get(&slot) {
+            if let Some(StoredMember { recovered, .. }) = stored.members.get(&slot) {
                 member.durable.recover(id, recovered)?;
             } else {
                 let is_void =

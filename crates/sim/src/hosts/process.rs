@@ -11,8 +11,8 @@ use crate::plan::Plan;
 use crate::property::{Breach, Check, Property, ensure};
 use crate::random::Random;
 use driftless_host::internal::{
-    DIRECTORY, Files, HostCore, HostEvent, JobKind, LogPort, LogTask, NextRun, Settings, Slot,
-    Stored, erased,
+    DIRECTORY, Files, HostCore, HostEvent, IdleRun, JobKind, LogPort, LogRun, LogTask,
+    MemberResult, NextRun, Settings, Slot, Stored, erased,
 };
 use driftless_node::log::{Identity, Log, OpenError, Options};
 use driftless_node::raft::{GroupId, Membership, Moment, NodeId};
@@ -248,11 +248,11 @@ impl World<'_> {
             }
             Step::Timer => return Ok(()),
             Step::Event(event) => self.clients.admit(&self.hosts[&id], event),
-            Step::RunJob(job) => Some(HostEvent::Done(job.run(), 100)),
+            Step::RunJob(job) => Some(HostEvent::Done { done: job.run(), busy_us: 100 }),
             Step::RunLog => Some(self.run_log(process)),
             Step::IdleLog if running.is_log_busy || running.idle_at > now => None,
             Step::IdleLog => {
-                let (report, has_more) = running.log.idle();
+                let IdleRun { report, has_more } = running.log.idle();
                 let again_us = if has_more { 1_000 } else { 300_000 };
                 running.idle_at = now + again_us;
                 self.after(again_us, Event::Process(process, Step::IdleLog));
@@ -278,7 +278,7 @@ impl World<'_> {
         let (id, now, disk_us) = (process.member, self.now, self.disk_us(process.member));
         let running = self.running(process).expect("it runs");
         let used_bytes = running.log.used_bytes();
-        let (report, next) = running.log.run(&mut running.tasks);
+        let LogRun { report, next } = running.log.run(&mut running.tasks);
         let has_shrunk = running.log.used_bytes() < used_bytes;
         (running.is_log_busy, running.idle_at) = (next != NextRun::Idle, now + 5_000);
         let (delay_us, step) = match next {
@@ -288,7 +288,7 @@ impl World<'_> {
         };
         self.after(delay_us, Event::Process(process, step));
         let mut members = BTreeSet::new();
-        for (slot, done) in &report.done {
+        for MemberResult { slot, done } in &report.done {
             if let LogDone::Appended { ticket, .. } = done {
                 self.oracle.written(id, *slot, *ticket);
                 members.insert(slot);
