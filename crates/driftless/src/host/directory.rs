@@ -31,8 +31,8 @@ pub(super) fn was_created_on(directory: &State, group: GroupId, hosts: &BTreeSet
 
 /// The hosts to which `group` is moving, if it is.
 pub(super) fn move_target(directory: &State, group: GroupId) -> Option<&BTreeSet<NodeId>> {
-    let (_, target) = directory.group(group).ok()?.moving.as_ref()?;
-    Some(target)
+    let moving = directory.group(group).ok()?.moving.as_ref()?;
+    Some(&moving.hosts)
 }
 
 /// The client addresses of those of `hosts` that have registered one.

@@ -7,7 +7,7 @@ use crate::inbox::PanicGuard;
 use crate::metrics::Counters;
 use crate::storage::log_thread::IDLE_AFTER;
 use crate::storage::{FULL_DISK_RETRY, IDLE_CHECK_INTERVAL};
-use driftless_host::internal::{LogPort, LogReport, LogTask, NextRun};
+use driftless_host::internal::{IdleRun, LogPort, LogReport, LogRun, LogTask, NextRun};
 use driftless_node::LogDone;
 use std::io;
 use std::sync::Arc;
@@ -70,15 +70,15 @@ impl LogWriter {
     fn run_batch(&mut self, mut tasks: Vec<LogTask>) -> Duration {
         tasks.extend(self.receiver.try_iter().flatten());
         let began = Instant::now();
-        let (report, next_run) = self.log.run(&mut tasks);
+        let LogRun { report, next } = self.log.run(&mut tasks);
         let records = appended_records(&report);
         if records > 0 {
             self.counters.records_per_turn.add(records as u64);
             self.counters.committed(began.elapsed());
         }
         self.inbox.push(HostMessage::Log(Box::new(report)));
-        self.is_idle = next_run == NextRun::Idle;
-        match next_run {
+        self.is_idle = next == NextRun::Idle;
+        match next {
             NextRun::Now => Duration::ZERO,
             NextRun::Later => FULL_DISK_RETRY,
             NextRun::Idle => IDLE_AFTER,
@@ -87,7 +87,7 @@ impl LogWriter {
 
     /// Does one step of the work for which no member waits. Returns how long to wait for new tasks.
     fn run_idle_work(&mut self) -> Duration {
-        let (report, has_more) = self.log.idle();
+        let IdleRun { report, has_more } = self.log.idle();
         if let Some(report) = report {
             self.inbox.push(HostMessage::Log(Box::new(report)));
         }
@@ -96,5 +96,5 @@ impl LogWriter {
 }
 
 fn appended_records(report: &LogReport) -> usize {
-    report.done.iter().filter(|(_, done)| matches!(done, LogDone::Appended { .. })).count()
+    report.done.iter().filter(|result| matches!(result.done, LogDone::Appended { .. })).count()
 }

@@ -109,14 +109,14 @@ impl HostConsensus {
                 self.publish_start(group, MemberStart::Failed { why });
             }
             HostAction::Erased(group) => self.remove_member(group),
-            HostAction::KeepsLog(group) => log::warn!(
+            HostAction::LogPinned(group) => log::warn!(
                 "the log cannot be freed, because the member of group {} takes no snapshot, and its \
                  entries are damaged or too large for the free disk space: fix its state machine, or move or \
                  delete the group",
                 group.0
             ),
-            HostAction::Serving(this_host, all_hosts) => {
-                let progress = DirectoryProgress { this_host, all_hosts };
+            HostAction::Serving { applied, applied_by_all } => {
+                let progress = DirectoryProgress { this_host: applied, all_hosts: applied_by_all };
                 self.view.send_modify(|view| view.progress = Some(progress));
             }
             // `sort_actions` does not defer these.

@@ -19,7 +19,8 @@ impl HostConsensus {
             HostMessage::Log(report) => self.core.handle(now, HostEvent::Log(*report)),
             HostMessage::JobDone { done, busy } => {
                 self.record_job(&done);
-                self.core.handle(now, HostEvent::Done(*done, busy.as_micros() as u64));
+                let busy_us = busy.as_micros() as u64;
+                self.core.handle(now, HostEvent::Done { done: *done, busy_us });
             }
             HostMessage::LogPanicked => panic!("the log's thread panicked: this host must stop"),
         }
