@@ -1,12 +1,13 @@
 //! Random commands keep the promises of the directory, and survive its encodings.
 
 use super::{Command, Reply, State, host_of};
-use crate::shared::mix;
+use crate::random::mix;
 use driftless_node::raft::{GroupId, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 
 fn command(random: u64) -> Command {
-    let (group, host) = (GroupId((random >> 8) % 6), NodeId(1 + (random >> 16) % 4));
+    let group = GroupId((random >> 8) % 6);
+    let host = NodeId(1 + (random >> 16) % 4);
     let member = NodeId(host.0 + (random >> 24) % 3 * 1_000_000);
     let hosts = (1..=4).filter(|id| random >> 32 >> id & 1 == 1).map(NodeId).collect();
     match random % 32 {
@@ -25,9 +26,11 @@ fn command(random: u64) -> Command {
 #[test]
 fn a_member_that_is_gone_never_returns_and_no_slot_is_used_twice() {
     for seed in 0..50 {
-        let (mut state, mut members_by_slot) = (State::default(), BTreeMap::new());
-        let (mut placed, mut gone, mut deleted) =
-            (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
+        let mut state = State::default();
+        let mut members_by_slot = BTreeMap::new();
+        let mut placed = BTreeSet::new();
+        let mut gone = BTreeSet::new();
+        let mut deleted = BTreeSet::new();
         for step in 0..200 {
             let command = command(mix(seed << 32 | step));
             assert_eq!(Command::decode(&command.encode()), Ok(command.clone()));
@@ -37,7 +40,7 @@ fn a_member_that_is_gone_never_returns_and_no_slot_is_used_twice() {
             let before = std::mem::take(&mut placed);
             for (group, record) in state.groups() {
                 let hosts: BTreeSet<_> =
-                    record.placed.iter().map(|it| host_of(it.member)).collect();
+                    record.placed.iter().map(|placement| host_of(placement.member)).collect();
                 assert_eq!(hosts.len(), record.placed.len());
                 for placement in &record.placed {
                     let member = (group, placement.member);
@@ -60,10 +63,13 @@ fn no_group_is_created_on_a_retired_host_or_moved_there() {
     for seed in 0..200 {
         let mut state = State::default();
         let commands = (0..200).map(|step| command(mix(seed << 32 | step)));
-        for command in commands.filter(|it| !matches!(it, Command::Place(..))) {
+        for command in commands.filter(|command| !matches!(command, Command::Place(..))) {
             refusals += u64::from(state.apply(command) == Err(Reply::Retired));
             let mut members = state.groups().flat_map(|(_, record)| &record.placed);
-            assert!(members.all(|it| !state.retired.contains(&host_of(it.member))), "seed {seed}");
+            assert!(
+                members.all(|placement| !state.retired.contains(&host_of(placement.member))),
+                "seed {seed}"
+            );
         }
     }
     assert!(refusals > 0);

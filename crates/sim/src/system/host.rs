@@ -140,7 +140,7 @@ impl<M: StateMachine, W: Workload<M>> System<'_, M, W> {
             HostAction::Worked(group) => {
                 end.worked.insert(group);
             }
-            HostAction::KeepsLog(group) => {
+            HostAction::LogPinned(group) => {
                 cluster.log_about(replica(group), |name| {
                     format!("{name} keeps the log from shrinking")
                 });

@@ -5,7 +5,7 @@ use crate::engine::event::{HostWork, SimEvent};
 use crate::engine::network::{Process, Replica};
 use crate::property::Check;
 use crate::report::HostSituation;
-use driftless_host::internal::{LogReport, LogTask, NextRun, Slot};
+use driftless_host::internal::{IdleRun, LogReport, LogRun, LogTask, MemberResult, NextRun, Slot};
 use driftless_node::machine::StateMachine;
 use driftless_node::{LogDone, LogJob};
 use std::collections::BTreeSet;
@@ -67,7 +67,7 @@ impl<M: StateMachine> Cluster<'_, M> {
         let now = self.now;
         let host = self.host(process);
         let bytes_before = host.log.used_bytes();
-        let (report, next) = host.log.run(&mut host.log_tasks);
+        let LogRun { report, next } = host.log.run(&mut host.log_tasks);
         host.is_log_busy = next != NextRun::Idle;
         host.log_idle_at = now + IDLE_AFTER_US;
         if host.log.used_bytes() < bytes_before {
@@ -93,7 +93,7 @@ impl<M: StateMachine> Cluster<'_, M> {
     fn record_log_report(&mut self, process: Process, report: &LogReport) {
         let id = process.member;
         let mut written = BTreeSet::new();
-        for (slot, done) in &report.done {
+        for MemberResult { slot, done } in &report.done {
             if *slot == Slot::DIRECTORY {
                 self.note_known_peer(id, done);
             }
@@ -116,7 +116,7 @@ impl<M: StateMachine> Cluster<'_, M> {
         if host.is_log_busy || now < host.log_idle_at {
             return JobOutcome::Nothing;
         }
-        let (report, has_more) = host.log.idle();
+        let IdleRun { report, has_more } = host.log.idle();
         let again_us = if has_more { IDLE_STEP_US } else { SPACE_CHECK_US };
         host.log_idle_at = now + again_us;
         if self.members[&process.member].disk.memory.is_off() {
