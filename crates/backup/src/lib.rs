@@ -20,6 +20,7 @@
 
 mod auth;
 mod build_store;
+mod content;
 pub mod continuous;
 mod copy_error;
 mod create;
@@ -43,6 +44,7 @@ mod supplement;
 #[cfg(test)]
 mod tests;
 
+pub use content::Backup;
 pub use copy_error::CopyError;
 pub use create::NewCluster;
 pub use daemon::{BackupDaemon, BackupEvent};
@@ -53,7 +55,7 @@ pub use error::BackupError;
 #[doc(hidden)]
 pub use etcd_member::EtcdMember;
 pub use follow::{FollowEvent, FollowWarning, follow};
-pub use read_source::{Backup, LoadOptions};
+pub use read_source::LoadOptions;
 
 /// The long operations return boxed futures, so that this package compiles them, and not the caller.
 type BoxedFuture<'a, T> = std::pin::Pin<Box<dyn Future<Output = T> + 'a>>;

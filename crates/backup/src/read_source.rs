@@ -2,13 +2,11 @@
 
 use crate::build_store::{Loader, RESIDENT_BYTES_MAX};
 use crate::database::DatabaseFile;
-use crate::{BackupError, EtcdMember};
+use crate::{Backup, BackupError, EtcdMember};
 use bytes::Bytes;
 use driftless::machine::StateMachine as _;
-use driftless_api as pb;
-use driftless_etcd_files::schema::Member;
+use driftless_kv::Store;
 use driftless_kv::auth::AuthTable;
-use driftless_kv::{Reader, Store};
 use driftless_member::value_file;
 use std::env::temp_dir;
 use std::fs::File;
@@ -25,37 +23,6 @@ pub struct LoadOptions {
     pub bump_revision: u64,
     /// The directory of the write-ahead log, if it is not in the data directory.
     pub wal_directory: Option<PathBuf>,
-}
-
-/// The content of a backup. Its keys are in memory, and most of its values in a temporary file.
-#[derive(Debug)]
-pub struct Backup {
-    pub(crate) store: Store,
-    /// The ID of the cluster, if the backup contains it.
-    pub cluster_id: Option<u64>,
-    /// The members of the cluster.
-    pub members: Vec<Member>,
-    /// The last log entry that is included.
-    pub last_entry: u64,
-    /// The term of that entry.
-    #[doc(hidden)]
-    pub last_term: u64,
-    /// The number of entries at the end of the write-ahead log that this member did not know to be
-    /// committed. They are included, because they may have been acknowledged by others.
-    pub uncommitted_entries: u64,
-    /// Whether the users are those of an earlier snapshot, and the log does not say if they changed.
-    #[doc(hidden)]
-    pub has_unchecked_users: bool,
-    /// The members that vote and store no data.
-    pub(crate) witnesses: Vec<u64>,
-    /// The members of Driftless that do not vote, among them future voters.
-    pub(crate) non_voters: Vec<u64>,
-    /// The members that the cluster has removed, if this is the data directory of etcd.
-    pub(crate) removed: Vec<u64>,
-    /// See [`auth::token_seed`](super::auth::token_seed).
-    pub(crate) token_seed: Bytes,
-    /// The active alarms.
-    pub(crate) alarms: Vec<pb::AlarmMember>,
 }
 
 impl Backup {
@@ -141,41 +108,5 @@ impl Backup {
             }
         }
         EtcdMember::open(&member.join("snap"), &log)?.load(values_directory, false)
-    }
-
-    /// Reads the keys.
-    pub fn reader(&self) -> Reader {
-        self.store.reader()
-    }
-
-    /// The revision of the last write.
-    pub fn revision(&self) -> i64 {
-        self.store.reader().revision()
-    }
-
-    /// The number of keys.
-    pub fn key_count(&self) -> u64 {
-        self.store.reader().key_count()
-    }
-
-    /// The approximate size of a snapshot of Driftless with this content.
-    #[doc(hidden)]
-    pub fn snapshot_bytes(&self) -> u64 {
-        self.store.snapshot_bytes()
-    }
-
-    /// The number of leases.
-    pub fn lease_count(&self) -> usize {
-        self.store.reader().history().leases().0.len()
-    }
-
-    /// The number of users.
-    pub fn user_count(&self) -> usize {
-        self.store.reader().auth().users().count()
-    }
-
-    /// Whether clients of the restored cluster must authenticate.
-    pub fn is_authentication_enabled(&self) -> bool {
-        self.store.reader().auth().is_enabled()
     }
 }

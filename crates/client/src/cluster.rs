@@ -1,10 +1,14 @@
 //! [`Cluster`]: the order in which the client tries the members, and when it repeats a request.
 
+mod candidates;
+
+pub use candidates::{Candidate, Candidates};
+
 use crate::status::{
     describe, has_no_leader, is_from_learner, is_from_witness, is_refused_by_tls, is_unanswered,
     is_unhealthy_cluster,
 };
-use crate::{Candidate, Candidates, Connector, Endpoint, Error};
+use crate::{Connector, Endpoint, Error};
 use driftless_api as pb;
 use driftless_api::client::{ClientChannel, KvClient};
 use std::cell::Cell;

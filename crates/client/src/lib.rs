@@ -28,7 +28,6 @@
 
 #![forbid(unsafe_code)]
 
-mod candidates;
 mod cluster;
 mod connector;
 mod endpoint;
@@ -56,7 +55,7 @@ pub use lease::LeaseSession;
 pub use revisions::{RevisionEvents, Revisions, RevisionsError};
 #[doc(hidden)]
 pub use {
-    candidates::{Candidate, Candidates},
+    cluster::{Candidate, Candidates},
     connector::{accepts_connections, connect},
     member_sessions::MemberSessions,
     status::{describe, is_unanswered, root_cause},

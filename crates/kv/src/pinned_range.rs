@@ -16,7 +16,6 @@ use crate::store::{Copier, StoreState, read_at};
 use crate::unloaded::Unloaded;
 use bytes::Bytes;
 use parking_lot::RwLockReadGuard;
-use std::collections::BTreeMap;
 use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
 
@@ -45,14 +44,7 @@ pub enum Interrupted {
     Refused(ReadError),
 }
 
-/// The pins of all ranges of a store, by their revisions and numbers.
-#[derive(Default)]
-pub(crate) struct RangePins {
-    pins: BTreeMap<(i64, u64), Pin>,
-    last_number: u64,
-}
-
-/// Names an entry of [`RangePins`], and removes it when it is dropped.
+/// Names an entry of [`RangePins`](crate::shared::RangePins), and removes it when it is dropped.
 struct Ticket {
     reader: Reader,
     name: (i64, u64),

@@ -7,7 +7,6 @@
 use crate::apply::Pinned;
 use crate::eviction::Eviction;
 use crate::lease::LeaseHook;
-use crate::pinned_range::RangePins;
 use crate::store::StoreState;
 use parking_lot::{Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::collections::BTreeMap;
@@ -141,6 +140,13 @@ impl Shared {
         pin.has_locations = true;
         pin
     }
+}
+
+/// The pins of all ranges of a store, by their revisions and numbers.
+#[derive(Default)]
+pub(crate) struct RangePins {
+    pub(crate) pins: BTreeMap<(i64, u64), Pin>,
+    pub(crate) last_number: u64,
 }
 
 /// Pins a revision until it is dropped.

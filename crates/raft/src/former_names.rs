@@ -2,8 +2,11 @@
 
 use crate::log_terms::LogTerms;
 use crate::raft::Raft;
-use crate::runs::TermRange;
 use crate::types::{Config, Time};
+
+#[doc(hidden)]
+#[allow(deprecated)]
+pub use crate::runs::Run;
 
 /// The former name of [`crate::log_terms`].
 #[doc(hidden)]
@@ -13,11 +16,6 @@ pub mod trail {
     pub use super::Trail;
     pub use crate::log_terms::*;
 }
-
-/// The former name of [`TermRange`].
-#[doc(hidden)]
-#[deprecated(note = "renamed to `TermRange`")]
-pub type Run = TermRange;
 
 /// The former name of [`LogTerms`].
 #[doc(hidden)]

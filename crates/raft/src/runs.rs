@@ -1,9 +1,6 @@
 //! Ranges of log entries by term, and the memberships among them, as used in records and
 //! messages.
 
-#[doc(hidden)]
-#[allow(deprecated)]
-pub use crate::former_names::Run;
 use crate::membership::Membership;
 use crate::types::{Index, Position, Term};
 use alloc::boxed::Box;
@@ -26,6 +23,11 @@ pub struct TermRange {
     /// The last entry, inclusive.
     pub last: Index,
 }
+
+/// The former name of [`TermRange`].
+#[doc(hidden)]
+#[deprecated(note = "renamed to `TermRange`")]
+pub type Run = TermRange;
 
 impl TermRange {
     /// The entries `first ..= last` of `term`.

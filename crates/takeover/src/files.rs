@@ -5,19 +5,9 @@
 //! that, it keeps etcd's files, and can return to them or join another cluster.
 
 use crate::guard::Guard;
-use crate::history::History;
+use crate::history::Successor;
+use crate::position::Position;
 use serde::{Deserialize, Serialize};
-
-/// The term and the index of an entry, in Raft's order of logs (§5.4.1).
-#[derive(
-    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
-)]
-pub struct Position {
-    /// The term.
-    pub term: u64,
-    /// The index.
-    pub index: u64,
-}
 
 /// The state of a member's data directory while it still has etcd's files.
 #[derive(Clone, Debug)]
@@ -57,20 +47,6 @@ pub struct Promise {
     /// The member has voted under release 0.1.3, which takes a first snapshot for committed. Any other
     /// member may therefore hold entries as committed that no majority has.
     pub needs_all_voters: bool,
-}
-
-/// A cluster of Driftless that continues a log of etcd.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Successor {
-    /// Its bootstrap ID, which contains a random number.
-    pub id: u64,
-    /// The position of its first snapshot: the term of the donor's election, and the index after the
-    /// donor's log.
-    pub first: Position,
-    /// The last entry of the donor's log; zero if release 0.1.3 has created the cluster.
-    pub origin: Position,
-    /// A sample of the donor's log.
-    pub history: History,
 }
 
 /// The log of a node of Driftless.

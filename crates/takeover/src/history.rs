@@ -5,8 +5,8 @@
 //! two logs with an equal entry have the same beginning (§5.3), and two logs with different committed
 //! entries belong to different histories, whatever precedes those entries.
 
-use crate::files::Successor;
 use crate::guard::Guard;
+use crate::position::Position;
 use serde::{Deserialize, Serialize};
 
 /// The marks of a peer beyond this number are not answered.
@@ -62,6 +62,20 @@ pub(crate) enum Comparison {
     Different,
     /// The logs have no entry in common, for example because etcd has deleted the older ones.
     Unknown,
+}
+
+/// A cluster of Driftless that continues a log of etcd.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Successor {
+    /// Its bootstrap ID, which contains a random number.
+    pub id: u64,
+    /// The position of its first snapshot: the term of the donor's election, and the index after the
+    /// donor's log.
+    pub first: Position,
+    /// The last entry of the donor's log; zero if release 0.1.3 has created the cluster.
+    pub origin: Position,
+    /// A sample of the donor's log.
+    pub history: History,
 }
 
 impl History {

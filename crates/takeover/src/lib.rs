@@ -21,6 +21,7 @@
 mod files;
 mod guard;
 mod history;
+mod position;
 mod remedy;
 #[cfg(test)]
 mod search;
@@ -29,10 +30,9 @@ mod view;
 /// The items for the other packages of Driftless.
 #[doc(hidden)]
 pub mod internal {
-    pub use crate::files::{
-        EtcdLog, Files, KeptLog, NodeLog, Position, Promise, Rollback, Successor,
-    };
-    pub use crate::history::{History, Mark, restored_cluster_id};
+    pub use crate::files::{EtcdLog, Files, KeptLog, NodeLog, Promise, Rollback};
+    pub use crate::history::{History, Mark, Successor, restored_cluster_id};
+    pub use crate::position::Position;
     pub use crate::remedy::{Relation, Remedy};
     pub use crate::view::{Offer, Peer, Report, Stage, Step, View};
 }

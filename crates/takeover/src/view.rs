@@ -4,9 +4,10 @@
 //! Raft (§5.2) in a term after etcd's. The winner is the *donor*: it creates a cluster from its log. The
 //! members exchange whole reports instead of messages, so a report may be lost, repeated or outdated.
 
-use crate::files::{Files, Position, Promise, Rollback, Successor};
+use crate::files::{Files, Promise, Rollback};
 use crate::guard::Guard;
-use crate::history::{Comparison, History};
+use crate::history::{Comparison, History, Successor};
+use crate::position::Position;
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

@@ -9,7 +9,7 @@
 //! A file is never changed after a restart: the next file continues after its last complete record.
 
 use super::frame::{self, HEAD_BYTES};
-use super::notes::{Entry, Notes};
+use super::notes::Notes;
 use crate::error::{LOG_FORMAT, LogError};
 use driftless_api as pb;
 use driftless_kv::{BuildError, Version};
@@ -57,6 +57,12 @@ pub struct LogRecord {
     /// were granted since the last such record.
     #[prost(message, repeated, tag = "4")]
     pub leases: Vec<LeaseTtl>,
+}
+
+/// A record with its notes.
+pub(super) struct Entry {
+    pub(super) record: LogRecord,
+    pub(super) notes: Notes,
 }
 
 impl LogRecord {

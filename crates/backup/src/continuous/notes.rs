@@ -1,12 +1,11 @@
 //! [`Notes`]: what the log says about the state that a watch does not report.
 
-use super::LogRecord;
 use crate::BackupError;
 use crate::database::DatabaseFile;
 use driftless_etcd_files::schema::RawAuth;
 use prost::Message;
 
-/// Further fields of a [`LogRecord`]. Logs of earlier releases lack them.
+/// Further fields of a [`LogRecord`](super::LogRecord). Logs of earlier releases lack them.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub(super) struct Notes {
     /// The leases that have ended since the last record without events.
@@ -19,12 +18,6 @@ pub(super) struct Notes {
     /// ending with zeros, which look like an incomplete write.
     #[prost(uint64, tag = "7")]
     pub(super) users: u64,
-}
-
-/// A record with its notes.
-pub(super) struct Entry {
-    pub(super) record: LogRecord,
-    pub(super) notes: Notes,
 }
 
 /// Identifies the users, the roles and whether authentication is enabled, within one history. It

@@ -1,8 +1,8 @@
 //! Loads a moment of a continuous backup: its snapshot, and the log from there on.
 
 use super::directory::{BackupDirectory, Moment, SnapshotFile};
-use super::log::{LeaseTtl, LogReader};
-use super::notes::{Entry, UsersVersion};
+use super::log::{Entry, LeaseTtl, LogReader};
+use super::notes::UsersVersion;
 use crate::build_store::Loader;
 use crate::database::DatabaseFile;
 use crate::error::LogError;

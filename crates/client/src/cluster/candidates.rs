@@ -3,7 +3,8 @@
 //! The kernel accepts connections for a process that hangs. A write that was sent there cannot be
 //! repeated at another member, because the process may continue and execute it.
 
-use crate::{Cluster, Endpoint};
+use super::Cluster;
+use crate::Endpoint;
 use driftless_api::client::ClientChannel;
 use std::ops::Range;
 use std::time::Duration;
