@@ -3,8 +3,8 @@
 use super::inventory::{
     Inventory, NodeLog, Replaced, ReplacedContent, Stage, WalDir, is_file_of_etcd_log,
 };
-use super::log_dir::{FOLDER, STAGED};
-use super::replacement::{FolderName, OLD, Phase, log_folder};
+use super::log_records::{FOLDER, STAGED};
+use super::replacement_names::{FolderName, OLD, Phase, log_folder};
 use super::{ETCD_LOG, IDENTITY, MEMBER, Refusal, UPGRADED};
 use std::io;
 use std::path::{Path, PathBuf};

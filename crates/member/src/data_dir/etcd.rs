@@ -8,6 +8,7 @@
 //! ```
 
 use super::disk::{create_directory, exchange, names_in, naming, remove, rename, sync};
+use super::fence::{FENCED_DATABASE, FENCED_LOG, KEPT, PROMISE, TAKEOVER};
 use super::inventory::is_file_of_etcd_log;
 use super::{DataDir, DataDirError, ETCD_LOG, GUARD, GUARD_TEXT, Inventory, MEMBER, Stage};
 use driftless::OpenError;
@@ -17,12 +18,6 @@ use std::fs;
 use std::io;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
-
-const TAKEOVER: &str = "member/takeover";
-const FENCED_DATABASE: &str = "member/takeover/snap";
-pub(super) const FENCED_LOG: &str = "member/takeover/wal";
-pub(super) const PROMISE: &str = "member/takeover/vote";
-pub(super) const KEPT: &str = "member/etcd";
 
 /// A data directory whose state is in the files of etcd, or may still return to them.
 pub struct EtcdDir(pub(super) DataDir);
@@ -56,20 +51,12 @@ impl EtcdDir {
 
     /// Whether etcd cannot start here any more.
     pub fn is_fenced(&self) -> bool {
-        self.0.at(FENCED_DATABASE).is_dir() && !self.has_outdated_takeover()
-    }
-
-    /// A hand-back by release 0.1.3 could leave the folder of the takeover beside etcd's new files.
-    fn has_outdated_takeover(&self) -> bool {
-        let at = |name| self.0.at(name);
-        at(GUARD).is_dir()
-            && at(FENCED_DATABASE).is_dir()
-            && (at(FENCED_LOG).exists() || at(PROMISE).exists())
+        self.0.is_fenced()
     }
 
     /// The folders that may have etcd's log from before the last takeover.
     pub fn earlier_logs(&self, wal_dir: Option<&Path>) -> Vec<PathBuf> {
-        let outdated = self.has_outdated_takeover().then(|| self.0.at(FENCED_LOG));
+        let outdated = self.0.has_outdated_takeover().then(|| self.0.at(FENCED_LOG));
         let kept = [Some(self.0.at(KEPT).join("wal")), wal_dir.map(|it| it.join("etcd"))];
         outdated.into_iter().chain(kept.into_iter().flatten()).collect()
     }
@@ -182,7 +169,7 @@ impl EtcdDir {
 
     /// Removes the folder of the takeover from a directory in which etcd can start.
     fn clear_takeover(&self) -> io::Result<()> {
-        if self.has_outdated_takeover() {
+        if self.0.has_outdated_takeover() {
             return self.0.keep_files_of_etcd(None).map(drop);
         }
         // An earlier call may have been killed before the exchange was durable.

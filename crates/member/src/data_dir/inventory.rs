@@ -4,12 +4,11 @@
 //! advice from it. Reading changes nothing, and damage in the member's files does not make it fail.
 
 use super::disk::{is_missing, names_in, naming};
-use super::etcd::{FENCED_LOG, KEPT, PROMISE};
-use super::log_dir::{self, DataSide, LogSide};
-use super::replacement::{self, FolderName, HAD_DATA, NEW, OLD, PREFIX, SOURCE, WAL_DIR};
-use super::takeover::promised_wal_dir;
+use super::fence::{FENCED_LOG, KEPT, PROMISE, promised_wal_dir};
+use super::log_records::{self, DataSide, LogSide};
+use super::replacement_names::{self, FolderName, HAD_DATA, NEW, OLD, PREFIX, SOURCE, WAL_DIR};
 use super::{
-    DataDir, ETCD_LOG, EtcdDir, FILES, GUARD, IDENTITY, LOCK, MEMBER, MOVING, UPGRADED, checked,
+    DataDir, ETCD_LOG, FILES, GUARD, IDENTITY, LOCK, MEMBER, MOVING, UPGRADED, checked,
     identity_of_newer_format, is_file_of_log,
 };
 use crate::read_only::{cluster_of, problem_of_log_in};
@@ -170,7 +169,7 @@ impl Inventory {
         let directory = DataDir::new(&root);
         let (names, stage) = (names_in(&root)?, stage_of(&directory)?);
         let files = files_of(&directory, stage);
-        let mut named = log_dir::named_in(&files)?;
+        let mut named = log_records::named_in(&files)?;
         let mut etcd_log = etcd_log_of(&directory, stage, &files)?;
         if stage == Stage::HandingBack
             && !directory.at(FILES).exists()
@@ -237,9 +236,10 @@ fn stage_of(directory: &DataDir) -> io::Result<Stage> {
     names_in(&at(MEMBER))?;
     let (files, is_upgraded) = (at(FILES), at(UPGRADED).exists());
     let has_etcd = at(GUARD).is_dir() || directory.has_log_of_etcd();
-    let is_fenced = EtcdDir(directory.clone()).is_fenced();
+    let is_fenced = directory.is_fenced();
     // A start that was refused leaves these names.
-    let is_data = |name: &String| ![LOCK, "snapshots", log_dir::DATA_SIDE].contains(&name.as_str());
+    let is_data =
+        |name: &String| ![LOCK, "snapshots", log_records::DATA_SIDE].contains(&name.as_str());
     Ok(match () {
         () if directory.is_handing_back() => Stage::HandingBack,
         () if is_upgraded && at(MOVING).exists() => Stage::MovingFiles,
@@ -313,13 +313,13 @@ impl Records<'_> {
         let names = names_in(path)?;
         let is_named = self.named.is_some_and(|named| is_same(named, path));
         let newest = names.iter().rfind(|name| is_file_of_etcd_log(name));
-        let is_in_use = is_locked(&path.join(log_dir::FOLDER))
+        let is_in_use = is_locked(&path.join(log_records::FOLDER))
             || newest.is_some_and(|name| is_locked_by_etcd(&path.join(name)));
         let kept = names.iter().filter(|name| name.starts_with(PREFIX));
         let kept = kept.flat_map(|name| [OLD, NEW].map(|side| path.join(name).join(side)));
         let set_aside =
             kept.filter(|it| !names_in(it).is_ok_and(|names| names.is_empty())).map(|path| {
-                let id = LogSide::read(&path.join(log_dir::FOLDER)).map(|it| it.log_id);
+                let id = LogSide::read(&path.join(log_records::FOLDER)).map(|it| it.log_id);
                 SetAside { path, is_own: id.is_some() && id == self.log_id }
             });
         let mut handed_back = names.iter().filter(|name| name.starts_with("driftless.old"));
@@ -337,7 +337,7 @@ impl Records<'_> {
     }
 
     fn read_log(&self, wal_dir: &Path, is_named: bool) -> io::Result<NodeLog> {
-        let folder = wal_dir.join(log_dir::FOLDER);
+        let folder = wal_dir.join(log_records::FOLDER);
         let owner = LogSide::read(&folder);
         let has_other_id =
             owner.as_ref().zip(self.log_id).is_some_and(|(owner, id)| owner.log_id != id);
@@ -346,7 +346,7 @@ impl Records<'_> {
             _ if !folder.is_dir() => NodeLog::Missing,
             Some(user) if is_named && !has_other_id => NodeLog::SharedWith(user),
             Some(user) => NodeLog::UsedBy(user),
-            None if log_dir::segments_in(&folder)?.is_empty() => NodeLog::Empty,
+            None if log_records::segments_in(&folder)?.is_empty() => NodeLog::Empty,
             None if !self.has_data && was_used_here => NodeLog::Orphaned,
             None if self.named.is_none() || has_other_id => NodeLog::Unknown,
             None if is_named => NodeLog::Own,
@@ -359,7 +359,7 @@ impl Records<'_> {
     fn other_user(&self, folder: &Path, files: &str) -> Option<PathBuf> {
         let LogSide { log_id, data_dir } = LogSide::read(folder)?;
         let (user, wal_dir) = (PathBuf::from(data_dir), folder.parent()?);
-        let names_log = is_same(&log_dir::named_in(&user.join(files)).ok()??, wal_dir)
+        let names_log = is_same(&log_records::named_in(&user.join(files)).ok()??, wal_dir)
             && DataSide::read(&user.join(files))?.log_id == Some(log_id);
         (names_log && !is_same(&user, self.root)).then_some(user)
     }
@@ -377,11 +377,11 @@ fn read_replaced(root: &Path, name: &FolderName) -> io::Result<ReplacedContent> 
         source: read(SOURCE)?,
         has_log_folder: wal_dir
             .as_ref()
-            .is_some_and(|it| replacement::log_folder(it, &name.label).exists()),
+            .is_some_and(|it| replacement_names::log_folder(it, &name.label).exists()),
         wal_dir,
         is_old_deleted: stage == Stage::Missing
             || stage == Stage::Empty && folder.join(HAD_DATA).exists(),
-        has_old_log_outside: needs_etcd_log || log_dir::named_in(&files)?.is_some(),
+        has_old_log_outside: needs_etcd_log || log_records::named_in(&files)?.is_some(),
         kept_cluster_id: cluster_of(&RealDisk::locate(&folder.join(name.kept_side()))),
     })
 }

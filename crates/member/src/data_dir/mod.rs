@@ -29,10 +29,12 @@ mod disk;
 mod etcd;
 #[cfg(test)]
 mod fault_tests;
+mod fence;
 mod hand_back;
 mod inventory;
 mod kept;
 mod log_dir;
+mod log_records;
 #[cfg(test)]
 mod operator_tests;
 mod owner;
@@ -41,6 +43,7 @@ mod programs;
 mod record;
 mod refusal;
 mod replacement;
+mod replacement_names;
 #[cfg(test)]
 mod replacement_tests;
 mod room;
@@ -139,7 +142,7 @@ impl DataDir {
     fn has_log_of_etcd(&self) -> bool {
         // The folder may be the `--wal-dir` of another data directory.
         let is_ours = |name: &String| {
-            name.starts_with(log_dir::FOLDER) || name.starts_with(replacement::PREFIX)
+            name.starts_with(log_records::FOLDER) || name.starts_with(replacement_names::PREFIX)
         };
         match disk::names_in(&self.at(ETCD_LOG)) {
             Ok(names) if names.is_empty() => {

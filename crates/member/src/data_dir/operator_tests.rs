@@ -4,7 +4,7 @@
 //! In the end, the messages lead to a member that serves, and the undos lead back to its first data.
 
 use super::programs::{ETCD_SEGMENT, Failure, Paths, State, generation_in, write};
-use super::replacement::Phase;
+use super::replacement_names::Phase;
 use super::simulated::{Fault, Image, boot, image_of, power_off, with_fault, write_image};
 use super::{DataDir, DataDirError, Inventory, Outcome, Refusal, Stage};
 use fastrand::Rng;

@@ -3,7 +3,7 @@
 //! That user can change the directory meanwhile. So no link below it is followed, and a file with
 //! several names is left alone: both could lead to other files of root.
 
-use super::replacement::PREFIX;
+use super::replacement_names::PREFIX;
 use super::{FILES, LOCK, MEMBER, UPGRADED, is_file_of_log};
 use driftless::RealDisk;
 use rustix::fs::{CWD, Dir, Mode, OFlags, openat};
@@ -40,7 +40,7 @@ impl Owner {
         let owner = candidates.into_iter().flatten().find(|it| it.uid() != 0)?;
         let log_folder = wal_dir.and_then(Place::of).map(|Place { existing, missing }| Place {
             existing,
-            missing: missing.join(super::log_dir::FOLDER),
+            missing: missing.join(super::log_records::FOLDER),
         });
         let (user, group, root) = (owner.uid(), owner.gid(), root.to_owned());
         Some(Self { user, group, root, data_dir, log_folder })
@@ -81,7 +81,8 @@ impl Owner {
         let recorded = RealDisk::log_folder(&self.root.join(FILES)).ok().flatten();
         let recorded = recorded.and_then(|path| open(CWD, path.as_os_str()).ok().flatten());
         let recorded = recorded.filter(|it| it.metadata().is_ok_and(|it| it.uid() == self.user));
-        let is_in_log = |name: &str| RealDisk::is_segment(name) || name == super::log_dir::LOG_SIDE;
+        let is_in_log =
+            |name: &str| RealDisk::is_segment(name) || name == super::log_records::LOG_SIDE;
         let mut folders = named.flatten().into_iter().chain(recorded);
         folders.try_for_each(|folder| self.give_entries(&folder, &is_in_log))
     }

@@ -15,6 +15,9 @@
 
 use super::disk::{copy, create_directory, create_file, names_in, naming, remove, rename, sync};
 use super::inventory::LOCKED_FILES;
+use super::replacement_names::{
+    FolderName, HAD_DATA, NEW, OLD, Phase, SOURCE, WAL_DIR, log_folder,
+};
 use super::{DataDir, Inventory, Owner, Refusal, Stage};
 use rustix::fs::{FlockOperation, flock};
 use sha1::{Digest as _, Sha1};
@@ -22,48 +25,9 @@ use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 
-pub(super) const PREFIX: &str = "replacement.";
-pub(super) const OLD: &str = "old";
-pub(super) const NEW: &str = "new";
-pub(super) const SOURCE: &str = "source";
-pub(super) const WAL_DIR: &str = "wal-dir";
-pub(super) const HAD_DATA: &str = "had-data";
 /// The end of the file `source`. Data that release 0.1.4 has prepared lacks it, and is prepared again, because
 /// that data has another cluster ID.
 const SOURCE_END: &str = ", since release 0.1.5";
-
-/// The progress of a replacement. No member starts during the four phases that move data.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Phase {
-    Incomplete,
-    Prepared,
-    OldOut,
-    NewIn,
-    Done,
-    NewOut,
-    OldIn,
-    Undone,
-}
-
-const PHASES: [(Phase, &str); 8] = [
-    (Phase::Incomplete, "incomplete"),
-    (Phase::Prepared, "prepared"),
-    (Phase::OldOut, "old-out"),
-    (Phase::NewIn, "new-in"),
-    (Phase::Done, "done"),
-    (Phase::NewOut, "new-out"),
-    (Phase::OldIn, "old-in"),
-    (Phase::Undone, "undone"),
-];
-
-/// The name of a replacement's folder.
-#[derive(Clone, Debug)]
-pub(super) struct FolderName {
-    pub(super) label: String,
-    /// 0 until data is moved.
-    pub(super) number: u64,
-    pub(super) phase: Phase,
-}
 
 /// The effect of a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -339,11 +303,6 @@ impl Replacement {
     }
 }
 
-/// The folder in which a replacement keeps logs.
-pub(super) fn log_folder(wal_dir: &Path, label: &str) -> PathBuf {
-    wal_dir.join(format!("{PREFIX}{label}"))
-}
-
 /// The data directory or the directory of the log.
 struct Place {
     live: PathBuf,
@@ -383,30 +342,5 @@ impl Place {
     fn sync(&self) -> io::Result<()> {
         let folders = [&self.kept.join(OLD), &self.kept.join(NEW), &self.kept, &self.live];
         folders.into_iter().filter(|it| it.is_dir()).try_for_each(|folder| sync(folder))
-    }
-}
-
-impl FolderName {
-    pub(super) fn parse(name: &str) -> Option<Self> {
-        let [label, number, phase] = *name.strip_prefix(PREFIX)?.split('.').collect::<Vec<_>>()
-        else {
-            return None;
-        };
-        let (phase, _) = PHASES.into_iter().find(|(_, name)| *name == phase)?;
-        Some(Self { label: label.to_owned(), number: number.parse().ok()?, phase })
-    }
-
-    pub(super) fn text(&self) -> String {
-        let (_, phase) = PHASES.iter().find(|(it, _)| *it == self.phase).expect("all are listed");
-        format!("{PREFIX}{}.{}.{phase}", self.label, self.number)
-    }
-
-    /// The side with the data that is not in use.
-    pub(super) fn kept_side(&self) -> &'static str {
-        if self.phase == Phase::Undone { NEW } else { OLD }
-    }
-
-    pub(super) fn is_moving(&self) -> bool {
-        matches!(self.phase, Phase::OldOut | Phase::NewIn | Phase::NewOut | Phase::OldIn)
     }
 }

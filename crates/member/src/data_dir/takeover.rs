@@ -1,7 +1,8 @@
 //! Reads the durable state of the takeover protocol from a data directory, and carries out its steps.
 
 use super::disk::remove;
-use super::etcd::{EtcdDir, PROMISE};
+use super::etcd::EtcdDir;
+use super::fence::{PROMISE, StoredPromise, read_promise};
 use super::{FILES, RestoreTarget, checked};
 use driftless::raft::{self, GroupId, HardState, Index, Membership, Term};
 use driftless::{NodeId, OpenError, RealDisk, RestoreMemberError, Restoring, owner_of};
@@ -10,20 +11,11 @@ use driftless_node::log::{Identity, KnownCluster, Log, Opened, Options, Record, 
 use driftless_takeover::internal::{
     EtcdLog, Files, KeptLog, NodeLog, Position, Promise, Successor,
 };
-use serde::{Deserialize, Serialize};
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 /// The only group of a server.
 const GROUP: GroupId = GroupId(1);
-
-/// The file `member/takeover/vote`. Release 0.1.3 has written a member ID there, and refuses this.
-#[derive(Default, Serialize, Deserialize)]
-struct StoredPromise {
-    promise: Promise,
-    /// etcd's `--wal-dir`, for a hand-back.
-    wal_dir: Option<PathBuf>,
-}
 
 /// The cluster that a member creates or joins, and what it must know of etcd afterwards.
 pub struct ClusterEntry {
@@ -184,21 +176,6 @@ impl EtcdDir {
         }
         Ok(())
     }
-}
-
-/// etcd's `--wal-dir`, if the promise in this file was stored with one.
-pub(super) fn promised_wal_dir(path: &Path) -> Option<PathBuf> {
-    read_promise(path).ok()??.wal_dir
-}
-
-fn read_promise(path: &Path) -> io::Result<Option<StoredPromise>> {
-    checked::read_with(path, |text| {
-        if u64::from_str_radix(text.trim(), 16).is_ok() {
-            let promise = Promise { needs_all_voters: true, ..Promise::default() };
-            return Some(StoredPromise { promise, wal_dir: None });
-        }
-        serde_json::from_str(text).ok()
-    })
 }
 
 fn open_log(files: &Path) -> Result<(Log<RealDisk>, Recovered), OpenError> {
