@@ -6,13 +6,11 @@
 
 mod commands;
 mod glob;
-mod lua;
 mod number;
 mod reply;
 pub mod request;
 pub mod server;
 mod store;
 
-pub use commands::batch::{Batch, Replies, Scope, Watched};
 pub use reply::Protocol;
-pub use store::{Command, Event, Store};
+pub use store::{Batch, Command, Event, Replies, Scope, Store, Watched};

@@ -37,24 +37,6 @@ pub(crate) fn double(text: &[u8]) -> Result<f64> {
     if number.is_nan() || is_rounded_away { Err(NOT_FLOAT) } else { Ok(number) }
 }
 
-/// The shortest digits that give the number again, with an exponent where Redis has one.
-pub(crate) fn format_double(number: f64) -> String {
-    let scientific = format!("{number:e}");
-    let Some((digits, exponent)) = scientific.split_once('e') else {
-        return scientific.to_lowercase();
-    };
-    if number.fract() == 0.0 && number != 0.0 && number.abs() <= (i64::MAX / 2) as f64 {
-        return (number as i64).to_string();
-    }
-    let exponent: i32 = exponent.parse().expect("it was just printed");
-    let zeros = exponent + 1 - digits.bytes().filter(u8::is_ascii_digit).count() as i32;
-    if (-6..=7).contains(&zeros) || (zeros < 0 && exponent.abs() < 4) {
-        number.to_string()
-    } else {
-        format!("{digits}e{exponent:+}")
-    }
-}
-
 /// An operand of `INCRBYFLOAT`. Redis adds 80-bit numbers on x86, so 0.1 and 0.2 give 0.3.
 #[derive(Clone, Copy)]
 pub(crate) struct LongDouble(Extended);

@@ -1,6 +1,5 @@
 //! Replies, and their bytes in RESP2 and RESP3.
 
-use crate::number::format_double;
 use crate::request::{put_header, put_string};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -174,5 +173,23 @@ impl<T: Into<Self>> From<Option<T>> for Reply {
 impl<T: Into<Self>> FromIterator<T> for Reply {
     fn from_iter<I: IntoIterator<Item = T>>(elements: I) -> Self {
         Self::Array(elements.into_iter().map(T::into).collect())
+    }
+}
+
+/// The shortest digits that give the number again, with an exponent where Redis has one.
+pub(crate) fn format_double(number: f64) -> String {
+    let scientific = format!("{number:e}");
+    let Some((digits, exponent)) = scientific.split_once('e') else {
+        return scientific.to_lowercase();
+    };
+    if number.fract() == 0.0 && number != 0.0 && number.abs() <= (i64::MAX / 2) as f64 {
+        return (number as i64).to_string();
+    }
+    let exponent: i32 = exponent.parse().expect("it was just printed");
+    let zeros = exponent + 1 - digits.bytes().filter(u8::is_ascii_digit).count() as i32;
+    if (-6..=7).contains(&zeros) || (zeros < 0 && exponent.abs() < 4) {
+        number.to_string()
+    } else {
+        format!("{digits}e{exponent:+}")
     }
 }

@@ -1,14 +1,11 @@
-//! Requests of one connection that run together: a part of a pipeline, or a transaction.
-//!
-//! They stay in RESP, and so do their replies. The library then encodes one string for each batch.
+//! Runs the requests of a [`Batch`].
 
 use super::{Run, find, is};
-use crate::reply::{Error, Protocol, REPLY_BYTES_MAX, Reply, Result};
+use crate::reply::{Error, REPLY_BYTES_MAX, Reply, Result};
 use crate::request::{Limits, Parser, put_header};
-use crate::store::{Store, View, Work, Writer};
+use crate::store::{Batch, Replies, Scope, Store, View, Work, Writer};
 use bytes::Bytes;
 use driftless::App;
-use serde::{Deserialize, Serialize};
 
 /// A pipeline pauses after replies of this size, or after this much work. The client can then read the
 /// replies, and other clients get their turn.
@@ -18,36 +15,6 @@ const PAUSE_AFTER_WORK: u64 = 1_000_000;
 const TRANSACTION_WORK_MAX: u64 = 50_000_000;
 /// The work to compile a script.
 const SCRIPT_WORK: usize = 2_000;
-
-/// Requests that run without others between them.
-#[derive(Debug, Serialize, Deserialize)]
-pub struct Batch {
-    /// Arrays in RESP.
-    pub requests: Bytes,
-    /// The form of the replies.
-    pub protocol: Protocol,
-    /// The watched keys of database 0, if the requests are a transaction.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub transaction: Option<Vec<Watched>>,
-}
-
-/// A key, and the [revision](Store::revision) at which a client began to watch it.
-pub type Watched = (Bytes, u64);
-
-/// The settings of its connection that a batch of version 1 needs.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Scope {
-    /// The database that is selected at its start.
-    pub database: u8,
-    /// The watched keys of other databases than 0.
-    pub watched: Vec<(u8, Watched)>,
-    /// The reply to each `PUBLISH`: the number of its subscribers at the member of the connection.
-    pub receivers: Vec<usize>,
-}
-
-/// The replies in RESP, and the number of bytes at the end of the requests that were not run.
-#[derive(Debug, Default, Serialize, Deserialize)]
-pub struct Replies(pub Bytes, pub usize);
 
 impl Batch {
     /// Runs requests that need no entry in the log.

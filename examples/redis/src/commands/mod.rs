@@ -10,6 +10,7 @@ mod expiry;
 mod hashes;
 pub(crate) mod keys;
 pub(crate) mod lists;
+mod lua;
 mod scripts;
 mod sets;
 mod sorted_sets;

@@ -1,8 +1,8 @@
 //! `EVAL`, `EVALSHA` and `SCRIPT`.
 
 use super::keys::check_flush_mode;
+use super::lua::{self, Call};
 use super::{keyword, unknown_subcommand};
-use crate::lua::{self, Call};
 use crate::number::integer;
 use crate::reply::{Error, Reply, Result};
 use crate::store::{Scripts, Writer, digest};

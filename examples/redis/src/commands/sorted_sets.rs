@@ -2,8 +2,8 @@
 
 use super::keys::{Scan, cursor, scanned};
 use super::{is, keyword};
-use crate::number::{self, NOT_POSITIVE, double, format_double, integer};
-use crate::reply::{Error, Reply, Result, SYNTAX};
+use crate::number::{self, NOT_POSITIVE, double, integer};
+use crate::reply::{Error, Reply, Result, SYNTAX, format_double};
 use crate::store::{Members, SortedSet, View, Work, Writer};
 use bytes::Bytes;
 use std::ops::RangeInclusive;

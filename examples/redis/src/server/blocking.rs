@@ -5,56 +5,15 @@
 //! all clients working, and a single element costs few entries, however many clients wait.
 
 use super::Server;
+use super::failure::failure;
 use super::hub::Hub;
-use super::session::failure;
+use super::queues::{Key, Signal};
 use crate::commands::lists::Pop;
-use crate::reply::{Error, Result};
+use crate::reply::Result;
 use crate::store::{Store, Value, owned};
 use bytes::Bytes;
-use parking_lot::Mutex;
-use std::collections::BTreeMap;
 use std::sync::Arc;
-use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
-
-/// A database and a key.
-type Key = (u8, Bytes);
-
-/// For each key, the clients that wait for it, in the order of their arrival.
-#[derive(Default)]
-pub(super) struct Queues {
-    waiting: BTreeMap<Key, BTreeMap<u64, Arc<Signal>>>,
-    arrivals: u64,
-}
-
-#[derive(Default)]
-struct Signal {
-    woken: Notify,
-    /// Ends the wait.
-    error: Mutex<Option<Error>>,
-}
-
-impl Queues {
-    pub(super) fn is_empty(&self) -> bool {
-        self.waiting.is_empty()
-    }
-
-    /// Wakes the first clients of a key. One that finds no list returns to its place.
-    pub(super) fn wake(&mut self, key: &Key, count: usize) {
-        let Some(queue) = self.waiting.get_mut(key) else { return };
-        (0..count).map_while(|_| queue.pop_first()).for_each(|(_, it)| it.woken.notify_one());
-        if queue.is_empty() {
-            self.waiting.remove(key);
-        }
-    }
-
-    pub(super) fn wake_all(&mut self, error: Option<&Error>) {
-        for signal in std::mem::take(&mut self.waiting).values().flat_map(BTreeMap::values) {
-            *signal.error.lock() = error.cloned();
-            signal.woken.notify_one();
-        }
-    }
-}
 
 /// A command that waits for a list.
 pub(super) struct Blocked<'a> {
@@ -78,13 +37,12 @@ pub(super) enum Step {
 impl<'a> Blocked<'a> {
     pub(super) fn new(hub: &'a Arc<Hub>, database: u8, pop: &Pop, request: &[Bytes]) -> Self {
         let mut queues = hub.queues.lock();
-        queues.arrivals += 1;
         Self {
             hub,
             request: request.to_vec(),
             keys: pop.keys.iter().map(|key| (database, owned(key))).collect(),
             until: pop.timeout.and_then(|timeout| Instant::now().checked_add(timeout)),
-            arrival: queues.arrivals,
+            arrival: queues.next_arrival(),
             signal: Arc::default(),
             is_new: true,
             is_due: true,
@@ -129,19 +87,14 @@ impl<'a> Blocked<'a> {
         self.is_due = true;
         let mut queues = self.hub.queues.lock();
         for key in &self.keys {
-            queues.waiting.get_mut(key).map(|queue| queue.remove(&self.arrival));
-            queues.wake(key, 2);
+            queues.leave(key, self.arrival);
         }
     }
 
     fn join_queues(&self) {
         let mut queues = self.hub.queues.lock();
         for key in &self.keys {
-            queues
-                .waiting
-                .entry(key.clone())
-                .or_default()
-                .insert(self.arrival, self.signal.clone());
+            queues.join(key, self.arrival, self.signal.clone());
         }
     }
 }

@@ -1,6 +1,6 @@
 //! The bytes of one connection: requests in, replies out.
 
-use super::session::Session;
+use super::session::{Session, WRITE_BYTES};
 use crate::request::Parser;
 use bytes::BytesMut;
 use std::io;
@@ -9,8 +9,6 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, sink};
 use tokio::time::timeout;
 
 const READ_BYTES: usize = 16 << 10;
-/// Replies are sent at this size, also while requests are left.
-pub(super) const WRITE_BYTES: usize = 64 << 10;
 /// The requests that a client may send while it does not read its replies.
 const UNREAD_BYTES_MAX: usize = 256 << 20;
 /// How long a client has to read its replies, once the member takes no more of its requests.

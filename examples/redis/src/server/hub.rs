@@ -1,8 +1,8 @@
 //! Passes the events of the store, and the changes of the leader, to the clients that wait at this member.
 
-use super::blocking::Queues;
+use super::failure::failure;
 use super::pubsub::Channels;
-use super::session::failure;
+use super::queues::Queues;
 use super::{Address, Server};
 use crate::reply::Result;
 use crate::store::{Event, Store, TOPIC};

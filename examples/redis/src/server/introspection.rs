@@ -2,7 +2,7 @@
 //!
 //! Every member accepts writes, so every member calls itself a master.
 
-use super::session::failure;
+use super::failure::failure;
 use super::{Address, Server};
 use crate::commands::{is, keyword, unknown_subcommand};
 use crate::glob::Glob;

@@ -2,10 +2,12 @@
 
 mod blocking;
 mod connection;
+mod failure;
 mod hub;
 mod identity;
 mod introspection;
 mod pubsub;
+mod queues;
 mod session;
 mod transaction;
 

@@ -2,7 +2,6 @@
 //!
 //! A subscriber gets every message in the order of the log, or its connection is closed.
 
-use super::hub::Hub;
 use crate::commands::{keyword, unknown_subcommand};
 use crate::glob::Glob;
 use crate::reply::{Error, Reply, Result};
@@ -120,7 +119,7 @@ impl Mailbox {
 
 /// The subscriptions of one connection.
 pub(super) struct Subscriber<'a> {
-    hub: &'a Hub,
+    channels: &'a Mutex<Channels>,
     id: i64,
     /// By [`Kind`].
     names: [BTreeSet<Bytes>; 2],
@@ -129,8 +128,8 @@ pub(super) struct Subscriber<'a> {
 }
 
 impl<'a> Subscriber<'a> {
-    pub(super) fn new(hub: &'a Hub, id: i64) -> Self {
-        Self { hub, id, names: Default::default(), bytes: 0, mailbox: Arc::default() }
+    pub(super) fn new(channels: &'a Mutex<Channels>, id: i64) -> Self {
+        Self { channels, id, names: Default::default(), bytes: 0, mailbox: Arc::default() }
     }
 
     /// The number of its subscriptions.
@@ -177,7 +176,7 @@ impl<'a> Subscriber<'a> {
                     format!("ERR the subscriptions have more than {BYTES_MAX} bytes").into()
                 );
             }
-            let (name, mut channels) = (owned(name), self.hub.channels.lock());
+            let (name, mut channels) = (owned(name), self.channels.lock());
             self.bytes += ITEM_BYTES + name.len();
             self.names[kind as usize].insert(name.clone());
             let subscribers = channels.0[kind as usize].entry(name).or_default();
@@ -194,7 +193,7 @@ impl<'a> Subscriber<'a> {
         if names.is_empty() {
             return vec![self.confirmation(word, None)];
         }
-        let mut channels = self.hub.channels.lock();
+        let mut channels = self.channels.lock();
         let all = &mut channels.0[kind as usize];
         let end = |name: &Bytes| {
             if self.names[kind as usize].remove(name) {

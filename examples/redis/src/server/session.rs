@@ -4,23 +4,25 @@
 //! request of another kind waits for it. So requests take effect in order, on any member.
 
 use super::blocking::{Blocked, Step};
-use super::connection::WRITE_BYTES;
+use super::failure::failure;
 use super::hub::Hub;
 use super::identity::Identity;
 use super::pubsub::{Kind, Subscriber};
 use super::transaction::{ARGUMENT_BYTES, Requests, Transaction, since};
 use super::{Server, introspection};
-use crate::commands::batch::{Batch, Replies, Scope, each};
+use crate::commands::batch::each;
 use crate::commands::{self, Row, Run, check_arity, is, keys, keyword};
 use crate::reply::{Error, Protocol, REPLY_BYTES_MAX, Reply, Result};
 use crate::request::{Limits, ProtocolError};
-use crate::store::{Command, Store};
+use crate::store::{Batch, Command, Replies, Scope, Store};
 use bytes::Bytes;
 use driftless::{App, CallError};
 use std::mem::take;
 use std::sync::Arc;
 use std::time::SystemTime;
 
+/// Replies are sent at this size, also while requests are left.
+pub(super) const WRITE_BYTES: usize = 64 << 10;
 /// A larger batch has one request. What is left of a batch when it pauses enters the log again.
 const BATCH_BYTES: usize = 64 << 10;
 /// The replies of a transaction that was aborted, and of a pop that has found no list.
@@ -102,7 +104,7 @@ impl<'a> Session<'a> {
             transaction: Transaction::default(),
             batch: Requests::default(),
             blocked: None,
-            subscriber: Subscriber::new(hub, id),
+            subscriber: Subscriber::new(&hub.channels, id),
             next: None,
             output: Vec::new(),
         }
@@ -453,14 +455,4 @@ fn answer_subscriber(request: &[Bytes]) -> Result {
         )
         .into()),
     }
-}
-
-/// The first word says whether a retry is safe.
-pub(super) fn failure(error: &CallError) -> Error {
-    let kind = match error {
-        _ if error.may_be_done() => "UNKNOWN",
-        CallError::Busy | CallError::Unavailable { .. } => "TRYAGAIN",
-        _ => "ERR",
-    };
-    format!("{kind} {error}").into()
 }

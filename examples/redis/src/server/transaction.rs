@@ -1,10 +1,9 @@
 //! The requests that a connection collects for the store: the next batch of a pipeline, or a transaction.
 
-use crate::commands::batch::{Scope, Watched};
 use crate::commands::{self, Run, is, keys};
 use crate::reply::{Reply, Result};
 use crate::request::{self, Limits};
-use crate::store::{Store, owned};
+use crate::store::{Scope, Store, Watched, owned};
 use bytes::Bytes;
 use driftless::App;
 use std::collections::BTreeMap;

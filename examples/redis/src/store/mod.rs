@@ -6,17 +6,18 @@
 //! Version 1 has added lists, sets, messages, databases and deadlines by the wall clock. An entry of the log
 //! runs with the version that the members had agreed on at its position, also in a replay.
 
+mod batch;
 mod scripts;
 mod sorted_set;
 mod table;
 mod writer;
 
+pub use batch::{Batch, Replies, Scope, Watched};
 pub(crate) use scripts::{Scripts, digest};
 pub(crate) use sorted_set::{Members, SortedSet};
 pub(crate) use table::{Table, owned};
 pub(crate) use writer::Writer;
 
-use crate::commands::batch::{Batch, Replies, Scope};
 use crate::reply::{Result, WRONG_TYPE};
 use bytes::Bytes;
 use driftless::{App, Context, Events, TimerId};

@@ -1,8 +1,7 @@
 //! Replies, requests and JSON as values of Lua, and back. The rules are those of Redis for RESP2.
 
 use super::Meter;
-use crate::number::format_double;
-use crate::reply::{Error, Reply, Result};
+use crate::reply::{Error, Reply, Result, format_double};
 use crate::request::Limits;
 use crate::store::owned;
 use bytes::Bytes;
