@@ -11,12 +11,12 @@ from support import REPOSITORY, Failed, Network, earlier_release, eventually, ne
 
 
 @pytest.fixture
-def host():
-    network = Network(1)
-    yield network
-    for process in run("ip", "netns", "pids", network.name).split():
+def network():
+    created = Network(1)
+    yield created
+    for process in run("ip", "netns", "pids", created.name).split():
         run("kill", "-KILL", process)
-    network.remove()
+    created.remove()
 
 
 @pytest.fixture
@@ -27,17 +27,17 @@ def etcd_image(image, tmp_path):
     return image.with_program(shutil.which("etcd"), tmp_path / "etcd", {"Cmd": ["/usr/local/bin/etcd"]})
 
 
-def etcdctl(host, *words):
-    return run("nsenter", f"--net={host.path}", "etcdctl", *words)
+def etcdctl(network, *words):
+    return run("nsenter", f"--net={network.path}", "etcdctl", *words)
 
 
-def test_a_member_of_kubeadm_is_checked_migrated_and_rolled_back_with_the_image(image, etcd_image, host, tmp_path):
+def test_a_member_of_kubeadm_is_checked_migrated_and_rolled_back_with_the_image(image, etcd_image, network, tmp_path):
     need("kubeadm", "kubectl")
     node = tmp_path / "node"
     (node / "var/lib/etcd").mkdir(parents=True)
     (node / "kubeadm.yaml").write_text(
         f"apiVersion: kubeadm.k8s.io/v1beta4\nkind: InitConfiguration\n"
-        f"localAPIEndpoint: {{advertiseAddress: {host.address}}}\n---\n"
+        f"localAPIEndpoint: {{advertiseAddress: {network.address}}}\n---\n"
         "apiVersion: kubeadm.k8s.io/v1beta4\nkind: ClusterConfiguration\nkubernetesVersion: v1.34.0\n"
     )
     for phase in "certs etcd-ca", "certs etcd-server", "certs etcd-peer", "certs etcd-healthcheck-client", "etcd local":
@@ -57,17 +57,17 @@ def test_a_member_of_kubeadm_is_checked_migrated_and_rolled_back_with_the_image(
         files = {"/var/lib/etcd": mounts["etcd-data"], "/etc/kubernetes/pki/etcd": pki}
         # `ctr run` replaces the entry point, and the root is writable.
         files["/tmp"] = tmp_path
-        return Container(image, tmp_path, host, entrypoint=words, mounts=files).process.wait(60) == 0
+        return Container(image, tmp_path, network, entrypoint=words, mounts=files).process.wait(60) == 0
 
     for number, each in enumerate([etcd_image, image, image, etcd_image]):
         if number == 3:
             assert from_guide("driftless hand-back")
             assert from_guide("driftless hand-back")
-        container = run_pod(pod, each, tmp_path, host, mounts)
+        container = run_pod(pod, each, tmp_path, network, mounts)
         for kind in "startupProbe", "livenessProbe", "readinessProbe":
-            eventually(lambda kind=kind: probe(pod, kind, host))
-        assert len(etcdctl(host, *tls, "get", "--prefix", "--keys-only", "start").split()) == number
-        etcdctl(host, *tls, "put", f"start{number}", "done")
+            eventually(lambda kind=kind: probe(pod, kind, network))
+        assert len(etcdctl(network, *tls, "get", "--prefix", "--keys-only", "start").split()) == number
+        etcdctl(network, *tls, "put", f"start{number}", "done")
         assert from_guide("etcdctl endpoint health")
         assert from_guide("driftless preflight" if each is etcd_image else "driftless status")
         container.stop()
@@ -83,54 +83,54 @@ def test_a_member_of_kubeadm_is_checked_migrated_and_rolled_back_with_the_image(
         ("/", "/etcd", "etcd -advertise-client-urls=http://127.0.0.1:2379 --data-dir /etcd"),
     ],
 )
-def test_a_compose_service_keeps_its_data(image, etcd_image, host, tmp_path, working_directory, volume, command):
+def test_a_compose_service_keeps_its_data(image, etcd_image, network, tmp_path, working_directory, volume, command):
     etcd_image.config["WorkingDir"] = working_directory
     (tmp_path / "volume").mkdir()
     settings = {"command": command.split(), "mounts": {volume: tmp_path / "volume"}}
-    container = Container(etcd_image, tmp_path, host, **settings)
-    eventually(lambda: etcdctl(host, "put", "greeting", "hello"))
+    container = Container(etcd_image, tmp_path, network, **settings)
+    eventually(lambda: etcdctl(network, "put", "greeting", "hello"))
     container.stop()
 
-    container = Container(image, tmp_path, host, **settings)
+    container = Container(image, tmp_path, network, **settings)
     eventually(lambda: container.execute("etcdctl endpoint health") is not None)
-    assert etcdctl(host, "get", "greeting", "--print-value-only") == "hello\n"
+    assert etcdctl(network, "get", "greeting", "--print-value-only") == "hello\n"
     # Like etcd, it listens only where the settings say.
     with pytest.raises(Failed, match="exit code 7"):
-        run("curl", "--noproxy", "*", f"http://{host.address}:2379/livez")
+        run("curl", "--noproxy", "*", f"http://{network.address}:2379/livez")
     assert container.stop() == 0
 
 
 @pytest.mark.parametrize("user", [0, 65532])
-def test_the_volume_of_0_1_2_is_found(image, host, tmp_path, user):
+def test_the_volume_of_0_1_2_is_found(image, network, tmp_path, user):
     config = {"Entrypoint": ["driftless"], "Cmd": ["serve", "--data-dir=/var/lib/driftless"]}
     earlier = image.with_program(earlier_release(), tmp_path / "earlier", config)
     run("install", "-d", "-m", "700", "-o", "65532", tmp_path / "volume")
     mounts = {"/var/lib/driftless": tmp_path / "volume"}
-    container = Container(earlier, tmp_path, host, mounts=mounts, user=65532)
+    container = Container(earlier, tmp_path, network, mounts=mounts, user=65532)
     eventually(lambda: container.execute("driftless put greeting hello"))
     container.stop()
 
-    container = Container(image, tmp_path, host, mounts=mounts, user=user)
+    container = Container(image, tmp_path, network, mounts=mounts, user=user)
     assert eventually(lambda: container.execute("driftless get greeting --print-value-only")) == "hello\n"
     assert container.stop() == 0
 
 
-def test_any_user_starts_the_image_without_settings(image, host, tmp_path):
-    container = Container(image, tmp_path, host, user=1234)
+def test_any_user_starts_the_image_without_settings(image, network, tmp_path):
+    container = Container(image, tmp_path, network, user=1234)
     eventually(lambda: container.execute("driftless put greeting hello"))
     assert container.stop() == 0
 
 
 @pytest.fixture
-def member(image, host, tmp_path):
+def member(image, network, tmp_path):
     """A container with one key, and a volume at /files."""
     (tmp_path / "files").mkdir()
-    container = Container(image, tmp_path, host, mounts={"/files": tmp_path / "files"})
+    container = Container(image, tmp_path, network, mounts={"/files": tmp_path / "files"})
     eventually(lambda: container.execute("driftless put greeting hello"))
     return container
 
 
-def test_the_tools_of_etcd_have_their_usual_output(member, image, host, tmp_path):
+def test_the_tools_of_etcd_have_their_usual_output(member, image, network, tmp_path):
     for command, expected in [
         ("etcdctl version", r"etcdctl version: 3\.7\.\d+\nAPI version: 3\.7\n"),
         ("etcdutl version", r"etcdutl version: 3\.7\.\d+\nAPI version: 3\.7\n"),
@@ -184,7 +184,7 @@ def test_the_calls_of_0_1_3_keep_working(member):
         "etcdutl snapshot restore /files/snapshot.db --data-dir /files/restored",
     ],
 )
-def test_a_restored_member_has_the_keys_and_users(member, image, host, tmp_path, restore):
+def test_a_restored_member_has_the_keys_and_users(member, image, network, tmp_path, restore):
     root = "--user root:secret"
     for command in "user add root:secret", "auth enable", f"{root} snapshot save /files/snapshot.db":
         member.execute(f"etcdctl {command}")
@@ -192,7 +192,7 @@ def test_a_restored_member_has_the_keys_and_users(member, image, host, tmp_path,
     member.stop()
 
     command = ["etcd", "--data-dir=/files/restored"]
-    container = Container(image, tmp_path, host, command=command, mounts={"/files": tmp_path / "files"})
+    container = Container(image, tmp_path, network, command=command, mounts={"/files": tmp_path / "files"})
     assert eventually(lambda: container.execute(f"etcdctl {root} get greeting")) == "greeting\nhello\n"
     with pytest.raises(Failed, match="user name is empty"):
         container.execute("etcdctl get greeting")

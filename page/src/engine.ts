@@ -255,7 +255,7 @@ export interface Step {
   patch?: object;
 }
 
-export type Event = ActionEvent | HostEvent | Decision;
+export type Event = ActionEvent | DriverEvent | Decision;
 
 /** The visitor acted. */
 export interface ActionEvent {
@@ -277,7 +277,7 @@ export interface ActionEvent {
 }
 
 /** Messages, disks, clients and timers: what happens around the algorithm. */
-export type HostEvent =
+export type DriverEvent =
   | { type: "sent"; message: MessageId }
   | { type: "delivered"; message: MessageId }
   /**

@@ -73,7 +73,7 @@ describe("the controls", { skip }, () => {
   uses(["scenes", "listedScene", "paper"], "the list of scenes opens one, and cites the paper", async () => {
     await visitor.open("#write");
     await visitor.use("scenes");
-    // Its address is on another host, so it is checked and not opened.
+    // Its address is on another site, so it is checked and not opened.
     assert.match(await browser.until(`document.querySelector("[data-control=paper]")?.href`), /raft\.pdf$/);
     visitor.used.add("paper");
     await visitor.use("listedScene", `[href="#puzzle"]`);

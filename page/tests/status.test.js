@@ -48,7 +48,7 @@ describe("the page of a member", { skip }, () => {
 
   function checkRequests() {
     const foreign = (/** @type {string} */ url) => !origins.some((origin) => url.startsWith(origin));
-    assert.deepEqual(browser.requests.splice(0).filter(foreign), [], "requests to another host");
+    assert.deepEqual(browser.requests.splice(0).filter(foreign), [], "requests to another site");
     assert.deepEqual(browser.errors.splice(0), []);
   }
 

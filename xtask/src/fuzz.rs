@@ -95,11 +95,11 @@ pub(crate) fn replay(workspace: &Workspace, input: &str) -> Result<Findings, Fai
 fn build(workspace: &Workspace, folder: &Path) -> Result<PathBuf, Failure> {
     let version = Command::new("rustc").arg("-vV").output()?;
     let version = String::from_utf8(version.stdout)?;
-    let host = version.lines().find_map(|line| line.strip_prefix("host: "));
-    let host = host.ok_or("`rustc -vV` names no host")?;
+    let triple = version.lines().find_map(|line| line.strip_prefix("host: "));
+    let triple = triple.ok_or("`rustc -vV` names no target triple")?;
     // With an explicit target the flags do not apply to build scripts.
     let built = Command::new(env!("CARGO"))
-        .args(["build", "--release", "--locked", "--target", host])
+        .args(["build", "--release", "--locked", "--target", triple])
         .arg("--manifest-path")
         .arg(workspace.path("checks/fuzz/Cargo.toml"))
         .env("CARGO_TARGET_DIR", folder)
@@ -108,7 +108,7 @@ fn build(workspace: &Workspace, folder: &Path) -> Result<PathBuf, Failure> {
     if !built.success() {
         return Err("the fuzz targets do not build; libFuzzer needs a C++ compiler (g++)".into());
     }
-    Ok(folder.join(host).join("release"))
+    Ok(folder.join(triple).join("release"))
 }
 
 fn files(folder: &Path) -> Result<BTreeSet<PathBuf>, Failure> {

@@ -1,11 +1,12 @@
-//! `cargo xtask mutations`: every mutation (deliberate fault) of the algorithm, the node and their
-//! host is built, and a check must detect it.
+//! `cargo xtask mutations`: every mutation (deliberate fault) of the algorithm, the node, the host
+//! and their environment is built, and a check must detect it.
 //!
 //! There are three kinds, and `driftless serve` can run none of them. The model checker
 //! (`crates/checker`) breaks a rule around the real step of the algorithm, finds what that
-//! violates, and searches the same bounds without the mutation. Mutations of the node are made in a
-//! copy of the sources (`node_mutations.toml`), where a named test must fail. Mutations of the host
-//! are in the simulator (`Sabotage`), where one of many seeds detects them.
+//! violates, and searches the same bounds without the mutation. Mutations of the node and the host
+//! are made in a copy of the sources (`node_mutations.toml`), where a named test must fail.
+//! Mutations of the environment are in the simulator (`Sabotage`), where one of many seeds detects
+//! them.
 
 use crate::rule_mutations::{Copy, NamedTest, Verdict};
 use crate::source;

@@ -1,4 +1,4 @@
-//! `cargo xtask page --out DIR`: the page "Watch Raft decide" as static files, which can be hosted anywhere
+//! `cargo xtask page --out DIR`: the page "Watch Raft decide" as static files, which can be served anywhere
 //! and work offline. The engine runs in the browser, as WebAssembly.
 
 use crate::workspace::Workspace;

@@ -86,9 +86,9 @@ func TestBadNeighbours(t *testing.T) {
 // live returns the errors of the ordinary clients, and the most memory that their member has used.
 func live(t *testing.T, serve []string, bad neighbours) (*sync.Map, int64) {
 	c := startClusterOf(t, serve, false)
-	host := c.leader()
+	serving := c.leader()
 	ctx, end := context.WithCancel(context.Background())
-	n := &neighbourhood{t: t, ctx: ctx, url: host.clientURL}
+	n := &neighbourhood{t: t, ctx: ctx, url: serving.clientURL}
 	defer n.running.Wait()
 	defer end()
 	n.client = must(clientv3.New(clientv3.Config{Endpoints: []string{n.url}, Logger: zap.NewNop(),
@@ -104,12 +104,12 @@ func live(t *testing.T, serve []string, bad neighbours) (*sync.Map, int64) {
 		n.put("large/watched", bad.valueBytes)
 	}
 	n.renewOften()
-	n.outlastOutage(c, host)
+	n.outlastOutage(c, serving)
 	n.put("ordinary/last", 1)
 	if n.dials.Load() != 1 {
 		n.failures.Store("the ordinary client has lost its connection", n.dials.Load())
 	}
-	peak := regexp.MustCompile(`VmHWM:\s*(\d+)`).FindSubmatch(must(os.ReadFile(fmt.Sprintf("/proc/%d/status", host.process.Process.Pid))))
+	peak := regexp.MustCompile(`VmHWM:\s*(\d+)`).FindSubmatch(must(os.ReadFile(fmt.Sprintf("/proc/%d/status", serving.process.Process.Pid))))
 	peakBytes := must(strconv.ParseInt(string(peak[1]), 10, 64)) << 10
 	t.Logf("revision %d, at most %d MiB", n.revision.Load(), peakBytes>>20)
 	for kind, example := range n.failures.Range {
@@ -296,12 +296,12 @@ func (n *neighbourhood) renewOften() {
 }
 
 // outlastOutage suspends the other members. A client that renews at a fixed interval must find its lease afterwards.
-func (n *neighbourhood) outlastOutage(c *cluster, host *member) {
+func (n *neighbourhood) outlastOutage(c *cluster, serving *member) {
 	lease := n.grant(leaseSeconds)
 	time.Sleep(leaseSeconds * time.Second / 4)
 	for _, signal := range []syscall.Signal{syscall.SIGSTOP, syscall.SIGCONT} {
 		for _, m := range c.members {
-			if m != host {
+			if m != serving {
 				c.signal(m, signal)
 			}
 		}

@@ -1,4 +1,4 @@
-"""Members of etcd or Driftless on any hosts, and their clients."""
+"""Members of etcd or Driftless in any places, and their clients."""
 
 import http.client
 import json
@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from places import Host
+from places import Place
 
 PROBE = ["python3", "-c", Path(__file__).with_name("probe.py").read_text()]
 CALL_ERRORS = (OSError, http.client.HTTPException)
@@ -36,55 +36,55 @@ def wait_for(what: str, condition: Callable[[], object], seconds: float = 120) -
 
 
 class Cluster(ExitStack):
-    """One member on each host, without data. Member i serves clients at port 2470i. `wrapper` runs the members.
+    """One member in each place, without data. Member i serves clients at port 2470i. `wrapper` runs the members.
 
     With the files `tls`.crt and `tls`.key, peers use mutual TLS, and so do the clients at port 2471i.
     """
 
     def __init__(
-        self, server: Server, hosts: list[Host], *options: str, wrapper: Sequence[str] = (), tls: str = ""
+        self, server: Server, places: list[Place], *options: str, wrapper: Sequence[str] = (), tls: str = ""
     ) -> None:
         super().__init__()
         self.tls = tls
-        self.tls_endpoints = [f"https://{host.address}:2471{i}" for i, host in enumerate(hosts)]
-        self.server, self.hosts, self.options, self.wrapper = server, hosts, options, wrapper
-        self.clients = [host.install(server.client, "client") for host in hosts]
-        self.endpoints = [f"{host.address}:2470{i}" for i, host in enumerate(hosts)]
-        self.processes = [ExitStack() for _ in hosts]
-        self.pids = [0] * len(hosts)
+        self.tls_endpoints = [f"https://{place.address}:2471{i}" for i, place in enumerate(places)]
+        self.server, self.places, self.options, self.wrapper = server, places, options, wrapper
+        self.clients = [place.install(server.client, "client") for place in places]
+        self.endpoints = [f"{place.address}:2470{i}" for i, place in enumerate(places)]
+        self.processes = [ExitStack() for _ in places]
+        self.pids = [0] * len(places)
 
     @contextmanager
     def running(self) -> Iterator["Cluster"]:
         with self:
-            for i, host in enumerate(self.hosts):
-                self.callback(host.run, "rm", "-rf", "--", f"{host.folder}/m{i}", f"{host.folder}/m{i}.log")
+            for i, place in enumerate(self.places):
+                self.callback(place.run, "rm", "-rf", "--", f"{place.folder}/m{i}", f"{place.folder}/m{i}.log")
                 self.enter_context(self.processes[i])
                 self.start(i)
             try:
                 self.leader()
                 yield self
             except RuntimeError as error:
-                for i, host in enumerate(self.hosts):
-                    error.add_note(host.run("tail", "-v", "-n3", f"{host.folder}/m{i}.log"))
+                for i, place in enumerate(self.places):
+                    error.add_note(place.run("tail", "-v", "-n3", f"{place.folder}/m{i}.log"))
                 raise
 
     def start(self, i: int) -> None:
         scheme, urls = "https" if self.tls else "http", f"http://{self.endpoints[i]}"
-        host, peers = self.hosts[i], [f"{scheme}://{host.address}:2480{i}" for i, host in enumerate(self.hosts)]
+        place, peers = self.places[i], [f"{scheme}://{place.address}:2480{i}" for i, place in enumerate(self.places)]
         files = {"cert": "crt", "key": "key", "trusted-ca": "crt"}
         tls = [f"--{side}{file}-file={self.tls}.{files[file]}" for side in ("", "peer-") for file in files]
         if self.tls:
             urls += f",{self.tls_endpoints[i]}"
         command = [
-            *("sh", "-c", 'exec "$@" >>"$0" 2>&1', f"{host.folder}/m{i}.log", *self.wrapper),
-            *(host.install(self.server.program, f"server-{self.server.name}"), *self.server.arguments, *self.options),
-            *(f"--name=m{i}", f"--data-dir={host.folder}/m{i}", "--quota-backend-bytes=8589934592"),
+            *("sh", "-c", 'exec "$@" >>"$0" 2>&1', f"{place.folder}/m{i}.log", *self.wrapper),
+            *(place.install(self.server.program, f"server-{self.server.name}"), *self.server.arguments, *self.options),
+            *(f"--name=m{i}", f"--data-dir={place.folder}/m{i}", "--quota-backend-bytes=8589934592"),
             *(f"--{option}-client-urls={urls}" for option in ("listen", "advertise")),
             *([*tls, "--client-cert-auth", "--peer-client-cert-auth"] if self.tls else []),
             *(f"--{option}-peer-urls={peers[i]}" for option in ("listen", "initial-advertise")),
             "--initial-cluster=" + ",".join(f"m{i}={peer}" for i, peer in enumerate(peers)),
         ]
-        self.pids[i], _ = self.processes[i].enter_context(host.spawn(*command))
+        self.pids[i], _ = self.processes[i].enter_context(place.spawn(*command))
 
     def kill(self, i: int) -> None:
         self.processes[i].close()
@@ -94,7 +94,7 @@ class Cluster(ExitStack):
         status = [self.clients[0], "status", "--json", "--timeout=1", "--endpoints=" + ",".join(self.endpoints)]
         deadline = time.monotonic() + 30
         while time.monotonic() < deadline:
-            report = json.loads(self.hosts[0].run("sh", "-c", '"$@" 2>/dev/null || true', "sh", *status) or "{}")
+            report = json.loads(self.places[0].run("sh", "-c", '"$@" 2>/dev/null || true', "sh", *status) or "{}")
             for member in report.get("members", []):
                 if member.get("role") == "leader":
                     return self.endpoints.index(member["endpoint"])
@@ -102,15 +102,15 @@ class Cluster(ExitStack):
         raise RuntimeError("no leader after 30 s")
 
     def bench(self, workload: str, clients: int, *options: str) -> Any:
-        """Runs on the leader's host. The CPU time is that of the members on that machine."""
+        """Runs in the leader's place. The CPU time is that of the members on that machine."""
         i = self.leader()
-        host, client = self.hosts[i], self.clients[i]
-        pids = [str(pid) for pid, other in zip(self.pids, self.hosts, strict=True) if pid and other.ssh == host.ssh]
+        place, client = self.places[i], self.clients[i]
+        pids = [str(pid) for pid, other in zip(self.pids, self.places, strict=True) if pid and other.ssh == place.ssh]
         # The runs share their keys. Earlier releases always keep them.
-        keep = ["--keep-keys"] if "--keep-keys" in host.run(client, "bench", "--help") else []
+        keep = ["--keep-keys"] if "--keep-keys" in place.run(client, "bench", "--help") else []
         command = [client, "bench", workload, "--json", f"--endpoints={self.endpoints[i]}", "--pids=" + ",".join(pids)]
         result = json.loads(
-            host.run(*command, f"--clients={clients}", f"--connections={min(clients, 32)}", *keep, *options)
+            place.run(*command, f"--clients={clients}", f"--connections={min(clients, 32)}", *keep, *options)
         )
         if result["errors"]:
             print(f"warning: {self.server.name}, {workload}: {result['errors']} requests failed", file=sys.stderr)
@@ -124,19 +124,19 @@ class Cluster(ExitStack):
     def limits_us(self) -> tuple[float, float]:
         """The leader's round trip to the nearest follower, and its sync."""
         i, round_trips = self.leader(), []
-        for other in self.hosts[:i] + self.hosts[i + 1 :]:
+        for other in self.places[:i] + self.places[i + 1 :]:
             with other.spawn(*PROBE, "echo", other.address) as (_, port):
-                round_trips.append(float(self.hosts[i].run(*PROBE, "round-trip", other.address, port.readline())))
+                round_trips.append(float(self.places[i].run(*PROBE, "round-trip", other.address, port.readline())))
         return min(round_trips), float(
-            self.hosts[i].run(*self.wrapper, *PROBE, "sync", f"{self.hosts[i].folder}/probe")
+            self.places[i].run(*self.wrapper, *PROBE, "sync", f"{self.places[i].folder}/probe")
         )
 
     def proc(self, i: int, file: str, field: str) -> int:
-        words = self.hosts[i].run("cat", f"/proc/{self.pids[i]}/{file}").split()
+        words = self.places[i].run("cat", f"/proc/{self.pids[i]}/{file}").split()
         return int(words[words.index(f"{field}:") + 1])
 
     def http(self, i: int, path: str, body: object = None) -> str:
-        with self.hosts[i].entered(), closing(http.client.HTTPConnection(self.endpoints[i], timeout=30)) as connection:
+        with self.places[i].entered(), closing(http.client.HTTPConnection(self.endpoints[i], timeout=30)) as connection:
             connection.request("GET" if body is None else "POST", path, None if body is None else json.dumps(body))
             response = connection.getresponse()
             if response.status != 200:

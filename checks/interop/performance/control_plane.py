@@ -77,15 +77,15 @@ def failover(server: Server, nodes: int) -> Run:
 @contextmanager
 def cluster_with_tls(server: Server) -> Iterator[Cluster]:
     """Three members with the options of kubeadm."""
-    with machine() as host:
-        tls = f"{host.folder}/tls"
-        host.run(
+    with machine() as place:
+        tls = f"{place.folder}/tls"
+        place.run(
             *("sh", "-c", 'openssl "$@" 2>/dev/null', "sh", "req", "-x509", "-newkey", "rsa:2048", "-nodes"),
-            *("-subj", "/CN=bench", "-addext", f"subjectAltName=IP:{host.address}"),
+            *("-subj", "/CN=bench", "-addext", f"subjectAltName=IP:{place.address}"),
             *("-keyout", f"{tls}.key", "-out", f"{tls}.crt"),
         )
         options = "--snapshot-count=10000", "--watch-progress-notify-interval=5s"
-        with Cluster(server, [host] * 3, *options, tls=tls).running() as cluster:
+        with Cluster(server, [place] * 3, *options, tls=tls).running() as cluster:
             yield cluster
 
 
@@ -134,7 +134,7 @@ def finish(cluster: Cluster, process: subprocess.Popen[bytes]) -> Any:
 
 def snapshots(cluster: Cluster) -> list[int]:
     """The number of snapshots that each member has completed, from its server log."""
-    logs = (Path(f"{host.folder}/m{i}.log").read_text() for i, host in enumerate(cluster.hosts))
+    logs = (Path(f"{place.folder}/m{i}.log").read_text() for i, place in enumerate(cluster.places))
     return [log.count("saved a snapshot") + log.count("saved snapshot") for log in logs]
 
 

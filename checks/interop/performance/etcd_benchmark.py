@@ -25,9 +25,9 @@ WATCHED_PUTS_PER_SECOND = 100
 
 
 def measure(seconds: float, server: Server, stack: ExitStack) -> Figures:
-    host = stack.enter_context(machine())
-    tool = host.run(*BUILD)
-    cluster = stack.enter_context(Cluster(server, [host] * 3).running())
+    place = stack.enter_context(machine())
+    tool = place.run(*BUILD)
+    cluster = stack.enter_context(Cluster(server, [place] * 3).running())
     cluster.load(100, 256)
 
     def run(clients: int, arguments: str) -> str:

@@ -25,7 +25,7 @@ LIBC = ctypes.CDLL(None, use_errno=True)
 
 
 @dataclass(frozen=True)
-class Host:
+class Place:
     address: str = "127.0.0.1"
     folder: str = ""
     namespace: int | None = None
@@ -33,7 +33,7 @@ class Host:
 
     @contextmanager
     def entered(self) -> Iterator[None]:
-        """Meanwhile, the new sockets and processes of this thread are in the host's network namespace."""
+        """Meanwhile, the new sockets and processes of this thread are in the place's network namespace."""
         with open("/proc/thread-self/ns/net") as home:
             if self.namespace is not None and LIBC.setns(self.namespace, CLONE_NEWNET):
                 raise OSError(ctypes.get_errno(), "cannot enter a network namespace")
@@ -65,7 +65,7 @@ class Host:
             yield int(shell.stdout.readline()), shell.stdout
 
     def install(self, program: str, name: str) -> str:
-        """Returns the path of a program of this machine on the host."""
+        """Returns the path of a program of this machine in this place."""
         if not self.ssh:
             return program
         path = f"{self.folder}/{name}"
@@ -76,31 +76,31 @@ class Host:
 
 
 @contextmanager
-def machine(ssh: str | None = None) -> Iterator[Host]:
+def machine(ssh: str | None = None) -> Iterator[Place]:
     """This machine or another one, with a temporary folder."""
-    host, data = Host(ssh=ssh), os.environ.get("DATA") or "/var/tmp"
-    address = host.run("printenv", "SSH_CONNECTION").split()[2] if ssh else host.address
-    host.run("mkdir", "-p", "--", data)
-    folder = host.run("mktemp", "-d", "-p", data, "side-by-side.XXXXXX")
+    place, data = Place(ssh=ssh), os.environ.get("DATA") or "/var/tmp"
+    address = place.run("printenv", "SSH_CONNECTION").split()[2] if ssh else place.address
+    place.run("mkdir", "-p", "--", data)
+    folder = place.run("mktemp", "-d", "-p", data, "side-by-side.XXXXXX")
     try:
-        yield Host(address, folder, ssh=ssh)
+        yield Place(address, folder, ssh=ssh)
     finally:
-        host.run("rm", "-rf", "--", folder)
+        place.run("rm", "-rf", "--", folder)
         # Otherwise the disk discards the freed blocks during the next run.
-        host.run("sync", "--file-system", data)
+        place.run("sync", "--file-system", data)
 
 
 @contextmanager
-def own_device() -> Iterator[Host]:
+def own_device() -> Iterator[Place]:
     """A folder with ext4 on a loop device, whose counters include no other process."""
-    with machine() as host:
-        image, folder = f"{host.folder}/image", f"{host.folder}/mounted"
-        host.run("mkfs.ext4", "-q", "-E", "lazy_itable_init=0,lazy_journal_init=0", image, "12G")
-        host.run("mount", "-o", "loop,X-mount.mkdir", image, folder)
+    with machine() as place:
+        image, folder = f"{place.folder}/image", f"{place.folder}/mounted"
+        place.run("mkfs.ext4", "-q", "-E", "lazy_itable_init=0,lazy_journal_init=0", image, "12G")
+        place.run("mount", "-o", "loop,X-mount.mkdir", image, folder)
         try:
-            yield replace(host, folder=folder)
+            yield replace(place, folder=folder)
         finally:
-            host.run("umount", folder)
+            place.run("umount", folder)
 
 
 class Network:
@@ -109,7 +109,7 @@ class Network:
     def __init__(self, stack: ExitStack) -> None:
         self.loss = multiprocessing.RawValue(ctypes.c_double, 0)
         self.is_narrow = multiprocessing.RawValue(ctypes.c_bool, False)
-        self.hosts: list[Host] = []
+        self.places: list[Place] = []
         self.devices: list[int] = []
         local = stack.enter_context(machine())
         for index in range(3):
@@ -117,17 +117,17 @@ class Network:
                 output.readline()
                 namespace = os.open(f"/proc/{pid}/ns/net", os.O_RDONLY)
             stack.callback(os.close, namespace)
-            host = replace(local, address=f"10.0.0.{index + 1}", namespace=namespace)
-            with host.entered():
+            place = replace(local, address=f"10.0.0.{index + 1}", namespace=namespace)
+            with place.entered():
                 device = os.open("/dev/net/tun", os.O_RDWR)
             stack.callback(os.close, device)
             fcntl.ioctl(device, TUNSETIFF, struct.pack("16sH22x", b"far", IFF_TUN | IFF_NO_PI))
-            host.run("ip", "address", "add", f"{host.address}/24", "dev", "far")
+            place.run("ip", "address", "add", f"{place.address}/24", "dev", "far")
             for name in ("lo", "far"):
-                host.run("ip", "link", "set", name, "up")
+                place.run("ip", "link", "set", name, "up")
             # Kernels differ in their default, and the reaction to loss depends on it.
-            host.run("ip", "route", "change", "10.0.0.0/24", "dev", "far", "congctl", "cubic")
-            self.hosts.append(host)
+            place.run("ip", "route", "change", "10.0.0.0/24", "dev", "far", "congctl", "cubic")
+            self.places.append(place)
             self.devices.append(device)
         relay = multiprocessing.get_context("fork").Process(target=self.relay, args=[os.getpid()])
         relay.start()

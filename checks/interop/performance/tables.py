@@ -43,7 +43,7 @@ def parse_sizes(name: str, default: str, servers: list[Server]) -> sizes.Sizes:
     return {nodes: [server for server in servers if server.name in chosen[nodes]] for nodes in chosen}
 
 
-HOSTS = [host for host in os.environ.get("HOSTS", "").split(",") if host]
+HOSTS = [place for place in os.environ.get("HOSTS", "").split(",") if place]
 ETCD = os.environ.get("ETCD") or "etcd"
 REPETITIONS = positive("REPETITIONS", 3)
 KEYS = positive("KEYS", 100_000)
@@ -76,8 +76,8 @@ LOW_PRIORITY = "sh", "-c", 'echo 10 >/proc/self/autogroup; exec nice -n 10 "$@"'
 
 
 def requests(server: Server, stack: ExitStack) -> Figures:
-    hosts = [stack.enter_context(machine(ssh)) for ssh in HOSTS] or [stack.enter_context(machine())] * 3
-    cluster = stack.enter_context(Cluster(server, hosts).running())
+    places = [stack.enter_context(machine(ssh)) for ssh in HOSTS] or [stack.enter_context(machine())] * 3
+    cluster = stack.enter_context(Cluster(server, places).running())
     round_trip, sync = cluster.limits_us()
     cluster.load(KEYS, 256)
     memory = cluster.proc(cluster.leader(), "status", "VmRSS") / 1024
@@ -94,8 +94,8 @@ def requests(server: Server, stack: ExitStack) -> Figures:
 
 
 def slow_disk(server: Server, stack: ExitStack) -> Figures:
-    hosts = [stack.enter_context(machine())] * 3
-    cluster = stack.enter_context(Cluster(server, hosts, wrapper=SLOW_DISK.split()).running())
+    places = [stack.enter_context(machine())] * 3
+    cluster = stack.enter_context(Cluster(server, places, wrapper=SLOW_DISK.split()).running())
     limit = sum(cluster.limits_us()) / 1000
     for clients in (1, 16, 64, 256):
         latency = cluster.bench("put", clients, *RUN)["p50_us"] / 1000
@@ -104,7 +104,7 @@ def slow_disk(server: Server, stack: ExitStack) -> Figures:
 
 def distant(server: Server, stack: ExitStack) -> Figures:
     network = Network(stack)
-    with Cluster(server, network.hosts).running() as cluster:
+    with Cluster(server, network.places).running() as cluster:
         cluster.lead_from_first()
         limit = sum(cluster.limits_us()) / 1000
         for clients in (1, 16):
@@ -116,7 +116,7 @@ def distant(server: Server, stack: ExitStack) -> Figures:
     network.is_narrow.value = True
     # Both servers keep 2,500 entries for a follower, and neither keeps 40,000.
     for way, keys in (("entries", 2_500), ("snapshot", 40_000)):
-        with Cluster(server, network.hosts, "--snapshot-count=10000").running() as cluster:
+        with Cluster(server, network.places, "--snapshot-count=10000").running() as cluster:
             yield from catch_up(cluster, way, keys)
 
 
@@ -144,7 +144,7 @@ def catch_up(cluster: Cluster, way: str, keys: int) -> Figures:
 
 def loss(server: Server, stack: ExitStack) -> Figures:
     network = Network(stack)
-    cluster = stack.enter_context(Cluster(server, network.hosts).running())
+    cluster = stack.enter_context(Cluster(server, network.places).running())
     cluster.lead_from_first()
     limit = sum(cluster.limits_us()) / 1e6
     for _ in range(10):
@@ -175,12 +175,12 @@ def pause_after_loss(cluster: Cluster, network: Network) -> float:
 
 
 def written(server: Server, stack: ExitStack) -> Figures:
-    host = stack.enter_context(own_device())
-    cluster = stack.enter_context(Cluster(server, [host], "--snapshot-count=10000").running())
-    device = os.stat(host.folder).st_dev
+    place = stack.enter_context(own_device())
+    cluster = stack.enter_context(Cluster(server, [place], "--snapshot-count=10000").running())
+    device = os.stat(place.folder).st_dev
 
     def counters() -> tuple[int, int]:
-        host.run("sync", "--file-system", host.folder)
+        place.run("sync", "--file-system", place.folder)
         sectors = Path(f"/sys/dev/block/{os.major(device)}:{os.minor(device)}/stat").read_text().split()[6]
         return int(sectors) * 512, cluster.proc(0, "io", "write_bytes")
 
@@ -212,10 +212,10 @@ def written(server: Server, stack: ExitStack) -> Figures:
 
 
 def takeover(server: Server, stack: ExitStack) -> Figures:
-    hosts = [stack.enter_context(machine())] * 3
+    places = [stack.enter_context(machine())] * 3
     # A key with its value takes one page of etcd's database.
     for size, keys in (("100 MB", 24_300), ("1 GB", 243_000)):
-        with Cluster(Server("etcd", ETCD, [], server.client), hosts).running() as cluster:
+        with Cluster(Server("etcd", ETCD, [], server.client), places).running() as cluster:
             cluster.load(keys, 4_000)
             print(f"etcd's database has {cluster.status(0)['dbSize']} bytes", file=sys.stderr)
             cluster.server = server
@@ -228,9 +228,9 @@ def replace_two(cluster: Cluster) -> float:
     cluster.kill(0)
     cluster.start(0)
     wait_for("the first member", partial(put, 0))
-    log = f"{cluster.hosts[0].folder}/m0.log"
+    log = f"{cluster.places[0].folder}/m0.log"
     wait_for("its keys", lambda: Path(log).read_text().count("ready to serve client requests") > 1)
-    cluster.hosts[0].run("sync")
+    cluster.places[0].run("sync")
     cluster.kill(1)
     start = time.monotonic()
     cluster.start(1)
@@ -240,27 +240,27 @@ def replace_two(cluster: Cluster) -> float:
 
 
 def growth(server: Server, stack: ExitStack) -> Figures:
-    host = stack.enter_context(machine())
-    client = f"{host.folder}/growth"
-    host.run("go", "-C", str(Path(__file__).parents[1] / "go"), "build", "-o", client, "./growth")
+    place = stack.enter_context(machine())
+    client = f"{place.folder}/growth"
+    place.run("go", "-C", str(Path(__file__).parents[1] / "go"), "build", "-o", client, "./growth")
     for work, smaller in GROWTH.items():
         for group, size in (("at N", smaller), ("at 10 N", 10 * smaller)):
-            with Cluster(server, [host]).running() as cluster:
-                lines = host.run(client, work, str(size), cluster.endpoints[0], str(cluster.pids[0])).splitlines()
+            with Cluster(server, [place]).running() as cluster:
+                lines = place.run(client, work, str(size), cluster.endpoints[0], str(cluster.pids[0])).splitlines()
             for seconds, step in (line.split(" ", 1) for line in lines):
                 yield Figure(f"{step} | {smaller:,}", float(seconds), group=group)
 
 
 def watchers(server: Server, stack: ExitStack) -> Figures:
-    host = stack.enter_context(machine())
-    client = f"{host.folder}/lag"
-    host.run("go", "-C", str(Path(__file__).parents[1] / "go"), "build", "-o", client, "./lag")
-    with Cluster(server, [host] * 3, wrapper=LOW_PRIORITY).running() as cluster:
-        sustained = json.loads(host.run(client, "0", "5", *cluster.endpoints))["accepted_per_second"]
+    place = stack.enter_context(machine())
+    client = f"{place.folder}/lag"
+    place.run("go", "-C", str(Path(__file__).parents[1] / "go"), "build", "-o", client, "./lag")
+    with Cluster(server, [place] * 3, wrapper=LOW_PRIORITY).running() as cluster:
+        sustained = json.loads(place.run(client, "0", "5", *cluster.endpoints))["accepted_per_second"]
     for factor, priority in ((1.2, "higher"), (2, "higher"), (2, "equal")):
-        with Cluster(server, [host] * 3, wrapper=LOW_PRIORITY if priority == "higher" else ()).running() as cluster:
+        with Cluster(server, [place] * 3, wrapper=LOW_PRIORITY if priority == "higher" else ()).running() as cluster:
             leader = cluster.leader()
-            result = json.loads(host.run(client, str(factor * sustained), "15", *cluster.endpoints))
+            result = json.loads(place.run(client, str(factor * sustained), "15", *cluster.endpoints))
         lags = result["lag_seconds"]
         for figure, value in (
             ("accepted puts per second", result["accepted_per_second"]),
@@ -282,7 +282,7 @@ def restart(server: Server, stack: ExitStack) -> Figures:
     follower = (cluster.leader() + 1) % 3
     get = partial(cluster.http, follower, "/v3/kv/range", {"key": "a2V5"})
     wait_for("the follower", get)
-    cluster.hosts[follower].run("sync")
+    cluster.places[follower].run("sync")
     for _ in range(3):
         cluster.kill(follower)
         start = time.monotonic()

@@ -5,7 +5,7 @@ use crate::action::Action;
 use crate::envelope::Envelope;
 use crate::fingerprint::{ByFingerprint, Shared};
 use crate::history::{History, Promise};
-use crate::member::HostedMember;
+use crate::member::Member;
 use driftless_raft::{Index, Input, Membership, Position, Raft, ReadId, Term};
 use std::rc::Rc;
 
@@ -21,7 +21,7 @@ pub(crate) enum LocalStep {
 /// The result of a step of one member.
 #[derive(Debug)]
 pub(crate) struct StepOutcome {
-    pub(crate) member: Shared<HostedMember>,
+    pub(crate) member: Shared<Member>,
     /// The events that the history must record, in order.
     pub(crate) observations: Vec<Observation>,
     pub(crate) sent: Vec<Shared<Envelope>>,
@@ -38,7 +38,7 @@ pub(crate) enum Observation {
     Restarted(Term),
     /// A leader has committed the entries after `before`.
     Committed {
-        leader: Box<HostedMember>,
+        leader: Box<Member>,
         before: Index,
     },
 }

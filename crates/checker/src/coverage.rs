@@ -2,7 +2,7 @@
 //! tests proves nothing.
 
 use crate::envelope::member_index;
-use crate::member::HostedMember;
+use crate::member::Member;
 use crate::situations as at;
 use crate::state::State;
 use driftless_raft::{Index, Membership, NodeId, Position, Role, Term};
@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 pub type Coverage = BTreeMap<&'static str, u64>;
 
 /// Counts the situations that apply to a state.
-pub(crate) fn count(state: &State, members: &[&HostedMember], coverage: &mut Coverage) {
+pub(crate) fn count(state: &State, members: &[&Member], coverage: &mut Coverage) {
     let mut count = |situation, is_reached: bool| {
         *coverage.entry(situation).or_default() += u64::from(is_reached);
     };

@@ -25,7 +25,7 @@ use crate::envelope::{Envelope, member_index};
 use crate::fingerprint::{ByFingerprint, Shared};
 use crate::history::History;
 use crate::invariants;
-use crate::member::HostedMember;
+use crate::member::Member;
 use crate::search::{Counterexample, Limits, SearchReport, Step};
 use crate::state::State;
 use crate::symmetry::Symmetry;
@@ -72,7 +72,7 @@ struct DeepSearch<'a> {
     symmetry: Symmetry,
     report: SearchReport,
 
-    members: Interned<HostedMember>,
+    members: Interned<Member>,
     traits: Vec<Traits>,
     /// The actions of each member that concern no other member.
     own: Vec<Box<[Action]>>,
@@ -115,7 +115,7 @@ struct DeepSearch<'a> {
 impl<'a> DeepSearch<'a> {
     fn new(start: &'a State) -> Self {
         assert!(start.members.len() <= MEMBERS_MAX, "a deep search has at most 4 members");
-        let has_new_disk = |member: &Shared<HostedMember>| member.value.disk.replacement.is_some();
+        let has_new_disk = |member: &Shared<Member>| member.value.disk.replacement.is_some();
         let mut symmetry = Symmetry::of(start);
         let report = SearchReport { symmetry: symmetry.size(), ..SearchReport::default() };
         let mut histories = Interned::default();

@@ -3,7 +3,7 @@
 use crate::action::Action;
 use crate::bounds::Bounds;
 use crate::envelope::{Envelope, member_index, node_id};
-use crate::member::HostedMember;
+use crate::member::Member;
 use crate::mutation::Mutation;
 use crate::rules::Rules;
 use crate::state::State;
@@ -52,11 +52,11 @@ impl Rules {
         &self,
         id: usize,
         size: usize,
-        member: &HostedMember,
+        member: &Member,
         budget: &Bounds,
     ) -> Vec<Action> {
         let mut actions = Vec::new();
-        let HostedMember { raft, disk, writes, snapshot_stored, snapshot_begun, .. } = member;
+        let Member { raft, disk, writes, snapshot_stored, snapshot_begun, .. } = member;
         let leads = raft.role() == Role::Leader;
         let has_room = budget.log_max == 0 || raft.last().index.0 < budget.log_max;
         let is_due =
@@ -117,7 +117,7 @@ impl Rules {
     pub(crate) fn names_known_disks<'a>(
         &self,
         change: usize,
-        member: impl Fn(usize) -> &'a HostedMember,
+        member: impl Fn(usize) -> &'a Member,
     ) -> bool {
         self.changes[change].iter().all(|change| match change {
             Change::Readmit { id, incarnation } => {
@@ -132,7 +132,7 @@ impl Rules {
     pub(crate) fn accepts_link<'a>(
         &self,
         envelope: &Envelope,
-        member: impl Fn(usize) -> &'a HostedMember,
+        member: impl Fn(usize) -> &'a Member,
     ) -> bool {
         if self.mutation == Some(Mutation::VotesWithoutMemory) {
             return true;
@@ -151,8 +151,8 @@ impl Rules {
 
     /// The last entry that a member may remove from its log, because its durable snapshot covers
     /// it.
-    pub(crate) fn compactable(&self, member: &HostedMember) -> Option<Position> {
-        let HostedMember { raft, disk, snapshot_stored, snapshot_begun, .. } = member;
+    pub(crate) fn compactable(&self, member: &Member) -> Option<Position> {
+        let Member { raft, disk, snapshot_stored, snapshot_begun, .. } = member;
         let early = snapshot_begun.filter(|_| self.mutation == Some(Mutation::PurgesEarly));
         let covered = early.unwrap_or(*snapshot_stored);
         let is_new = covered > disk.trail.base() && disk.trail.contains(covered);
@@ -161,8 +161,8 @@ impl Rules {
 
     /// The ticket of a member's newest write, if [`Mutation::CompletesOutOfOrder`] reports it
     /// as durable before the older writes.
-    pub(crate) fn completed_early(&self, member: &HostedMember) -> Option<Ticket> {
-        let HostedMember { raft, writes, .. } = member;
+    pub(crate) fn completed_early(&self, member: &Member) -> Option<Ticket> {
+        let Member { raft, writes, .. } = member;
         let is_early = self.mutation == Some(Mutation::CompletesOutOfOrder)
             && writes.len() > 1
             && !raft.is_durable();

@@ -14,7 +14,7 @@ pub struct Envelope {
 }
 
 impl Envelope {
-    /// The report of the sender's host after the message has arrived, if it is a snapshot.
+    /// The report of the sender's driver after the message has arrived, if it is a snapshot.
     pub(crate) fn report(&self) -> Option<Input> {
         match self.message {
             Message::InstallSnapshot { term, .. } => {

@@ -5,7 +5,7 @@ use crate::bounds::Bounds;
 use crate::envelope::Envelope;
 use crate::fingerprint::{ByFingerprint, Shared};
 use crate::history::History;
-use crate::member::HostedMember;
+use crate::member::Member;
 use crate::state::State;
 
 /// The distinct parts of one kind.
@@ -32,7 +32,7 @@ impl<T: Clone> Interned<T> {
 /// The states at one depth of a search.
 #[derive(Default)]
 pub(crate) struct Frontier {
-    members: Interned<HostedMember>,
+    members: Interned<Member>,
     network: Interned<Envelope>,
     histories: Interned<History>,
     bounds: Vec<Bounds>,

@@ -2,13 +2,13 @@
 //! states that differ from others in nothing but such messages.
 
 use crate::envelope::Envelope;
-use crate::member::HostedMember;
+use crate::member::Member;
 use driftless_raft::progress::{Delivery, Flow, Progress};
 use driftless_raft::{Message, NodeId, Raft, Role, Term};
 
 /// Whether the receiver ignores this message, now and after any crash, or could only reject it
 /// because its term has passed.
-pub(crate) fn is_ignored(envelope: &Envelope, receiver: &HostedMember) -> bool {
+pub(crate) fn is_ignored(envelope: &Envelope, receiver: &Member) -> bool {
     let raft = &receiver.raft;
     // The state that the receiver cannot lose: the state on its disk, or all of it if it cannot
     // crash any more.

@@ -4,14 +4,14 @@
 use crate::coverage::{self, Coverage};
 use crate::envelope::member_index;
 use crate::history::{History, holds, positions};
-use crate::member::HostedMember;
+use crate::member::Member;
 use crate::state::State;
 use crate::violation::{Check, Violation, ensure};
 use driftless_raft::{Index, NodeId, Position, Raft, Role};
 
 /// Checks a state, and counts the situations that it is in.
 pub(crate) fn check(state: &State, coverage: &mut Coverage) -> Result<(), Violation> {
-    let members: Vec<&HostedMember> = state.members.iter().map(|member| &*member.value).collect();
+    let members: Vec<&Member> = state.members.iter().map(|member| &*member.value).collect();
     let (history, rules) = (&*state.history.value, &state.rules);
     for (at, one) in members.iter().enumerate() {
         for other in &members[at + 1..] {
@@ -41,9 +41,9 @@ pub(crate) fn check(state: &State, coverage: &mut Coverage) -> Result<(), Violat
 /// This is checked at once, because another membership may be in effect later.
 pub(crate) fn check_commit<'a>(
     history: &History,
-    leader: &HostedMember,
+    leader: &Member,
     before: Index,
-    member: impl Fn(usize) -> &'a HostedMember,
+    member: impl Fn(usize) -> &'a Member,
 ) -> Check {
     let raft = &leader.raft;
     let is_new = |at: &Position| before < at.index && at.index <= raft.commit_index();
@@ -61,7 +61,7 @@ pub(crate) fn check_commit<'a>(
 /// No quorum lacks a committed entry. (This does not mean that a quorum stores it: if the
 /// membership under which it was committed is truncated, only half of the previous membership may store
 /// it.)
-fn committed(members: &[&HostedMember], history: &History) -> Check {
+fn committed(members: &[&Member], history: &History) -> Check {
     for &(position, _) in &history.committed {
         let lacks = |id: NodeId| !holds(&members[member_index(id)].disk.trail, position);
         let in_force = members.iter().map(|member| member.raft.membership());
@@ -75,7 +75,7 @@ fn committed(members: &[&HostedMember], history: &History) -> Check {
 
 /// At least one data member stores the last entry of a witness. With `by_all`, all of them do.
 /// With too few of them, no member could be elected after the loss of one data member.
-fn witness(witness: &HostedMember, members: &[&HostedMember], by_all: bool) -> Check {
+fn witness(witness: &Member, members: &[&Member], by_all: bool) -> Check {
     let (id, last) = (witness.raft.id(), witness.disk.trail.last());
     let membership = witness.disk.trail.membership();
     if !membership.is_witness(id) {
@@ -122,7 +122,7 @@ fn log_matching(one: &Raft, other: &Raft) -> Check {
 }
 
 /// A follower has stored the entries that the leader of its term considers durable there.
-fn acknowledged(leader: &HostedMember, members: &[&HostedMember], history: &History) -> Check {
+fn acknowledged(leader: &Member, members: &[&Member], history: &History) -> Check {
     for (id, progress) in leader.raft.followers() {
         let follower = members[member_index(id)];
         let is_later = follower.disk.hard_state.current_term > leader.raft.term();

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 /// A member and its disk.
 #[derive(Clone, Debug, Hash)]
-pub(crate) struct HostedMember {
+pub(crate) struct Member {
     pub(crate) raft: Raft,
     pub(crate) disk: Restored,
     /// Records in flight, oldest first.
@@ -37,7 +37,7 @@ pub(crate) struct Permit {
     pub(crate) round: Round,
 }
 
-impl HostedMember {
+impl Member {
     pub(crate) fn new(raft: Raft, disk: Restored) -> Self {
         let snapshot_stored = disk.trail.base();
         Self {

@@ -1,7 +1,7 @@
 //! Mutations: the algorithm with one rule broken. Each of them proves that an invariant can fail,
 //! and that the search detects it. The code of the algorithm does not contain them. A mutation is
 //! the real step with its input, its effects or the state before and after it altered. Some are
-//! faults of the host instead, and `host.rs` and `rules.rs` contain them.
+//! faults of the driver instead, and `driver.rs` and `rules.rs` contain them.
 
 mod features;
 mod replication;
@@ -84,7 +84,7 @@ mutations! {
     VotesWithoutMemory: 0, "a member that lost its disk votes at once";
 }
 
-/// Takes a step of the algorithm, with or without a mutation. Mutations of the host have no effect
+/// Takes a step of the algorithm, with or without a mutation. Mutations of the driver have no effect
 /// here.
 pub fn step(
     mutation: Option<Mutation>,

@@ -5,7 +5,7 @@ use crate::bounds::Bounds;
 use crate::envelope::{Envelope, node_id};
 use crate::fingerprint::Shared;
 use crate::history::History;
-use crate::member::HostedMember;
+use crate::member::Member;
 use crate::mutation::Mutation;
 use crate::rules::Rules;
 use crate::state::State;
@@ -39,7 +39,7 @@ impl State {
         for (id, disk) in disks.into_iter().enumerate() {
             history.start(node_id(id), &disk);
             let raft = rules.start(id, &disk);
-            members.push(Shared::new(HostedMember::new(raft, disk)));
+            members.push(Shared::new(Member::new(raft, disk)));
         }
         Self {
             members,

@@ -15,7 +15,7 @@ use crate::cache::Cache;
 use crate::envelope::Envelope;
 use crate::fingerprint::Shared;
 use crate::history::History;
-use crate::member::HostedMember;
+use crate::member::Member;
 use crate::rules::Rules;
 use driftless_raft::{Position, Raft, ReadId};
 use std::cell::RefCell;
@@ -27,7 +27,7 @@ use std::sync::Arc;
 /// and [`Mutation::scene`](crate::Mutation::scene).
 #[derive(Clone, Debug)]
 pub struct State {
-    pub(crate) members: Vec<Shared<HostedMember>>,
+    pub(crate) members: Vec<Shared<Member>>,
     /// In the order of their hashes.
     pub(crate) network: Vec<Shared<Envelope>>,
     pub(crate) history: Shared<History>,
@@ -58,7 +58,7 @@ impl State {
         self.history.value.next_read(self.rules.mutation)
     }
 
-    pub(crate) fn alter(&mut self, id: usize, change: impl FnOnce(&mut HostedMember)) {
+    pub(crate) fn alter(&mut self, id: usize, change: impl FnOnce(&mut Member)) {
         let mut member = (*self.members[id].value).clone();
         change(&mut member);
         self.members[id] = Shared::new(member);
@@ -70,7 +70,7 @@ impl State {
         if self.rules.is_crash_free(&self.budget) {
             for id in 0..self.members.len() {
                 if self.members[id].value.may_crash {
-                    self.alter(id, HostedMember::rule_out_crashes);
+                    self.alter(id, Member::rule_out_crashes);
                 }
             }
         }
@@ -100,7 +100,7 @@ impl State {
     /// Whether all members are still equal, because none has campaigned.
     pub(crate) fn is_untouched(&self) -> bool {
         self.members.iter().all(|member| {
-            let HostedMember { raft, disk, .. } = &*member.value;
+            let Member { raft, disk, .. } = &*member.value;
             disk.trail.last() == Position::ZERO && raft.term().0 == 0
         })
     }

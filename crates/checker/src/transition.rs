@@ -8,7 +8,7 @@ use crate::fingerprint::{Shared, both, hash_of};
 use crate::history::History;
 use crate::ignored::is_ignored;
 use crate::invariants;
-use crate::member::HostedMember;
+use crate::member::Member;
 use crate::mutation::Mutation;
 use crate::rules::Rules;
 use crate::state::{NEW_DISK, State};
@@ -95,7 +95,7 @@ impl State {
         let rules = self.rules.clone();
         self.alter(id, |member| {
             let disk = Restored { replacement: Some(NEW_DISK), ..Restored::default() };
-            *member = HostedMember::new(rules.start(id, &disk), disk);
+            *member = Member::new(rules.start(id, &disk), disk);
         });
         self.change_history(|history| history.lose_disk(lost));
     }
@@ -179,7 +179,7 @@ impl StepOutcome {
     }
 
     /// Whether the history may change when it records this step of `before`.
-    pub(crate) fn changes_history(&self, before: &HostedMember) -> bool {
+    pub(crate) fn changes_history(&self, before: &Member) -> bool {
         let (old, new) = (&before.raft, &self.member.value.raft);
         !self.observations.is_empty()
             || old.commit_index() != new.commit_index()
@@ -191,7 +191,7 @@ impl StepOutcome {
         &self,
         history: &History,
         rules: &Rules,
-        member: impl Fn(usize) -> &'a HostedMember,
+        member: impl Fn(usize) -> &'a Member,
     ) -> Check {
         self.observations.iter().try_for_each(|observation| match observation {
             Observation::Committed { leader, before } => {

@@ -64,7 +64,7 @@ pub(crate) struct SimArguments {
     #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:7500", requires = "watch")]
     listen: SocketAddr,
 
-    /// Break the simulated host on purpose, to see how a check detects it: for example ForgetVote.
+    /// Break the simulated environment on purpose, to see how a check detects it: for example ForgetVote.
     #[arg(long, value_name = "NAME", value_parser = parse_mutation, requires = "seed")]
     mutation: Option<Sabotage>,
 

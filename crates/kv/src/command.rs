@@ -80,7 +80,7 @@ pub struct RangeRequest {
     pub sort_order: SortOrder,
     /// The sort key.
     pub sort_target: SortTarget,
-    /// Whether the member's own state is sufficient, which may be outdated. Only the host uses
+    /// Whether the member's own state is sufficient, which may be outdated. Only the application uses
     /// this field.
     pub serializable: bool,
     /// Omit the values.

@@ -1,4 +1,4 @@
-//! Keeps only the newest values in memory. Older ones are evicted to a storage of the host, about a
+//! Keeps only the newest values in memory. Older ones are evicted to a storage of the application, about a
 //! MiB at a time. Keys and revisions always stay in memory.
 //!
 //! The storage need not be durable: after a restart, the state is built from the snapshot and the
@@ -20,7 +20,7 @@ impl Eviction {
         self.resident_bytes_max.min(4 << 20)
     }
 
-    /// Notifies the host if values must move.
+    /// Notifies the application if values must move.
     pub(crate) fn check(&self, state: &StoreState) {
         if state.versioned.arena.next_transfer(self.resident_bytes_max).is_some() {
             self.storage.request_transfer();

@@ -2,8 +2,8 @@
 //!
 //! Each write creates a revision. All versions of a key are kept until they are compacted, and
 //! can be read at any revision. Requests and responses have etcd's fields, so an etcd server
-//! is a thin layer over this crate. The crate does not use sockets, clocks or consensus: a
-//! host applies [`Command`]s to a [`Store`] through
+//! is a thin layer over this crate. The crate does not use sockets, clocks or consensus: an
+//! application applies [`Command`]s to a [`Store`] through
 //! [`driftless_machine::StateMachine`], and any thread reads through a [`Reader`].
 //!
 //! ```
@@ -37,7 +37,7 @@
 //! | `apply/` | the execution of commands |
 //! | `reader.rs`, `reader/` | reads |
 //! | `permissions.rs` | the check of every command and every read of keys |
-//! | `eviction.rs` | the eviction of old values to a storage of the host |
+//! | `eviction.rs` | the eviction of old values to a storage of the application |
 //! | `store/index/counts.rs` | the number of keys in a range, at any revision |
 //! | `lease/lessor.rs` | the lessor, which decides for a leader when leases end |
 //! | `lease/queues.rs` | the order of the waiters of a lock |

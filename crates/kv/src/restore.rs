@@ -56,7 +56,8 @@ pub(crate) fn restore_file(
         }
     })?;
     if let Some(deferred) = loading.deferred.take() {
-        let source = Source { file: Mutex::new(file), start, host: Arc::clone(&eviction.storage) };
+        let source =
+            Source { file: Mutex::new(file), start, storage: Arc::clone(&eviction.storage) };
         deferred.attach(&mut loading.state.versioned.arena, source);
     }
     loading.finish()

@@ -1,4 +1,4 @@
-//! The storage that a host provides for [evicted](crate::eviction) values.
+//! The storage that an application provides for [evicted](crate::eviction) values.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -9,12 +9,12 @@ pub trait ValueStorage: Send + Sync {
     /// stay in memory.
     fn write(&self, values: &[u8]) -> Option<Arc<dyn StoredValues>>;
 
-    /// Asks the host to call [`transfer_values`](crate::Reader::transfer_values) on another
+    /// Asks the application to call [`transfer_values`](crate::Reader::transfer_values) on another
     /// thread. Must not block. Values that were read back stay in memory until commands or
     /// [`sweep`](crate::Reader::sweep) have moved them.
     fn request_transfer(&self);
 
-    /// Asks the host to call [`load_values`](crate::Reader::load_values) on another thread soon.
+    /// Asks the application to call [`load_values`](crate::Reader::load_values) on another thread soon.
     /// Must not block.
     fn request_load(&self);
 
@@ -24,7 +24,7 @@ pub trait ValueStorage: Send + Sync {
 
 /// The bytes of one [`ValueStorage::write`].
 ///
-/// Reads cannot fail, because commands must have the same result on all members. A host that has
+/// Reads cannot fail, because commands must have the same result on all members. An application that has
 /// lost the bytes must end its process.
 pub trait StoredValues: Send + Sync {
     /// Reads a part of the bytes.

@@ -24,7 +24,7 @@ pub struct AppliedPosition {
 pub struct Durable {
     /// The last entry whose effect is durable.
     pub position: AppliedPosition,
-    /// The host's state at that position, from the last batch ([`Batch::sidecar`]). Empty for
+    /// The node's state at that position, from the last batch ([`Batch::sidecar`]). Empty for
     /// a state machine without a disk.
     pub sidecar: Bytes,
 }
@@ -35,7 +35,7 @@ pub struct Batch<'a> {
     pub through: AppliedPosition,
     /// The commands, oldest first.
     pub commands: &'a [Bytes],
-    /// Returns the host's state after this batch, given the replies to `commands`. (It contains
+    /// Returns the node's state after this batch, given the replies to `commands`. (It contains
     /// replies, so that a retried command gets the same reply.) A state machine with a disk must
     /// write it atomically with the batch. A state machine in memory does not call this function,
     /// which then costs nothing.

@@ -93,7 +93,7 @@ impl Url {
         ip_address(self.host_name()).is_some_and(|(ip, _)| ip.is_unspecified())
     }
 
-    /// Whether only this machine can connect to the host.
+    /// Whether only this machine can connect to the address.
     #[doc(hidden)]
     pub fn is_loopback(&self) -> bool {
         let host = self.host_name();

@@ -1,4 +1,4 @@
-//! Part of the library: the deterministic host of a Raft member.
+//! Part of the library: one Raft member as deterministic code.
 //!
 //! [`Node`] combines the Raft algorithm, the log, the state machine, client sessions, snapshots,
 //! request forwarding and the peer handshake. It is driven by events: it takes an [`Event`] and

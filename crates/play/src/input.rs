@@ -1,4 +1,4 @@
-//! The data that the host keeps beside an input of the algorithm.
+//! The data that the driver keeps beside an input of the algorithm.
 
 use crate::event::StepEvent;
 use crate::machine::Command;

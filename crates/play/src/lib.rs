@@ -3,8 +3,8 @@
 //! The engine evaluates a run of a Raft cluster, and returns every step of it, with the reason, the rule
 //! of the paper and the line of code behind each decision.
 //!
-//! It runs the algorithm of the product, [`driftless_raft`], in virtual time, with a small host around
-//! it. The simulator's host is the product's whole node, whose messages travel over connections. Here,
+//! It runs the algorithm of the product, [`driftless_raft`], in virtual time, with a small driver around
+//! it. The simulator's driver is the product's whole node, whose messages travel over connections. Here,
 //! a visitor can hold, drop or repeat each message, as in the paper.
 //!
 //! A [`Run`] is plain data: a seed, the servers, and the visitor's actions. Equal runs have equal steps,
@@ -14,7 +14,7 @@
 //!
 //! # Code map
 //!
-//! `world.rs` has the cluster and the queue of events. `host.rs` passes inputs to the algorithm, records
+//! `world.rs` has the cluster and the queue of events. `driver.rs` passes inputs to the algorithm, records
 //! its decisions and carries out its effects. `delivery.rs` moves messages, `client.rs` is the client,
 //! and `actions.rs` does what the visitor wants. `recorder.rs` records the steps. `safety/` checks the
 //! safety properties. `explore.rs` lets the model checker find a run that violates a property.
@@ -27,10 +27,10 @@ mod clock;
 mod decision;
 mod delivery;
 mod draw;
+mod driver;
 mod event;
 mod explore;
 mod guard;
-mod host;
 mod input;
 mod machine;
 mod mutations;

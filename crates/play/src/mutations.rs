@@ -3,7 +3,7 @@
 use driftless_checker::Mutation;
 
 /// The mutations that the page offers, and the rule that each breaks. The others are faults of the
-/// host, or need a situation that is hard to reach by hand.
+/// driver, or need a situation that is hard to reach by hand.
 pub(crate) const OFFERED: [(Mutation, &str); 11] = [
     (Mutation::VoteNotDurable, "ST.1"),
     (Mutation::AcknowledgesVolatile, "ST.1"),

@@ -12,7 +12,7 @@ pub(crate) type End = Option<NodeId>;
 /// The content of a message.
 #[derive(Clone, Debug)]
 pub(crate) enum Body {
-    /// Between two servers. The host adds the commands of the entries, or the data of the snapshot.
+    /// Between two servers. The driver adds the commands of the entries, or the data of the snapshot.
     Raft { message: Message, commands: BTreeMap<Position, Command>, snapshot: Option<Rc<Snapshot>> },
     /// From the client.
     Request { request: u64, token: u64 },

@@ -53,7 +53,7 @@ impl<'a> ServerView<'a> {
         self.process.map_or(self.disk.log, |process| process.raft.log_terms())
     }
 
-    /// `more` contains the fields that only the host knows.
+    /// `more` contains the fields that only the driver knows.
     pub(crate) fn to_json<const FIELDS: usize>(self, more: [(&str, Value); FIELDS]) -> Value {
         let raft = self.process.map(|process| process.raft);
         let status = match self.process {

@@ -258,7 +258,7 @@ fn new_server(id: NodeId, setup: &Setup, own: &ServerSetup, membership: &Members
         check_quorum: setup.check_quorum,
         lease_drift_ppm: setup.lease_drift.map(|percent| (percent * 10_000.0).round() as u32),
         snapshots_from_followers: false,
-        // The host counts an entry as a byte. The model checker sends one entry in a message.
+        // The driver counts an entry as a byte. The model checker sends one entry in a message.
         message_bytes_max: if setup.manual { 1 } else { 100 },
         ..Config::new(id)
     };

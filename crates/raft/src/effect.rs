@@ -1,4 +1,4 @@
-//! The effects of a step: what the host must do.
+//! The effects of a step: what the driver must do.
 
 use crate::change::ChangeRefusal;
 use crate::membership::Membership;
@@ -12,12 +12,12 @@ use alloc::vec::Vec;
 
 /// The effects of a step, in order.
 ///
-/// The host owns this buffer and can reuse it: steps append to it and do not allocate a new buffer.
-/// A host that can complete an effect at once may call the next step before it executes the
+/// The driver owns this buffer and can reuse it: steps append to it and do not allocate a new buffer.
+/// A driver that can complete an effect at once may call the next step before it executes the
 /// remaining effects.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Effects {
-    /// In the order in which the host must execute them.
+    /// In the order in which the driver must execute them.
     pub list: Vec<Effect>,
     /// The reasons for the member's decisions. Not recorded if `None`, which costs nothing.
     pub notes: Option<Vec<Note>>,
@@ -40,7 +40,7 @@ impl Effects {
     }
 }
 
-/// An action that the host must execute.
+/// An action that the driver must execute.
 ///
 /// # Examples
 ///
@@ -70,9 +70,9 @@ pub enum Effect {
         /// The message.
         message: Message,
     },
-    /// Permits the host to send the entries after `prev` up to `last_max`, at most `bytes_max`
+    /// Permits the driver to send the entries after `prev` up to `last_max`, at most `bytes_max`
     /// bytes of them (but at least one entry), as one [`Message::Append`] with these headers.
-    /// The host answers with `Sent` or `Unreadable`. There is at most one unanswered permission
+    /// The driver answers with `Sent` or `Unreadable`. There is at most one unanswered permission
     /// per follower.
     SendEntries {
         /// The follower.
@@ -147,7 +147,7 @@ pub enum Effect {
         reason: ChangeRefusal,
     },
     /// Another membership is in effect, because an entry was appended or truncated, or a
-    /// snapshot was installed. The host may connect to its members, and disconnect from others.
+    /// snapshot was installed. The driver may connect to its members, and disconnect from others.
     MembershipChanged {
         /// The membership that is in effect now.
         membership: Box<Membership>,

@@ -6,7 +6,7 @@ pub use crate::message::SnapshotOutcome;
 use crate::types::{Index, NodeId, Position, ReadId, Term, Ticket, Time, Zone};
 use alloc::vec::Vec;
 
-/// An event that the host reports to a member. The host reports them one by one.
+/// An event that the driver reports to a member. The driver reports them one by one.
 ///
 /// # Examples
 ///
@@ -67,7 +67,7 @@ pub enum Input {
         /// When to abort the transfer.
         deadline: Time,
     },
-    /// A disk write has taken longer than the host tolerates. A leader transfers leadership to
+    /// A disk write has taken longer than the driver tolerates. A leader transfers leadership to
     /// a member that can take over. Other members do not start elections.
     DiskStalled,
     /// The disk responds again.
@@ -108,7 +108,7 @@ pub enum Input {
         /// The ticket of a `Persist` effect.
         ticket: Ticket,
     },
-    /// The host has used a `SendEntries` permission.
+    /// The driver has used a `SendEntries` permission.
     Sent {
         /// The follower.
         to: NodeId,
@@ -119,7 +119,7 @@ pub enum Input {
         /// The number of bytes that were sent.
         bytes: u64,
     },
-    /// The host could not use a `SendEntries` permission, because the entries were truncated or
+    /// The driver could not use a `SendEntries` permission, because the entries were truncated or
     /// compacted.
     Unreadable {
         /// The follower.
@@ -161,7 +161,7 @@ pub enum Input {
         /// The peer.
         peer: NodeId,
     },
-    /// The host has forwarded a client's request to the leader, or handles one itself as the
+    /// The driver has forwarded a client's request to the leader, or handles one itself as the
     /// leader. If the cluster was quiesced
     /// ([`Config::quiesce_after_us`](crate::Config::quiesce_after_us)), this member expects or
     /// sends heartbeats again.

@@ -4,10 +4,10 @@
 //! [`Input`] at a [`Moment`] and produces [`Effect`]s. It has no clock, no randomness of its own
 //! and no I/O. It never sees a payload either: the safety of Raft depends only on the (term,
 //! index) pairs in the logs. So the algorithm works on a [`LogTerms`] of these pairs, and the
-//! host moves the payloads.
+//! driver moves the payloads.
 //!
-//! The *host* is the program around the algorithm, which owns the disk, the network and the clock.
-//! To replicate an application, use the crate `driftless`, which is a complete host. Its tutorial
+//! The *driver* is the program around the algorithm, which owns the disk, the network and the clock.
+//! To replicate an application, use the crate `driftless`, which is a complete driver. Its tutorial
 //! is `docs/library/guide.md` in the repository. To learn Raft, read `docs/learners/raft.md`.
 //!
 //! # Example: an election
@@ -77,7 +77,7 @@
 //! | Figure 4 | [`Role`]; only `RoleState::change_to` changes it |
 //! | §5.3, Figure 7 | `roles/replicate.rs`: how a leader finds where two logs diverge |
 //! | §6, joint consensus | [`change`], [`membership`], `roles/membership.rs` |
-//! | Figure 13, InstallSnapshot RPC (§7) | `rpc/install_snapshot.rs`; the host handles the chunks |
+//! | Figure 13, InstallSnapshot RPC (§7) | `rpc/install_snapshot.rs`; the driver handles the chunks |
 //! | §8, reads | `roles/read_index.rs` |
 //!
 //! A member is the state that all servers have (`ServerState`) and the state of its role. The role
@@ -94,12 +94,12 @@
 //!
 //! Three things are not in the paper, and most bugs of other implementations are there:
 //!
-//! 1. *Disks are slow.* A step asks the host to make a record durable ([`Effect::Persist`]), and
+//! 1. *Disks are slow.* A step asks the driver to make a record durable ([`Effect::Persist`]), and
 //!    continues at once. Messages that depend on the record (votes, acknowledgements, a
 //!    candidate's requests for votes) wait in `outbox.rs` until [`Input::Persisted`]. No message
 //!    is sent before the state that it depends on is durable.
-//! 2. *Entries are large.* Where the paper sends entries, this crate permits the host to send them
-//!    ([`Effect::SendEntries`]), and the host reports how many it sent ([`Input::Sent`]).
+//! 2. *Entries are large.* Where the paper sends entries, this crate permits the driver to send them
+//!    ([`Effect::SendEntries`]), and the driver reports how many it sent ([`Input::Sent`]).
 //! 3. *Received is not stored.* A successful append has two responses. `AppendHeard` is sent at
 //!    once; leadership, reads and leases depend on it. `AppendStored` is sent when the entries are
 //!    durable; commitment depends on it.

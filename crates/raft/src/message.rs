@@ -86,7 +86,7 @@ pub enum Message {
         /// match, at or below `prev_log` (§5.3, skipping whole terms).
         hint: Position,
     },
-    /// InstallSnapshot RPC (Figure 13), after its last chunk: the host has received the whole
+    /// InstallSnapshot RPC (Figure 13), after its last chunk: the driver has received the whole
     /// snapshot, and it is durable on this member.
     InstallSnapshot {
         /// The term of `leader`.

@@ -23,7 +23,7 @@ pub(crate) enum Promise {
     Message { to: NodeId, message: Message },
     /// The candidate's vote for itself.
     OwnVote,
-    /// The host may load the snapshot that replaced the log.
+    /// The driver may load the snapshot that replaced the log.
     Restore { snapshot: Position },
 }
 

@@ -88,7 +88,7 @@ pub enum Delivery {
     },
 }
 
-/// Whether the host may be reading entries for this follower.
+/// Whether the driver may be reading entries for this follower.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Permission {
     /// No permission is unanswered.

@@ -20,7 +20,7 @@ use crate::types::{Moment, NodeId, Term};
 ///
 /// # Examples
 ///
-/// The smallest host: a cluster of one member, whose disk completes each write at once.
+/// The smallest driver: a cluster of one member, whose disk completes each write at once.
 ///
 /// ```
 /// use driftless_raft::*;
@@ -34,7 +34,7 @@ use crate::types::{Moment, NodeId, Term};
 ///         for effect in effects.list {
 ///             match effect {
 ///                 Effect::Persist(Persist { ticket, .. }) => {
-///                     // A real host writes and syncs the record first.
+///                     // A real driver writes and syncs the record first.
 ///                     inputs.push_back(Input::Persisted { ticket });
 ///                 }
 ///                 Effect::Apply { through } => to_apply = Some(through),
@@ -213,7 +213,7 @@ impl Raft {
         Ok(())
     }
 
-    /// The host reports on a snapshot that it sends to `to`, as leader or on the leader's behalf.
+    /// The driver reports on a snapshot that it sends to `to`, as leader or on the leader's behalf.
     fn snapshot_reported(
         &mut self,
         context: &mut Context<'_>,

@@ -116,7 +116,7 @@ impl Raft {
         let is_only_voter = log_terms.membership().is_quorum(|id| id == config.id);
         let has_no_promise = log_terms.is_only_possible_leader(config.id, hard_state.commit_index);
         // A member without a stored term has not promised anything to a leader, unless it
-        // stopped before the term was durable. The host restores such a promise with
+        // stopped before the term was durable. The driver restores such a promise with
         // `restore_lease_promise`.
         let lease_promise = if has_no_promise || hard_state.current_term == Term(0) {
             None

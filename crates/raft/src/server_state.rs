@@ -19,7 +19,7 @@ pub(crate) struct ServerState {
     pub(crate) outbox: Outbox,
     /// The incarnation of the disk, if it replaces a lost one.
     pub(crate) replacement: Option<u64>,
-    /// Whether the host has reported that the disk does not respond.
+    /// Whether the driver has reported that the disk does not respond.
     pub(crate) disk_stalled: bool,
     /// With leases: the promise to support only one leader for a while.
     pub(crate) lease_promise: Option<LeasePromise>,
@@ -31,7 +31,7 @@ pub(crate) struct ServerState {
     /// Peers whose connection was lost, or that stopped sending heartbeats as the leader, and
     /// from which no message has arrived since (`witnesses.rs`).
     pub(crate) unreachable: BTreeSet<NodeId>,
-    /// The peers that the host can send to, if it reports them (`quiesce.rs`).
+    /// The peers that the driver can send to, if it reports them (`quiesce.rs`).
     pub(crate) connected: Option<BTreeSet<NodeId>>,
     /// The zones that the peers have reported. `None` for a peer that lost its disk.
     pub(crate) zones: BTreeMap<NodeId, Option<Zone>>,

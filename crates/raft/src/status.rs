@@ -1,4 +1,4 @@
-//! The state of a member, as its host may read it.
+//! The state of a member, as its driver may read it.
 
 use crate::effect::Role;
 use crate::log_terms::LogTerms;

@@ -42,7 +42,7 @@ impl fmt::Display for NodeId {
     }
 }
 word!(
-    /// One of the Raft groups that a node hosts.
+    /// Identifies a Raft group. A process can have members of several.
     GroupId
 );
 word!(
@@ -51,7 +51,7 @@ word!(
     Zone
 );
 word!(
-    /// Microseconds since an origin that the host chooses. Only differences have a meaning.
+    /// Microseconds since an origin that the driver chooses. Only differences have a meaning.
     /// Never decreases.
     Time
 );
@@ -66,7 +66,7 @@ word!(
     Round
 );
 word!(
-    /// Identifies a read, or a batch of reads. The host never uses an ID twice, not even after
+    /// Identifies a read, or a batch of reads. The driver never uses an ID twice, not even after
     /// a restart.
     ReadId
 );
@@ -148,7 +148,7 @@ impl fmt::Display for Position {
 /// The time of a step, and the only random number that it may use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Moment {
-    /// The host's monotonic clock.
+    /// The driver's monotonic clock.
     pub now: Time,
     /// A new random number for every step. It spreads election timeouts.
     pub random: u64,
@@ -214,7 +214,7 @@ pub struct Config {
     /// suspended.
     ///
     /// Members without leases, or with a shorter election timeout, do not count towards a
-    /// lease, provided that their hosts report this
+    /// lease, provided that their drivers report this
     /// ([`Input::Promises`](crate::Input::Promises)). `None`: there are no leases, and no
     /// guarantee depends on clocks.
     pub lease_drift_ppm: Option<u32>,
@@ -225,7 +225,7 @@ pub struct Config {
     pub commit_zones_min: usize,
     /// After this time without a request, the leader quiesces the cluster: there are no
     /// heartbeats, and no elections because of their absence, until the next request or until a
-    /// connection is lost (`roles/quiesce.rs`). The host must detect every lost connection at
+    /// connection is lost (`roles/quiesce.rs`). The driver must detect every lost connection at
     /// both ends, and pre-vote and check-quorum must be on. `None`: never.
     pub quiesce_after_us: Option<u64>,
     /// The learners that the leader promotes automatically.
@@ -238,7 +238,7 @@ pub struct Config {
     pub snapshots_from_followers: bool,
     /// The log is kept for followers that answer, unless they are more than this number of
     /// entries behind its end ([`Raft::log_needed_from`]). The limit is higher for a follower that
-    /// fell behind while it received a snapshot. A host may derive this limit from an option of its
+    /// fell behind while it received a snapshot. A driver may derive this limit from an option of its
     /// own.
     ///
     /// [`Raft::log_needed_from`]: crate::Raft::log_needed_from

@@ -219,7 +219,7 @@ pub enum OriginError {
          of a host that does not exist"
     )]
     DnsLookup {
-        /// The service or the host.
+        /// The service or the host name.
         name: String,
         /// Why the lookup failed.
         error: io::Error,

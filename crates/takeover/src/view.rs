@@ -79,7 +79,7 @@ pub enum Peer {
     },
 }
 
-/// The step that the host must take. It publishes the [report](View::report) only afterwards.
+/// The step that the server must take. It publishes the [report](View::report) only afterwards.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
     /// Nothing, until there is news.
@@ -88,7 +88,7 @@ pub enum Step {
     Fence,
     /// Store the promise, because the member has voted for this candidate.
     Vote(u64),
-    /// Store the promise, create this cluster from etcd's files, and start the node. The host draws the ID.
+    /// Store the promise, create this cluster from etcd's files, and start the node. The server draws the ID.
     Create(Successor),
     /// Store the promise, and start a node of this cluster in the promised term, without a further vote in
     /// it. The node uses its earlier log if it has one, and otherwise an empty one.

@@ -52,7 +52,7 @@ impl Resolver {
         domains
     }
 
-    /// The hosts and ports in the SRV records of an absolute name.
+    /// The host names and ports in the SRV records of an absolute name.
     pub fn targets(&self, service: &str) -> io::Result<BTreeSet<(String, u16)>> {
         let is_host = |host: &str| {
             let is_allowed = |it: char| it.is_ascii_alphanumeric() || "-_.".contains(it);

@@ -34,7 +34,7 @@ impl Tls {
     }
 
     /// Opens a connection to the server at `authority`: `host:port`, or the path of a Unix socket.
-    /// The server's certificate must be valid for the host, or for the name of the file.
+    /// The server's certificate must be valid for the host name, or for the name of the file.
     ///
     /// There is no time limit.
     pub async fn connect<S: AsyncRead + AsyncWrite + Unpin>(

@@ -28,7 +28,7 @@ pub struct TlsOptions {
     /// Whether to accept any certificate of a server. The connection is then encrypted, but the
     /// server may be an impostor.
     pub accept_any_server: bool,
-    /// The name for which the certificate of every server must be valid. `None`: its host.
+    /// The name for which the certificate of every server must be valid. `None`: its host name.
     pub server_name: Option<String>,
     /// The versions of the protocol.
     pub versions: Versions,

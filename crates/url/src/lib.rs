@@ -2,7 +2,7 @@
 //!
 //! An address is `host:port`, `http://host:port`, `https://host:port`, `unix://path` or
 //! `unixs://path`. Each caller decides which of these it accepts, and has its own error messages.
-//! `http::Uri` refuses `unix:///path`, and hosts that members may advertise.
+//! `http::Uri` refuses `unix:///path`, and host names that members may advertise.
 
 #![forbid(unsafe_code)]
 

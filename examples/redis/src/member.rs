@@ -24,7 +24,7 @@ pub(crate) struct Options {
     /// The directory of this member's data.
     #[arg(long)]
     dir: PathBuf,
-    /// Listens on this host, such as 0.0.0.0, instead of the hosts in the lists.
+    /// Listens on this address, such as 0.0.0.0, instead of those in the lists.
     #[arg(long, value_name = "HOST")]
     bind: Option<String>,
     /// The name of the cluster, also for clients of Sentinel. It cannot be changed later.

@@ -72,7 +72,7 @@ const LIBRARY: &[PackageRule] = &[
     PackageRule {
         name: "driftless-node",
         folder: "crates/node",
-        what: "the deterministic host of a member; never waits",
+        what: "one member: events in, actions out; deterministic, and never waits",
         imports: &["driftless-raft", "driftless-codec", "driftless-log", "driftless-machine"],
     },
     PackageRule {

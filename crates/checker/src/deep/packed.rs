@@ -59,7 +59,7 @@ pub(super) const OWN: u32 = 1;
 pub(super) const CLOCKS: u32 = 2;
 /// A client requests a read. The detail is the ID of the read.
 pub(super) const READ: u32 = 3;
-/// The sender's host reports that a message has arrived. The detail is the number of the message.
+/// The sender's driver reports that a message has arrived. The detail is the number of the message.
 pub(super) const REPORT: u32 = 4;
 /// A message arrives, and will arrive again. The detail is its number.
 pub(super) const DELIVER_AGAIN: u32 = 5;

@@ -9,17 +9,17 @@ use crate::envelope::{Envelope, member_index};
 use crate::fingerprint::{Shared, mix};
 use crate::history::History;
 use crate::ignored::is_ignored;
-use crate::member::HostedMember;
+use crate::member::Member;
 
 impl DeepSearch<'_> {
-    pub(super) fn intern_member(&mut self, member: &Shared<HostedMember>) -> u32 {
+    pub(super) fn intern_member(&mut self, member: &Shared<Member>) -> u32 {
         let (number, is_new) = self.members.intern(member, &mut self.symmetry, 1);
         if is_new {
             let rules = &self.start.rules;
             let id = member_index(member.value.raft.id());
             let own = rules.enabled(id, self.size, &member.value, &self.start.budget);
             self.own.push(own.into());
-            let HostedMember { may_crash, .. } = *member.value;
+            let Member { may_crash, .. } = *member.value;
             let electable_from = member.value.electable_from();
             self.traits.push(Traits { may_crash, electable_from });
         }

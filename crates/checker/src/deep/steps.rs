@@ -135,7 +135,7 @@ impl DeepSearch<'_> {
                 let id = ReadId(step.detail() as u64);
                 LocalStep::Input(Input::Read { id, deadline: Time(u64::MAX) })
             }
-            _ => LocalStep::Input(message().report().expect("the host reports this message")),
+            _ => LocalStep::Input(message().report().expect("the driver reports this message")),
         }
     }
 

@@ -187,7 +187,7 @@ fn other_input(state: &mut State, random: &mut Random, coverage: &mut Coverage) 
         _ if to != node_id(id) => Input::Disconnected { peer: to },
         _ => return Ok(()),
     };
-    *coverage.entry("another input of a host").or_default() += 1;
+    *coverage.entry("another input of a driver").or_default() += 1;
     state.step(id, input, coverage)?;
     invariants::check(state, coverage)
 }

@@ -54,7 +54,7 @@ pub(crate) struct LockArguments {
 Waits until this client is the leader, and remains it until you press Ctrl-C. Others see its value.
 
 Examples:
-  driftless elect scheduler host-1
+  driftless elect scheduler worker-1
   driftless elect --listen scheduler        prints each leader and its value")]
 pub(crate) struct ElectArguments {
     #[command(flatten)]

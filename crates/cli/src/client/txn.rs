@@ -23,7 +23,7 @@ get, put or del with its options. The first line of the output is SUCCESS or FAI
 code is 0 for both.
 
 Example: create a key, or read it if it exists
-  printf '%s\n' 'create("owner") = "0"' '' 'put owner "host 1"' '' 'get owner' '' | driftless txn"#
+  printf '%s\n' 'create("owner") = "0"' '' 'put owner "worker 1"' '' 'get owner' '' | driftless txn"#
 )]
 pub(crate) struct TxnArguments {
     /// Ask for each part, also if the input is not a terminal

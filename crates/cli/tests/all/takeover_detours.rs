@@ -1,5 +1,5 @@
 //! An operator who leaves the usual path of a migration, with real etcd. The package `takeover` explores
-//! all such paths in a model. These tests show that the hosts of its decisions behave as that model does.
+//! all such paths in a model. These tests show that the real commands behave as that model does.
 
 use crate::common::migration::Migration;
 use crate::common::{DRIFTLESS, command, driftless, eventually, failed, has_etcd, succeeded};

@@ -1,4 +1,4 @@
-//! Moves values between memory and the storage of the host, on a thread of the host.
+//! Moves values between memory and the storage of the application, on a thread of the application.
 
 use super::Reader;
 use crate::shared::LOCK_TIMEOUT;

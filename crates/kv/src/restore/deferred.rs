@@ -1,4 +1,4 @@
-//! Values that stay in a snapshot until the host [loads](crate::Reader::load_values) them. To copy
+//! Values that stay in a snapshot until the application [loads](crate::Reader::load_values) them. To copy
 //! them into new pages takes as long as all the rest of a restore.
 
 use crate::store::arena::Arena;
@@ -55,7 +55,7 @@ pub(super) struct Source {
     pub(super) file: Mutex<Box<dyn SnapshotFile>>,
     /// The position of the snapshot in the file.
     pub(super) start: u64,
-    pub(super) host: Arc<dyn ValueStorage>,
+    pub(super) storage: Arc<dyn ValueStorage>,
 }
 
 impl Source {
@@ -94,7 +94,7 @@ impl InSnapshot {
 
 impl StoredValues for InSnapshot {
     fn read(&self, range: Range<usize>) -> Vec<u8> {
-        self.try_read(&range).unwrap_or_else(|error| self.source.host.snapshot_lost(error))
+        self.try_read(&range).unwrap_or_else(|error| self.source.storage.snapshot_lost(error))
     }
 
     fn read_if_cached(&self, _: Range<usize>) -> Option<Vec<u8>> {

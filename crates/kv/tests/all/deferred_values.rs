@@ -97,7 +97,7 @@ fn the_next_snapshot_closes_the_file() {
 
 #[test]
 #[should_panic(expected = "the snapshot is lost: a block is damaged")]
-fn the_host_learns_that_the_file_has_become_unreadable() {
+fn the_application_learns_that_the_file_has_become_unreadable() {
     let (mut store, _) = evicting(4096, 0);
     restore_file(&mut store, &large_snapshot()).store(true, Relaxed);
     store.reader().load_values();

@@ -29,7 +29,7 @@ impl Node {
         self.lifecycle.joining = Some(Joining::default());
     }
 
-    /// Refuses nodes that add themselves, for a host that checks the permission to add members.
+    /// Refuses nodes that add themselves, for an application that checks the permission to add members.
     ///
     /// Also refuses former members before their removal is applied again after a restart. After a
     /// recovery from one survivor, they may have a leader whose entries would replace that removal.

@@ -59,7 +59,7 @@ use std::collections::BTreeMap;
 // The path of this type in earlier releases.
 pub use crate::port::StartError;
 
-/// Hosts one member of one group. It is deterministic: its state depends only on the events.
+/// Runs one member of one group. It is deterministic: its state depends only on the events.
 #[derive(Debug)]
 pub struct Node {
     options: NodeOptions,

@@ -202,7 +202,7 @@ pub enum FrameFault {
     Malformed(FrameError),
     /// The frame is not allowed at this point of the connection.
     OutOfTurn,
-    /// The frame is for a cluster that this node does not host.
+    /// The frame is for a cluster to which this node does not belong.
     WrongGroup(GroupId),
 }
 

@@ -35,7 +35,7 @@ impl RoleState {
 
 impl Leader {
     /// Begins the snapshot transfers that are due. Asks another member that has the necessary
-    /// entries to send the snapshot or, if there is none, the host of this member.
+    /// entries to send the snapshot or, if there is none, the driver of this member.
     pub(crate) fn start_snapshots(&mut self, server: &ServerState, context: &mut Context<'_>) {
         let ServerState { config, hard_state, log_terms, .. } = server;
         let (me, term, least) = (config.id, hard_state.current_term, log_terms.base().index);

@@ -43,7 +43,7 @@ pub(crate) struct Leader {
     pub(crate) quiescence: Quiescence,
     /// When the last quiescence ended. The followers had nothing to answer until then.
     pub(crate) woke_at: Option<Time>,
-    /// The learners that the host wants to be promoted as soon as they have caught up.
+    /// The learners that the driver wants to be promoted as soon as they have caught up.
     pub(crate) to_promote: Vec<NodeId>,
 }
 
@@ -199,7 +199,7 @@ impl Leader {
             return;
         }
         // Rule SL.3: if a command is received from a client, append an entry to the local log.
-        // The host responds after the entry is applied.
+        // The driver responds after the entry is applied.
         let first = server.append_own(count, Source::Proposal);
         context.effect(Effect::Accept { first, count });
     }

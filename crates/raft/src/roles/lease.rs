@@ -48,7 +48,7 @@ impl Config {
     }
 
     /// The time of [`promise_us`](Self::promise_us) by this member's own clock, which may drift.
-    /// The host must remember it for the next start of this member
+    /// The driver must remember it for the next start of this member
     /// ([`Raft::restore_lease_promise`]).
     ///
     /// [`Raft::restore_lease_promise`]: crate::Raft::restore_lease_promise

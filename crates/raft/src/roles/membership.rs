@@ -153,7 +153,7 @@ impl Leader {
         Ok(())
     }
 
-    /// Promotes a learner that has caught up, if the host or the configuration asks for it.
+    /// Promotes a learner that has caught up, if the driver or the configuration asks for it.
     pub(crate) fn promote_learners(&mut self, server: &mut ServerState, context: &mut Context<'_>) {
         let Membership { learners, returning: voters_to_restore, .. } =
             server.log_terms.membership();
@@ -190,7 +190,7 @@ impl Leader {
         })
     }
 
-    /// Whether the operator or the host may promote a learner. A learner that was a voter before it
+    /// Whether the operator or the driver may promote a learner. A learner that was a voter before it
     /// lost its disk must first have stored all committed entries again. If it became a voter
     /// earlier (and its disk is full, for example), the loss of one more disk could leave a
     /// majority without data.

@@ -2,7 +2,7 @@
 //! been idle for a while, its leader announces this and then sends no more heartbeats, and the
 //! followers expect none. So an idle cluster costs nothing.
 //!
-//! Meanwhile, the host must detect failures without heartbeats: it must notice lost connections,
+//! Meanwhile, the driver must detect failures without heartbeats: it must notice lost connections,
 //! and report them at both ends ([`Input::Disconnected`]). Every request and every other event at
 //! the leader ends the quiescence. A follower expects heartbeats again when it forwards a request,
 //! or when another member asks for its vote. So a leader that hangs is replaced after the next
@@ -76,7 +76,7 @@ impl Leader {
 }
 
 impl ServerState {
-    /// Whether the host reports its connections, and has none to this member.
+    /// Whether the driver reports its connections, and has none to this member.
     pub(crate) fn is_absent(&self, id: NodeId) -> bool {
         id != self.config.id && self.connected.as_ref().is_some_and(|it| !it.contains(&id))
     }

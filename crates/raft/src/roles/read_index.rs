@@ -18,7 +18,7 @@ use core::cmp::Reverse;
 use core::mem;
 
 impl RoleState {
-    /// Processes a read of the host.
+    /// Processes a read of the driver.
     pub(crate) fn read(
         &mut self,
         config: &Config,

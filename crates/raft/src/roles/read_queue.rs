@@ -29,7 +29,7 @@ pub(super) struct Batch {
 }
 
 /// A read. `requester` is the follower that forwarded it, or `None` for a read of this member's
-/// host.
+/// driver.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Read {
     pub(super) id: ReadId,

@@ -143,7 +143,7 @@ impl Leader {
         context.note(|| Note::BackTracked { follower: from, refused: prev_log, hint });
     }
 
-    /// The host has sent entries, as permitted. Returns whether there may be more to send.
+    /// The driver has sent entries, as permitted. Returns whether there may be more to send.
     pub(crate) fn sent(
         &mut self,
         server: &ServerState,
@@ -174,7 +174,7 @@ impl Leader {
         last < end || progress.commit_sent < server.hard_state.commit_index
     }
 
-    /// The host could not send the entries, because they are compacted, or are about to be.
+    /// The driver could not send the entries, because they are compacted, or are about to be.
     pub(crate) fn unreadable(&mut self, to: NodeId) {
         let Some(progress) = self.followers.get_mut(to) else { return };
         let is_valid = progress.permission == Permission::Valid;

@@ -1,4 +1,4 @@
-//! InstallSnapshot RPC (Figure 13). The host handles the chunks: it receives them, makes the
+//! InstallSnapshot RPC (Figure 13). The driver handles the chunks: it receives them, makes the
 //! snapshot durable beside the log, and then passes on the message. The algorithm then writes one
 //! record, which changes log, membership and term at once.
 
@@ -52,7 +52,7 @@ impl Raft {
         if !is_accepted {
             return;
         }
-        // The host implements IS.2 and IS.3 (write chunks at their offsets), IS.4 (wait for
+        // The driver implements IS.2 and IS.3 (write chunks at their offsets), IS.4 (wait for
         // more chunks until the last one) and IS.5 (keep only the newest snapshot).
         let commit_index = server.hard_state.commit_index;
         // Rule SN.3: a snapshot of committed entries is not installed.

@@ -342,7 +342,7 @@ fn rv_2_one_vote_per_term_and_only_for_an_up_to_date_log() {
     }
 }
 
-// InstallSnapshot RPC. The host handles the chunks (IS.2 to IS.5).
+// InstallSnapshot RPC. The driver handles the chunks (IS.2 to IS.5).
 
 fn install(term: Term, last: Position, membership: &Membership) -> Message {
     let membership = Box::new(membership.clone());

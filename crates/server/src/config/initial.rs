@@ -25,7 +25,7 @@ pub struct InitialOptions {
     /// Where DNS lists the members, until they are in `cluster`.
     pub(crate) srv: Option<SrvDiscovery>,
     /// Whether the discovery has found all advertised URLs in `cluster`. A second comparison would apply
-    /// the search list to its hosts.
+    /// the search list to its host names.
     pub(crate) has_found_itself: bool,
     /// The peer URL if `--initial-advertise-peer-urls` is not given.
     default_peer_url: String,

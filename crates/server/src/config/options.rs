@@ -164,7 +164,7 @@ options! {
         TRUSTED_CA_FILE: Option<PathBuf> = "trusted-ca-file";
         /// revoked certificates of clients (CRL)
         CLIENT_CRL_FILE: Option<PathBuf> = "client-crl-file";
-        /// accept only client certificates that are valid for one of these hosts
+        /// accept only client certificates that are valid for one of these host names
         CLIENT_CERT_ALLOWED_HOSTNAME: Option<Vec<String>> = "client-cert-allowed-hostname",
             value "HOST,...";
         /// accept only client certificates with one of these common names
@@ -188,7 +188,7 @@ options! {
         PEER_CRL_FILE: Option<PathBuf> = "peer-crl-file";
         /// accept only certificates of members with one of these common names
         PEER_CERT_ALLOWED_CN: Option<Vec<String>> = "peer-cert-allowed-cn", value "NAME,...";
-        /// accept only certificates of members that are valid for one of these hosts
+        /// accept only certificates of members that are valid for one of these host names
         PEER_CERT_ALLOWED_HOSTNAME: Option<Vec<String>> = "peer-cert-allowed-hostname",
             value "HOST,...";
         /// accept the certificate of a member that connects from another address than those in it

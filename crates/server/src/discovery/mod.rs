@@ -84,7 +84,7 @@ fn discover_with(
         return Err(OriginError::NotInDns { peer_urls, details: problems.join("; ") }.into());
     }
     log::info!("--discovery-srv: the initial cluster is {members}");
-    // DNS is not authenticated, and the authorities of the system certify anyone's host.
+    // DNS is not authenticated, and the authorities of the system certify anyone's host name.
     let tls = &mut config.peer_tls.options;
     if tls.trusted_ca_file.is_none() {
         tls.server_name = Some(domain.trim_end_matches('.').to_owned());
@@ -94,7 +94,7 @@ fn discover_with(
     Ok(config)
 }
 
-/// The hosts and ports of one service.
+/// The host names and ports of one service.
 type Targets = BTreeSet<(String, u16)>;
 
 /// The targets for each scheme, from the first domain of the search list that has any.

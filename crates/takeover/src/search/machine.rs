@@ -1,6 +1,6 @@
 //! One machine of the model: its disk, and the program that runs on it.
 //!
-//! The decisions come from the code that ships. This file stands for the hosts that carry them out:
+//! The decisions come from the code that ships. This file stands for the commands that carry them out:
 //! `server/src/takeover` and `backup/src/hand_back`.
 
 use super::agreement_0_1_3 as released;

@@ -19,13 +19,13 @@ fn envelope(session: SessionId, sequence: u64, lowest: u64) -> Envelope {
 
 /// A session table, which a member updates in batches.
 #[derive(Default)]
-struct SessionHost {
+struct Member {
     sessions: Sessions,
     batch: Vec<AdmittedCommand>,
     replies: Vec<Bytes>,
 }
 
-impl SessionHost {
+impl Member {
     /// Adds the next command of the log. Returns whether the state machine must apply it.
     fn command(&mut self, envelope: &Envelope, reply: usize) -> bool {
         let admitted = match self.sessions.admit(Position::ZERO, envelope) {
@@ -53,7 +53,7 @@ impl SessionHost {
 
 #[test]
 fn a_command_is_applied_once_and_its_reply_is_stored() {
-    let mut member = SessionHost::default();
+    let mut member = Member::default();
     let id = member.sessions.open(10, OpenSession { node: NodeId(1), boot: 7 });
     assert!(member.command(&envelope(id, 3, 0), 2));
     assert!(!member.command(&envelope(id, 3, 0), 2), "a duplicate in the same batch");
@@ -78,18 +78,18 @@ fn a_command_is_applied_once_and_its_reply_is_stored() {
 /// must treat the following commands like all others.
 #[test]
 fn a_refused_command_does_not_change_the_session_table() {
-    let mut member = SessionHost::default();
+    let mut member = Member::default();
     let id = member.sessions.open(10, OpenSession { node: NodeId(1), boot: 7 });
     assert!(!member.settled(&envelope(id, 9 + WINDOW_MAX, 9), 0), "too far ahead");
     let restored = decode(&encode(&member.sessions)).expect("it was just encoded");
-    let mut other = SessionHost { sessions: restored, ..SessionHost::default() };
+    let mut other = Member { sessions: restored, ..Member::default() };
     assert_eq!(member.settled(&envelope(id, 3, 0), 0), other.settled(&envelope(id, 3, 0), 0));
     assert_eq!(member.sessions, other.sessions);
 }
 
 #[test]
 fn a_new_boot_replaces_the_session_and_a_duplicate_request_does_not() {
-    let mut member = SessionHost::default();
+    let mut member = Member::default();
     let first = OpenSession { node: NodeId(1), boot: 7 };
     let old = member.sessions.open(10, first);
     assert_eq!(member.sessions.open(11, first), old, "the same request, twice in the log");
@@ -102,7 +102,7 @@ fn a_new_boot_replaces_the_session_and_a_duplicate_request_does_not() {
 
 #[test]
 fn commands_with_dropped_replies_are_not_applied_again() {
-    let mut member = SessionHost::default();
+    let mut member = Member::default();
     let quiet = member.sessions.open(1, OpenSession { node: NodeId(1), boot: 1 });
     let busy = member.sessions.open(2, OpenSession { node: NodeId(2), boot: 1 });
     assert!(member.settled(&envelope(quiet, 0, 0), 1_000));
@@ -130,7 +130,7 @@ fn commands_with_dropped_replies_are_not_applied_again() {
 /// Members apply the same log in different batches.
 #[test]
 fn the_session_table_does_not_depend_on_batches() {
-    let mut members: Vec<SessionHost> = (0..3).map(|_| SessionHost::default()).collect();
+    let mut members: Vec<Member> = (0..3).map(|_| Member::default()).collect();
     let ids = [1, 2].map(|node| {
         let open = OpenSession { node: NodeId(node), boot: 1 };
         members.iter_mut().map(|member| member.sessions.open(node, open)).last().expect("three")
@@ -156,7 +156,7 @@ fn the_session_table_does_not_depend_on_batches() {
             members[1].settle();
         }
     }
-    members.iter_mut().for_each(SessionHost::settle);
+    members.iter_mut().for_each(Member::settle);
     let first = encode(&members[0].sessions);
     let is_lost = |sequence: &u64| {
         members[0].sessions.outcome(ids[0], *sequence) == CommandOutcome::ReplyLost
@@ -168,7 +168,7 @@ fn the_session_table_does_not_depend_on_batches() {
 
 #[test]
 fn the_session_table_survives_encoding_and_corruption_causes_no_panic() {
-    let mut member = SessionHost::default();
+    let mut member = Member::default();
     let id = member.sessions.open(10, OpenSession { node: NodeId(1), boot: 7 });
     for (sequence, size) in [(2, 3), (4, REPLY_BYTES_MAX + 1), (5, 0)] {
         assert!(member.settled(&envelope(id, sequence, 1), size));

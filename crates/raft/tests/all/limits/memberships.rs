@@ -1,4 +1,4 @@
-//! Which memberships are reported to the host when appends arrive.
+//! Which memberships are reported to the driver when appends arrive.
 
 use crate::one_member::{BOB, Member, at, follower};
 use driftless_raft::{
@@ -6,7 +6,7 @@ use driftless_raft::{
 };
 
 /// Sends the entries from 5 to `last`; entry 5 is a membership. Returns whether it is reported to
-/// the host.
+/// the driver.
 fn is_reported(me: &mut Member, last: u64) -> bool {
     let membership = Membership::of([1, 2, 3, 4].map(NodeId));
     let entry = MembershipEntry { index: Index(5), membership };

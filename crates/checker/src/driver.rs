@@ -1,11 +1,11 @@
-//! The host of a member. It executes the effects of a step on the disk and on the network.
+//! The driver of a member. It executes the effects of a step on the disk and on the network.
 
 use crate::action::Action;
 use crate::cache::{LocalStep, Observation, StepOutcome};
 use crate::envelope::{Envelope, member_index, node_id};
 use crate::fingerprint::Shared;
 use crate::history::{Promise, holds};
-use crate::member::{HostedMember, Permit};
+use crate::member::{Member, Permit};
 use crate::mutation::{self, Mutation};
 use crate::situations as at;
 use crate::state::State;
@@ -35,7 +35,7 @@ impl State {
             LocalStep::Input(input) => {
                 if let Input::Receive { message: Message::InstallSnapshot { last, .. }, .. } = input
                 {
-                    // The host stores the snapshot before it passes on the message.
+                    // The driver stores the snapshot before it passes on the message.
                     member.snapshot_stored = member.snapshot_stored.max(last);
                 }
                 Some(input)
@@ -106,7 +106,7 @@ impl State {
     fn begin(
         &self,
         id: usize,
-        member: &mut HostedMember,
+        member: &mut Member,
         action: Action,
         results: &mut StepResults,
     ) -> Result<Option<Input>, Violation> {
@@ -178,7 +178,7 @@ impl State {
     fn crash(
         &self,
         id: usize,
-        member: &mut HostedMember,
+        member: &mut Member,
         writes: usize,
         results: &mut StepResults,
     ) -> Check {
@@ -189,7 +189,7 @@ impl State {
             results.situations.push(at::WRITE_LOST);
         }
         let (disk, snapshot_stored) = (member.disk.clone(), member.snapshot_stored);
-        *member = HostedMember::new(self.rules.start(id, &disk), disk);
+        *member = Member::new(self.rules.start(id, &disk), disk);
         member.snapshot_stored = snapshot_stored;
         self.rules.enforce(is_compacted_to_snapshot(member))?;
         // Without a mutation, every promise was on disk when it was made.
@@ -200,12 +200,7 @@ impl State {
         Ok(())
     }
 
-    fn carry_out(
-        &self,
-        member: &mut HostedMember,
-        effect: Effect,
-        results: &mut StepResults,
-    ) -> Check {
+    fn carry_out(&self, member: &mut Member, effect: Effect, results: &mut StepResults) -> Check {
         match effect {
             Effect::Persist(persist) => self.write(member, persist, results),
             Effect::Send { to, message } => results.sent.push((to, message)),
@@ -253,7 +248,7 @@ impl State {
         Ok(())
     }
 
-    fn write(&self, member: &mut HostedMember, mut persist: Persist, results: &mut StepResults) {
+    fn write(&self, member: &mut Member, mut persist: Persist, results: &mut StepResults) {
         self.narrate(|| format!("S{} writes {persist}", member.raft.id()));
         let appended = |entry: &MembershipEntry| {
             let position = member.raft.log_terms().position_at(entry.index);
@@ -279,7 +274,7 @@ impl State {
 
     fn send_snapshot(
         &self,
-        member: &HostedMember,
+        member: &Member,
         to: NodeId,
         term: Term,
         leader: NodeId,
@@ -312,12 +307,7 @@ impl State {
 
 /// Uses a permission to send entries, if they are still in the log. Each message carries one
 /// entry, so that entries can arrive in any order.
-fn send_entries(
-    member: &mut HostedMember,
-    to: NodeId,
-    at: usize,
-    results: &mut StepResults,
-) -> Input {
+fn send_entries(member: &mut Member, to: NodeId, at: usize, results: &mut StepResults) -> Input {
     let permits = member.permits.get_mut(&to).expect("the algorithm gave a permission");
     let Permit { term, prev, leader_commit, round } = permits.remove(at);
     if permits.is_empty() {
@@ -335,7 +325,7 @@ fn send_entries(
     Input::Sent { to, term, last, bytes: 1 }
 }
 
-fn is_applicable(member: &HostedMember, through: Index) -> Check {
+fn is_applicable(member: &Member, through: Index) -> Check {
     let applied = member.raft.log_terms().position_at(through);
     ensure!(
         applied.is_some_and(|applied| holds(&member.disk.trail, applied)),
@@ -346,8 +336,8 @@ fn is_applicable(member: &HostedMember, through: Index) -> Check {
     Ok(())
 }
 
-fn is_compacted_to_snapshot(member: &HostedMember) -> Check {
-    let HostedMember { raft, disk, snapshot_stored, .. } = member;
+fn is_compacted_to_snapshot(member: &Member) -> Check {
+    let Member { raft, disk, snapshot_stored, .. } = member;
     ensure!(
         disk.trail.base() <= *snapshot_stored,
         CompactedIsInSnapshot,

@@ -1,4 +1,4 @@
-//! The host of the algorithm: passes inputs to it, records its decisions, and carries out its effects.
+//! The driver of the algorithm: passes inputs to it, records its decisions, and carries out its effects.
 
 use crate::decision::{Before, Decision, explain};
 use crate::event::{Loss, StepEvent};
