@@ -4,6 +4,7 @@
 //! and exits with a non-zero status.
 
 mod api;
+mod cycles;
 mod differences;
 mod fuzz;
 mod h2spec;
@@ -35,10 +36,11 @@ Development commands of this workspace.
 
   cargo xtask api [--write]         checks that crates/api/src/generated matches the schema
                                     (crates/api/api.schema); --write generates it
-  cargo xtask check                 runs api, differences, imports, paper, readme and tidy, and checks
-                                    that a real member cannot run a deliberate fault
+  cargo xtask check                 runs api, cycles, differences, imports, paper, readme and tidy, and
+                                    checks that a real member cannot run a deliberate fault
   cargo xtask check --deep [HOURS]  runs the model checker with wide bounds, then with wider ones
                                     for the rest of 6 HOURS; the tests run it with small bounds
+  cargo xtask cycles                checks that the files of a package do not import each other in a cycle
   cargo xtask differences [--write] checks the list of differences from etcd
                                     (checks/interop/differences.toml); --write updates their page
   cargo xtask fuzz [SECONDS]        fuzzes each parser for 60 SECONDS; --replay FILE runs an input
@@ -51,7 +53,7 @@ Development commands of this workspace.
                                     the programs of all releases; needs cargo-semver-checks.
                                     --describe DIR only describes the last release, for a cache
   cargo xtask page --out DIR        writes the lesson of `driftless play` as static files, which can be
-                                    hosted anywhere; needs the target wasm32-unknown-unknown
+                                    served anywhere; needs the target wasm32-unknown-unknown
   cargo xtask paper [--write]       checks that every rule of the paper and the thesis has its code
                                     and its test; --write updates docs/learners/paper.md
   cargo xtask paper --mutate [ID..] breaks every rule (or these), and checks that its test fails
@@ -100,6 +102,7 @@ fn run(words: &[&str]) -> Result<Option<Findings>, Failure> {
         ["api", "--write"] => api::write(&workspace)?,
         ["check"] => {
             let mut findings = api::check(&workspace)?;
+            findings.extend(cycles::check(&workspace)?);
             findings.extend(differences::check(&workspace)?);
             findings.extend(imports::check(&workspace)?);
             findings.extend(paper::check(&workspace)?);
@@ -110,6 +113,7 @@ fn run(words: &[&str]) -> Result<Option<Findings>, Failure> {
         }
         ["check", "--deep"] => search::deep(&workspace, search::hours("6")?)?,
         ["check", "--deep", hours] => search::deep(&workspace, search::hours(hours)?)?,
+        ["cycles"] => cycles::check(&workspace)?,
         ["differences"] => differences::check(&workspace)?,
         ["differences", "--write"] => differences::write(&workspace)?,
         ["fuzz"] => fuzz::run(&workspace, "60")?,

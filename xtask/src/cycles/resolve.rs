@@ -1,0 +1,75 @@
+//! Follows a path through re-exports to the module that defines its item.
+
+use super::modules::{Modules, Path};
+
+/// The module that `path` names in the module `from`, or the module that defines the item of that
+/// name. Returns `None` for the items of other crates, and for those that a macro defines.
+pub(super) fn defining_module(modules: &Modules, from: &[String], path: &[String]) -> Option<Path> {
+    match (Resolver { modules, pending: Vec::new() }).follow(from, path)? {
+        Target::Module(module) | Target::ItemOf(module) => Some(module),
+    }
+}
+
+enum Target {
+    Module(Path),
+    ItemOf(Path),
+}
+
+struct Resolver<'a> {
+    modules: &'a Modules,
+    /// The full names whose lookup is in progress. Without them, `use log::log` or two globs of
+    /// each other would be followed forever.
+    pending: Vec<Path>,
+}
+
+impl Resolver<'_> {
+    fn follow(&mut self, from: &[String], path: &[String]) -> Option<Target> {
+        let mut module = from.to_vec();
+        for segment in path {
+            match segment.as_str() {
+                "crate" => module.clear(),
+                "self" => {}
+                "super" => {
+                    module.pop();
+                }
+                name => match self.look_up(&module, name)? {
+                    Target::Module(next) => module = next,
+                    item @ Target::ItemOf(_) => return Some(item),
+                },
+            }
+        }
+        Some(Target::Module(module))
+    }
+
+    fn look_up(&mut self, module: &[String], name: &str) -> Option<Target> {
+        let full_name = [module, &[name.to_owned()]].concat();
+        if self.modules.contains_key(&full_name) {
+            return Some(Target::Module(full_name));
+        }
+        if self.modules[module].items.contains(name) {
+            return Some(Target::ItemOf(module.to_vec()));
+        }
+        if self.pending.contains(&full_name) {
+            return None;
+        }
+        self.pending.push(full_name);
+        let target = self.look_up_in_uses(module, name);
+        self.pending.pop();
+        target
+    }
+
+    fn look_up_in_uses(&mut self, module: &[String], name: &str) -> Option<Target> {
+        let scope = &self.modules[module];
+        if let Some(path) = scope.uses.get(name) {
+            return self.follow(module, path);
+        }
+        for glob in &scope.globs {
+            if let Some(Target::Module(source)) = self.follow(module, glob)
+                && let Some(target) = self.look_up(&source, name)
+            {
+                return Some(target);
+            }
+        }
+        None
+    }
+}
