@@ -143,6 +143,9 @@ impl Node {
             let change = vec![Change::Readmit { id, incarnation }];
             match self.start_change(moment, change, false, actions) {
                 Ok(_) => actions.push(Action::Report(Report::Readmitting { peer: id })),
+                // The leader waits for its followers, so it tries again after their answers. An idle group
+                // would be quiesced again before the member's next attempt to connect.
+                Err(ChangeRefusal::TermNotCommitted) => self.changes.mark_due(),
                 // The member keeps trying to connect, and each attempt leads to another try here.
                 Err(_) => self.peers.identities.forget_lost(id),
             }
