@@ -7,9 +7,10 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
 use clap::Args;
-use driftless_sim::campaign::Verdict;
+use driftless_sim::campaign::{Verdict, WORLDS_TO_MEET_ALL};
+use driftless_sim::internal::{fault_count, missing_on_hosts, on_hosts};
 use driftless_sim::plan::Sabotage;
-use driftless_sim::{Campaign, Plan, Progress};
+use driftless_sim::{Campaign, Progress, Scenario};
 use driftless_workload::{SimRecorder, shrink};
 use std::io::{IsTerminal, Write};
 use std::net::SocketAddr;
@@ -21,8 +22,8 @@ use std::time::{Duration, Instant};
 /// Simulate clusters: real nodes, logs and stores in virtual time, with faults
 /// of the network, clocks and disks.
 ///
-/// A run depends only on its seed. Without --seed, many clusters are simulated,
-/// and their events are counted.
+/// A run depends only on its seed and on the version of this program. Without
+/// --seed, many clusters are simulated, and their events are counted.
 #[derive(Args, Debug)]
 pub(crate) struct SimArguments {
     /// Run the cluster of this seed, and print its events.
@@ -34,10 +35,15 @@ pub(crate) struct SimArguments {
     #[arg(long, value_name = "COUNT", default_value_t = 1_000, conflicts_with = "seed")]
     seeds: u64,
 
-    /// The first seed. From 1000000000 on, members are 30 to 150 ms apart, on narrow links that
-    /// lose packets.
+    /// The first seed. Each seed chooses some of all kinds of faults. From 1000000000 on, members
+    /// are always 30 to 150 ms apart.
     #[arg(long, value_name = "N", default_value_t = 0, conflicts_with = "seed")]
     from: u64,
+
+    /// Simulate hosts of many typed groups and their clients, instead of members of the key-value
+    /// store. The lesson shows one group, so these runs cannot be recorded or watched.
+    #[arg(long, conflicts_with_all = ["record", "watch", "run"])]
+    hosts: bool,
 
     /// Number of parallel runs [default: one for each core].
     #[arg(long, value_name = "COUNT", conflicts_with = "seed")]
@@ -74,6 +80,34 @@ pub(crate) struct SimArguments {
     run: Option<String>,
 }
 
+/// The other mutations change the work that the simulator does for a single member.
+const MUTATIONS_OF_HOSTS: [Sabotage; 8] = [
+    Sabotage::DropSyncs,
+    Sabotage::ForgetVote,
+    Sabotage::ForgetTerm,
+    Sabotage::ForgetMembership,
+    Sabotage::HideWipe,
+    Sabotage::SwallowAnswer,
+    Sabotage::StopClocks,
+    Sabotage::HideDrift,
+];
+
+impl SimArguments {
+    fn scenario(&self, seed: u64) -> Scenario {
+        let mut scenario = Scenario::draw(seed);
+        scenario.plan.sabotage = self.mutation;
+        if self.hosts { on_hosts(scenario) } else { scenario }
+    }
+
+    /// The command that repeats the run of `seed`, with all of its faults.
+    fn command(&self, seed: u64) -> String {
+        let hosts = if self.hosts { " --hosts" } else { "" };
+        let mutation =
+            self.mutation.map(|name| format!(" --mutation {name:?}")).unwrap_or_default();
+        format!("driftless sim{hosts} --seed {seed}{mutation}")
+    }
+}
+
 /// Runs the command. Returns whether all runs succeeded.
 pub(crate) fn run(arguments: &SimArguments) -> Result<bool, Failure> {
     if let Some(run) = &arguments.run {
@@ -95,26 +129,30 @@ fn parse_mutation(name: &str) -> Result<Sabotage, String> {
 }
 
 fn run_seed(seed: u64, arguments: &SimArguments) -> Result<bool, Failure> {
-    let mut plan = Plan { sabotage: arguments.mutation, ..Plan::draw(seed) };
-    let mut command = format!("driftless sim --seed {seed}");
-    if let Some(mutation) = arguments.mutation {
-        command = format!("{command} --mutation {mutation:?}");
+    if arguments.hosts && arguments.mutation.is_some_and(|name| !MUTATIONS_OF_HOSTS.contains(&name))
+    {
+        return Err(Failure::new(format!(
+            "--mutation: with --hosts, choose one of {MUTATIONS_OF_HOSTS:?}"
+        )));
     }
+    let mut scenario = arguments.scenario(seed);
+    let mut command = arguments.command(seed);
     if let Some(faults) = &arguments.faults {
-        plan = plan.with_faults(faults);
+        scenario = scenario.with_faults(faults);
         command = format!("{command} --faults {}", numbers(faults));
     } else if arguments.shrink {
-        match shrink(&plan, u64::MAX) {
+        match shrink(&scenario, u64::MAX) {
             Some(shrunk) => {
                 command = format!("{command} --faults {}", numbers(&shrunk.faults));
                 print(&format!(
                     "the run fails with {} of {} faults ({} runs tried); repeat with:\n  \
                      {command}\n\n",
                     shrunk.faults.len(),
-                    plan.faults.len(),
+                    fault_count(&scenario),
                     shrunk.tried,
                 ))?;
-                plan = plan.with_faults(&shrunk.faults);
+                scenario = scenario.with_faults(&shrunk.faults);
+                print(&format!("a regression test keeps this scenario:\n  {scenario:?}\n\n"))?;
             }
             None => print(&format!("the run of seed {seed} does not fail\n\n"))?,
         }
@@ -122,8 +160,8 @@ fn run_seed(seed: u64, arguments: &SimArguments) -> Result<bool, Failure> {
     // If the output is closed (`| head`), the simulation stops.
     let tell = |line: &str| print(&format!("{line}\n")).unwrap_or_else(|failure| failure.exit());
     let is_recorded = arguments.watch || arguments.record.is_some();
-    let mut recorder = is_recorded.then(|| SimRecorder::new(&plan, &command));
-    let outcome = driftless_workload::run(plan, tell, recorder.as_mut());
+    let mut recorder = is_recorded.then(|| SimRecorder::new(&scenario.plan, &command));
+    let outcome = driftless_workload::run(scenario, Some(tell), recorder.as_mut());
     let verdict = match &outcome.failure {
         Some(failure) => format!("FAILED: {failure}"),
         None => "no failure".to_owned(),
@@ -138,7 +176,7 @@ fn run_seed(seed: u64, arguments: &SimArguments) -> Result<bool, Failure> {
         if arguments.watch {
             serve_page(arguments.listen, Some(recording))?;
         }
-    } else if outcome.failure.is_some() {
+    } else if outcome.failure.is_some() && !arguments.hosts {
         print(&format!("  watch it: {command} --watch\n"))?;
     }
     Ok(outcome.failure.is_none())
@@ -168,42 +206,55 @@ fn run_campaign(arguments: &SimArguments) -> Result<bool, Failure> {
     }
     let began = Instant::now();
     let bar = Mutex::new(Bar { drawn: None, is_shown: std::io::stderr().is_terminal() });
-    let verdict = driftless_workload::run_campaign(&campaign, &|progress| {
+    let verdict = driftless_workload::run_campaign(&campaign, arguments.hosts, &|progress| {
         if let Ok(mut bar) = bar.lock() {
             bar.draw(progress, began.elapsed());
         }
     });
-    match tell(&verdict, arguments.seeds, began) {
+    let missing = if arguments.hosts && arguments.seeds >= WORLDS_TO_MEET_ALL {
+        missing_on_hosts(&verdict.report)
+    } else {
+        verdict.missing.iter().map(|situation| situation.text()).collect()
+    };
+    match tell(&verdict, &missing, arguments, began) {
         // The exit code still contains the result.
-        Ok(()) | Err(Failure::OutputClosed) => Ok(verdict.is_good()),
+        Ok(()) | Err(Failure::OutputClosed) => {
+            Ok(verdict.failures.is_empty() && missing.is_empty())
+        }
         Err(failure) => Err(failure),
     }
 }
 
-/// Prints the result of a campaign.
-fn tell(verdict: &Verdict, seeds: u64, began: Instant) -> Result<(), Failure> {
+/// Prints the result of a campaign. `missing` has the required situations that never occurred.
+fn tell(
+    verdict: &Verdict,
+    missing: &[&str],
+    arguments: &SimArguments,
+    began: Instant,
+) -> Result<(), Failure> {
     print(&verdict.report.to_string())?;
     for (number, (seed, failure)) in verdict.failures.iter().enumerate() {
-        let command = format!("driftless sim --seed {seed}");
-        print(&format!(
-            "\nseed {seed}: {failure}\n  repeat:  {command}\n  watch:   {command} --watch\n"
-        ))?;
+        let command = arguments.command(*seed);
+        print(&format!("\nseed {seed}: {failure}\n  repeat:  {command}\n"))?;
+        if !arguments.hosts {
+            print(&format!("  watch:   {command} --watch\n"))?;
+        }
         if number < SHRUNK_MAX {
-            smaller(*seed)?;
+            smaller(&arguments.scenario(*seed), &command)?;
         } else {
-            print(&format!("  smaller: driftless sim --seed {seed} --shrink\n"))?;
+            print(&format!("  smaller: {command} --shrink\n"))?;
         }
     }
-    for situation in &verdict.missing {
-        print(&format!("\nnever occurred: {}\n", situation.text()))?;
+    for situation in missing {
+        print(&format!("\nnever occurred: {situation}\n"))?;
     }
-    let summary = match (verdict.failures.len(), verdict.missing.len()) {
+    let summary = match (verdict.failures.len(), missing.len()) {
         (0, 0) => "no failures".to_owned(),
         (0, missing) => format!("{missing} required situations never occurred"),
         (failed, _) => format!("{failed} failed"),
     };
     let took = began.elapsed().as_secs_f64();
-    print(&format!("\n{seeds} clusters in {took:.1} s: {summary}\n"))
+    print(&format!("\n{} clusters in {took:.1} s: {summary}\n", arguments.seeds))
 }
 
 /// Only the first failures of a campaign are reduced,
@@ -212,16 +263,15 @@ const SHRUNK_MAX: usize = 3;
 const TRIED_MAX: u64 = 100;
 
 /// Reduces the faults of a failing run, and prints how to repeat it.
-fn smaller(seed: u64) -> Result<(), Failure> {
-    let plan = Plan::draw(seed);
-    let Some(shrunk) = shrink(&plan, TRIED_MAX) else {
+fn smaller(scenario: &Scenario, command: &str) -> Result<(), Failure> {
+    let Some(shrunk) = shrink(scenario, TRIED_MAX) else {
         return Ok(());
     };
     print(&format!(
-        "  smaller: driftless sim --seed {seed} --faults {}   ({} of {} faults)\n",
+        "  smaller: {command} --faults {}   ({} of {} faults)\n",
         numbers(&shrunk.faults),
         shrunk.faults.len(),
-        plan.faults.len()
+        fault_count(scenario)
     ))
 }
 

@@ -1,8 +1,9 @@
 //! Part of the library: the state that the groups of one process share. All items of this package are
 //! internal, and may change in any version. Applications use `driftless::Host`.
 //!
-//! A *host* is a process with members of many groups. Its `HostCore` has a [`Node`](driftless_node::Node) for each of its members. Like a node, it takes
-//! events and returns actions, and has no threads, sockets or clocks. So the simulator runs it too.
+//! A *host* is a process with members of many groups. Its `HostCore` has a [`Node`](driftless_node::Node)
+//! for each of its members. Like a node, it takes events and returns actions, and has no threads, sockets
+//! or clocks. So the simulator runs it too.
 //!
 //! All hosts are members of one further group, the *directory*, which records where each group has its
 //! members. The links of the directory's node are the connections between the hosts. The other nodes

@@ -1,6 +1,7 @@
 //! Runs many simulations in parallel.
 
 use crate::plan::Plan;
+use crate::plan::scenario::Scenario;
 use crate::property::Failure;
 use crate::report::{RunReport, Situation};
 use crate::workload::Workload;
@@ -20,9 +21,10 @@ pub const WORLDS_TO_MEET_ALL: u64 = 1_000;
 /// ```
 /// # #[path = "../tests/all/support/mod.rs"] mod registers;
 /// # use registers::Clients;
-/// use driftless_sim::{Campaign, Situation};
+/// use driftless_sim::{Campaign, Situation, World};
 ///
-/// let verdict = Campaign::new(0, 2).run(|_plan| Clients::default(), |_progress| {});
+/// let run = |scenario| World::of_scenario(scenario, Clients::default()).run();
+/// let verdict = Campaign::new(0, 2).run_scenarios(run, |_progress| {});
 /// assert!(verdict.is_good(), "{:#?}", verdict.failures);
 /// assert!(verdict.report.of(Situation::Election) >= 2);
 /// ```
@@ -72,8 +74,18 @@ impl Campaign {
         Self { from, seeds, threads }
     }
 
-    /// Runs the simulations, each with a workload made for its plan. `on_progress` is called after
-    /// each of them. The result does not depend on the number of threads.
+    /// Calls `run` with the [scenario](Scenario::draw) of each seed, and `on_progress` after each of these
+    /// simulations. The result does not depend on the number of threads.
+    pub fn run_scenarios(
+        &self,
+        run: impl Fn(Scenario) -> Outcome + Sync,
+        on_progress: impl Fn(Progress) + Sync,
+    ) -> Verdict {
+        self.run_seeds(|seed| run(Scenario::draw(seed)), on_progress)
+    }
+
+    /// Like [`run_scenarios`](Self::run_scenarios), but runs the [plan](Plan::draw) of each seed, with a
+    /// workload made for it. These plans combine fewer kinds of faults, and are the same in every release.
     pub fn run<M, W>(
         &self,
         workload: impl Fn(&Plan) -> W + Sync,
@@ -92,7 +104,7 @@ impl Campaign {
     }
 
     /// Calls `run` for each seed, in parallel, and sums the outcomes.
-    pub(crate) fn run_seeds(
+    fn run_seeds(
         &self,
         run: impl Fn(u64) -> Outcome + Sync,
         on_progress: impl Fn(Progress) + Sync,

@@ -14,6 +14,11 @@ pub fn on_hosts(scenario: Scenario) -> Scenario {
     scenario.on_hosts()
 }
 
+/// Whether `scenario` is a result of [`on_hosts`].
+pub fn has_hosts(scenario: &Scenario) -> bool {
+    scenario.host_settings.is_some()
+}
+
 /// A simulation in which each group runs a workload that `workload` returns.
 pub fn world_of_groups<'a, M: StateMachine, W: Workload<M>>(
     scenario: Scenario,

@@ -6,22 +6,20 @@
 //! ```
 //! # #[path = "../tests/all/support/mod.rs"] mod registers;
 //! # use registers::Clients;
-//! use driftless_sim::{Plan, World};
+//! use driftless_sim::{Scenario, World};
 //!
 //! // `Clients` is the workload of `examples/registers.rs`.
-//! let outcome = World::new(Plan::draw(7), Clients::default()).run();
+//! let outcome = World::of_scenario(Scenario::draw(7), Clients::default()).run();
 //! assert_eq!(outcome.failure, None);
 //! println!("{:#}", outcome.report);
 //! ```
 //!
-//! The simulator injects these faults, while an operator changes the membership:
+//! Each seed combines some of these faults, while an operator changes the membership:
 //!
 //! - **Processes** crash, pause, and lose power between any two disk operations.
-//! - **Networks** are partitioned, break connections and lose packets. From
-//!   [`Plan::FIRST_DISTANT_SEED`] on, the members are far apart.
-//! - **State machines** are blocked for seconds, in the seeds from 900,000,000 to 999,999,999.
-//! - **Snapshots** take so long that the members take turns, in the seeds from 800,000,000 to
-//!   899,999,999.
+//! - **Networks** are partitioned, break connections and lose packets. Links are narrow, and members far apart.
+//! - **State machines** fail, or are blocked for seconds.
+//! - **Snapshots** take so long that the members take turns.
 //! - **Clocks** jump and drift.
 //! - **Disks** are slow, stalled, full, corrupted, wiped or restored from an old copy. They fail to
 //!   sync, or lose a write.
@@ -44,23 +42,26 @@
 //!
 //! # Run simulations
 //!
-//! - A [`Plan`] contains the settings and the [faults](plan::Fault) of a seed. [`Distance`] and
-//!   [`PacketLoss`] describe a wide-area network.
-//! - A [`World`] runs a single plan, and returns an [`Outcome`].
+//! - A [`Scenario`] contains the settings and the faults of a seed. Most [faults](plan::Fault) are in its
+//!   [`Plan`]. [`Distance`] and [`PacketLoss`] describe a wide-area network.
+//! - [`Plan::draw`] gives the same plan in every release. With such a plan, snapshots are slow only in the
+//!   seeds from 800,000,000 to 899,999,999, state machines are blocked only from 900,000,000 to
+//!   999,999,999, and members are far apart only from [`Plan::FIRST_DISTANT_SEED`] on.
+//! - A [`World`] runs a single scenario or plan, and returns an [`Outcome`].
 //! - A [`Campaign`] runs many seeds on all cores, and reports its [`Progress`].
 //!
 //! # Investigate a failure
 //!
 //! - A [`Failure`] names the violated [`Property`] and its time.
 //! - [`World::narrated`] passes on the event log, line by line.
-//! - [`shrink::shrink`] removes faults from a plan as long as the run still fails.
+//! - [`shrink::shrink_scenario`] and [`shrink::shrink`] remove faults as long as the run still fails.
 //! - An [`Observer`] receives each step and each frame as an [`Observation`].
 //!
 //! # Check that a test can fail
 //!
 //! - A [`RunReport`] counts each [`Situation`] that occurred. A campaign of a thousand simulations
 //!   fails if a required situation never occurred.
-//! - [`Sabotage`](plan::Sabotage) breaks the simulated host on purpose, to show that the checks
+//! - [`Sabotage`](plan::Sabotage) breaks the simulated environment on purpose, to show that the checks
 //!   detect it.
 //!
 //! # Check the history of another system
@@ -71,15 +72,15 @@
 //! # Code map
 //!
 //! [`World`] takes the next event from the queue, and passes it to the part that handles it.
-//! `system.rs` delivers events to the nodes, and passes on their actions. Each folder uses only the
+//! A process is either a single member or a host of many groups. Each folder uses only the
 //! folders below it in this table.
 //!
 //! | folder | content |
 //! |---|---|
-//! | `hosts/` | A separate world for hosts of many groups, with its own clients, faults and final checks. |
 //! | `checks/` | The last phases of a run, and the checks of the final state. |
 //! | `faults/` | The injection of each fault, and its end. |
-//! | `operator/` | Membership changes, joins, new addresses, and the recovery from a lost quorum. |
+//! | `system/` | Delivers events to the processes, and passes on their actions. |
+//! | `operator/` | Membership changes, joins, new addresses, the recovery from a lost quorum, and the groups of hosts. |
 //! | `clients/` | All other requests, the checks of their answers, and the history. |
 //! | `cluster/` | The members with their processes, disks and links. |
 //! | `invariants/` | The checks after each step, and the global state that they need. |

@@ -10,7 +10,7 @@ use crate::clients::emitted::EventLog;
 use crate::clients::remote_app::RemoteApp;
 use crate::linearizable::Model;
 use crate::plan::Fault;
-use crate::plan::Plan;
+
 use crate::plan::scenario::Scenario;
 use crate::property::{Failure, Property};
 use crate::random::{Random, hash_bytes};
@@ -31,13 +31,13 @@ use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// Runs `A` in a simulated cluster for each of `seeds`, with crashes, power cuts, partitions, bad disks
-/// and wrong clocks. Time is virtual: a run covers 6 to 20 seconds of faults, and a few hundred
+/// and wrong clocks. Time is virtual: a run covers 6 to 40 seconds of faults, and a few hundred
 /// commands.
 ///
 /// Clients send what `command` generates. `invariant` sees the state after each command and timer, on
 /// each member. A run also fails if `apply` panics or is not deterministic, or if a command, a reply,
 /// an event or a state would not be decoded as it was. Clients subscribe to the topics that `apply` uses,
-/// and must get each event or a gap. A seed always gives the same run.
+/// and must get each event or a gap. A seed gives the same run within one release ([`Scenario::draw`]).
 ///
 /// ```
 /// # use driftless_typed::{App, Context};
@@ -71,8 +71,8 @@ pub fn simulate<A: App>(
 ) -> Result<(), SimulationError> {
     let invariant: Arc<Invariant<A>> = Arc::new(invariant);
     let campaign = Campaign::new(seeds.start, seeds.end.saturating_sub(seeds.start));
-    let run = |seed| typed_world(Plan::draw(seed).into(), &command, invariant.clone()).run();
-    let first = campaign.run_seeds(run, |_| {}).failures.into_iter().next();
+    let run = |scenario| typed_world(scenario, &command, invariant.clone()).run();
+    let first = campaign.run_scenarios(run, |_| {}).failures.into_iter().next();
     first.map_or(Ok(()), |(seed, failure)| Err(SimulationError { seed, failure }))
 }
 
@@ -98,11 +98,11 @@ impl fmt::Debug for SimulationError {
 const COMMANDS: u64 = 200;
 
 /// A simulation in which each group runs `A`, with remote clients. The arguments are those of [`simulate`].
-pub fn typed_world<'a, A: App>(
+pub fn typed_world<A: App>(
     mut scenario: Scenario,
-    command: &'a dyn Fn(&mut Random) -> A::Command,
+    command: &dyn Fn(&mut Random) -> A::Command,
     invariant: Arc<Invariant<A>>,
-) -> World<'a, Typed<A>, impl Workload<Typed<A>> + use<'a, A>> {
+) -> World<'_, Typed<A>, impl Workload<Typed<A>> + use<'_, A>> {
     fit_to_any_app(&mut scenario);
     let callers =
         move || Callers { command, invariant: invariant.clone(), ledger: Arc::default(), sent: 0 };
@@ -127,6 +127,17 @@ fn fit_to_any_app(scenario: &mut Scenario) {
     plan.unchecked.extend([Property::SurvivesOneLoss]);
     // Commands of any size must fit.
     plan.pending_bytes_max = plan.pending_bytes_max.max(64 << 20);
+    // Large commands and states must pass the links in time.
+    if scenario.distance.latency_spread_us > 0 {
+        plan.snapshot_chunk_bytes *= 32;
+    }
+    if !plan.loses_one_at_a_time() {
+        for planned in &mut plan.faults {
+            if let Fault::Bandwidth { us_per_kib } = &mut planned.fault {
+                *us_per_kib /= 32;
+            }
+        }
+    }
 }
 
 type Invariant<A> = dyn Fn(&A) -> bool + Send + Sync;

@@ -232,8 +232,8 @@ const SIMULATOR: &[PackageRule] = &[
     PackageRule {
         name: "driftless-workload",
         folder: "crates/workload",
-        what: "the workload of `kv` for the simulator, and the recording of a run for `play`",
-        imports: &["driftless-kv", "driftless-play", "driftless-sim"],
+        what: "the workloads of `driftless sim`, and the recording of a run for `play`",
+        imports: &["driftless-kv", "driftless-play", "driftless-sim", "driftless-typed"],
     },
     PackageRule {
         name: "driftless-checker",

@@ -4,16 +4,7 @@
 //! The **directory** is a Raft group with a member on every host. Its state says which hosts have a member
 //! of each other group, and every host starts and erases its members accordingly.
 //!
-//! # Threads
-//!
-//! | thread | work |
-//! |---|---|
-//! | `host-N` | the consensus thread: the nodes of all groups, the directory, and the links to other hosts |
-//! | `log-N` | writes the records of all groups to one log, with one sync for each batch |
-//! | `apply-N`, a pool | applies committed commands to the state machines of the application |
-//! | `snapshots-N`, a pool | opens and frees state machines, and works on snapshot files |
-//! | `clients` | the connections of clients, if the host has a port for them |
-//! | `queries-N`, a pool | the queries of those clients |
+//! `ARCHITECTURE.md` lists the threads.
 //!
 //! # The path of a command
 //!

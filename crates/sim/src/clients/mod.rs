@@ -160,11 +160,11 @@ impl<'a, M: StateMachine, W: Workload<M>> Clients<'a, M, W> {
             }
             ClientEvent::AnswerArrives(token) => clients.direct.on_answer_arrival(cluster, token),
             ClientEvent::ClientTimeout(token) => {
-                clients.direct.on_client_timeout(cluster, token)?
+                clients.direct.on_client_timeout(cluster, token)?;
             }
             ClientEvent::AskLeader => clients.leader_requests.ask_leader(cluster),
             ClientEvent::LeaderRequestTimeout(token) => {
-                clients.leader_requests.on_timeout(cluster, token)?
+                clients.leader_requests.on_timeout(cluster, token)?;
             }
             ClientEvent::Remote(event) => {
                 let remote =

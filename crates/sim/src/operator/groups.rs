@@ -73,7 +73,7 @@ impl KnownGroups {
                 self.deleted_at.entry(group).or_insert(cluster.now);
             }
             (Command::Move { .. }, Reply::Done) => {
-                cluster.count_on_hosts(HostSituation::GroupMoved)
+                cluster.count_on_hosts(HostSituation::GroupMoved);
             }
             _ => {}
         }

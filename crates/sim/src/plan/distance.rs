@@ -66,10 +66,15 @@ impl Plan {
         farthest_us - self.latency_us
     }
 
-    /// Adds a bandwidth. Returns a little loss for the whole run, and bursts of heavy loss.
+    /// Adds a bandwidth, and returns packet losses.
     pub(super) fn draw_link_faults(&mut self, random: &mut Random) -> Vec<PacketLoss> {
         let us_per_kib = *random.pick(&[0, 1, 8, 30]).expect("not empty") * MILLI;
         self.faults.insert(0, PlannedFault { at_us: 0, fault: Fault::Bandwidth { us_per_kib } });
+        self.draw_losses(random)
+    }
+
+    /// A little loss for the whole run, and bursts of heavy loss.
+    pub(super) fn draw_losses(&self, random: &mut Random) -> Vec<PacketLoss> {
         let percent = *random.pick(&[0, 0, 1, 3]).expect("not empty");
         let mut losses = Vec::from_iter((percent > 0).then_some(PacketLoss {
             at_us: 0,

@@ -1,4 +1,5 @@
-//! Draws the settings and the faults of a seed.
+//! Draws the plan of a seed. Regression tests, also those of users, rely on these plans, so they never
+//! change. Campaigns use the drawing in `mix.rs`.
 
 use crate::plan::distance::Distance;
 use crate::plan::{Fault, Plan, PlannedFault, RequestedChange, Target};
@@ -7,10 +8,11 @@ use crate::random::Random;
 
 /// Number of fault kinds. A seed enables or disables each kind as a whole: simulations with a
 /// few kinds reach further states than simulations with a little of each.
-const KINDS: u64 = 25;
+pub(super) const KINDS: u64 = 25;
 
 impl Plan {
-    /// Draws the plan of `seed`.
+    /// Draws the plan of `seed`, which is the same in every release. Some kinds of faults occur only in a
+    /// range of seeds; [`Scenario::draw`](crate::Scenario::draw) combines all kinds.
     pub fn draw(seed: u64) -> Self {
         Self::draw_with_distance(seed).0
     }
@@ -18,6 +20,22 @@ impl Plan {
     fn draw_with_distance(seed: u64) -> (Self, Distance) {
         let mut random = Random::new(seed);
         let random = &mut random;
+        let mut plan = Self::draw_settings(seed, random);
+        if seed >= Self::FIRST_DISTANT_SEED {
+            let latency_spread_us = plan.draw_distance(random);
+            plan.draw_faults(random);
+            let losses = plan.draw_link_faults(random);
+            return (plan, Distance { latency_spread_us, losses });
+        }
+        plan.draw_faults(random);
+        if seed % 16 == 15 {
+            plan.lose_one_at_a_time(random);
+        }
+        (plan, Distance::default())
+    }
+
+    /// A plan without faults.
+    pub(super) fn draw_settings(seed: u64, random: &mut Random) -> Self {
         let members = *random.pick(&[3, 3, 3, 3, 3, 5, 5, 4, 2, 1]).expect("not empty");
         let election_timeout_us = random.between(150, 600) * MILLI;
         let mut plan = Self {
@@ -67,17 +85,7 @@ impl Plan {
             plan.lease_drift_ppm = Some(*random.pick(&[200, 20_000, 250_000]).expect("not empty"));
         }
         plan.clock_rates_ppm = (0..members).map(|_| plan.draw_clock_rate(random)).collect();
-        if seed >= Self::FIRST_DISTANT_SEED {
-            let latency_spread_us = plan.draw_distance(random);
-            plan.draw_faults(random);
-            let losses = plan.draw_link_faults(random);
-            return (plan, Distance { latency_spread_us, losses });
-        }
-        plan.draw_faults(random);
-        if seed % 16 == 15 {
-            plan.lose_one_at_a_time(random);
-        }
-        (plan, Distance::default())
+        plan
     }
 
     /// A clock rate within the bounds of this plan.
@@ -105,7 +113,7 @@ impl Plan {
         }
     }
 
-    fn draw_fault(&self, kind: u64, for_us: u64, random: &mut Random) -> Fault {
+    pub(super) fn draw_fault(&self, kind: u64, for_us: u64, random: &mut Random) -> Fault {
         let member = random.between(1, self.members);
         let target =
             if random.chance(1, 2) { Target::Leader(member) } else { Target::Member(member) };

@@ -308,7 +308,7 @@ impl fmt::Display for RequestedChange {
     }
 }
 
-/// Mutations of the simulated process (not of the node), each of which a check must detect.
+/// Mutations of the simulated environment (not of the node), each of which a check must detect.
 ///
 /// The numbers are those of the mutations in `docs/contributors/faults.md`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

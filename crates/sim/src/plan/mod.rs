@@ -8,6 +8,7 @@ pub(crate) mod distance;
 mod draw;
 mod fault;
 pub(crate) mod impairment;
+mod mix;
 pub(crate) mod scenario;
 pub(crate) mod witnesses;
 
@@ -116,7 +117,7 @@ pub struct Plan {
     pub asks_leader: bool,
     /// The faults, in order of time.
     pub faults: Vec<PlannedFault>,
-    /// A mutation of the simulated process, to show that the checks detect it.
+    /// A mutation of the simulated environment, to show that the checks detect it.
     pub sabotage: Option<Sabotage>,
     /// Properties that are not checked, to show that others detect the mutation too.
     pub unchecked: Vec<Property>,

@@ -99,7 +99,7 @@ impl<M: StateMachine, W: Workload<M>> System<'_, M, W> {
                 Action::Write { link, frame } => self.cluster.write(process, link, &frame)?,
                 Action::Close { link } => self.cluster.close(process, link),
                 Action::Dial { peer, address } => {
-                    self.cluster.on_dial_request(process, peer, &address)
+                    self.cluster.on_dial_request(process, peer, &address);
                 }
                 Action::HangUp { peer } => self.cluster.on_hang_up(process, peer),
                 Action::Stop(reason) => stop = Some(reason),

@@ -1,21 +1,129 @@
-//! Hosts with many groups.
+//! Hosts with many groups. `driftless sim --hosts` runs further seeds.
 
 use crate::support::Clients;
-use driftless_sim::internal::{on_hosts, world_of_groups};
-use driftless_sim::{Outcome, Plan};
+use driftless_sim::internal::{
+    fault_count, missing_on_hosts, on_hosts, typed_world, world_of_groups,
+};
+use driftless_sim::plan::{Fault, PlannedFault, Sabotage, Target};
+use driftless_sim::random::Random;
+use driftless_sim::shrink::shrink_scenario;
+use driftless_sim::{Campaign, Outcome, Plan, RunReport, Scenario, Situation};
+use driftless_typed::{App, Context, Events};
+use serde::{Deserialize, Serialize};
+use std::ops::Range;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
-fn run(seed: u64) -> Outcome {
-    world_of_groups(on_hosts(Plan::draw(seed).into()), Clients::default).run()
+/// The total length of the texts that it has received. The texts fill the logs of the hosts.
+#[derive(Default, Serialize, Deserialize)]
+struct Length(usize);
+
+impl App for Length {
+    type Command = String;
+    type Reply = usize;
+
+    fn apply(&mut self, text: String, context: &mut Context<Self>) -> usize {
+        self.0 += text.len();
+        context.emit([self.0 as u8 % 3], &self.0);
+        self.0
+    }
+}
+
+impl Events for Length {
+    type Event = usize;
+}
+
+/// Odd seeds have registers, whose histories are checked. Even seeds have typed groups and remote clients.
+fn run(scenario: Scenario) -> Outcome {
+    let scenario = on_hosts(scenario);
+    if scenario.plan.seed % 2 == 1 {
+        return world_of_groups(scenario, || Clients::with_padding(600)).run();
+    }
+    let command = |random: &mut Random| "-".repeat(random.below(800) as usize);
+    typed_world::<Length>(scenario, &command, Arc::new(|_| true)).run()
+}
+
+/// Runs the seeds until one fails.
+fn campaign(seeds: Range<u64>) -> RunReport {
+    let has_failed = AtomicBool::new(false);
+    let verdict = Campaign::new(seeds.start, seeds.end - seeds.start).run_scenarios(
+        |scenario| {
+            if has_failed.load(Relaxed) {
+                return Outcome { report: RunReport::default(), trace: 0, failure: None };
+            }
+            run(scenario)
+        },
+        |progress| has_failed.store(progress.failed > 0, Relaxed),
+    );
+    assert!(verdict.is_good(), "{:#?}", verdict.failures);
+    verdict.report
 }
 
 #[test]
 fn groups_are_created_moved_and_deleted_under_faults() {
-    for seed in 0..12 {
-        assert_eq!(run(seed).failure, None, "seed {seed}");
+    let missing = missing_on_hosts(&campaign(0..12));
+    assert!(!missing.iter().any(|text| text.starts_with("a group was")), "{missing:?}");
+}
+
+#[test]
+#[ignore = "long: .ci/run runs it"]
+fn every_situation_of_hosts_occurs() {
+    let report = campaign(12..100);
+    assert_eq!(missing_on_hosts(&report), [""; 0]);
+    for situation in [
+        Situation::Replaced,
+        Situation::CrashInWrite,
+        Situation::LostDiskRefused,
+        Situation::SnapshotInstalled,
+        Situation::Suspended,
+        Situation::LeaderReplied,
+    ] {
+        assert!(report.of(situation) > 0, "never: {}", situation.text());
     }
+    assert!(report.of_joining().any(|(_, count)| count > 0), "no host was added");
+    assert!(report.of_distance().all(|(_, count)| count > 0), "{report}");
 }
 
 #[test]
 fn a_seed_of_hosts_always_gives_the_same_run() {
-    assert_eq!(run(1).trace, run(1).trace);
+    for seed in [1, 2] {
+        assert_eq!(run(Scenario::draw(seed)).trace, run(Scenario::draw(seed)).trace);
+    }
+}
+
+#[test]
+fn a_failing_seed_of_hosts_is_shrunk() {
+    let without_syncs = |seed| {
+        let mut scenario = Scenario::draw(seed);
+        scenario.plan.sabotage = Some(Sabotage::DropSyncs);
+        scenario
+    };
+    let fails =
+        |scenario: &Scenario| fault_count(scenario) > 5 && run(scenario.clone()).failure.is_some();
+    let scenario = (4..20).map(without_syncs).find(fails).expect("a power cut loses data");
+    let shrunk = shrink_scenario(&scenario, run, 100).expect("it fails");
+    assert_eq!(shrunk.faults.len(), 1, "one power cut is enough: {shrunk:?}");
+    assert_eq!(run(scenario.with_faults(&shrunk.faults)).failure, Some(shrunk.failure));
+}
+
+/// An idle leader refused the re-admission until its followers had answered, and was idle again when the member
+/// made its next attempt. Here the attempts have become rare, because some groups have had no quorum.
+#[test]
+fn idle_groups_readmit_the_members_of_a_host_with_a_new_disk() {
+    let faults = [
+        Fault::WipeDisk { target: Target::Member(3), is_replacement: true },
+        Fault::Crash { target: Target::Member(2), for_us: 12_000_000 },
+    ];
+    let faults = faults.map(|fault| PlannedFault { at_us: 6_000_000, fault }).to_vec();
+    let plan = Plan {
+        members: 5,
+        loses_disks: true,
+        active_us: 18_000_000,
+        latency_us: 20_000,
+        faults,
+        ..Plan::draw(3)
+    };
+    let outcome = run(plan.into());
+    assert_eq!(outcome.failure, None);
+    assert_eq!(outcome.report.of(Situation::Replaced), 1);
 }

@@ -5,6 +5,7 @@ mod distance;
 mod hosts;
 mod joining;
 mod mutations;
+mod scenarios;
 mod simulations;
 mod slow_applies;
 mod snapshot_turns;

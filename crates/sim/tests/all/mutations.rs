@@ -1,4 +1,4 @@
-//! Mutations of the simulated host. Each must be detected within a maximum number of
+//! Mutations of the simulated environment. Each must be detected within a maximum number of
 //! simulations. For those that are listed in `docs/contributors/faults.md` the test prints a row
 //! for `cargo xtask mutations`.
 

@@ -12,7 +12,8 @@ fn run(plan: Plan) -> Outcome {
 #[test]
 #[ignore = "long: .ci/run runs it"]
 fn two_hundred_simulations_succeed() {
-    let verdict = Campaign::new(0, 200).run(|_| Clients::default(), |_| {});
+    let run = |scenario| World::of_scenario(scenario, Clients::default()).run();
+    let verdict = Campaign::new(0, 200).run_scenarios(run, |_| {});
     assert!(verdict.is_good(), "{:#?}", verdict.failures);
     assert!(verdict.report.of(Situation::SnapshotInstalled) > 0, "{}", verdict.report);
     assert!(verdict.report.of(Situation::FollowerTruncated) > 0, "{}", verdict.report);

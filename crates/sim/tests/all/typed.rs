@@ -1,6 +1,6 @@
 //! Typed state machines in the simulator: agreed time, and the mistakes that `simulate` must name.
 
-use driftless_sim::{Plan, plan::Fault, simulate};
+use driftless_sim::{Scenario, plan::Fault, simulate};
 use driftless_typed::{App, Context, Events, TimerId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, VecDeque};
@@ -100,7 +100,7 @@ impl App for Queue {
 }
 
 fn has_true_clocks(seed: u64) -> bool {
-    let plan = Plan::draw(seed);
+    let plan = Scenario::draw(seed).plan;
     let is_wrong = |fault| matches!(fault, Fault::ClockLeap { .. } | Fault::ClockRate { .. });
     plan.lease_drift_ppm.is_none() && !plan.faults.iter().any(|planned| is_wrong(planned.fault))
 }

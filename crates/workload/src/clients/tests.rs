@@ -12,8 +12,8 @@ use std::sync::atomic::Ordering::Relaxed;
 
 #[test]
 #[ignore = "long: .ci/run runs it"]
-fn three_hundred_simulations_succeed() {
-    let verdict = Campaign::new(0, 300).run(KvWorkload::new, |_| {});
+fn five_hundred_simulations_succeed() {
+    let verdict = crate::run_campaign(&Campaign::new(0, 500), false, &|_| {});
     assert!(verdict.is_good(), "{:#?}", verdict.failures);
     for situation in [
         Situation::ElectionUnderLoad,
@@ -23,13 +23,6 @@ fn three_hundred_simulations_succeed() {
     ] {
         assert!(verdict.report.of(situation) > 0, "{situation:?}\n{}", verdict.report);
     }
-}
-
-#[test]
-#[ignore = "long: .ci/run runs it"]
-fn three_hundred_simulations_of_distant_members_succeed() {
-    let verdict = Campaign::new(Plan::FIRST_DISTANT_SEED, 300).run(KvWorkload::new, |_| {});
-    assert!(verdict.is_good(), "{:#?}", verdict.failures);
     assert!(verdict.report.of_distance().all(|(_, count)| count > 0), "{}", verdict.report);
 }
 

@@ -8,7 +8,7 @@ use driftless::Bytes;
 use driftless_sim::linearizable::Model;
 use driftless_sim::node::raft::NodeId;
 use driftless_sim::random::Random;
-use driftless_sim::{Ask, Campaign, Request, Workload};
+use driftless_sim::{Ask, Campaign, Request, Workload, World};
 use machine::Counter;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -80,6 +80,7 @@ impl Workload<Counter> for Clients {
 
 #[test]
 fn sixty_simulations_succeed() {
-    let verdict = Campaign::new(0, 60).run::<Counter, _>(|_| Clients, |_| {});
+    let run = |scenario| World::<Counter, _>::of_scenario(scenario, Clients).run();
+    let verdict = Campaign::new(0, 60).run_scenarios(run, |_| {});
     assert!(verdict.is_good(), "{:#?}", verdict.failures);
 }

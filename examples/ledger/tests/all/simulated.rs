@@ -7,7 +7,7 @@ use driftless::machine::{Batch, Durable, RestoreError, Snapshot, StateMachine};
 use driftless::{Bytes, NodeId};
 use driftless_sim::linearizable::Model;
 use driftless_sim::random::Random;
-use driftless_sim::{Ask, Campaign, Plan, Property, Request, Situation, Workload, World};
+use driftless_sim::{Ask, Campaign, Plan, Property, Request, Scenario, Situation, Workload, World};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
@@ -16,7 +16,11 @@ const ACCOUNTS: [&str; 4] = ["alice", "bob", "carol", "dave"];
 #[test]
 fn the_ledger_survives_power_cuts() {
     let counts = Counts::default();
-    let verdict = Campaign::new(0, 12).run(|plan| Clients::new(plan, |it| it, &counts), |_| {});
+    let run = |scenario: Scenario| {
+        let clients = Clients::new(&scenario.plan, |ledger| ledger, &counts);
+        World::of_scenario(scenario, clients).run()
+    };
+    let verdict = Campaign::new(0, 12).run_scenarios(run, |_| {});
     assert!(verdict.is_good(), "{:#?}", verdict.failures);
     assert!(counts.cuts_with_lost_writes.load(Relaxed) >= 10, "{counts:?}");
     assert!(counts.starts_with_data.load(Relaxed) >= 10, "{counts:?}");

@@ -230,7 +230,7 @@ impl Socket {
                 }
                 GroupLookup::TypedMember => cluster.count_on_hosts(HostSituation::StreamServed),
                 GroupLookup::Elsewhere { .. } => {
-                    cluster.count_on_hosts(HostSituation::StreamRedirected)
+                    cluster.count_on_hosts(HostSituation::StreamRedirected);
                 }
                 _ => {}
             }

@@ -1,0 +1,94 @@
+//! The two drawings: plans never change, and scenarios combine all kinds of faults.
+
+use crate::support::Clients;
+use driftless_sim::internal::fault_count;
+use driftless_sim::plan::{Impairment, ImpairmentKind, Sabotage};
+use driftless_sim::shrink::shrink_scenario;
+use driftless_sim::{Distance, Plan, Scenario, World};
+use std::collections::BTreeSet;
+use std::fmt::Debug;
+
+/// Regression tests name their plans by these seeds. The hash is that of the plans of release 0.1.4.
+#[test]
+fn the_plan_of_a_seed_never_changes() {
+    let mut hash = 0_u64;
+    for first in [0, 800_000_000, 900_000_000, Plan::FIRST_DISTANT_SEED] {
+        for seed in first..first + 2_000 {
+            for byte in format!("{:?}{:?}", Plan::draw(seed), Distance::of(seed)).bytes() {
+                hash = hash.wrapping_mul(1_000_003).wrapping_add(u64::from(byte));
+            }
+        }
+    }
+    assert_eq!(hash, 15_639_497_583_580_951_990);
+}
+
+fn variant(value: impl Debug) -> String {
+    format!("{value:?}").split(' ').next().unwrap().to_owned()
+}
+
+fn kinds_in(seed: u64) -> BTreeSet<String> {
+    let Scenario { plan, distance, impairments, .. } = Scenario::draw(seed);
+    let mut kinds: BTreeSet<String> =
+        plan.faults.iter().map(|planned| variant(planned.fault)).collect();
+    kinds.extend(impairments.iter().map(|impairment| variant(impairment.kind)));
+    for (name, occurs) in [
+        ("Distance", distance.latency_spread_us > 0),
+        ("PacketLoss", !distance.losses.is_empty()),
+        ("Zones", plan.zones > 1),
+        ("Quiescence", plan.quiesce_after_us.is_some()),
+    ] {
+        if occurs {
+            kinds.insert(name.to_owned());
+        }
+    }
+    kinds
+}
+
+#[test]
+fn any_two_kinds_of_faults_meet_in_a_campaign() {
+    let scenarios: Vec<_> = (0..3_000).map(kinds_in).collect();
+    let mut kinds: BTreeSet<&String> = scenarios.iter().flatten().collect();
+    // The check of a witness needs runs without other faults.
+    kinds.retain(|kind| *kind != "LoseOneBesideWitness");
+    assert_eq!(kinds.len(), 36, "{kinds:?}");
+    for &one in &kinds {
+        assert!(scenarios.iter().any(|chosen| !chosen.contains(one)), "{one} always occurs");
+        for &other in &kinds {
+            let meet =
+                scenarios.iter().any(|chosen| chosen.contains(one) && chosen.contains(other));
+            assert!(meet, "{one} never meets {other}");
+        }
+    }
+}
+
+#[test]
+fn the_ranges_of_seeds_keep_their_faults() {
+    for (first, kind) in [
+        (800_000_000, "SlowSnapshots"),
+        (900_000_000, "BlockedMachines"),
+        (Plan::FIRST_DISTANT_SEED, "Distance"),
+    ] {
+        let count = (first..first + 100).filter(|seed| kinds_in(*seed).contains(kind)).count();
+        assert!(count >= 80, "{kind}: {count}");
+    }
+}
+
+#[test]
+fn shrinking_keeps_the_impairment_that_a_failure_needs_and_removes_all_other_faults() {
+    let mut scenario = Scenario::draw(Plan::FIRST_DISTANT_SEED);
+    scenario.plan.sabotage = Some(Sabotage::ForgetVote);
+    scenario.plan.faults.clear();
+    let slow = ImpairmentKind::SlowJobs { one_in: 10, delay_us_max: 1_000 };
+    scenario.impairments = vec![Impairment::new(0..9_000_000, slow)];
+    for member in 1..=scenario.plan.members {
+        let from_us = 9_000_000 + member * 200_000;
+        scenario
+            .impairments
+            .push(Impairment::new(from_us..from_us + 1, ImpairmentKind::FailedMachine { member }));
+    }
+    let run = |scenario| World::of_scenario(scenario, Clients::default()).run();
+    let shrunk = shrink_scenario(&scenario, run, 100).expect("a restarted member forgets its vote");
+    let smallest = scenario.with_faults(&shrunk.faults);
+    assert_eq!(fault_count(&smallest), 1, "{smallest:?}");
+    assert!(matches!(smallest.impairments[0].kind, ImpairmentKind::FailedMachine { .. }));
+}
