@@ -4,6 +4,7 @@ use crate::failure::Failure;
 use crate::output::{print, print_json};
 use crate::owner::KeepOwner;
 use clap::Args;
+use driftless_member::data_dir::{Inventory, Refusal};
 use driftless_server::{RecoverError, Recovered, recover};
 use serde_json::json;
 use std::path::PathBuf;
@@ -34,6 +35,10 @@ pub(crate) struct RecoverArguments {
 /// Runs `driftless recover` on a data directory.
 pub(crate) fn run(arguments: &RecoverArguments) -> Result<(), Failure> {
     let shown = arguments.dir.display();
+    Inventory::read(&arguments.dir, None)
+        .map_err(Refusal::from)
+        .and_then(|inventory| inventory.check_recovery())
+        .map_err(|refusal| Failure::new(format!("{shown}: nothing was changed: {refusal}")))?;
     let _owner = KeepOwner::of(&arguments.dir, None);
     let recovered = recover(&arguments.dir).map_err(|error| match error {
         RecoverError::Open { .. } => Failure::new(format!("nothing was changed: {error}")),
@@ -73,7 +78,7 @@ fn result_text(recovered: &Recovered, directory: &str) -> String {
         "member {:x} is now the only member of cluster {cluster_id:x}\n\
          Its log ends at index {}, term {}. Acknowledged writes after that entry are lost.\n\
          {appear}\n\
-         Removed: {}. Never start these members again: delete their data and add new ones.\n\
+         Removed: {}. Never start these members again: run `driftless data set-aside` for them.\n\
          Next: start this member with its usual options and the data in {directory}, then add \
          others with `driftless member add`.\n",
         node_id.0,

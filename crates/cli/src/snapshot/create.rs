@@ -269,6 +269,7 @@ impl RestoreOptions {
         let mut replacement =
             Replacement::open_or_create(&directory, self.wal_dir.as_deref(), label)
                 .map_err(failed)?;
+        let inventory = Inventory::read(&directory, None).map_err(|error| failed(error.into()))?;
         // The ID without the label, as release 0.1.4 has recorded it.
         let (id, bump) = (cluster.id(), self.bump_revision);
         let source = format!("{backup}, as {name} of cluster {id:x}, with --bump-revision {bump}");
@@ -295,7 +296,15 @@ impl RestoreOptions {
         };
         object["state"] = state.into();
         object["kept"] = json!(replacement.kept());
-        let kept = data::kept("The old data", &replacement);
+        // A new volume has no data either, so a mistyped path cannot be refused.
+        let kept = if inventory.stage.has_data() || !replacement.kept().is_empty() {
+            data::kept("The old data", &replacement)
+        } else {
+            format!(
+                "Warning: {shown} had no data of a member. Unless its disk is new, check --data-dir \
+                 and its volume.\n"
+            )
+        };
         self.member.print(&object, &format!("{text}{result}\n{kept}"))
     }
 }

@@ -71,7 +71,7 @@ fn check_data(cluster_dir: &ClusterDir, launcher: &Launcher) -> Result<(), Failu
     let shown = cluster_dir.directory.display();
     Err(Failure::new(format!(
         "no member in {shown} has data any more: the data of the cluster is lost, unless you can \
-         restore a backup. To start a new, empty cluster, choose another --dir, or remove {shown}."
+         restore a backup. To start a new, empty cluster, choose another --dir, or rename {shown}."
     )))
 }
 

@@ -193,6 +193,34 @@ fn a_mistyped_path_fails_and_a_file_that_cannot_be_read_is_named() {
     }
 }
 
+#[test]
+fn a_restore_warns_if_it_replaces_no_data() {
+    let mut cluster = Cluster::of_one();
+    says(&cluster, "snapshot save a.db", "a.db");
+    cluster.stop("n1");
+    for step in ["--prepare", ""] {
+        let restore = format!("snapshot restore a.db --replace=a {step}");
+        says(&cluster, &format!("{restore} --data-dir=typo"), "typo had no data of a member");
+        let text = succeeded(&run(&cluster, &format!("{restore} --data-dir=n1")));
+        assert!(!text.contains("Warning"), "{text}");
+    }
+}
+
+#[test]
+fn a_recovery_refuses_a_copy_that_names_the_log_of_the_original() {
+    let mut cluster = Cluster::of(2);
+    let all = cluster.initial_cluster(2);
+    let wal = format!("--wal-dir={}", at(&cluster, "wal"));
+    cluster.start("n1", "new", &all, &[&wal]);
+    cluster.start("n2", "new", &all, &[]);
+    cluster.expect_ready("n1");
+    cluster.running.clear();
+    let mut copy = command("cp");
+    succeeded(&copy.current_dir(&cluster.home).args(["-r", "n1", "copy"]).output().unwrap());
+    refuses(&cluster, "recover copy", "belongs to the member in");
+    says(&cluster, "recover n1", "`driftless data set-aside`");
+}
+
 fn at(cluster: &Cluster, name: &str) -> String {
     cluster.home.path().join(name).to_str().unwrap().to_owned()
 }

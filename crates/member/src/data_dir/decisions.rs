@@ -124,6 +124,20 @@ impl Inventory {
     }
 }
 
+/// The recovery from one survivor.
+impl Inventory {
+    /// Refuses a copy of a data directory that names the log of the original, because a recovery writes to the log.
+    pub fn check_recovery(&self) -> Result<(), Refusal> {
+        let Some(named) = &self.named else { return Ok(()) };
+        match &named.log {
+            NodeLog::SharedWith(data_dir) | NodeLog::UsedBy(data_dir) => {
+                Err(named.used_by(data_dir))
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
 /// Replacements and their undo.
 impl Inventory {
     /// Refuses paths that are probably mistyped.

@@ -158,7 +158,7 @@ pub(super) struct ReplacedContent {
 
 impl Stage {
     /// Whether the directory has the state of a member, whole or damaged.
-    pub(super) fn has_data(self) -> bool {
+    pub fn has_data(self) -> bool {
         !matches!(self, Self::Missing | Self::Empty)
     }
 }
