@@ -18,7 +18,7 @@
 //! | 3. `member/turn.rs` | `HostCore::flush` ends the turn. The node makes a record and frames of its commands. |
 //! | 4. `member/actions.rs` | The record becomes a `LogTask`. The frames go to the followers, whose hosts store the entries likewise. |
 //! | 5. `log/port.rs`, `log/writer.rs` | The log's thread writes the records of all groups with one sync. The command is now durable on this host. |
-//! | 6. `core/log_reports.rs`, `core/frames.rs` | The node learns of this sync and of those of its followers. With a quorum, the command is committed. |
+//! | 6. `core/log_reports.rs`, `core/frames.rs` | The log reports the sync to the node, and the followers acknowledge the entries. With a quorum, the command is committed. |
 //! | 7. `job.rs`, `core/job_results.rs` | Another thread applies the command, and the node answers. |
 //!
 //! # Code map

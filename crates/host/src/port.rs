@@ -79,7 +79,8 @@ pub enum MemberEvent {
 /// See [`MemberEvent::ReadSnapshots`].
 pub(crate) type ReadSnapshots = Box<dyn FnOnce(&SnapshotPort<GroupDisk>) + Send>;
 
-/// An output of the host. Actions must be executed in order.
+/// An output of the host. The tasks for the log must keep their order, and so must the actions for one
+/// connection, and those for the application of one member.
 pub enum HostAction {
     /// Pass a task to [`LogPort::run`](crate::internal::LogPort::run).
     Log(LogTask),
@@ -100,7 +101,7 @@ pub enum HostAction {
     /// An action of a member that concerns its application: an answer, a request to the leader, a
     /// notification, a report or its stop.
     Member(GroupId, Action),
-    /// A member has done work in this turn, so its status may have changed.
+    /// A member has ended a turn, so its status may have changed.
     Worked(GroupId),
     /// The log cannot be freed until the member of this group takes a snapshot, or is gone.
     LogPinned(GroupId),

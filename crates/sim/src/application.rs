@@ -4,7 +4,8 @@
 use bytes::Bytes;
 use driftless_node::raft::NodeId;
 
-/// The information that the application on a member has when it runs.
+/// The information that the application on a member has when it runs. This type is unrelated to
+/// `driftless::Host`, the process with many groups.
 #[derive(Debug)]
 pub struct Host<'a, R> {
     /// The member.

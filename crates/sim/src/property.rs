@@ -85,7 +85,7 @@ pub(crate) type Check = Result<(), Breach>;
 pub(crate) struct Breach(pub(crate) Property, pub(crate) String);
 
 impl Breach {
-    /// Names the group of hosts in which the property is violated.
+    /// Names the hosted group in which the property is violated.
     pub(crate) fn in_group(self, group: GroupId) -> Self {
         let Self(property, detail) = self;
         match group {

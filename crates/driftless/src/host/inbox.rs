@@ -44,8 +44,8 @@ struct GroupWaker {
 }
 
 impl MemberInbox {
-    /// An inbox that accepts `pending_bytes_max` of requests between two turns. The results of all
-    /// members count in the budget of the host.
+    /// An inbox that accepts `pending_bytes_max` of requests between two turns. All members share
+    /// the host's memory budget for replies that clients have not read.
     pub(super) fn new(
         group: GroupId,
         host_inbox: &Arc<HostInbox>,

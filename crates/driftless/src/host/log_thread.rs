@@ -20,7 +20,7 @@ pub(super) struct LogThread {
 }
 
 /// The state of the log thread.
-struct LogWriter {
+struct LogLoop {
     log: LogPort,
     /// Each message has the tasks of one turn.
     receiver: mpsc::Receiver<Vec<LogTask>>,
@@ -41,7 +41,7 @@ impl LogThread {
         let (sender, receiver) = mpsc::channel();
         threads.spawn(name, move || {
             let _guard = PanicGuard::new(inbox.clone(), HostMessage::LogPanicked);
-            LogWriter { log, receiver, inbox, counters, is_idle: false }.run();
+            LogLoop { log, receiver, inbox, counters, is_idle: false }.run();
         })?;
         Ok(Self { sender })
     }
@@ -52,7 +52,7 @@ impl LogThread {
     }
 }
 
-impl LogWriter {
+impl LogLoop {
     fn run(mut self) {
         // The first batch may be empty: its report tells the host the free disk space.
         let mut wait = Duration::ZERO;
@@ -66,7 +66,7 @@ impl LogWriter {
         }
     }
 
-    /// Passes `tasks` and those of all later turns to the log. Returns how long to wait for new tasks.
+    /// Passes `tasks` and all other queued tasks to the log. Returns how long to wait for new tasks.
     fn run_batch(&mut self, mut tasks: Vec<LogTask>) -> Duration {
         tasks.extend(self.receiver.try_iter().flatten());
         let began = Instant::now();

@@ -1,4 +1,5 @@
-//! Passes the log's results to the members, and asks them to leave the oldest segment (`log/cleaner.rs`).
+//! Passes the log's results to the members, and asks them to release their entries in the oldest
+//! segment (`log/cleaner.rs`).
 
 use super::{Cleaning, HostCore};
 use crate::directory::{DIRECTORY, Slot};

@@ -10,7 +10,8 @@ use crate::port::HostAction;
 use crate::shared::Shared;
 use driftless_node::raft::GroupId;
 
-/// The most members with an open turn. Their turns end while their states are in the CPU's cache.
+/// The most members with an open turn. At this limit, all turns end before the flush, because the
+/// states of these members are still in the CPU's cache.
 const OPEN_TURNS_MAX: usize = 16;
 /// The most timers that fire in one flush, so that sockets are served in between.
 const TIMERS_PER_FLUSH: usize = 2048;

@@ -24,7 +24,7 @@ pub(super) fn first_unremoved_id(host: NodeId, removed: &[NodeId]) -> NodeId {
 }
 
 /// Identifies a member among those of all groups. The log stores the member under this number, so that
-/// the data of an earlier member of the group is never taken for its data.
+/// the data of an earlier member of the group is never mistaken for the data of this member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Slot(pub u64);
 

@@ -17,7 +17,7 @@ pub(super) enum Work {
     Background,
 }
 
-/// The background tasks that wait. It only counts the records, which the writer has.
+/// The background tasks that wait. The waiting records are in the writer, and are only counted here.
 ///
 /// # Invariants
 ///

@@ -1,4 +1,9 @@
 //! Makes the waiting records of all members durable, with one write and one sync.
+//!
+//! - A *record* has the term, the vote and the new entries of one member.
+//! - A *ticket* is the number that a node gives to its record. Reporting the ticket tells the node that
+//!   the record is durable.
+//! - A *note* stores the known peers of a member, or removes the member from the log.
 
 use super::peers::{KnownPeers, decode_peers, encode_peers};
 use super::task::{LogReport, MemberResult};
@@ -157,7 +162,8 @@ impl Writer {
         self.records.drain(..count).collect()
     }
 
-    /// Whether a waiting record creates a member. The notes wait for it, because one may be that member's.
+    /// Whether a waiting record creates a member. All notes wait for that record, because a note
+    /// may belong to the new member.
     fn has_waiting_creation(&self) -> bool {
         self.records.iter().any(|waiting| waiting.ticket.is_none())
     }
@@ -215,9 +221,9 @@ impl Writer {
         self.written_bytes += bytes;
 
         let slot = Slot::from_log(written.record.group);
-        // The member fills in the free space, because only the host knows all waiting records.
+        // `Member::on_log_done` fills in `room`, because more records may be on their way to this thread.
         let done = LogDone::Appended { ticket, room: Room::default() };
-        // A ticket also acknowledges the earlier records of its member.
+        // A ticket also acknowledges the earlier records of its member, so it replaces their ticket.
         if report.done.last().is_some_and(|previous| previous.slot == slot) {
             report.done.pop();
         }

@@ -87,7 +87,7 @@ impl Member {
         }
     }
 
-    /// Sends a job to the log's thread. Its result returns in [`Member::on_log_done`].
+    /// Queues a job for the log's thread. Its result returns in [`Member::on_log_done`].
     fn submit_log_job(&mut self, mut job: LogJob, shared: &mut Shared) {
         match &mut job {
             LogJob::Append { record, .. } => {

@@ -1,4 +1,4 @@
-//! One member on a host. It gives an ordinary [`Node`] what a process gives the node of a single group:
+//! One member on a host. It provides an ordinary [`Node`] with the same resources as in a single group:
 //! links, a log, a state machine and a timer.
 //!
 //! | file | job |

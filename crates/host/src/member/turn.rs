@@ -109,7 +109,8 @@ impl Member {
         self.count_memory(shared);
     }
 
-    /// Flushes the node, which now turns the commands of this turn into a record and into frames.
+    /// Flushes the node, which now puts the commands of this turn into a record for the log, and into
+    /// frames for its peers.
     fn flush(&mut self, shared: &mut Shared) {
         self.node.set_wall_clock(shared.wall_clock);
         while !self.has_stopped() {

@@ -3,6 +3,8 @@
 //! In each turn, it waits for a message or a timer, passes all messages to the [`HostCore`]
 //! (`messages.rs`), and executes the actions of all groups together (`actions.rs`). It never waits for the
 //! disk, and never applies a command of the application, because that would delay every other group.
+//!
+//! A turn of this thread is one pass of its loop. It contains the turns of all members that have events.
 
 mod actions;
 mod messages;
