@@ -12,7 +12,8 @@ use crate::rule_mutations::{Copy, NamedTest, Verdict};
 use crate::source;
 use crate::workspace::Workspace;
 use crate::{Failure, Findings};
-use std::collections::BTreeSet;
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 use std::process::{Command, Stdio};
 
 const TABLE: &str = "xtask/node_mutations.toml";
@@ -260,9 +261,14 @@ fn test_node_mutations(
     let mut all = read(workspace)?;
     all.retain(|it| only.is_empty() || only.contains(&it.number.to_string().as_str()));
     // First without mutations, which needs only one build.
-    let unmutated = all.iter().map(|mutation| copy.test(&mutation.named_test()));
-    let unmutated = unmutated.collect::<Result<Vec<Verdict>, Failure>>()?;
-    for (mutation, unmutated) in all.iter().zip(unmutated) {
+    let mut verdicts = BTreeMap::new();
+    for mutation in &all {
+        if let Entry::Vacant(verdict) = verdicts.entry(&mutation.test) {
+            verdict.insert(copy.test(&mutation.named_test())?);
+        }
+    }
+    for mutation in &all {
+        let unmutated = verdicts[&mutation.test];
         let SourceMutation { number, what, file, find, replace, test, simulation } = mutation;
         let test_mutated = || copy.test(&mutation.named_test());
         let mutated = copy.with_replacement(file, find, replace, test_mutated)?;
