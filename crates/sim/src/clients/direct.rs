@@ -236,7 +236,8 @@ impl<M: StateMachine, W: Workload<M>> DirectClients<M, W> {
         answer: Answer,
     ) -> Result<(), Breach> {
         let process = replica.process;
-        let status = cluster.node(replica).expect("the replica is running").status();
+        // A host may have erased the member after this answer.
+        let status = cluster.node(replica).map(Node::status);
         let Some(pending) = self.pending.get(&token) else {
             // Its client has given up waiting.
             return Ok(());
@@ -267,8 +268,11 @@ impl<M: StateMachine, W: Workload<M>> DirectClients<M, W> {
                 }
             }
             Answer::ReadReady => {
-                let fresh = check_read_freshness(process, status.applied_index, pending.committed);
-                if cluster.plan.sabotage != Some(Sabotage::ReadWithoutBarrier) {
+                if let Some(status) = &status
+                    && cluster.plan.sabotage != Some(Sabotage::ReadWithoutBarrier)
+                {
+                    let fresh =
+                        check_read_freshness(process, status.applied_index, pending.committed);
                     cluster.enforce(fresh, ())?;
                 }
                 ClientOutcome::Output(workload.read(&pending.input, &cluster.reader(replica)))
@@ -304,11 +308,13 @@ impl<M: StateMachine, W: Workload<M>> DirectClients<M, W> {
         {
             match pending.is_read {
                 true => cluster.report.count(Situation::ReadOnFullDisk),
-                false if status.low_space => cluster.report.count(Situation::FreedOnFullDisk),
+                false if status.as_ref().is_some_and(|status| status.low_space) => {
+                    cluster.report.count(Situation::FreedOnFullDisk);
+                }
                 false => {}
             }
         }
-        let leads = status.role == Role::Leader;
+        let leads = status.is_some_and(|status| status.role == Role::Leader);
         let situation = match (&outcome, pending.is_read) {
             (ClientOutcome::Output(_), true) => Situation::ReadServed,
             (ClientOutcome::Output(_), false) => Situation::Acknowledged,

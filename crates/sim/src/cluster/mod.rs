@@ -287,6 +287,10 @@ impl<M: StateMachine> Cluster<'_, M> {
     pub(crate) fn resolve_target(&self, target: Target) -> NodeId {
         let (number, leads) = match target {
             Target::Member(number) => (number, None),
+            // Hosts have many leaders. That of the directory is hit less often than that of the busiest group.
+            Target::Leader(number) if self.has_hosts() && number % 2 == 1 => {
+                (number, self.busiest_leader())
+            }
             Target::Leader(number) => (number, self.leader()),
         };
         // Members by number, unless members were added or removed.

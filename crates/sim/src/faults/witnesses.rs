@@ -46,7 +46,7 @@ impl SingleLoss {
         for_us: u64,
     ) -> Check {
         if system.cluster.has_hosts() {
-            // Hosts have no witnesses, so there is nothing to watch.
+            // Simulated hosts have no witnesses, so there is nothing to watch.
             crash(system, id, true, for_us);
             return Ok(());
         }

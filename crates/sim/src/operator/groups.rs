@@ -154,8 +154,8 @@ impl Operator {
         true
     }
 
-    /// Requests what corresponds to a planned membership change. Hosts have neither witnesses nor changing
-    /// addresses.
+    /// Requests what corresponds to a planned membership change. Simulated hosts have neither witnesses
+    /// nor changing addresses.
     pub(super) fn request_change_on_hosts(
         &mut self,
         cluster: &mut Cluster<'_, impl StateMachine>,

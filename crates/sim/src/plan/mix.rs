@@ -109,7 +109,11 @@ impl Scenario {
             impairments.push(Impairment::new(draw_time(plan, random), kind));
         }
         if random.chance(1, 4) || BLOCKED_MACHINE_SEEDS.contains(&plan.seed) {
-            impairments.extend(plan.draw_blocked_machines(random));
+            let mut blocked = Vec::new();
+            while blocked.is_empty() {
+                blocked = plan.draw_blocked_machines(random);
+            }
+            impairments.extend(blocked);
         }
         if random.chance(1, 4) {
             let one_in = *random.pick(&[10, 50, 200]).expect("not empty");

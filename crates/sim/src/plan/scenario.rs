@@ -64,7 +64,7 @@ impl Scenario {
     /// Makes each member a host. The faults remain the same.
     pub(crate) fn on_hosts(mut self) -> Self {
         let plan = &mut self.plan;
-        // Hosts require these settings.
+        // Hosts always have the first three settings, and hosted groups are checked without zones.
         plan.pre_vote = true;
         plan.check_quorum = true;
         plan.readmits = true;
@@ -76,7 +76,7 @@ impl Scenario {
         plan.settle_us += 200 * plan.election_timeout_us;
         let mut random = Random::new(plan.seed ^ u64::from_le_bytes(*b"on hosts"));
         self.host_settings = Some(HostSettings {
-            groups: if plan.seed % 16 == 3 { 100 } else { 8 },
+            groups: if plan.seed % 17 == 3 { 100 } else { 8 },
             waking_max: *random.pick(&[2, 8, 1024]).expect("not empty"),
         });
         self

@@ -21,6 +21,8 @@ use std::collections::BTreeSet;
 struct TurnEnd {
     /// The groups whose members must be checked.
     worked: BTreeSet<GroupId>,
+    /// The groups whose members have stopped. Their last answers may follow in this turn.
+    ended: BTreeSet<GroupId>,
     /// The reason why the host stops.
     stop: Option<StopReason>,
     /// The failure of a member that only a damaged disk can explain.
@@ -35,6 +37,9 @@ impl<M: StateMachine, W: Workload<M>> System<'_, M, W> {
             Input::Frame { link, frame, .. } => HostEvent::Frame(link, frame),
             Input::Closed(link) => HostEvent::Closed(link),
             Input::Request(group, request) => {
+                if let Some(member) = self.cluster.host(process).members.get_mut(&group) {
+                    member.open_requests.insert(request.token());
+                }
                 HostEvent::Member(group, MemberEvent::Request(request))
             }
             Input::LeaderReply { group, to, reply } => {
@@ -95,7 +100,13 @@ impl<M: StateMachine, W: Workload<M>> System<'_, M, W> {
             self.execute(process, action, &mut end)?;
         }
         for group in end.worked {
-            self.check_hosted(Replica { process, group })?;
+            let replica = Replica { process, group };
+            if self.cluster.node(replica).is_some() {
+                self.check_step(replica).map_err(|breach| breach.in_group(group))?;
+            }
+        }
+        for group in end.ended {
+            self.end_replica(Replica { process, group })?;
         }
         if let Some(reason) = end.stop {
             self.on_stop(process, &reason)?;
@@ -133,9 +144,8 @@ impl<M: StateMachine, W: Workload<M>> System<'_, M, W> {
                 self.on_member_stop(replica(group), reason, end)?;
             }
             HostAction::Member(group, action) => {
-                if cluster.node(replica(group)).is_some() {
-                    self.notify(replica(group), action).map_err(|breach| breach.in_group(group))?;
-                }
+                self.on_member_action(replica(group), action)
+                    .map_err(|breach| breach.in_group(group))?;
             }
             HostAction::Worked(group) => {
                 end.worked.insert(group);
@@ -147,7 +157,7 @@ impl<M: StateMachine, W: Workload<M>> System<'_, M, W> {
             }
             HostAction::Erased(group) => {
                 cluster.log_about(replica(group), |name| format!("{name} is erased"));
-                self.end_replica(replica(group));
+                end.ended.insert(group);
             }
             HostAction::Serving { .. } => {
                 cluster.hosted.check_serving(process.member)?;
@@ -159,9 +169,7 @@ impl<M: StateMachine, W: Workload<M>> System<'_, M, W> {
     }
 
     fn on_member_stop(&mut self, replica: Replica, reason: StopReason, end: &mut TurnEnd) -> Check {
-        // The member may have committed entries in its last turn.
-        self.check_hosted(replica)?;
-        self.end_replica(replica);
+        end.ended.insert(replica.group);
         let text = format!("{} stops: {reason}", self.cluster.name(replica));
         self.cluster.log(|| text.clone());
         match reason {
@@ -175,16 +183,35 @@ impl<M: StateMachine, W: Workload<M>> System<'_, M, W> {
         Ok(())
     }
 
-    fn check_hosted(&mut self, replica: Replica) -> Check {
-        if self.cluster.node(replica).is_none() {
-            return Ok(());
+    fn on_member_action(&mut self, replica: Replica, action: Action) -> Check {
+        if replica.group != DIRECTORY {
+            let Some(member) = self.cluster.host(replica.process).members.get_mut(&replica.group)
+            else {
+                return Ok(());
+            };
+            if let Action::Answer { token, .. } = &action {
+                ensure!(
+                    member.open_requests.remove(token),
+                    AnsweredOnce,
+                    "{token:?} is answered again"
+                );
+            }
         }
-        self.check_step(replica).map_err(|breach| breach.in_group(replica.group))
+        self.notify(replica, action)
     }
 
-    fn end_replica(&mut self, replica: Replica) {
-        if self.cluster.host(replica.process).members.remove(&replica.group).is_some() {
-            self.clients.on_replica_end(&mut self.cluster, replica);
-        }
+    fn end_replica(&mut self, replica: Replica) -> Check {
+        let Some(member) = self.cluster.host(replica.process).members.remove(&replica.group) else {
+            return Ok(());
+        };
+        ensure!(
+            member.open_requests.is_empty(),
+            AnsweredOnce,
+            "{} has stopped without answering {:?}",
+            self.cluster.name(replica),
+            member.open_requests
+        );
+        self.clients.on_replica_end(&mut self.cluster, replica);
+        Ok(())
     }
 }

@@ -1,10 +1,10 @@
 //! The two drawings: plans never change, and scenarios combine all kinds of faults.
 
 use crate::support::Clients;
-use driftless_sim::internal::fault_count;
+use driftless_sim::internal::{fault_count, on_hosts, world_of_groups};
 use driftless_sim::plan::{Impairment, ImpairmentKind, Sabotage};
 use driftless_sim::shrink::shrink_scenario;
-use driftless_sim::{Distance, Plan, Scenario, World};
+use driftless_sim::{Distance, Plan, Scenario, Situation, World};
 use std::collections::BTreeSet;
 use std::fmt::Debug;
 
@@ -69,7 +69,46 @@ fn the_ranges_of_seeds_keep_their_faults() {
         (Plan::FIRST_DISTANT_SEED, "Distance"),
     ] {
         let count = (first..first + 100).filter(|seed| kinds_in(*seed).contains(kind)).count();
-        assert!(count >= 80, "{kind}: {count}");
+        assert_eq!(count, 100, "{kind}");
+    }
+}
+
+#[test]
+fn each_impairment_reaches_single_members_and_hosts() {
+    let active_us = 8_000_000;
+    let plan = Plan {
+        members: 1,
+        active_us,
+        think_us_max: 20_000,
+        snapshot_every_entries: 20,
+        faults: Vec::new(),
+        ..Plan::draw(1)
+    };
+    for healthy in [plan.clone().into(), on_hosts(plan.into())] {
+        let report_with = |kind: Option<ImpairmentKind>| {
+            let mut scenario: Scenario = healthy.clone();
+            scenario
+                .impairments
+                .extend(kind.map(|kind| Impairment::new(2_000_000..active_us, kind)));
+            let outcome = world_of_groups(scenario, Clients::default).run();
+            assert_eq!(outcome.failure, None, "{kind:?}");
+            outcome.report
+        };
+        let usual = report_with(None);
+        for (kind, rarer) in [
+            (ImpairmentKind::SlowSnapshots { delay_us_max: 20_000_000 }, Situation::SnapshotSaved),
+            (ImpairmentKind::BlockedMachines { member: 1 }, Situation::Acknowledged),
+            (
+                ImpairmentKind::SlowJobs { one_in: 2, delay_us_max: 2_000_000 },
+                Situation::Acknowledged,
+            ),
+        ] {
+            assert!(3 * report_with(Some(kind)).of(rarer) < 2 * usual.of(rarer), "{kind:?}");
+        }
+        assert_eq!(
+            report_with(Some(ImpairmentKind::FailedMachine { member: 1 })).of(Situation::Restart),
+            1
+        );
     }
 }
 

@@ -9,10 +9,10 @@ mod step;
 use crate::cluster::host::machine::{NextMachine, SharedMachine};
 use crate::engine::clock::WorldTime;
 use driftless_host::internal::{DIRECTORY, HostCore, LogPort, LogTask};
-use driftless_node::Node;
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::GroupId;
-use std::collections::BTreeMap;
+use driftless_node::{Node, RequestToken};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A host, and the work that it has requested.
 pub(crate) struct SimHost<M: StateMachine> {
@@ -38,6 +38,8 @@ pub(crate) struct HostedMember<M: StateMachine> {
     pub(crate) started_at: WorldTime,
     /// Number of commands that the machine has applied.
     pub(crate) applied: usize,
+    /// The requests that it has received and not answered.
+    pub(crate) open_requests: BTreeSet<RequestToken>,
 }
 
 impl<M: StateMachine> SimHost<M> {

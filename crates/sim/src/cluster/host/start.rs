@@ -12,7 +12,7 @@ use driftless_host::internal::{Files, HostCore, LogPort, Settings, erased};
 use driftless_node::log::OpenError;
 use driftless_node::machine::StateMachine;
 use std::any::Any;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// The time from a command to the next comparison of its group.
@@ -79,7 +79,12 @@ impl<M: StateMachine> Cluster<'_, M> {
         if let Some(command) = machine.initial_command() {
             self.checker(group).command_requested(&command);
         }
-        let member = HostedMember { machine, started_at: self.now, applied: 0 };
+        let member = HostedMember {
+            machine,
+            started_at: self.now,
+            applied: 0,
+            open_requests: BTreeSet::new(),
+        };
         self.host(process).members.insert(group, member);
         self.log_about(replica, |name| format!("{name} starts"));
         Ok(())

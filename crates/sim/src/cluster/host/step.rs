@@ -5,9 +5,9 @@ use crate::cluster::running::Running;
 use crate::engine::clock::wall_clock;
 use crate::engine::network::{Process, Replica};
 use crate::property::Breach;
-use driftless_host::internal::{GroupRecord, HostAction, HostEvent};
+use driftless_host::internal::{GroupRecord, HostAction, HostEvent, host_of};
 use driftless_node::machine::StateMachine;
-use driftless_node::raft::GroupId;
+use driftless_node::raft::{GroupId, NodeId};
 use std::collections::BTreeMap;
 
 impl<M: StateMachine> Cluster<'_, M> {
@@ -32,6 +32,13 @@ impl<M: StateMachine> Cluster<'_, M> {
             self.members[&replica.process.member].running.as_ref().and_then(Running::as_host);
         let node = host.and_then(|host| host.node(replica.group)).expect("the replica is running");
         self.hosted.check_step(replica.group, node.raft(), self.now)
+    }
+
+    /// The host that leads the group with the most commands.
+    pub(in crate::cluster) fn busiest_leader(&self) -> Option<NodeId> {
+        let members = self.hosts().flat_map(|(_, host)| &host.members);
+        let (group, _) = members.max_by_key(|(_, member)| member.applied)?;
+        Some(host_of(self.leader_of(*group)?.raft().id()))
     }
 
     /// The groups in the directory of the first host that runs.
