@@ -13,7 +13,7 @@
 use crate::context::Context;
 use crate::message::Message;
 use crate::note::Note;
-use crate::progress::Flow;
+use crate::progress::{Flow, Permission};
 use crate::roles::{Follower, Leader, Quiescence, RoleState};
 use crate::server_state::ServerState;
 use crate::types::{Config, Index, Moment, NodeId};
@@ -69,6 +69,7 @@ impl Leader {
                     || matches!(progress.flow, Flow::Replicate(_))
                         && progress.match_index == last
                         && progress.commit_sent == last
+                        && progress.permission == Permission::None
                         && (progress.round_heard >= beat || !needs_answers)
             })
             && server.log_terms.membership().is_quorum(|id| !server.is_absent(id))

@@ -46,7 +46,8 @@ impl Leader {
                 continue;
             }
             progress.round_sent = round;
-            // An append commits only the entries that it has or follows.
+            // An append commits only the entries that it has or follows. If the driver sends fewer
+            // entries than it may, `sent` and `unreadable` correct this.
             if free.is_some() || progress.next_index > last {
                 progress.commit_sent = leader_commit;
             }
@@ -155,6 +156,7 @@ impl Leader {
         let Some(progress) = self.followers.get_mut(to) else { return false };
         let is_valid = progress.permission == Permission::Valid;
         progress.permission = Permission::None;
+        progress.commit_sent = progress.commit_sent.min(last);
         if !is_valid {
             return true;
         }
@@ -179,6 +181,7 @@ impl Leader {
         let Some(progress) = self.followers.get_mut(to) else { return };
         let is_valid = progress.permission == Permission::Valid;
         progress.permission = Permission::None;
+        progress.commit_sent = Index(0);
         if is_valid {
             progress.pause();
         }

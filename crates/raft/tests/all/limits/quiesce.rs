@@ -4,8 +4,8 @@ use crate::one_member::{
     BOB, CAROL, ME, Member, TIMEOUT, append, at, elected, heard_by, plain, sent, started, stored,
 };
 use driftless_raft::{
-    Change, ChangeRefusal, Config, Effect, Input, Membership, Message, NodeId, ReadId, Restored,
-    Role, Term, TermRange, Time,
+    Change, ChangeRefusal, Config, Effect, Index, Input, Membership, Message, NodeId, ReadId,
+    Restored, Role, Round, Term, TermRange, Time,
 };
 
 const BEAT: u64 = TIMEOUT / 10;
@@ -244,4 +244,43 @@ fn a_leader_that_wakes_up_promotes_a_learner_only_when_the_learner_has_answered(
     assert_eq!(refusal_of(&mut me, promote), Some(ChangeRefusal::TermNotCommitted));
     beat(&mut me, 4, &[BOB, CAROL]);
     assert_eq!(refusal_of(&mut me, promote), None);
+}
+
+/// The append that should carry the commit index is cut short or not sent, and the follower acknowledges entries of an
+/// earlier append. Without a heartbeat, it would never apply them.
+#[test]
+fn a_follower_knows_the_commit_index_before_the_group_quiesces() {
+    let (to, term) = (CAROL, Term(1));
+    let answers =
+        [Input::Unreadable { to, term }, Input::Sent { to, term, last: Index(2), bytes: 1 }];
+    for (answer, position) in answers.iter().flat_map(|answer| [0, 1, 2].map(|at| (answer, at))) {
+        let config = Config { quiesce_after_us: Some(0), ..config() };
+        let mut me = elected(config, Membership::of([ME, BOB, CAROL]));
+        me.step(Input::Propose { count: 2 });
+        me.sync();
+        me.use_permissions();
+        for follower in [BOB, CAROL] {
+            me.hear(follower, stored(1, 1));
+        }
+        me.use_permissions();
+        me.hear(BOB, stored(1, 3));
+        assert_eq!(beat(&mut me, 1, &[BOB, CAROL]), []);
+        me.hear(BOB, heard_by(1, 2));
+        let (round, prev_log, hint) = (Round(2), at(1, 3), at(1, 1));
+        me.hear(CAROL, Message::AppendRejected { term, round, prev_log, hint });
+
+        // The driver answers before the acknowledgement, after it, or after the next heartbeat.
+        let mut effects = Vec::new();
+        for step in 0..3 {
+            if step == position {
+                effects.extend(me.step(answer.clone()));
+            }
+            effects.extend(if step == 0 { me.hear(CAROL, stored(1, 3)) } else { me.wait(BEAT) });
+        }
+        let first = sent(&effects).into_iter().find(|(to, _)| *to == CAROL);
+        assert!(
+            matches!(first, Some((_, Message::Append { leader_commit: Index(3), .. }))),
+            "{answer:?} at {position}: {first:?}"
+        );
+    }
 }
