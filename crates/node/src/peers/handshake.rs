@@ -22,6 +22,7 @@ impl Peers {
         actions: &mut Vec<Action>,
     ) {
         self.stages.insert(link, LinkStage::ReplyDue { peer });
+        self.record_origin(link, view);
         let hello = PeerFrame::Hello(Hello {
             cluster_id: self.identity.cluster_id,
             node_id: self.identity.node_id,
@@ -46,6 +47,14 @@ impl Peers {
             (true, _) => DiskOrigin::Replacement,
         };
         DiskId { incarnation, boots, nonce: self.nonce, boot_history, origin }
+    }
+
+    /// Records whether this member still waits for its re-admission when the handshake on `link` begins.
+    fn record_origin(&mut self, link: LinkId, view: MembershipView<'_>) {
+        self.opened_as_replacement.retain(|link| self.stages.contains_key(link));
+        if self.disk(view).origin == DiskOrigin::Replacement {
+            self.opened_as_replacement.insert(link);
+        }
     }
 
     /// Handles a frame on a link whose handshake is not complete.
@@ -79,6 +88,7 @@ impl Peers {
         view: MembershipView<'_>,
         actions: &mut Vec<Action>,
     ) -> LinkChange {
+        self.record_origin(link, view);
         let caller = hello.node_id;
         let is_other_bootstrap = self.cluster.is_other_bootstrap(caller, hello.disk.incarnation);
         let refusal = if hello.cluster_id != self.identity.cluster_id || is_other_bootstrap {
@@ -188,6 +198,7 @@ impl Peers {
             _ if cluster_id != self.identity.cluster_id || self.is_outsider(peer, view) => None,
             HelloRefusal::Removed => Some(StopReason::Removed),
             HelloRefusal::OlderDisk => Some(StopReason::OlderDisk { peer }),
+            HelloRefusal::Incarnation if self.opened_as_replacement.contains(&link) => None,
             HelloRefusal::Incarnation => {
                 let origin = self.disk(view).origin;
                 // Refusals from before a re-admission must not count after it.

@@ -65,6 +65,9 @@ pub(crate) struct Peers {
     inbound: BTreeMap<NodeId, LinkId>,
     /// Peers that have refused this member's data directory and have not accepted it since.
     refused_by: BTreeSet<NodeId>,
+    /// Links that were opened while this member waited for its re-admission. A refusal on such a link is about that
+    /// time, even if it arrives after the re-admission.
+    opened_as_replacement: BTreeSet<LinkId>,
     /// In a closed cluster, the members whose removal was committed before this process started.
     pub(crate) former_members: Option<BTreeSet<NodeId>>,
 }
@@ -112,6 +115,7 @@ impl Peers {
             outbound: BTreeMap::new(),
             inbound: BTreeMap::new(),
             refused_by: BTreeSet::new(),
+            opened_as_replacement: BTreeSet::new(),
             former_members: None,
         }
     }

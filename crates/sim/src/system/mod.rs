@@ -21,7 +21,7 @@ use crate::report::Situation;
 use crate::workload::Workload;
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::NodeId;
-use driftless_node::{Action, StopReason};
+use driftless_node::{Action, StartMode, StopReason};
 
 /// How often a batch that waits for a query or for the budget of its port is tried again.
 const APPLY_RETRY_US: u64 = 5_000;
@@ -237,6 +237,14 @@ impl<M: StateMachine, W: Workload<M>> System<'_, M, W> {
                 member.lost.is_some() || member.is_damaged(),
                 Starts,
                 "member {id} never lost its disk, but stops: {reason}"
+            );
+            // A run of hosts loses at most one disk, so the replacement is never outdated.
+            let is_replaced_host =
+                self.cluster.host_settings.is_some() && member.start_mode == StartMode::ReplaceDisk;
+            ensure!(
+                !is_replaced_host,
+                Starts,
+                "host {id} has replaced its disk, but stops: {reason}"
             );
             self.cluster.count(Situation::LostDiskRefused);
             self.end_process(id, false);

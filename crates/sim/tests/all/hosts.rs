@@ -107,23 +107,15 @@ fn a_failing_seed_of_hosts_is_shrunk() {
 }
 
 /// An idle leader refused the re-admission until its followers had answered, and was idle again when the member
-/// made its next attempt. Here the attempts have become rare, because some groups have had no quorum.
+/// made its next attempt. Between distant hosts, the first attempts come too early, and the later ones are rare.
 #[test]
 fn idle_groups_readmit_the_members_of_a_host_with_a_new_disk() {
-    let faults = [
-        Fault::WipeDisk { target: Target::Member(3), is_replacement: true },
-        Fault::Crash { target: Target::Member(2), for_us: 12_000_000 },
-    ];
-    let faults = faults.map(|fault| PlannedFault { at_us: 6_000_000, fault }).to_vec();
-    let plan = Plan {
-        members: 5,
-        loses_disks: true,
-        active_us: 18_000_000,
-        latency_us: 20_000,
-        faults,
-        ..Plan::draw(3)
-    };
-    let outcome = run(plan.into());
-    assert_eq!(outcome.failure, None);
-    assert_eq!(outcome.report.of(Situation::Replaced), 1);
+    let fault = Fault::WipeDisk { target: Target::Member(3), is_replacement: true };
+    for number in 0..6 {
+        let faults = vec![PlannedFault { at_us: 6_000_000, fault }];
+        let plan = Plan::draw(Plan::FIRST_DISTANT_SEED + number);
+        let outcome = run(Plan { members: 3, loses_disks: true, faults, ..plan }.into());
+        assert_eq!(outcome.failure, None, "plan {number}");
+        assert_eq!(outcome.report.of(Situation::Replaced), 1);
+    }
 }
