@@ -65,6 +65,9 @@ impl RemoteClient {
     ) -> Self {
         let caller = if cluster.has_hosts() {
             streams.caller(index, group)
+        } else if cluster.phase >= Phase::Converging {
+            // The last calls have a deadline. A caller doubles its wait at each process that was never added.
+            Caller::new(CLUSTER, cluster.committed.iter().map(|id| id.0.to_string()).collect())
         } else {
             Caller::new(CLUSTER, cluster.members.keys().map(|id| id.0.to_string()).collect())
         };
@@ -361,6 +364,8 @@ impl<M: StateMachine> RemoteClients<'_, M> {
         };
         // The application may refuse a command, but no query.
         let is_served = match (&wish, &done.result) {
+            // A session of one second can end between two attempts, if the members are far apart.
+            (_, Err(error)) if *error == unavailable(CallError::Expired, true) => true,
             (_, Err(CallError::Unavailable { .. } | CallError::Busy))
             | (Wish::Query(_), Err(_)) => false,
             (_, Ok(_) | Err(_)) => true,

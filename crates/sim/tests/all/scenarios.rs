@@ -4,7 +4,7 @@ use crate::support::Clients;
 use driftless_sim::internal::{fault_count, on_hosts, world_of_groups};
 use driftless_sim::plan::{Impairment, ImpairmentKind, Sabotage};
 use driftless_sim::shrink::shrink_scenario;
-use driftless_sim::{Distance, Plan, Scenario, Situation, World};
+use driftless_sim::{Distance, PacketLoss, Plan, Scenario, Situation, World};
 use std::collections::BTreeSet;
 use std::fmt::Debug;
 
@@ -114,7 +114,8 @@ fn each_impairment_reaches_single_members_and_hosts() {
 
 #[test]
 fn shrinking_keeps_the_impairment_that_a_failure_needs_and_removes_all_other_faults() {
-    let mut scenario = Scenario::draw(Plan::FIRST_DISTANT_SEED);
+    let mut scenario = Scenario::from(Plan { members: 3, active_us: 12_000_000, ..Plan::draw(0) });
+    scenario.distance.losses.push(PacketLoss { at_us: 0, for_us: 1_000_000, percent: 1 });
     scenario.plan.sabotage = Some(Sabotage::ForgetVote);
     scenario.plan.faults.clear();
     let slow = ImpairmentKind::SlowJobs { one_in: 10, delay_us_max: 1_000 };
