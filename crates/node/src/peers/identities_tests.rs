@@ -224,6 +224,26 @@ fn a_readmitted_member_stops_only_if_no_quorum_can_accept_it() {
         let stop = |it: &Action| matches!(it, Action::Stop(StopReason::UnknownIncarnation { .. }));
         assert_eq!(actions.iter().any(stop), stops, "{refusals:?}: {actions:?}");
     }
+
+    // Refusals count only if their links were opened after the re-admission.
+    for (at_hello, stops) in [(&Group::new(), false), (&group, true)] {
+        let mut a = Peers::new(identity.clone(), 0, Setup::default(), GroupId(1), BTreeMap::new());
+        let mut actions = Vec::new();
+        for peer in [B, C] {
+            a.connected(LinkId(peer.0), peer, at_hello.view(A), &mut actions);
+        }
+        for peer in [B, C] {
+            a.refused(
+                LinkId(peer.0),
+                peer,
+                9,
+                HelloRefusal::Incarnation,
+                group.view(A),
+                &mut actions,
+            );
+        }
+        assert_eq!(actions.iter().any(|it| matches!(it, Action::Stop(_))), stops, "{actions:?}");
+    }
 }
 
 /// A copy that was made after the last start has the same number of starts. But it lacks what the
