@@ -54,7 +54,7 @@ pub(crate) struct SimArguments {
     #[arg(long, requires = "seed")]
     shrink: bool,
 
-    /// Use only these faults, by the numbers that --shrink prints.
+    /// Use only these faults, by the numbers that --shrink prints. The run is not shrunk further.
     #[arg(long, value_name = "NUMBERS", value_delimiter = ',', requires = "seed")]
     faults: Option<Vec<usize>>,
 
@@ -71,7 +71,8 @@ pub(crate) struct SimArguments {
     listen: SocketAddr,
 
     /// Break the simulated environment on purpose, to see how a check detects it: for example ForgetVote.
-    #[arg(long, value_name = "NAME", value_parser = parse_mutation, requires = "seed")]
+    /// Only some mutations apply to hosts.
+    #[arg(long, value_name = "NAME", value_parser = parse_mutation)]
     mutation: Option<Sabotage>,
 
     /// Replay a run of `driftless play`, and print its steps: the text in a link of the lesson, or the
@@ -93,8 +94,8 @@ const MUTATIONS_OF_HOSTS: [Sabotage; 8] = [
 ];
 
 impl SimArguments {
-    fn scenario(&self, seed: u64) -> Scenario {
-        let mut scenario = Scenario::draw(seed);
+    /// Applies `--mutation` and `--hosts`.
+    fn adapt(&self, mut scenario: Scenario) -> Scenario {
         scenario.plan.sabotage = self.mutation;
         if self.hosts { on_hosts(scenario) } else { scenario }
     }
@@ -113,8 +114,18 @@ pub(crate) fn run(arguments: &SimArguments) -> Result<bool, Failure> {
     if let Some(run) = &arguments.run {
         return replay(run);
     }
+    if arguments.hosts && arguments.mutation.is_some_and(|name| !MUTATIONS_OF_HOSTS.contains(&name))
+    {
+        return Err(Failure::new(format!(
+            "--mutation: with --hosts, choose one of {MUTATIONS_OF_HOSTS:?}"
+        )));
+    }
     match arguments.seed {
         Some(seed) => run_seed(seed, arguments),
+        // The parser does not demand --seed if an option of a campaign is given.
+        None if arguments.faults.is_some() || arguments.record.is_some() || arguments.watch => {
+            Err(Failure::new("--faults, --record and --watch are for one run: use --seed"))
+        }
         None => run_campaign(arguments),
     }
 }
@@ -129,16 +140,13 @@ fn parse_mutation(name: &str) -> Result<Sabotage, String> {
 }
 
 fn run_seed(seed: u64, arguments: &SimArguments) -> Result<bool, Failure> {
-    if arguments.hosts && arguments.mutation.is_some_and(|name| !MUTATIONS_OF_HOSTS.contains(&name))
-    {
-        return Err(Failure::new(format!(
-            "--mutation: with --hosts, choose one of {MUTATIONS_OF_HOSTS:?}"
-        )));
-    }
-    let mut scenario = arguments.scenario(seed);
+    let mut scenario = arguments.adapt(Scenario::draw(seed));
     let mut command = arguments.command(seed);
     if let Some(faults) = &arguments.faults {
+        let all = fault_count(&scenario);
         scenario = scenario.with_faults(faults);
+        let used = fault_count(&scenario);
+        print(&format!("the run uses {used} of {all} faults, whose numbers begin at 0\n\n"))?;
         command = format!("{command} --faults {}", numbers(faults));
     } else if arguments.shrink {
         match shrink(&scenario, u64::MAX) {
@@ -206,7 +214,8 @@ fn run_campaign(arguments: &SimArguments) -> Result<bool, Failure> {
     }
     let began = Instant::now();
     let bar = Mutex::new(Bar { drawn: None, is_shown: std::io::stderr().is_terminal() });
-    let verdict = driftless_workload::run_campaign(&campaign, arguments.hosts, &|progress| {
+    let adapt = |scenario| arguments.adapt(scenario);
+    let verdict = driftless_workload::run_campaign(&campaign, &adapt, &|progress| {
         if let Ok(mut bar) = bar.lock() {
             bar.draw(progress, began.elapsed());
         }
@@ -240,7 +249,7 @@ fn tell(
             print(&format!("  watch:   {command} --watch\n"))?;
         }
         if number < SHRUNK_MAX {
-            smaller(&arguments.scenario(*seed), &command)?;
+            smaller(&arguments.adapt(Scenario::draw(*seed)), &command)?;
         } else {
             print(&format!("  smaller: {command} --shrink\n"))?;
         }

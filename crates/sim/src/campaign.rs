@@ -117,7 +117,7 @@ impl Campaign {
                 if number >= self.seeds {
                     return;
                 }
-                let seed = self.from + number;
+                let seed = self.from.wrapping_add(number);
                 let outcome = run(seed);
                 let mut ended = ended.lock().unwrap_or_else(PoisonError::into_inner);
                 let (done, verdict) = &mut *ended;

@@ -180,6 +180,12 @@ impl<'a, M: StateMachine, W: Workload<M>> World<'a, M, W> {
         let system = &mut self.system;
         let plan = system.cluster.plan.to_string();
         system.cluster.log(|| plan);
+        let further = system.cluster.impairments.len() + system.cluster.distance.losses.len();
+        if further > 0 {
+            system.cluster.log(|| {
+                format!("further faults of snapshots, state machines and links: {further}")
+            });
+        }
         if let Some(settings) = system.cluster.host_settings {
             system.cluster.log(|| settings.to_string());
             system.start_initial_members()?;

@@ -17,7 +17,7 @@ pub use recorder::SimRecorder;
 use bank::Bank;
 use clients::KvWorkload;
 use driftless_sim::campaign::Verdict;
-use driftless_sim::internal::{has_hosts, on_hosts, typed_world};
+use driftless_sim::internal::{has_hosts, typed_world};
 use driftless_sim::node::machine::StateMachine;
 use driftless_sim::shrink::{Shrunk, shrink_scenario};
 use driftless_sim::{Campaign, Outcome, Progress, Scenario, Workload, World};
@@ -53,14 +53,13 @@ fn run_world<M: StateMachine>(
     }
 }
 
-/// Simulates the clusters of a campaign, whose members are hosts if `are_hosts`.
+/// Simulates the clusters of a campaign, after `adapt` has changed the scenario of each.
 pub fn run_campaign(
     campaign: &Campaign,
-    are_hosts: bool,
+    adapt: &(dyn Fn(Scenario) -> Scenario + Sync),
     on_progress: &(dyn Fn(Progress) + Sync),
 ) -> Verdict {
-    let run_one = |scenario| run(if are_hosts { on_hosts(scenario) } else { scenario }, None, None);
-    campaign.run_scenarios(run_one, on_progress)
+    campaign.run_scenarios(|scenario| run(adapt(scenario), None, None), on_progress)
 }
 
 /// Removes faults as long as the run fails, with at most `runs_max` runs. `None` if it does not fail.

@@ -128,6 +128,18 @@ fn unknown_flags_and_values_are_usage_errors() {
     assert_contains(&failed(&output.unwrap(), 2), &["no-such-flag"]);
 }
 
+#[test]
+fn a_campaign_of_the_simulator_ignores_no_option() {
+    let output = driftless(["sim", "--from", "7", "--seeds", "1", "--mutation", "SwallowAnswer"]);
+    assert_eq!(output.status.code(), Some(1));
+    assert_contains(
+        &String::from_utf8_lossy(&output.stdout),
+        &["--seed 7 --mutation SwallowAnswer"],
+    );
+    assert_contains(&failed(&driftless(["sim", "--seeds", "1", "--watch"]), 1), &["use --seed"]);
+    succeeded(&driftless(["sim", "--seeds", "2", "--from", &u64::MAX.to_string()]));
+}
+
 /// `driftless sim --seed 7 | head`.
 #[test]
 fn a_closed_output_pipe_is_not_an_error() {

@@ -6,7 +6,7 @@ use crate::cluster::running::{Program, Running};
 use crate::engine::clock::WorldTime;
 use crate::engine::network::{Process, Replica};
 use crate::invariants::InvariantChecker;
-use crate::property::Check;
+use crate::property::Breach;
 use driftless_node::Node;
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::{GroupId, NodeId, Role};
@@ -101,7 +101,11 @@ impl<M: StateMachine> Cluster<'_, M> {
     }
 
     /// Adds the group to the text of a breach, if the cluster has several groups.
-    pub(crate) fn in_group(&self, group: GroupId, check: Check) -> Check {
+    pub(crate) fn in_group<T>(
+        &self,
+        group: GroupId,
+        check: Result<T, Breach>,
+    ) -> Result<T, Breach> {
         check.map_err(|breach| if self.has_hosts() { breach.in_group(group) } else { breach })
     }
 

@@ -175,7 +175,7 @@ impl<M: StateMachine> Cluster<'_, M> {
             let why = "its disk lost a write that it had reported as done";
             return Err(StartFailure::NeedsDisk(why.into()));
         }
-        let (survived, lost) = self.enforce(check, (0, 0))?;
+        let (survived, lost) = self.enforce(self.in_group(self.main_group(), check), (0, 0))?;
         let has_snapshot = recovered.snapshot.as_ref().is_some_and(|meta| meta.last.index.0 > 0);
         for (situation, times) in [
             (Situation::Restart, usize::from(start.process.run > 1)),

@@ -101,7 +101,7 @@ impl<M: StateMachine> Cluster<'_, M> {
         let id = replica.process.member;
         let member = &self.members[&id];
         let check = self.invariants.check_record(id, &member.durable, record);
-        self.enforce(check, ())?;
+        self.enforce(self.in_group(self.main_group(), check), ())?;
         let old = member.durable.requested_hard_state();
         let new = record.hard_state;
         let votes = new.voted_for.is_some()

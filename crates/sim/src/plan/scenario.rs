@@ -88,7 +88,7 @@ impl fmt::Display for HostSettings {
         let Self { groups, waking_max } = self;
         write!(
             f,
-            "each member is a host: about {groups} groups, of which {waking_max} wake at once"
+            "each member is a host: about {groups} groups; the limit for waking at once is {waking_max}"
         )
     }
 }

@@ -13,7 +13,7 @@ use std::sync::atomic::Ordering::Relaxed;
 #[test]
 #[ignore = "long: .ci/run runs it"]
 fn five_hundred_simulations_succeed() {
-    let verdict = crate::run_campaign(&Campaign::new(0, 500), false, &|_| {});
+    let verdict = crate::run_campaign(&Campaign::new(0, 500), &|scenario| scenario, &|_| {});
     assert!(verdict.is_good(), "{:#?}", verdict.failures);
     for situation in [
         Situation::ElectionUnderLoad,
