@@ -38,8 +38,15 @@ pub(crate) fn check_final_state<M: StateMachine>(
         let damaged = report.groups.iter().flat_map(|group| &group.damaged);
         let superseded =
             damaged.filter(|at| member.is_removed && !system.cluster.invariants.is_committed(**at));
+        // A new witness may get the position of a snapshot, but never the entry that adds it. `verify` then
+        // cannot know that it needs no file.
+        let is_unadded_witness = report.snapshots.is_empty()
+            && !system.cluster.committed.contains(*id)
+            && matches!(&report.groups[..], [group]
+                if group.snapshot.is_some() && !group.membership.contains(*id));
+        let excused = superseded.count() + usize::from(is_unadded_witness);
         ensure!(
-            member.is_damaged() || is_left || report.problems.len() == superseded.count(),
+            member.is_damaged() || is_left || report.problems.len() == excused,
             LogVerifies,
             "the data directory of member {id}: {:?}",
             report.problems

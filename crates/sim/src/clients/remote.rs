@@ -38,6 +38,8 @@ pub(super) struct RemoteClients<'a, M: StateMachine> {
     /// The last step whose reply a client has got.
     acknowledged: u64,
     connections: u64,
+    /// Whether a commit can take longer than a session lasts. Each session may then end before its first call.
+    are_sessions_too_short: bool,
 }
 
 struct RemoteClient {
@@ -120,8 +122,17 @@ impl<'a, M: StateMachine> RemoteClients<'a, M> {
         }
         // The replies of a few commands then end a batch early.
         cluster.apply_bytes_max = random.chance(1, 2).then_some(500);
+        let are_sessions_too_short =
+            limits.session_timeout.as_secs() == 1 && cluster.distance.latency_spread_us > 0;
         let ports = Ports::new(group, app, random, limits);
-        Self { ports, clients, ids: Vec::new(), acknowledged: 0, connections: 0 }
+        Self {
+            ports,
+            clients,
+            ids: Vec::new(),
+            acknowledged: 0,
+            connections: 0,
+            are_sessions_too_short,
+        }
     }
 }
 
@@ -364,8 +375,7 @@ impl<M: StateMachine> RemoteClients<'_, M> {
         };
         // The application may refuse a command, but no query.
         let is_served = match (&wish, &done.result) {
-            // A session of one second can end between two attempts, if the members are far apart.
-            (_, Err(error)) if *error == unavailable(CallError::Expired, true) => true,
+            (Wish::Call(_), _) if self.are_sessions_too_short => true,
             (_, Err(CallError::Unavailable { .. } | CallError::Busy))
             | (Wish::Query(_), Err(_)) => false,
             (_, Ok(_) | Err(_)) => true,
