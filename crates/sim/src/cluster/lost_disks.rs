@@ -19,7 +19,9 @@ impl<M: StateMachine> Cluster<'_, M> {
     pub(crate) fn lost_disk_count(&self) -> usize {
         let membership = self.invariants.membership(&self.initial);
         let is_whole = |member: &SimMember<M>, lost: Lost| {
-            let is_back = membership.readmitted.get(&member.id) == Some(&member.incarnation);
+            // An old copy of a re-admitted disk has the same incarnation.
+            let is_back = member.incarnation != lost.incarnation
+                && membership.readmitted.get(&member.id) == Some(&member.incarnation);
             let (id, voters) = (&member.id, &membership.voters);
             // The member votes only after this membership is on its disk.
             let knows =
@@ -39,7 +41,7 @@ impl<M: StateMachine> Cluster<'_, M> {
         let membership = self.newest_membership();
         let was_voter = membership.is_voter(id);
         let member = self.members.get_mut(&id).expect("a member of this world");
-        member.lost = Some(Lost { was_voter });
+        member.lost = Some(Lost { was_voter, incarnation: member.incarnation });
     }
 
     /// A disk is unusable: its member soon gets an empty disk. The process has ended.

@@ -81,6 +81,8 @@ pub(crate) struct Join {
 pub(crate) struct Lost {
     /// Whether it was a voter. If so, it has recovered when it is a voter again.
     pub(crate) was_voter: bool,
+    /// The incarnation of the disk that was lost.
+    pub(crate) incarnation: u64,
 }
 
 /// A copy of a disk, and its expected content.

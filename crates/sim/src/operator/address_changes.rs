@@ -6,7 +6,7 @@ use crate::cluster::Cluster;
 use crate::engine::event::OperatorEvent;
 use crate::engine::network::PeerAddress;
 use crate::operator::Operator;
-use crate::operator::{AddressChange, ChangeReason};
+use crate::operator::{AddressChange, ChangeReason, OperatorAction};
 use crate::plan::Target;
 use crate::random::Random;
 use crate::report::Situation;
@@ -30,8 +30,7 @@ impl Operator {
     ) {
         let id = cluster.resolve_target(target);
         let is_running = cluster.members[&id].running.is_some();
-        if !is_running || !cluster.committed.contains(id) || self.address_changes.contains_key(&id)
-        {
+        if !is_running || !cluster.committed.contains(id) || self.is_changing_address(id) {
             cluster.log(|| format!("member {id} keeps its address"));
             return;
         }
@@ -51,6 +50,15 @@ impl Operator {
         }
         let soon_us = random.below(ANNOUNCE_INTERVAL_US);
         cluster.after(soon_us, OperatorEvent::AnnounceAddress(id));
+    }
+
+    /// Whether the address of `id` may still change. A repeated request that is still open could undo a later change.
+    fn is_changing_address(&self, id: NodeId) -> bool {
+        self.address_changes.contains_key(&id)
+            || self.requests.values().any(|request| match request.action {
+                OperatorAction::Change { reason: ChangeReason::Address(to), .. } => to.member == id,
+                _ => false,
+            })
     }
 
     /// Repeats the new address of a member until the cluster confirms that it is committed. The

@@ -44,6 +44,8 @@ impl Scenario {
             scenario.plan.zones = 1;
             scenario.plan.quiesce_after_us = None;
             scenario.plan.lose_one_at_a_time(random);
+            // The narrow link must have room for a restarted member to catch up before the next loss.
+            scenario.plan.think_us_max = scenario.plan.think_us_max.max(60 * MILLI);
             return scenario;
         }
         scenario.draw_network(random);
