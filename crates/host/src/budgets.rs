@@ -1,4 +1,4 @@
-//! Divides the memory and the log's space among the members. Each node is told its share before each event.
+//! Divides the memory and the log's space among the members. The host sets the limits of a node before each event.
 
 use driftless_node::internal::Memory;
 use driftless_node::log::Room;

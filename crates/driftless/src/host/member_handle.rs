@@ -18,7 +18,7 @@ use tokio::sync::watch;
 pub(super) struct MemberHandle {
     /// The application names the type when it asks for the handle.
     handle: Box<dyn Any + Send + Sync>,
-    /// The same handle for the port for clients, if the state machine is typed.
+    /// The handle through which the client port serves this member, if its state machine is typed.
     typed: Option<Box<dyn TypedMember>>,
 }
 
