@@ -34,7 +34,8 @@ const STALL_MS: u64 = 1_000;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LessorOptions {
     /// After a change of leader, and after a stall of the process or of a command, expired leases last
-    /// at least this time, so that clients can renew them first.
+    /// at least this time, so that clients can renew them first. The time that leases were overdue before a
+    /// stall is subtracted.
     pub grace_ms: u64,
     /// The maximum drift of a member's clock, in millionths. Leases last longer by this fraction.
     pub drift_ppm: u32,
@@ -84,6 +85,8 @@ pub struct Lessor {
     to_release: BTreeSet<i64>,
     /// Leases that have reached their deadline. Some may have been renewed since.
     due: VecDeque<i64>,
+    /// The lease clock when `due` was last empty.
+    due_since_ms: u64,
     /// The number of leases whose expiry is recorded.
     recorded: usize,
     /// The commands without a result, by their numbers. At most one of them is a checkpoint.
@@ -92,6 +95,8 @@ pub struct Lessor {
     commands: u64,
     checkpoint_at_ms: u64,
     checkpoint_clock_ms: u64,
+    /// How long the last two applied checkpoints took. One that is slow shows a stall, and two show slow disks.
+    checkpoints_took_ms: [u64; 2],
     /// Limits the checkpoints for which renewals wait.
     release_pace: Pace,
     /// Limits the commands that end leases, and delays them after a stall.
@@ -176,11 +181,13 @@ impl Lessor {
             to_record: BTreeSet::new(),
             to_release: BTreeSet::new(),
             due: VecDeque::new(),
+            due_since_ms: clock_ms,
             recorded: leases.iter().filter(|lease| lease.expiry_ms.is_some()).count(),
             in_flight: BTreeMap::new(),
             commands: 0,
             checkpoint_at_ms: now_ms,
             checkpoint_clock_ms: clock_ms,
+            checkpoints_took_ms: [0; 2],
             release_pace: Pace::new(CHECKPOINT_INTERVAL_MS, CHECKPOINT_CREDIT_MS),
             expire_pace: Pace::new(EXPIRE_INTERVAL_MS, EXPIRE_CREDIT_MS),
             in_flight_max: IN_FLIGHT_RANGE.0,
@@ -329,7 +336,7 @@ impl Lessor {
         self.advance(now_ms);
         let Some(command) = self.in_flight.remove(&number) else { return };
         if now_ms > command.proposed_at_ms + STALL_MS {
-            self.begin_grace(now_ms);
+            self.begin_grace(command.clock_ms, now_ms);
         }
         if is_applied {
             self.failing_since_ms = None;
@@ -340,6 +347,10 @@ impl Lessor {
         }
         match command.content {
             Content::Checkpoint(records) => {
+                if is_applied {
+                    self.checkpoints_took_ms =
+                        [self.checkpoints_took_ms[1], now_ms - command.proposed_at_ms];
+                }
                 for (grant, expiry_ms) in records {
                     self.on_checkpoint(grant, expiry_ms.is_some(), is_applied);
                 }
@@ -351,9 +362,12 @@ impl Lessor {
         }
     }
 
-    /// Clients could not renew their leases for some time.
-    fn begin_grace(&mut self, now_ms: u64) {
-        self.expire_pace.begin(now_ms + self.options.grace_ms);
+    /// Clients could not renew their leases for some time, which began at `stalled_at_ms` of the lease clock.
+    fn begin_grace(&mut self, stalled_at_ms: u64, now_ms: u64) {
+        // Otherwise no lease would end while each command is slow.
+        let used_ms =
+            if self.due.is_empty() { 0 } else { stalled_at_ms.saturating_sub(self.due_since_ms) };
+        self.expire_pace.begin(now_ms + self.options.grace_ms.saturating_sub(used_ms));
     }
 
     /// A lease that begins now. It lasts longer than its TTL, because this member's clock may run
@@ -377,7 +391,7 @@ impl Lessor {
     /// Advances the lease clock to a time of the caller.
     fn advance(&mut self, now_ms: u64) {
         if now_ms > self.called_at_ms + STALL_MS {
-            self.begin_grace(now_ms);
+            self.begin_grace(self.clock_ms, now_ms);
         }
         if now_ms > self.called_at_ms {
             (self.clock_ms, self.called_at_ms) = (self.clock_at(now_ms), now_ms);
@@ -401,7 +415,8 @@ impl Lessor {
     fn clock_stops_at_ms(&self) -> u64 {
         let oldest_ms = self.in_flight.values().next().map(|oldest| oldest.proposed_at_ms);
         let since_ms = oldest_ms.into_iter().chain(self.failing_since_ms).min();
-        since_ms.map_or(u64::MAX, |since_ms| since_ms + STALL_MS)
+        let [earlier_ms, later_ms] = self.checkpoints_took_ms;
+        since_ms.map_or(u64::MAX, |since_ms| since_ms + STALL_MS + earlier_ms.min(later_ms))
     }
 
     fn schedule(&mut self, id: i64) {
@@ -428,6 +443,7 @@ impl Lessor {
                 if self.due.is_empty() {
                     self.expire_pace.begin(now_ms);
                     self.fastest_ms = u64::MAX;
+                    self.due_since_ms = self.clock_ms;
                 }
                 self.due.push_back(id);
                 continue;

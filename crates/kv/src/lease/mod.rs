@@ -17,7 +17,7 @@
 //!
 //! The lease clock counts only the time in which a lessor worked. A new leader continues from the
 //! replicated value, because it cannot know whether clients could renew since then. A lessor stops
-//! the clock while its process is suspended, and while its commands are not applied.
+//! the clock while its process is suspended, and while its commands take a second longer than usual.
 //!
 //! # Leases that end together
 //!

@@ -11,7 +11,7 @@ use driftless_kv::lease::{
 };
 use driftless_kv::{Command, Store};
 use driftless_machine::StateMachine;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 const TICK_MS: u64 = 50;
 const OPTIONS: LessorOptions = LessorOptions { grace_ms: 2_000, drift_ppm: 1_000 };
@@ -266,4 +266,41 @@ fn a_lease_ends_although_the_leader_changes_every_three_seconds() {
         world.serve(3_000, false);
     }
     assert!(world.leases.is_empty());
+}
+
+/// Commits stay slow, while one client renews its lease and another one has died.
+#[test]
+fn a_lease_ends_however_long_the_commands_of_the_lessor_take() {
+    for seed in 0..300 {
+        let mut world = World::new(seed);
+        let grace_ms = world.random.pick(&[2_000, 7_500]);
+        world.lessor = Lessor::new(1, &[], 0, 0, LessorOptions { grace_ms, ..OPTIONS });
+        let slowest_ms = 1_000 + world.random.below(5_000);
+        let spread_ms = world.random.pick(&[1, slowest_ms / 2, slowest_ms]);
+        let ttl_ms = world.random.pick(&[10_000, 60_000]);
+        for id in [1, 2] {
+            world.commit(LeaseCommand::Grant { id, ttl: (ttl_ms / 1_000) as i64 });
+        }
+        // The lease clock loses time while a command is unusually slow.
+        let stretch = if spread_ms == 1 { 1 } else { 2 };
+        let latest_ms = stretch * (ttl_ms + grace_ms) + 5 * slowest_ms;
+        let mut waiting = VecDeque::new();
+        while world.store.reader().lease(1).is_some() {
+            world.now_ms += TICK_MS;
+            assert!(world.now_ms < latest_ms, "seed {seed}: the lease does not end");
+            if world.now_ms.is_multiple_of(3_500) {
+                assert_ne!(world.lessor.renew(2, world.now_ms), Renewal::NotFound);
+            }
+            while waiting.front().is_some_and(|(at_ms, _)| *at_ms <= world.now_ms) {
+                let (_, NumberedCommand { number, command }) = waiting.pop_front().unwrap();
+                world.commit(command);
+                world.lessor.completed(number, true, world.now_ms);
+            }
+            while let Some(next) = world.poll() {
+                waiting
+                    .push_back((world.now_ms + slowest_ms - world.random.below(spread_ms), next));
+            }
+        }
+        assert!(world.now_ms >= ttl_ms && world.store.reader().lease(2).is_some(), "seed {seed}");
+    }
 }
