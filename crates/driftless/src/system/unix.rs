@@ -14,6 +14,9 @@ use std::os::unix::ffi::OsStringExt;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
+/// The free space of a file system without a size. Sums with it do not overflow.
+const UNLIMITED_BYTES: u64 = 1 << 60;
+
 pub(crate) use std::os::unix::fs::FileExt;
 
 /// Options for reading and writing a file. Other users cannot read a file that they create.
@@ -70,7 +73,12 @@ impl Directory {
     /// The free space of its file system.
     pub(crate) fn available_bytes(&self) -> io::Result<u64> {
         let stats = fstatvfs(&self.0)?;
-        Ok(stats.f_bavail.saturating_mul(stats.f_frsize))
+        // A tmpfs without a limit reports no size, and so do some FUSE file systems.
+        Ok(if stats.f_blocks == 0 {
+            UNLIMITED_BYTES
+        } else {
+            stats.f_bavail.saturating_mul(stats.f_frsize)
+        })
     }
 
     pub(crate) fn is_on_device_of(&self, other: &Self) -> io::Result<bool> {

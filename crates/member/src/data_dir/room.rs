@@ -34,7 +34,8 @@ impl Room {
         for (folder, bytes) in &self.0 {
             let disk = statvfs(folder)?;
             let free = disk.f_bavail.saturating_mul(disk.f_frsize);
-            if free < *bytes {
+            // A file system that reports no size has no known limit.
+            if disk.f_blocks > 0 && free < *bytes {
                 return Err(io::Error::new(
                     io::ErrorKind::StorageFull,
                     format!(

@@ -141,7 +141,8 @@ impl ValueFile {
     fn try_write(&self, values: &[u8]) -> io::Result<Extent> {
         let disk = rustix::fs::statvfs(&self.directory)?;
         let needed = self.keep_free_bytes.saturating_add(2 * self.space.lock().used_bytes());
-        if disk.f_bavail.saturating_mul(disk.f_frsize) < needed {
+        // A file system that reports no size has no known limit.
+        if disk.f_blocks > 0 && disk.f_bavail.saturating_mul(disk.f_frsize) < needed {
             return Err(io::Error::other(format!("less than {} MiB are free", needed >> 20)));
         }
         let open = if let Some(open) = self.open.get() {
