@@ -29,6 +29,16 @@ pub(crate) fn count(state: &State, members: &[&Member], coverage: &mut Coverage)
         leaders.clone().any(|member| member.raft.commit_index() > member.raft.durable_index()),
     );
     count(at::SECOND_TERM, leaders.clone().any(|leader| leader.raft.term() > Term(1)));
+    let awaits_vote_of = |voter: &&Member| {
+        let candidate = voter.raft.hard_state().voted_for.filter(|id| *id != voter.raft.id());
+        let candidate = candidate.map(|id| &members[member_index(id)].raft);
+        candidate.is_some_and(|raft| {
+            raft.role() == Role::PreCandidate
+                && raft.term() == voter.raft.term()
+                && raft.last().term < raft.term()
+        })
+    };
+    count(at::AWAITS_VOTES, members.iter().any(awaits_vote_of));
     let has_ranks = !state.rules.election_ranks.is_empty();
     let ranked = leaders.clone().filter(|member| member.raft.term() > Term(1) && has_ranks);
     let ranked = ranked.map(|member| member.raft.config().election_rank);

@@ -29,7 +29,8 @@ pub(crate) fn is_ignored(envelope: &Envelope, receiver: &Member) -> bool {
         | Message::PreVoteReply { term, .. }
         | Message::VoteReply { term, vote_granted: false } => has_passed(term),
         Message::VoteReply { term, .. } => {
-            has_passed(term) && !(raft.role() == Role::Candidate && raft.term() == term)
+            let counts_votes = matches!(raft.role(), Role::Candidate | Role::PreCandidate);
+            has_passed(term) && !(counts_votes && raft.term() == term)
         }
         Message::AppendHeard { term, round } => {
             let learns = |progress: &Progress| round > progress.round_heard();

@@ -42,3 +42,5 @@ pub const RANKED_FIRST: &str = "the member with the first rank is elected";
 pub const RANKED_LATER: &str = "a member with a later rank is elected";
 /// A member that lost its disk is a voter again.
 pub const READMITTED: &str = "a member that lost its disk votes again";
+/// A candidate has timed out, and may still get the votes of its term.
+pub(crate) const AWAITS_VOTES: &str = "a pre-candidate has the vote of another member";

@@ -98,7 +98,8 @@ pub enum Input {
     /// Determine the read index of a linearizable read, or of a batch of reads. Answered later
     /// by `ReadReady` or `ReadRefused`.
     Read {
-        /// Identifies the read in the answer.
+        /// Identifies the read in the answer. Use an ID again only to repeat the same reads, because the answer to
+        /// the earlier attempt may still arrive.
         id: ReadId,
         /// When the caller stops waiting.
         deadline: Time,

@@ -440,7 +440,7 @@ pub enum TransferRefusal {
         /// The target of that transfer.
         to: NodeId,
     },
-    /// The target is the leader itself, a witness, or not a voter.
+    /// The target is the leader itself, a witness, or not a voter. A node also refuses a target whose disk is full.
     CannotLead(NodeId),
     /// The target did not answer within an election timeout.
     Unreachable(NodeId),

@@ -179,6 +179,17 @@ impl Outbox {
         self.promises.pop_front()
     }
 
+    /// Whether this member's vote in `term` waits for the disk.
+    pub(crate) fn holds_vote(&self, term: Term) -> bool {
+        let mut of_term = self.promises.iter().filter(|waiting| waiting.term == term);
+        of_term.any(|waiting| {
+            matches!(
+                waiting.promise,
+                Promise::OwnVote | Promise::Message { message: Message::VoteReply { .. }, .. }
+            )
+        })
+    }
+
     /// Whether no record is in flight.
     pub(crate) fn is_idle(&self) -> bool {
         self.pending.is_empty()

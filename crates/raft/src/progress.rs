@@ -30,9 +30,9 @@ pub struct Progress {
     pub(crate) round_missed: Round,
     /// When the round in `round_heard` was sent, or slightly earlier.
     pub(crate) heard_at: Time,
-    /// When the follower last acknowledged new entries, or when a quiescence ended. A lease must not
-    /// rely on it, because the acknowledgement may be of any age.
-    pub(crate) stored_at: Time,
+    /// When the follower's last answer to a new round or to new entries arrived, or when a quiescence ended. On a
+    /// narrow or lossy link, answers can be older than an election timeout, so a lease must not rely on this.
+    pub(crate) active_at: Time,
     /// The number of heartbeats since the follower last stored new entries or had the whole
     /// log. Counted only if there are witnesses (`witnesses.rs`).
     pub(crate) heartbeats_missed: u32,
@@ -143,7 +143,7 @@ impl Progress {
             round_heard: Round(0),
             round_missed: Round(0),
             heard_at: now,
-            stored_at: now,
+            active_at: now,
             heartbeats_missed: 0,
             commit_sent: Index(0),
             partial: None,
@@ -170,13 +170,6 @@ impl Progress {
     /// When the newest round that the follower answered was sent, or slightly earlier.
     pub fn heard_at(&self) -> Time {
         self.heard_at
-    }
-
-    /// When the follower was last known to follow. On a narrow link, heartbeats wait behind the
-    /// entries in flight, possibly for longer than an election timeout.
-    pub(crate) fn active_at(&self) -> Time {
-        // Rule CQ.2: a follower that acknowledges new entries counts as heard from.
-        self.heard_at.max(self.stored_at)
     }
 
     /// While a snapshot is being sent: which one, and how many bytes the follower has.

@@ -190,7 +190,9 @@ impl Raft {
             Candidate(candidacy) => candidacy.election_deadline,
             Leader(leader) => {
                 let result = leader.wake(server, context);
-                if result.is_ok() || leader.hears_quorum(server, context.now()) {
+                // A leader that has never reached its quorum in time must not be the first to try again.
+                let has_served = server.hard_state.commit_index >= leader.term_start;
+                if result.is_ok() || leader.hears_quorum(server, context.now()) || !has_served {
                     return result;
                 }
                 let deadline = server.config.draw_deadline_after_quorum_loss(context.moment);
@@ -198,7 +200,7 @@ impl Raft {
                 return Ok(());
             }
         };
-        if context.now() >= election_deadline {
+        if context.now() >= election_deadline && !role.waits_for_own_vote(server, context) {
             if let Some(leader) = role.known_leader(server) {
                 server.mark_unreachable(leader);
             }

@@ -37,8 +37,7 @@ impl Raft {
             RoleState::Candidate(candidacy) => shift(&mut candidacy.election_deadline),
             RoleState::Leader(leader) => {
                 for (_, progress) in leader.followers.iter_mut() {
-                    progress.stored_at = progress.active_at();
-                    shift(&mut progress.stored_at);
+                    shift(&mut progress.active_at);
                     shift(&mut progress.heard_at);
                     if let Flow::Snapshot(Delivery::UnderWay { moved_at, .. }) = &mut progress.flow
                     {

@@ -33,6 +33,8 @@ pub(crate) struct ServerState {
     pub(crate) unreachable: BTreeSet<NodeId>,
     /// The peers that the driver can send to, if it reports them (`quiesce.rs`).
     pub(crate) connected: Option<BTreeSet<NodeId>>,
+    /// How long lost packets may stall a connection that works, if the driver has said so.
+    pub(crate) retransmission_us: u64,
     /// The zones that the peers have reported. `None` for a peer that lost its disk.
     pub(crate) zones: BTreeMap<NodeId, Option<Zone>>,
 }

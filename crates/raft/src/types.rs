@@ -206,7 +206,8 @@ pub struct Config {
     /// §9.6).
     pub pre_vote: bool,
     /// A leader that has not heard from a quorum for an election timeout steps down (thesis
-    /// §6.2), and a follower that hears from its leader refuses votes (§4.2.3).
+    /// §6.2), and a follower that hears from its leader refuses votes (§4.2.3). In a node, the leader waits for a second
+    /// timeout while its connections stay open, because TCP may be repeating lost packets.
     pub check_quorum: bool,
     /// Enables leases: a leader that holds one answers reads without asking other members
     /// (thesis §6.4.1). The value is the bound on clock drift: the clock of any member may run

@@ -2,7 +2,7 @@
 
 use super::expect::{Scene, holds, holds_deep};
 use crate::situations::{
-    COMMITTED, RANKED_FIRST, RANKED_LATER, TRANSFERRED, TWO_LEADERS, WRITE_LOST,
+    AWAITS_VOTES, COMMITTED, RANKED_FIRST, RANKED_LATER, TRANSFERRED, TWO_LEADERS, WRITE_LOST,
 };
 use crate::{Bounds, Rules, State};
 
@@ -21,6 +21,13 @@ fn guarded(bounds: Bounds) -> State {
 fn an_election_with_pre_vote_and_check_quorum() {
     let state = guarded(Bounds { heartbeats: 1, ..BOUNDS });
     holds("pre-vote", &state, &[COMMITTED, TWO_LEADERS]);
+}
+
+/// Rules SD.2 and SD.3: the second timeout may come while votes wait for a disk, or are on their way.
+#[test]
+fn a_candidate_that_times_out_while_its_votes_are_late() {
+    let state = guarded(Bounds { term_max: 3, elections: 2, ..BOUNDS });
+    holds_deep("late votes", &state, &[COMMITTED, TWO_LEADERS, AWAITS_VOTES]);
 }
 
 #[test]

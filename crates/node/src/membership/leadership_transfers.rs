@@ -31,17 +31,17 @@ impl LeadershipTransfers {
         self.role_changed_at = now;
     }
 
-    /// A request for a transfer to `to`, to which there is a link since `connected_at`.
+    /// A request for a transfer to `to`, which is sent heartbeats since `asked_since`.
     pub(crate) fn request(
         &self,
         token: RequestToken,
         to: NodeId,
         deadline: Time,
-        connected_at: Time,
+        asked_since: Time,
         election_timeout_us: u64,
     ) -> Transfer {
-        // A healthy member answers within an election timeout after an election or a new connection.
-        let until = deadline.min(self.role_changed_at.max(connected_at).after(election_timeout_us));
+        // A healthy member answers within an election timeout after an election, a new connection or a quiescence.
+        let until = deadline.min(self.role_changed_at.max(asked_since).after(election_timeout_us));
         Transfer { token, to, deadline, unreachable_until: Some(until) }
     }
 

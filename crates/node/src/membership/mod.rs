@@ -2,12 +2,14 @@
 
 mod addresses;
 pub(crate) mod change_request;
+mod confirmation;
 pub(crate) mod leadership_transfers;
 pub(crate) mod slow_apply;
 pub(crate) mod versions;
 
 use crate::apply::Applier;
 use crate::membership::change_request::{ChangeRequest, ChangeStep};
+use crate::membership::confirmation::Confirmation;
 use crate::membership::leadership_transfers::LeadershipTransfers;
 use crate::membership::versions::VersionAgreement;
 use crate::peers::Peers;
@@ -30,6 +32,7 @@ pub(crate) struct ChangeContext<'a> {
 #[derive(Debug)]
 pub(crate) struct Changes {
     requests: Vec<ChangeRequest>,
+    pub(crate) confirmation: Confirmation,
     pub(crate) transfers: LeadershipTransfers,
     pub(crate) versions: VersionAgreement,
     last_request: u64,
@@ -45,6 +48,7 @@ impl Changes {
     pub(crate) fn new(first_request: u64, committed_at_start: Index) -> Self {
         Self {
             requests: Vec::new(),
+            confirmation: Confirmation::default(),
             transfers: LeadershipTransfers::default(),
             versions: VersionAgreement::new(committed_at_start),
             last_request: first_request,

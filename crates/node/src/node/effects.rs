@@ -103,10 +103,7 @@ impl Node {
                 self.changes.mark_due();
                 self.changes.transfers.ended(to, outcome);
             }
-            Effect::Apply { through } => {
-                self.applier.allow(through);
-                self.advance_state_machine(actions);
-            }
+            Effect::Apply { through } => self.allow_applying(through, actions),
             Effect::Restore { snapshot } => {
                 let membership = self.raft.log_terms().membership_at(snapshot.index).clone();
                 let meta = SnapshotMeta { last: snapshot, membership };
@@ -132,6 +129,18 @@ impl Node {
                 actions.push(Action::StatusChanged);
             }
         }
+    }
+
+    fn allow_applying(&mut self, mut through: Index, actions: &mut Vec<Action>) {
+        if let Some(records) = &mut self.storage.commit_records {
+            if records.want(through) {
+                driftless_raft::internal::write_hard_state(&mut self.raft);
+                self.steps.then(Input::Wake);
+            }
+            through = records.applicable();
+        }
+        self.applier.allow(through);
+        self.advance_state_machine(actions);
     }
 
     /// Sends the commit notices that no entries have replaced in time.

@@ -103,19 +103,22 @@ impl Node {
     }
 
     /// Tells the Raft algorithm when the disk stalls and when it responds again. A leader keeps its
-    /// role unless a quorum of followers keeps up.
+    /// role unless a quorum of followers is much faster.
     pub(super) fn check_disk_stall(&mut self, moment: Moment, actions: &mut Vec<Action>) {
         if let Some(is_stalled) = self.storage.stalls.update(moment.now) {
             actions.push(Action::Report(Report::Disk { is_stalled }));
             self.allow_leading(moment, actions);
         }
-        let (raft, members) = (&self.raft, self.raft.membership());
+        let (raft, space) = (&self.raft, &self.storage.space);
+        let with_space =
+            || raft.followers().filter(|(id, _)| space.has_space_to_lead(moment.now, *id));
         // Without the disk of this member, the others need a quorum of their own to elect a leader.
         let is_stored = |index| {
-            let has = |id| raft.followers().any(|(of, it)| of == id && it.match_index() >= index);
-            raft.role() != Role::Leader || members.is_quorum(has)
+            raft.membership()
+                .is_quorum(|id| with_space().any(|(of, it)| of == id && it.match_index() >= index))
         };
-        if self.storage.stalls.gives_up(moment.now, is_stored) && self.could_lead() {
+        if self.storage.stalls.gives_up(moment.now, raft.role(), is_stored) && self.could_lead() {
+            self.avoid_full_successors(moment, actions);
             self.step(moment, Input::DiskStalled, actions);
         }
     }

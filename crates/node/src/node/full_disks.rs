@@ -6,7 +6,9 @@ use crate::storage::log_space::{FreesSpace, FullDisks, entry_bytes};
 use driftless_codec::frame::ForwardRefusal;
 use driftless_codec::{Entry, PeerFrame};
 use driftless_log::Room;
+use driftless_raft::internal::woke_at;
 use driftless_raft::{Index, Input, Message, Moment, NodeId, Role, Time};
+use std::cmp::Reverse;
 
 impl Node {
     /// Sets the function that recognises commands that free space, such as deletions. These
@@ -76,8 +78,14 @@ impl Node {
         let membership = self.raft.membership();
         let can_lead =
             |id: &NodeId| has_space(*id) && membership.may_lead(*id) && self.peers.reaches(*id);
-        let mut voters = membership.voters.iter().copied();
-        voters.find(can_lead).filter(|_| membership.is_quorum(has_space))
+        let voters =
+            self.raft.followers().filter(|(id, _)| membership.voters.contains(id) && can_lead(id));
+        // A member that hangs still has its connection, and may have the whole log.
+        let timeout_us = self.options.raft.election_timeout_us;
+        let (best, _) = voters.min_by_key(|(_, it)| {
+            (now.since(it.heard_at()) / timeout_us, Reverse(it.match_index()))
+        })?;
+        membership.is_quorum(has_space).then_some(best)
     }
 
     /// Keeps the cluster available if some disks are full and others have space. Called with every
@@ -114,13 +122,35 @@ impl Node {
         if self.storage.space.is_hand_over_due(now)
             && let Some(to) = self.transfer_target(now)
         {
+            // After a quiescence, the target must answer first.
+            self.end_quiescence(moment, actions);
+            let is_recent = |at| now.since(at) < self.options.raft.election_timeout_us;
+            let has_answered =
+                self.raft.followers().any(|(id, it)| id == to && is_recent(it.heard_at()));
+            if !has_answered && woke_at(&self.raft).is_some_and(is_recent) {
+                return;
+            }
             self.storage.space.begin_hand_over(now);
             actions.push(Action::Report(Report::HandsOverForSpace { to }));
-            let deadline = now.after(self.options.raft.election_timeout_us);
-            self.step(moment, Input::TransferLeadership { to, deadline }, actions);
-            // A refusal would otherwise answer the next request of an operator.
-            self.changes.transfers.take_refusal();
+            self.hand_over(moment, to, actions);
         }
+    }
+
+    /// This member is about to give up its leadership, if it has it. The algorithm would choose the successor without
+    /// knowing which disks are full.
+    pub(super) fn avoid_full_successors(&mut self, moment: Moment, actions: &mut Vec<Action>) {
+        if !self.storage.space.full_peers(moment.now).is_empty()
+            && let Some(to) = self.transfer_target(moment.now)
+        {
+            self.hand_over(moment, to, actions);
+        }
+    }
+
+    fn hand_over(&mut self, moment: Moment, to: NodeId, actions: &mut Vec<Action>) {
+        let deadline = moment.now.after(self.options.raft.election_timeout_us);
+        self.step(moment, Input::TransferLeadership { to, deadline }, actions);
+        // A refusal would otherwise answer the next request of an operator.
+        self.changes.transfers.take_refusal();
     }
 
     /// Gives up leadership if entries have waited too long because no quorum has space for them.

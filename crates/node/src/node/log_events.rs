@@ -15,10 +15,15 @@ impl Node {
     pub(super) fn log_done(&mut self, moment: Moment, done: LogDone, actions: &mut Vec<Action>) {
         match done {
             LogDone::Appended { ticket, room } => {
-                self.storage.appended(ticket);
+                self.storage.appended(ticket, moment.now);
                 self.check_disk_stall(moment, actions);
                 self.on_space_report(moment, room, actions);
                 self.step(moment, Input::Persisted { ticket }, actions);
+                if let Some(records) = &mut self.storage.commit_records {
+                    records.completed(ticket);
+                    self.applier.allow(records.applicable());
+                    self.advance_state_machine(actions);
+                }
                 self.evict_unapplied();
                 self.serve_reads(actions);
             }

@@ -7,7 +7,10 @@ use crate::node::Node;
 use crate::port::{Action, Answer, Report, RequestError, RequestToken};
 use crate::requests::refuse;
 use driftless_codec::{EntryKind, PeerFrame};
-use driftless_raft::{Change, ChangeRefusal, Index, Input, Moment, NodeId, Role, Time};
+use driftless_raft::internal::woke_at;
+use driftless_raft::{
+    Change, ChangeRefusal, Index, Input, Moment, NodeId, Role, Time, TransferRefusal,
+};
 use std::collections::BTreeMap;
 
 /// The stage of a member that has returned with a new disk.
@@ -108,6 +111,11 @@ impl Node {
             self.publish_founders(moment, actions);
             return Err(ChangeRefusal::ChangeOpen { at });
         }
+        if !forced && self.changes.confirmation.must_wait(moment.now, &self.raft, &changes) {
+            self.end_quiescence(moment, actions);
+            // Members of all releases repeat a change after this refusal.
+            return Err(ChangeRefusal::TermNotCommitted);
+        }
         self.changes.take_result();
         self.step(moment, Input::ChangeMembership { changes, forced }, actions);
         self.changes.take_result().unwrap_or(Err(ChangeRefusal::TermNotCommitted))
@@ -164,10 +172,11 @@ impl Node {
         if self.raft.role() != Role::Leader {
             return Err(RequestError::NotLeader { leader: self.raft.leader() });
         }
-        let connected_at = self.peers.reached().get(&to).copied().unwrap_or_default();
+        self.end_quiescence(moment, actions);
+        let connected_at = self.peers.reached().get(&to).copied();
+        let asked_since = connected_at.max(woke_at(&self.raft)).unwrap_or_default();
         let timeout_us = self.options.raft.election_timeout_us;
-        let transfer =
-            self.changes.transfers.request(token, to, deadline, connected_at, timeout_us);
+        let transfer = self.changes.transfers.request(token, to, deadline, asked_since, timeout_us);
         self.changes.mark_due();
         self.begin_transfer(moment, transfer, actions)
     }
@@ -179,6 +188,11 @@ impl Node {
         actions: &mut Vec<Action>,
     ) -> Result<(), RequestError> {
         let Transfer { to, deadline, .. } = transfer;
+        // The target would refuse all writes until it has handed the leadership back.
+        let space = &self.storage.space;
+        if space.full_peers(moment.now).contains(&to) && !space.is_low() {
+            return Err(RequestError::Transfer(TransferRefusal::CannotLead(to)));
+        }
         self.step(moment, Input::TransferLeadership { to, deadline }, actions);
         self.changes.transfers.begun(moment.now, transfer)
     }
@@ -186,6 +200,8 @@ impl Node {
     /// Answers the transfer requests whose result is known.
     fn settle_transfers(&mut self, moment: Moment, actions: &mut Vec<Action>) {
         for transfer in self.changes.transfers.take_unreachable() {
+            // The answer of the target may arrive with any event.
+            self.changes.mark_due();
             let token = transfer.token;
             if let Err(error) = self.begin_transfer(moment, transfer, actions) {
                 refuse(token, error, actions);

@@ -167,6 +167,7 @@ impl Node {
         config.catch_up_entries_max = options.catch_up_entries_max();
         let mut raft = Raft::new(config, restored, moment).map_err(StartError::Restart)?;
         raft.restore_lease_promise(lease_promise_us, moment.now);
+        driftless_raft::internal::allow_for_retransmissions(&mut raft);
         Ok(Self {
             steps: Steps::new(),
             lifecycle: Lifecycle::default(),
@@ -332,7 +333,11 @@ impl Node {
         if self.lifecycle.has_stopped() {
             return None;
         }
-        let own = self.lifecycle.housekeeping_at.into_iter().chain(self.storage.stalls.deadline());
+        let own = self
+            .lifecycle
+            .housekeeping_at
+            .into_iter()
+            .chain(self.storage.stalls.deadline(self.raft.role()));
         let own = own.chain(self.replication.notices.deadline()).chain(self.comparison_deadline());
         self.raft
             .deadline()

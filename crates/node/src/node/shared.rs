@@ -3,6 +3,7 @@
 use crate::node::Node;
 use crate::node::sharing::Sharing;
 use crate::port::{Action, LinkId, StopReason};
+use crate::storage::commit_records::CommitRecords;
 use driftless_raft::{Index, Membership, Moment, NodeId};
 use std::collections::BTreeSet;
 
@@ -17,6 +18,10 @@ pub trait SharedNode {
 
     /// The state machine has applied commands.
     fn commands_applied(&mut self, moment: Moment);
+
+    /// Makes the node apply only the entries that it would apply again after a restart, even without a leader. To be
+    /// called before the first flush.
+    fn record_commits(&mut self);
 
     /// Sets how much of the log's claimed space no group has used yet.
     fn set_unused_space(&mut self, bytes: u64);
@@ -83,6 +88,10 @@ impl SharedNode for Node {
         };
         self.comparer.follow_commands();
         driftless_raft::internal::set_connected(&mut self.raft, std::iter::empty());
+    }
+
+    fn record_commits(&mut self) {
+        self.storage.commit_records = Some(Box::new(CommitRecords::new(self.raft.commit_index())));
     }
 
     fn host_was_paused(&mut self) {

@@ -13,8 +13,17 @@ use bytes::{Bytes, BytesMut};
 use driftless_raft::{NodeId, Time};
 use std::collections::VecDeque;
 
-/// The request for a session is repeated after this time.
+/// The request for a session is repeated after this time, and then at doubling intervals. Each request is an entry
+/// and a batch on all members, and a member with a full disk or a slow state machine may wait for hours.
 const OPEN_RETRY_US: u64 = 300_000;
+const OPEN_RETRY_US_MAX: u64 = 30_000_000;
+
+/// The last request for a session.
+#[derive(Clone, Copy, Debug)]
+struct OpenRequest {
+    at: Time,
+    retry_us: u64,
+}
 
 /// The maximum number of commands in one proposal. Larger proposals would hardly reduce the cost
 /// of a command. But every member would need buffers for them that are so large that the
@@ -47,7 +56,7 @@ pub(crate) struct Proposals {
     node: NodeId,
     boot: u64,
     session: Option<SessionId>,
-    open_requested: Option<Time>,
+    open_requested: Option<OpenRequest>,
     /// The unanswered requests. The first one has the sequence number `lowest`.
     pending: VecDeque<Option<PendingCommand>>,
     lowest: u64,
@@ -141,11 +150,14 @@ impl Proposals {
 
     /// Returns the request for a session, if one is needed and was not sent recently.
     pub(crate) fn open_session(&mut self, now: Time) -> Option<Bytes> {
-        let is_recent = self.open_requested.is_some_and(|at| now.since(at) < OPEN_RETRY_US);
+        let is_recent = self.open_requested.is_some_and(|last| now.since(last.at) < last.retry_us);
         if self.session.is_some() || is_recent {
             return None;
         }
-        self.open_requested = Some(now);
+        let retry_us = self
+            .open_requested
+            .map_or(OPEN_RETRY_US, |last| OPEN_RETRY_US_MAX.min(2 * last.retry_us));
+        self.open_requested = Some(OpenRequest { at: now, retry_us });
         Some(OpenSession { node: self.node, boot: self.boot }.encode())
     }
 

@@ -15,23 +15,28 @@ struct WaitingRead {
     deadline: Time,
 }
 
+/// A batch keeps its ID and its reads when it is requested again. So the confirmation of an earlier request is valid
+/// too, and a slow link delays reads instead of failing them.
+#[derive(Debug)]
+struct Requested {
+    id: ReadId,
+    repeat_at: Time,
+    reads: Vec<WaitingRead>,
+}
+
 /// Reads are confirmed in batches. Reads that arrive while a batch is being confirmed form the
 /// next one.
 #[derive(Debug)]
 pub(crate) struct Reads {
     next_id: u64,
-    /// A batch that is not confirmed is requested again after this time. It is long enough that
-    /// the algorithm has given up the batch too. Otherwise, confirmations from distant members
-    /// would always be too late.
+    /// A batch without an answer is requested again after this time.
     retry_after_us: u64,
     /// The number of unanswered reads, in all stages.
     unanswered: usize,
     waiting: Vec<WaitingRead>,
-    requested: Option<(ReadId, Time, Vec<WaitingRead>)>,
+    requested: Option<Requested>,
     /// Confirmed reads that wait until the state machine has applied the index.
     confirmed: VecDeque<(Index, Vec<WaitingRead>)>,
-    /// No batch is requested before this time, because the last one was refused.
-    paused_until: Option<Time>,
     /// The number of reads that were confirmed by a lease, without any message.
     by_lease: u64,
     /// The last confirmed batch, and its size.
@@ -48,7 +53,7 @@ impl Reads {
             waiting: Vec::new(),
             requested: None,
             confirmed: VecDeque::new(),
-            paused_until: None,
+
             by_lease: 0,
             confirmed_last: None,
         }
@@ -69,14 +74,21 @@ impl Reads {
 
     /// Returns the next batch to request from the algorithm, if there is one.
     pub(crate) fn next_batch(&mut self, now: Time) -> Option<ReadId> {
-        let paused = self.paused_until.is_some_and(|until| now < until);
-        if self.waiting.is_empty() || self.requested.is_some() || paused {
+        let repeat_at = now.after(self.retry_after_us);
+        if let Some(batch) = &mut self.requested {
+            if now < batch.repeat_at {
+                return None;
+            }
+            batch.repeat_at = repeat_at;
+            return Some(batch.id);
+        }
+        if self.waiting.is_empty() {
             return None;
         }
-        self.paused_until = None;
         let id = ReadId(self.next_id);
         self.next_id = self.next_id.wrapping_add(1);
-        self.requested = Some((id, now, std::mem::take(&mut self.waiting)));
+        self.requested =
+            Some(Requested { id, repeat_at, reads: std::mem::take(&mut self.waiting) });
         Some(id)
     }
 
@@ -92,15 +104,15 @@ impl Reads {
 
     /// The latest deadline in the requested batch.
     pub(crate) fn requested_until(&self) -> Time {
-        let requested = self.requested.iter().flat_map(|(_, _, batch)| batch);
+        let requested = self.requested.iter().flat_map(|batch| &batch.reads);
         requested.map(|waiting| waiting.deadline).max().unwrap_or_default()
     }
 
     /// The batch is confirmed, and must see `index`.
     pub(crate) fn confirmed(&mut self, id: ReadId, index: Index) {
-        if let Some((_, _, batch)) = self.requested.take_if(|(requested, _, _)| *requested == id) {
-            self.confirmed_last = Some((id, batch.len() as u64));
-            self.confirmed.push_back((index, batch));
+        if let Some(batch) = self.requested.take_if(|batch| batch.id == id) {
+            self.confirmed_last = Some((id, batch.reads.len() as u64));
+            self.confirmed.push_back((index, batch.reads));
         }
     }
 
@@ -119,19 +131,17 @@ impl Reads {
 
     /// The batch was refused. It is requested again at `retry_at`.
     pub(crate) fn refused(&mut self, id: ReadId, retry_at: Time) {
-        if self.requested.as_ref().is_some_and(|(requested, _, _)| *requested == id) {
-            self.abandon();
-            self.paused_until = Some(retry_at);
+        if let Some(batch) = self.requested.as_mut().filter(|batch| batch.id == id) {
+            batch.repeat_at = batch.repeat_at.min(retry_at);
         }
     }
 
     /// The leader or the link has changed, so the requested batch may never be answered. Its
     /// reads wait for the next batch.
     pub(crate) fn abandon(&mut self) {
-        if let Some((_, _, batch)) = self.requested.take() {
-            self.waiting.splice(0..0, batch);
+        if let Some(batch) = self.requested.take() {
+            self.waiting.splice(0..0, batch.reads);
         }
-        self.paused_until = None;
     }
 
     /// Returns the reads that can be served after entries up to `applied` were applied.
@@ -155,16 +165,12 @@ impl Reads {
         self.waiting.is_empty() && self.requested.is_none() && self.confirmed.is_empty()
     }
 
-    /// Removes the reads whose deadline has passed, and returns their errors. Gives up a batch
-    /// that is not confirmed in time.
+    /// Removes the reads whose deadline has passed, and returns their errors.
     pub(crate) fn expire(
         &mut self,
         now: Time,
         error: RequestError,
     ) -> Vec<(RequestToken, RequestError)> {
-        if self.requested.as_ref().is_some_and(|(_, at, _)| now.since(*at) >= self.retry_after_us) {
-            self.abandon();
-        }
         let mut answers = Vec::new();
         let mut check = |batch: &mut Vec<WaitingRead>| {
             batch.retain(|waiting| {
@@ -176,9 +182,10 @@ impl Reads {
             });
         };
         check(&mut self.waiting);
-        if let Some((_, _, batch)) = &mut self.requested {
-            check(batch);
+        if let Some(batch) = &mut self.requested {
+            check(&mut batch.reads);
         }
+        self.requested.take_if(|batch| batch.reads.is_empty());
         for (_, batch) in &mut self.confirmed {
             check(batch);
         }
@@ -220,8 +227,10 @@ mod tests {
         assert_ne!(first, second);
         reads.refused(second, Time(60));
         assert_eq!(reads.next_batch(Time(59)), None);
+        assert_eq!(reads.next_batch(Time(60)), Some(second), "the same reads keep their ID");
+        reads.abandon();
         let third = reads.next_batch(Time(60)).expect("requested again");
-        assert_ne!(second, third, "an ID is used once");
+        assert_ne!(second, third, "later reads may have joined the batch");
         reads.confirmed(second, Index(1));
         assert!(
             reads.ready(Index(9)).is_empty(),

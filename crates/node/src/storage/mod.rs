@@ -2,6 +2,7 @@
 //! the damage. Also the code that executes log jobs.
 
 pub(crate) mod cache;
+pub(crate) mod commit_records;
 pub(crate) mod log_port;
 pub(crate) mod log_repair;
 pub(crate) mod log_space;
@@ -12,6 +13,7 @@ pub(crate) mod stall_detector;
 
 use crate::port::{Action, LogJob, NodeOptions};
 use crate::replication::Permission;
+use crate::storage::commit_records::CommitRecords;
 use crate::storage::log_repair::LogRepair;
 use crate::storage::log_space::LogSpace;
 use crate::storage::payloads::Payloads;
@@ -37,6 +39,8 @@ pub(crate) struct Storage {
     pub(crate) space: LogSpace,
     pub(crate) repair: LogRepair,
     pub(crate) stalls: StallDetector,
+    /// Only the directory of a host has them.
+    pub(crate) commit_records: Option<Box<CommitRecords>>,
     /// The reads in progress, by their numbers.
     reads: BTreeMap<u64, ReadPurpose>,
     last_read: u64,
@@ -49,6 +53,7 @@ impl Storage {
             space: LogSpace::default(),
             repair: LogRepair::new(damaged),
             stalls: StallDetector::new(options.raft.election_timeout_us),
+            commit_records: None,
             reads: BTreeMap::new(),
             last_read: 0,
         }
@@ -65,15 +70,18 @@ impl Storage {
     ) -> Action {
         let ticket = persist.ticket;
         self.stalls.submitted(ticket, now, last);
+        if let Some(records) = &mut self.commit_records {
+            records.submitted(ticket, persist.hard_state.commit_index);
+        }
         let record = self.payloads.record(persist, applied);
         self.space.begin_append(ticket, &record);
         Action::Log(LogJob::Append { ticket, record })
     }
 
     /// All records up to `ticket` are durable.
-    pub(crate) fn appended(&mut self, ticket: Ticket) {
+    pub(crate) fn appended(&mut self, ticket: Ticket, now: Time) {
         self.space.stored(ticket);
-        self.stalls.completed(ticket);
+        self.stalls.completed(ticket, now);
     }
 
     /// Returns the job that reads the entries from `first` to `last`.

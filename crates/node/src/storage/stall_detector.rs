@@ -1,7 +1,7 @@
 //! Detects from the times of events whether the disk has stalled, and whether the process was
 //! paused.
 
-use driftless_raft::{Index, Ticket, Time};
+use driftless_raft::{Index, Role, Ticket, Time};
 use std::collections::VecDeque;
 
 #[cfg(test)]
@@ -10,12 +10,12 @@ mod tests;
 /// The disk has stalled if it does not respond within an election timeout divided by this number.
 /// A leader then has time to hand over, if that helps, before the others miss its heartbeats.
 const STALLED_AFTER: u64 = 2;
-/// A follower keeps up if it has stored the entries that are older than an election timeout divided
-/// by this number. A stalled leader checks its followers at the same interval.
-const KEEPS_UP_WITHIN: u64 = 4;
-/// After this many election timeouts, a stalled leader gives up in any case. Its followers may be
-/// behind only because they need entries from its disk.
-const STALLED_TIMEOUTS_MAX: u64 = 5;
+/// A leader gives up if it waits this many times as long for a record as its followers did. With equal
+/// disks, the factor can be two or three, because the record may wait for earlier syncs.
+const SLOWER_BY: u64 = 4;
+/// A leader waits for at least this many election timeouts if its followers are behind. They may need entries from its
+/// disk, so it gives up in the end.
+const STALLED_TIMEOUTS: u64 = 5;
 /// The process was paused if a deadline is handled too late by more than an election timeout
 /// divided by this number.
 const PAUSED_AFTER: u64 = 4;
@@ -26,8 +26,11 @@ pub(crate) struct StallDetector {
     /// The records that were handed to the log and are not durable yet.
     pending: VecDeque<Pending>,
     is_stalled: bool,
-    /// Set while the disk stalls and this member has not given up the right to lead.
-    review: Option<Review>,
+    /// Whether this member has given up the right to lead in the current stall.
+    has_given_up: bool,
+    reviewed_at: Time,
+    /// How long the disk took for the last record.
+    last_took_us: u64,
     last_event: Option<Time>,
     /// When the process continued after a pause.
     resumed_at: Option<Time>,
@@ -39,14 +42,8 @@ struct Pending {
     submitted: Time,
     /// The last entry of the log at that time.
     last: Index,
-}
-
-/// The next decision whether a stalled member gives up.
-#[derive(Debug)]
-struct Review {
-    at: Time,
-    /// Whether the followers did not keep up at the previous one.
-    was_common: bool,
+    /// Set once the followers have stored that entry.
+    gives_up_at: Option<Time>,
 }
 
 impl StallDetector {
@@ -55,7 +52,9 @@ impl StallDetector {
             election_timeout_us,
             pending: VecDeque::new(),
             is_stalled: false,
-            review: None,
+            has_given_up: false,
+            reviewed_at: Time(0),
+            last_took_us: 0,
             last_event: None,
             resumed_at: None,
         }
@@ -63,22 +62,33 @@ impl StallDetector {
 
     /// A record was handed to the log, whose last entry is then `last`.
     pub(crate) fn submitted(&mut self, ticket: Ticket, now: Time, last: Index) {
-        self.pending.push_back(Pending { ticket, submitted: now, last });
+        self.pending.push_back(Pending { ticket, submitted: now, last, gives_up_at: None });
     }
 
     /// The record with this ticket is durable, and all records before it.
-    pub(crate) fn completed(&mut self, ticket: Ticket) {
-        while self.pending.front().is_some_and(|oldest| oldest.ticket <= ticket) {
+    pub(crate) fn completed(&mut self, ticket: Ticket, now: Time) {
+        while let Some(oldest) = self.pending.front().filter(|oldest| oldest.ticket <= ticket) {
+            self.last_took_us = now.since(oldest.submitted);
             self.pending.pop_front();
         }
     }
 
-    /// When the disk counts as stalled if it does not respond before, or when to review a stall.
-    pub(crate) fn deadline(&self) -> Option<Time> {
-        if self.is_stalled {
-            return self.review.as_ref().map(|review| review.at);
-        }
-        Some(self.pending.front()?.submitted.after(self.election_timeout_us / STALLED_AFTER))
+    /// When to call [`Self::update`] and [`Self::gives_up`].
+    pub(crate) fn deadline(&self, role: Role) -> Option<Time> {
+        let stalls_at =
+            self.pending.front()?.submitted.after(self.election_timeout_us / STALLED_AFTER);
+        let review_at = self.review_at().filter(|_| self.is_stalled || role == Role::Leader);
+        review_at.into_iter().chain((!self.is_stalled).then_some(stalls_at)).min()
+    }
+
+    /// A leader looks at its followers this often while it waits, to learn how long their disks take.
+    fn review_interval_us(&self) -> u64 {
+        (self.election_timeout_us / STALLED_AFTER / SLOWER_BY).max(1)
+    }
+
+    fn review_at(&self) -> Option<Time> {
+        let oldest = self.pending.front().filter(|_| !self.has_given_up)?;
+        Some(oldest.submitted.max(self.reviewed_at).after(self.review_interval_us()))
     }
 
     pub(crate) fn is_stalled(&self) -> bool {
@@ -95,26 +105,52 @@ impl StallDetector {
         if std::mem::replace(&mut self.is_stalled, is_stalled) == is_stalled {
             return None;
         }
-        self.review = is_stalled.then_some(Review { at: now, was_common: false });
+        self.has_given_up = false;
         Some(is_stalled)
     }
 
     /// Returns true once in a stall, when another member should lead. `is_stored` says whether
     /// enough other members have an entry.
     ///
-    /// If all disks stall, an election only adds to the pause. At the end of such a stall, one disk is
-    /// the first to respond. So the followers must then keep up in two reviews.
-    pub(crate) fn gives_up(&mut self, now: Time, is_stored: impl FnOnce(Index) -> bool) -> bool {
-        let Some(review) = self.review.take_if(|review| review.at <= now) else { return false };
-        let within_us = self.election_timeout_us / KEEPS_UP_WITHIN;
-        let older = self.pending.iter().take_while(|it| now.since(it.submitted) >= within_us);
-        let keeps_up = older.last().is_none_or(|newest| is_stored(newest.last));
-        let gives_up = keeps_up && !review.was_common
-            || self.has_waited(now, STALLED_TIMEOUTS_MAX * self.election_timeout_us);
-        if !gives_up {
-            self.review = Some(Review { at: now.after(within_us.max(1)), was_common: !keeps_up });
+    /// If all disks are slow, an election only adds to the pause.
+    pub(crate) fn gives_up(
+        &mut self,
+        now: Time,
+        role: Role,
+        is_stored: impl Fn(Index) -> bool,
+    ) -> bool {
+        if self.review_at().is_some_and(|at| at <= now) {
+            self.review(now, is_stored);
         }
-        gives_up
+        if !self.is_stalled || self.has_given_up {
+            return false;
+        }
+        self.has_given_up = match role {
+            Role::Leader => {
+                let limit_us = (STALLED_TIMEOUTS * self.election_timeout_us)
+                    .max(SLOWER_BY * self.last_took_us);
+                let is_slower = self
+                    .pending
+                    .iter()
+                    .any(|record| record.gives_up_at.is_some_and(|at| at <= now));
+                is_slower || self.has_waited(now, limit_us)
+            }
+            // It asks for no vote before its disk responds, and the others may be as slow.
+            Role::Candidate => false,
+            Role::Follower | Role::PreCandidate => true,
+        };
+        self.has_given_up
+    }
+
+    /// Notes the records that the followers have stored since the last review.
+    fn review(&mut self, now: Time, is_stored: impl Fn(Index) -> bool) {
+        self.reviewed_at = now;
+        let interval_us = self.review_interval_us();
+        let unstored = self.pending.iter_mut().skip_while(|record| record.gives_up_at.is_some());
+        for record in unstored.take_while(|record| is_stored(record.last)) {
+            let took_us = now.since(record.submitted).max(interval_us);
+            record.gives_up_at = Some(record.submitted.after(SLOWER_BY * took_us));
+        }
     }
 
     /// Whether the process was paused before the event at `now`. `deadline` returns when the node

@@ -144,7 +144,7 @@ impl Leader {
         let (last, config) = (server.log_terms.last().index, &server.config);
         let answers = self.followers.iter().filter(|(_, progress)| {
             progress.round_heard > Round(0)
-                && now.since(progress.active_at()) < config.election_timeout_us
+                && now.since(progress.active_at) < config.election_timeout_us
         });
         let needs = |progress: &Progress| match (&progress.flow, progress.partial) {
             // After the snapshot, the follower needs the entries that follow it.

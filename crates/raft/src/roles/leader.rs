@@ -4,7 +4,7 @@
 use crate::context::Context;
 use crate::effect::{Effect, Refusal, Source};
 use crate::note::Note;
-use crate::progress::{OUT_OF_SYNC, Progress};
+use crate::progress::{Flow, OUT_OF_SYNC, Progress};
 use crate::roles::read_queue::ReadQueue;
 use crate::roles::{Followers, RoleState};
 use crate::runs::TermRange;
@@ -153,11 +153,16 @@ impl Leader {
         Ok(())
     }
 
-    /// Whether a quorum has answered within an election timeout.
+    /// Whether a quorum has answered within an election timeout, apart from retransmissions.
     pub(crate) fn hears_quorum(&self, server: &ServerState, now: Time) -> bool {
         let timeout = server.config.election_timeout_us;
         server.log_terms.membership().is_quorum(|id| {
-            self.followers.get(id).is_none_or(|progress| now.since(progress.active_at()) < timeout)
+            self.followers.get(id).is_none_or(|progress| {
+                // The end of a connection ends this flow.
+                let is_streaming = matches!(progress.flow, Flow::Replicate(_));
+                now.since(progress.active_at)
+                    < timeout + if is_streaming { server.retransmission_us } else { 0 }
+            })
         })
     }
 
@@ -236,12 +241,14 @@ impl Leader {
     }
 
     /// A follower answered `round` in this term.
-    pub(crate) fn heard(&mut self, from: NodeId, round: Round) {
+    pub(crate) fn heard(&mut self, from: NodeId, round: Round, now: Time) {
         let Some(progress) = self.followers.get_mut(from) else { return };
         if round <= progress.round_heard || round > self.round {
             return;
         }
         progress.round_heard = round;
+        // Rule CQ.2: an answer counts from its arrival, however long it has travelled.
+        progress.active_at = now;
         // A round between two heartbeats counts as sent at the time of the earlier heartbeat.
         // An earlier time than the real one is safe; a later one is not.
         let newest = self.heartbeats.iter().rev().find(|(sent, _)| *sent <= round);

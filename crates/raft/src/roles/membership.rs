@@ -183,7 +183,7 @@ impl Leader {
     }
 
     /// Whether `id` has answered within an election timeout.
-    fn has_answered(&self, id: NodeId, config: &Config, now: Time) -> bool {
+    pub(super) fn has_answered(&self, id: NodeId, config: &Config, now: Time) -> bool {
         self.followers.get(id).is_some_and(|progress| {
             progress.round_heard > Round(0)
                 && now.since(progress.heard_at) < config.election_timeout_us

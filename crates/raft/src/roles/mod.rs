@@ -15,6 +15,7 @@ mod quiesce;
 mod read_index;
 mod read_queue;
 mod replicate;
+mod slow_election;
 mod transfer;
 
 pub(crate) use candidate::Candidate;
@@ -179,6 +180,10 @@ impl RoleState {
     /// promise.
     fn postpone_election(&mut self, context: &mut Context<'_>, until: Time) {
         context.note(|| Note::ElectionPostponed);
+        self.set_election_deadline(until);
+    }
+
+    fn set_election_deadline(&mut self, until: Time) {
         match self {
             Self::Follower(follower) => follower.election_deadline = until,
             Self::PreCandidate(candidacy) => candidacy.election_deadline = until,

@@ -8,12 +8,15 @@ use crate::roles::RoleState;
 use crate::server_state::ServerState;
 use crate::types::{NodeId, Time};
 use alloc::collections::BTreeSet;
+use core::mem;
 
 /// State of a member that asks whether it could win an election.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct PreCandidate {
     /// The members that would vote for it.
     pub(crate) pre_votes: BTreeSet<NodeId>,
+    /// The votes of the current term, if it was a candidate until its timeout (`slow_election.rs`).
+    pub(crate) votes: BTreeSet<NodeId>,
     /// When to retry.
     pub(crate) election_deadline: Time,
     /// The number of failed attempts before this attempt.
@@ -27,8 +30,14 @@ impl RoleState {
             Self::PreCandidate(before) => before.tries.saturating_add(1),
             _ => 0,
         };
+        let votes = match self {
+            Self::Candidate(before) => mem::take(&mut before.votes),
+            Self::PreCandidate(before) => mem::take(&mut before.votes),
+            Self::Follower(_) | Self::Leader(_) => BTreeSet::new(),
+        };
         let election_deadline = server.config.draw_next_deadline(context.moment, tries);
-        let mut candidacy = PreCandidate { pre_votes: BTreeSet::new(), election_deadline, tries };
+        let mut candidacy =
+            PreCandidate { pre_votes: BTreeSet::new(), votes, election_deadline, tries };
         let is_only_voter = candidacy.count_pre_vote(server, server.config.id);
         self.change_to(context, Self::PreCandidate(candidacy));
         let (term, last_log) = (server.hard_state.current_term.next(), server.log_terms.last());

@@ -95,7 +95,7 @@ impl RoleState {
                 // timeout to do so.
                 leader.woke_at = Some(moment.now);
                 for (_, progress) in leader.followers.iter_mut() {
-                    progress.stored_at = moment.now;
+                    progress.active_at = moment.now;
                 }
             }
             Self::Follower(follower) if follower.is_quiesced => {
@@ -114,6 +114,16 @@ impl Follower {
         if self.leader == Some(from) {
             // Rule QU.2: a quiesced leader does not cause election timeouts.
             self.is_quiesced = true;
+        }
+    }
+
+    /// Another member misses the leader, so this member is about to expect heartbeats again. The link between
+    /// those two may be cut, so it passes the news on. The response is ignored.
+    pub(crate) fn wake_leader(&self, server: &ServerState, context: &mut Context<'_>) {
+        // Rule QU.3: a quiesced follower that is asked for its vote wakes its leader.
+        if let Some(leader) = self.leader.filter(|_| self.is_quiesced) {
+            let term = server.hard_state.current_term.next();
+            context.send(leader, Message::PreVote { term, last_log: server.log_terms.last() });
         }
     }
 

@@ -30,7 +30,7 @@ impl RoleState {
             Self::Leader(leader) => {
                 // With a lease, the read is answered before the next heartbeat could notice it.
                 leader.quiescence.since = context.now();
-                leader.reads.waiting.push(Read { id, requester: None, deadline });
+                leader.reads.waiting.push(Read { id, requester: None, deadline: Some(deadline) });
             }
             Self::Follower(Follower { leader: Some(leader), reads, .. }) => {
                 let deadline = deadline.min(context.now().after(config.election_timeout_us));
@@ -66,7 +66,7 @@ impl Leader {
     /// Processes a read that a follower forwarded.
     pub(crate) fn on_read(&mut self, config: &Config, from: NodeId, id: ReadId, now: Time) {
         // By its own clock, the follower waits no longer than this.
-        let deadline = now.after(config.election_timeout_us);
+        let deadline = Some(now.after(config.election_timeout_us));
         self.reads.waiting.push(Read { id, requester: Some(from), deadline });
     }
 
@@ -89,6 +89,9 @@ impl Leader {
             if self.reads.confirming.is_none() && !self.reads.waiting.is_empty() {
                 let round = self.open_round();
                 self.choose_quorum(me, membership);
+                for read in self.reads.waiting.iter_mut().filter(|read| read.requester.is_some()) {
+                    read.deadline = None;
+                }
                 self.reads.confirming = Some(Batch {
                     round,
                     read_index: commit_index,

@@ -34,8 +34,9 @@ pub(super) struct Batch {
 pub(super) struct Read {
     pub(super) id: ReadId,
     pub(super) requester: Option<NodeId>,
-    /// After this time, the caller no longer waits for the answer.
-    pub(super) deadline: Time,
+    /// After this time, the caller no longer waits for the answer. `None` for a forwarded read whose round has
+    /// begun: the round may take longer than the follower waits, and the follower then asks again with the same ID.
+    pub(super) deadline: Option<Time>,
 }
 
 impl Read {
@@ -73,16 +74,16 @@ impl ReadQueue {
     /// All times in the queue, for `rebase`.
     pub(crate) fn times(&mut self) -> impl Iterator<Item = &mut Time> {
         let confirming = self.confirming.iter_mut().flat_map(|batch| {
-            let reads = batch.reads.iter_mut().map(|read| &mut read.deadline);
+            let reads = batch.reads.iter_mut().filter_map(|read| read.deadline.as_mut());
             reads.chain(&mut batch.retry_at)
         });
-        confirming.chain(self.waiting.iter_mut().map(|read| &mut read.deadline))
+        confirming.chain(self.waiting.iter_mut().filter_map(|read| read.deadline.as_mut()))
     }
 
     /// When the next read times out, or when more followers must be asked.
     pub(crate) fn deadline(&self) -> Option<Time> {
         let confirming = self.confirming.iter().flat_map(|batch| &batch.reads);
-        let deadlines = confirming.chain(&self.waiting).map(|read| read.deadline);
+        let deadlines = confirming.chain(&self.waiting).filter_map(|read| read.deadline);
         deadlines.chain(self.retry_at()).min()
     }
 
@@ -102,7 +103,7 @@ impl ReadQueue {
     pub(crate) fn refuse_expired(&mut self, context: &mut Context<'_>) {
         let now = context.now();
         let mut check = |reads: &mut Vec<Read>| {
-            for late in reads.extract_if(.., |read| read.deadline <= now) {
+            for late in reads.extract_if(.., |read| read.deadline.is_some_and(|at| at <= now)) {
                 late.refused(context, ReadRefusal::TimedOut);
             }
         };

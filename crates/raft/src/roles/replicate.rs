@@ -98,7 +98,7 @@ impl Leader {
             progress.probe_from(last.next());
         }
         if last > progress.match_index {
-            progress.stored_at = context.now();
+            progress.active_at = context.now();
             progress.snapshot_lag = progress.snapshot_lag.min(log_terms.last().index.0 - last.0);
         }
         progress.note_stored(last, log_terms.last().index);
@@ -118,7 +118,7 @@ impl Leader {
     ) {
         let AppendRejected { round, prev_log, hint } = *reply;
         let log_terms = &server.log_terms;
-        self.heard(from, round);
+        self.heard(from, round, context.now());
         let Some(progress) = self.followers.get_mut(from) else { return };
         // Outdated rejections are ignored. Acknowledged entries remain acknowledged. A probe is
         // answered only once, so a later rejection answers a message that was sent before the

@@ -54,7 +54,7 @@ impl Leader {
         if to == server.config.id || !server.log_terms.membership().may_lead(to) {
             return Some(TransferRefusal::CannotLead(to));
         }
-        if !self.hears(to, &server.config, now) {
+        if !self.has_answered(to, &server.config, now) {
             return Some(TransferRefusal::Unreachable(to));
         }
         let catches_up_soon = self.followers.get(to).is_some_and(|progress| {
@@ -147,7 +147,7 @@ impl Leader {
         let can = |id: NodeId| membership.voters.contains(&id) && membership.may_lead(id);
         self.followers
             .iter()
-            .filter(|(id, _)| can(*id) && self.hears(*id, &server.config, now))
+            .filter(|(id, _)| can(*id) && self.has_answered(*id, &server.config, now))
             .max_by_key(|(id, progress)| (progress.match_index(), Reverse(*id)))
             .map(|(id, _)| id)
     }

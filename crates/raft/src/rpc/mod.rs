@@ -48,6 +48,9 @@ impl Raft {
                 || server.abstains_until(from, context.now()).is_some())
         {
             // The sender does not know that the cluster is quiesced.
+            if let Follower(follower) = role {
+                follower.wake_leader(server, context);
+            }
             role.wake_up(&server.config, context.moment);
             self.refuse_vote_for_leader(context, from, message);
             return Ok(());
@@ -128,6 +131,14 @@ impl Raft {
                     self.role.start_election(server, context, false);
                 }
             }
+            (PreCandidate(candidacy), Message::VoteReply { vote_granted: true, .. })
+                if is_current =>
+            {
+                let has_won = candidacy.count_late_vote(server, from);
+                if has_won {
+                    self.role.become_leader(server, context);
+                }
+            }
             (Candidate(candidacy), &Message::VoteReply { vote_granted, .. }) if is_current => {
                 if !vote_granted {
                     candidacy.count_refusal(server, context, from);
@@ -137,7 +148,7 @@ impl Raft {
             }
 
             (Leader(leader), &Message::AppendHeard { round, .. }) if is_current => {
-                leader.heard(from, round);
+                leader.heard(from, round, now);
             }
             (Leader(leader), &Message::AppendStored { last, .. }) if is_current => {
                 leader.on_append_stored(server, context, from, last)?;

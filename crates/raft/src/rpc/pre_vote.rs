@@ -28,6 +28,9 @@ impl ServerState {
             // up-to-date.
             let reason = VoteRefusal::LogBehind { mine, theirs: last_log };
             self.refuse_pre_vote(context, candidate, reason);
+        } else if let Some(by) = self.unsent_vote() {
+            // Rule SD.2: a member grants no pre-vote while its vote waits for the disk.
+            self.refuse_pre_vote(context, candidate, VoteRefusal::VoteTaken { by });
         } else {
             context.note(|| Note::PreVoteGranted { candidate, term });
             context.send(candidate, Message::PreVoteReply { term, granted: true });

@@ -89,6 +89,7 @@ fn sf_2_a_follower_becomes_a_candidate_after_an_election_timeout() {
     me.wait(TIMEOUT - 1);
     assert_eq!(me.raft.role(), Role::Follower);
     me.hear(CAROL, request(2, at(0, 0)));
+    me.sync();
     me.wait(TIMEOUT - 1);
     assert_eq!(me.raft.role(), Role::Follower);
     me.wait(1_000);

@@ -335,6 +335,9 @@ fn cq_2_a_follower_that_acknowledges_new_entries_counts_as_heard_from() {
         me.hear(BOB, stored(1, last));
     }
     me.wait(TIMEOUT / 2);
+    // This heartbeat was sent two election timeouts ago.
+    me.hear(BOB, Message::AppendHeard { term: Term(1), round: Round(2) });
+    me.wait(TIMEOUT / 2);
     assert_eq!(me.raft.role(), Role::Leader);
     me.hear(BOB, stored(1, 5));
     me.wait(TIMEOUT / 2);

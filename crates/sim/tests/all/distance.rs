@@ -197,7 +197,7 @@ fn a_follower_receives_a_snapshot_over_a_narrow_link_and_the_leader_stays() {
 }
 
 #[test]
-fn a_leader_is_back_within_two_election_timeouts_after_a_second_of_heavy_loss() {
+fn most_leaders_survive_a_second_of_heavy_loss_and_the_others_are_replaced_soon() {
     let (mut lost, mut late) = (0, Vec::new());
     for number in 0..100 {
         let plan = Plan {
@@ -213,10 +213,12 @@ fn a_leader_is_back_within_two_election_timeouts_after_a_second_of_heavy_loss() 
         distance.losses.push(PacketLoss { at_us: 4 * SECOND, for_us: SECOND, percent: 50 });
         let (_, since) = run_at(distance, &plan, Clients::default()).0.serving.unwrap();
         lost += u64::from(since > 4 * SECOND);
-        if since > 5 * SECOND + 2 * plan.election_timeout_us {
+        if since > 5 * SECOND + 3 * plan.election_timeout_us {
             late.push((number, since - 5 * SECOND));
         }
     }
     assert!(late.is_empty(), "(number, us after the loss): {late:?}");
-    assert!(lost >= 20, "only {lost} clusters lost their leader");
+
+    // It is about 50 if leaders do not allow for retransmissions.
+    assert!((1..=30).contains(&lost), "{lost} clusters lost their leader");
 }

@@ -209,7 +209,8 @@ fn a_joint_membership_is_completed_after_a_restart() {
     }
     let leader = cluster.leader();
     let promote = [4, 5].map(|id| Change::Promote(NodeId(id)));
-    let change = MemberChange { changes: promote.to_vec(), ..MemberChange::default() };
+    let change =
+        MemberChange { changes: promote.to_vec(), forced: true, ..MemberChange::default() };
     let deadline = Time(cluster.now + 20_000_000);
     let request = ClientRequest::Change { token: RequestToken(103), change, deadline };
     cluster.queue.push_back((leader, Event::Client(request)));

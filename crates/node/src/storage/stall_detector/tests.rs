@@ -5,36 +5,45 @@ use super::*;
 #[test]
 fn a_disk_is_stalled_until_it_responds() {
     let mut detector = StallDetector::new(1_000);
-    assert_eq!((detector.deadline(), detector.update(Time(10_000))), (None, None));
+    assert_eq!((detector.deadline(Role::Follower), detector.update(Time(10_000))), (None, None));
     detector.submitted(Ticket(1), Time(10_000), Index(1));
     detector.submitted(Ticket(2), Time(10_400), Index(2));
-    assert_eq!(detector.deadline(), Some(Time(10_500)));
+    assert_eq!(detector.deadline(Role::Follower), Some(Time(10_500)));
     assert_eq!(detector.update(Time(10_499)), None);
     assert_eq!(detector.update(Time(10_500)), Some(true));
-    assert!(detector.gives_up(Time(10_500), |index| index == Index(1)));
-    assert_eq!((detector.deadline(), detector.update(Time(10_600))), (None, None), "reported once");
-    assert!(!detector.gives_up(Time(10_600), |_| true));
-    detector.completed(Ticket(1));
+    assert!(detector.gives_up(Time(10_500), Role::Follower, |_| false));
+    assert_eq!(
+        (detector.deadline(Role::Follower), detector.update(Time(10_600))),
+        (None, None),
+        "reported once"
+    );
+    assert!(!detector.gives_up(Time(10_600), Role::Follower, |_| true));
+    detector.completed(Ticket(1), Time(10_700));
     assert_eq!(detector.update(Time(10_700)), Some(false), "the second record is not late yet");
-    assert_eq!(detector.deadline(), Some(Time(10_900)));
-    detector.completed(Ticket(2));
-    assert_eq!((detector.deadline(), detector.update(Time(20_000))), (None, None));
+    assert_eq!(detector.deadline(Role::Follower), Some(Time(10_900)));
+    detector.completed(Ticket(2), Time(10_800));
+    assert_eq!((detector.deadline(Role::Follower), detector.update(Time(20_000))), (None, None));
 }
 
 #[test]
 fn a_leader_gives_up_only_for_a_follower_that_keeps_up_or_after_a_long_time() {
-    // The leader appends an entry every 100 µs. Returns when it gives up.
+    // The leader appends an entry every 125 µs. Returns when it gives up.
     let gives_up_at = |stored: &dyn Fn(u64) -> u64| {
         let mut detector = StallDetector::new(1_000);
-        (0..100).map(|n| n * 100).find(|&now| {
+        (0..100).map(|n| n * 125).find(|&now| {
             detector.submitted(Ticket(now), Time(now), Index(now));
             detector.update(Time(now));
-            detector.gives_up(Time(now), |index| index.0 <= stored(now))
+            detector.gives_up(Time(now), Role::Leader, |index| index.0 < stored(now))
         })
     };
     assert_eq!(gives_up_at(&|now| now), Some(500));
-    assert_eq!(gives_up_at(&|_| 100), Some(5_000), "the follower has stalled a moment later");
-    assert_eq!(gives_up_at(&|now| if now < 1_000 { 0 } else { now }), Some(1_400));
+    assert_eq!(
+        gives_up_at(&|now| now.saturating_sub(125)),
+        Some(1_000),
+        "the follower is slow too"
+    );
+    assert_eq!(gives_up_at(&|_| 0), Some(5_000), "the follower has stalled too");
+    assert_eq!(gives_up_at(&|now| if now < 1_000 { 0 } else { now }), Some(1_375));
 }
 
 #[test]

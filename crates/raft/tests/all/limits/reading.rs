@@ -155,12 +155,17 @@ fn reads_are_refused_when_the_leader_changes() {
 }
 
 #[test]
-fn a_leader_refuses_a_forwarded_read_after_an_election_timeout() {
+fn a_leader_refuses_a_forwarded_read_after_an_election_timeout_unless_its_round_has_begun() {
     let mut me = leader();
+    let first = ReadId(ID.0 + 1);
+    me.hear(BOB, Message::Read { id: first });
     me.hear(CAROL, Message::Read { id: ID });
     for _ in 0..9 {
         assert!(!me.wait(HEARTBEAT).iter().any(|it| matches!(it, Effect::ReadReady { .. })));
     }
     let reply = Message::ReadReply { id: ID, index: None };
     assert!(sent(&me.wait(HEARTBEAT)).contains(&(CAROL, reply)));
+    let reply = Message::ReadReply { id: first, index: Some(me.raft.commit_index()) };
+    let answer = heard_by(me.raft.term().0, 5);
+    assert!(sent(&me.hear(BOB, answer)).contains(&(BOB, reply)));
 }

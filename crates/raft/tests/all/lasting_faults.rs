@@ -1,0 +1,78 @@
+//! The rules that keep a leader, or find one, while disks stay slow and links stay cut.
+
+use crate::one_member::*;
+use driftless_raft::*;
+
+fn member() -> Member {
+    started(Config::new(ME), Restored::of(Membership::of([ME, BOB, CAROL])))
+}
+
+/// A candidate of term 1, whose vote is not durable yet.
+fn slow_candidate() -> Member {
+    let mut me = member();
+    me.step(Input::Campaign);
+    me.hear(BOB, Message::PreVoteReply { term: Term(1), granted: true });
+    me
+}
+
+/// A member whose vote for Bob is not durable yet.
+fn slow_voter() -> Member {
+    let mut me = member();
+    me.hear(BOB, request(1, at(0, 0)));
+    me
+}
+
+fn pre_vote(term: u64) -> Message {
+    Message::PreVote { term: Term(term), last_log: at(0, 0) }
+}
+
+#[test]
+fn sd_1_a_member_starts_no_election_while_its_vote_waits_for_the_disk() {
+    for mut me in [slow_candidate(), slow_voter()] {
+        for _ in 0..10 {
+            assert_eq!(me.wait(2 * TIMEOUT), []);
+        }
+        me.sync();
+        me.wait(2 * TIMEOUT);
+        assert_eq!((me.raft.role(), me.raft.term()), (Role::PreCandidate, Term(1)));
+    }
+}
+
+#[test]
+fn sd_2_a_member_grants_no_pre_vote_while_its_vote_waits_for_the_disk() {
+    for mut me in [slow_candidate(), slow_voter()] {
+        let reply = |term, granted| [(CAROL, Message::PreVoteReply { term: Term(term), granted })];
+        assert_eq!(sent(&me.hear(CAROL, pre_vote(2))), reply(1, false));
+        me.sync();
+        assert_eq!(sent(&me.hear(CAROL, pre_vote(2))), reply(2, true));
+    }
+}
+
+#[test]
+fn sd_3_a_late_vote_elects_a_candidate_that_has_timed_out() {
+    let mut me = slow_candidate();
+    me.sync();
+    let disk =
+        Restored { hard_state: me.raft.hard_state(), ..Restored::of(me.raft.membership().clone()) };
+    for _ in 0..10 {
+        me.wait(2 * TIMEOUT);
+    }
+    me.hear(BOB, granted(1));
+    assert_eq!((me.raft.role(), me.raft.term()), (Role::Leader, Term(1)));
+
+    // It has sent entries of term 1 that its disk lacks, so it must not lead that term again.
+    let mut restarted = started(Config::new(ME), disk);
+    restarted.wait(2 * TIMEOUT);
+    restarted.hear(BOB, granted(1));
+    restarted.hear(CAROL, granted(1));
+    assert_eq!(restarted.raft.role(), Role::PreCandidate);
+}
+
+#[test]
+fn qu_3_a_follower_that_is_asked_for_its_vote_wakes_its_leader() {
+    let mut me = member();
+    me.hear(BOB, append(1, at(0, 0), &[], 0));
+    me.hear(BOB, Message::Quiesce { term: Term(1) });
+    assert!(sent(&me.hear(CAROL, pre_vote(2))).contains(&(BOB, pre_vote(2))));
+    assert_eq!(sent(&me.hear(CAROL, pre_vote(2))).len(), 1, "once is enough");
+}
