@@ -71,6 +71,14 @@ impl Placements {
         state.group(group).ok()?.on(self.identity.node_id)
     }
 
+    /// The members that the directory wants on this host, and whose data the host has.
+    pub(crate) fn resumable(&self, state: &State) -> Vec<(GroupId, Placement)> {
+        let wanted = state
+            .groups()
+            .filter_map(|(group, record)| Some((group, record.on(self.identity.node_id)?)));
+        wanted.filter(|(_, placement)| self.stored.contains_key(&placement.slot)).collect()
+    }
+
     /// The member of `group` that this host runs, or has tried to start.
     pub(crate) fn current(&self, group: GroupId) -> Option<Placement> {
         self.placed.get(&group).copied()

@@ -6,6 +6,7 @@ use crate::cluster_id::ClusterId;
 use crate::handle::TIMEOUT;
 use crate::net::address;
 use crate::net::security::Security;
+use crate::typed::background;
 use crate::typed::client::{Client, checked};
 use crate::typed::connection::{CallerTask, Opened, Opening, Stream, open};
 use driftless_host::internal::DIRECTORY;
@@ -15,8 +16,12 @@ use driftless_typed::{App, CallError};
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::fmt;
-use std::sync::Arc;
-use std::time::Instant;
+use std::sync::{Arc, Weak};
+use std::time::{Duration, Instant};
+use tokio::time::{sleep, timeout};
+
+/// How often a client without a connection tries another host.
+const RECONNECT_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A client of [`Host`](crate::Host)s that [listen for clients](crate::Groups::listen_for_clients). It
 /// returns a [`Client`] for any group, and follows the group when it moves.
@@ -88,6 +93,8 @@ impl HostClient {
         // Every host answers for the directory, so this checks the addresses and the cluster's name.
         let task = connections.start_caller(DIRECTORY, first_caller)?;
         task.fulfil(Wish::Connection, TIMEOUT).await?;
+        let runtime = background::runtime().expect("the caller has started the thread");
+        runtime.spawn(stay_connected(Arc::downgrade(&connections)));
         Ok(Self { connections, callers: Arc::default(), began: Instant::now() })
     }
 
@@ -137,9 +144,30 @@ impl ConnectionPool {
         Ok(Box::new(stream))
     }
 
+    /// Whether a connection is open, or a caller is connecting.
+    fn is_connected(&self) -> bool {
+        self.slots.lock().values().any(|slot| match slot.try_lock() {
+            Ok(slot) => slot.as_ref().is_some_and(|pooled| !pooled.connection.is_shut_down()),
+            Err(_connecting) => true,
+        })
+    }
+
     fn slot(&self, address: &str) -> Arc<ConnectionSlot> {
         let endpoint = address::parse(address).next().map_or("", |address| address.endpoint);
         self.slots.lock().entry(endpoint.to_owned()).or_default().clone()
+    }
+}
+
+/// Keeps a connection to some host, so that an idle client learns of new hosts before the old ones are gone.
+async fn stay_connected(pool: Weak<ConnectionPool>) {
+    loop {
+        sleep(RECONNECT_INTERVAL).await;
+        let Some(pool) = pool.upgrade() else { return };
+        if !pool.is_connected() {
+            let address = pool.known_hosts.lock().any(fastrand::u64(..)).to_owned();
+            // The first stream makes the host send its addresses. After a failure, the next round tries again.
+            let _ = timeout(TIMEOUT, pool.open_stream(address, DIRECTORY)).await;
+        }
     }
 }
 

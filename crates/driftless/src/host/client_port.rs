@@ -18,7 +18,7 @@ use driftless_typed::internal::{
 use parking_lot::Mutex;
 use std::io;
 use std::sync::Arc;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, watch};
 use tokio::time::sleep;
 
 /// The most streams of all clients. A client has one for each group that it has used in the last seconds.
@@ -31,6 +31,8 @@ struct Router {
     cluster: u64,
     stream_permits: Arc<Semaphore>,
     services: Arc<GroupServices>,
+    /// The client addresses of all hosts.
+    all_hosts: watch::Sender<Vec<String>>,
 }
 
 /// Serves the port until the future is dropped.
@@ -44,11 +46,32 @@ pub(super) async fn serve(host: Host, queries: Arc<WorkQueue>, port: OpenPort) {
         cluster: limits.cluster,
         stream_permits: Arc::new(Semaphore::new(STREAMS_MAX)),
         services: Arc::new(GroupServices::new(host.id(), directory, queries, limits)),
+        all_hosts: watch::Sender::default(),
     });
-    accept(&port, |socket| router.clone().serve_connection(socket)).await;
+    let accepting = accept(&port, |socket| router.clone().serve_connection(socket));
+    tokio::join!(accepting, router.follow_hosts());
 }
 
 impl Router {
+    /// Keeps `all_hosts` current. Most changes of the directory leave it as it is, and then wake no connection.
+    async fn follow_hosts(&self) {
+        let mut view = self.host.view.clone();
+        let mut hosts = self.host.watch_hosts();
+        loop {
+            let current = self.addresses_of_all_hosts();
+            if *self.all_hosts.borrow() != current {
+                self.all_hosts.send_replace(current);
+            }
+            let changed = tokio::select! {
+                changed = view.changed() => changed,
+                changed = hosts.changed() => changed,
+            };
+            if changed.is_err() {
+                return;
+            }
+        }
+    }
+
     async fn serve_connection(self: Arc<Self>, socket: Box<dyn Stream>) -> io::Result<()> {
         let connection = Arc::new(Connection::default());
         let acceptor = Mutex::new(Acceptor::new(self.cluster));
@@ -59,8 +82,18 @@ impl Router {
             sleep(GREETING_TIMEOUT).await;
             !acceptor.lock().has_accepted()
         };
+        let mut all_hosts = self.all_hosts.subscribe();
+        let updating = async {
+            while all_hosts.changed().await.is_ok() {
+                let mut acceptor = acceptor.lock();
+                connection.with_multiplexer(|multiplexer| {
+                    acceptor.update_hosts(multiplexer, &all_hosts.borrow())
+                });
+            }
+        };
         tokio::select! {
             outcome = serving => outcome,
+            () = updating => Ok(()),
             true = stays_silent => Ok(()),
         }
     }

@@ -25,7 +25,7 @@ use tokio::time::{Instant, timeout_at};
 /// to clone, and can be used from any thread and runtime. Dropping it does not [stop](Self::stop) the host.
 ///
 /// [`Builder::start_host`](crate::Builder::start_host) returns it. Any host can create, move and delete
-/// any group. That needs a majority of all hosts, and so does the start of a host.
+/// any group. That needs a majority of all hosts. Without it, a restarted host resumes the members that it had.
 ///
 /// # Examples
 ///
@@ -197,7 +197,7 @@ impl Host {
         }
     }
 
-    /// Waits until the host serves. Before that, its directory may be as old as its last run.
+    /// Waits until the host serves. Before that, its directory may still be loading.
     pub(super) async fn wait_until_serving(&self, deadline: Instant) -> Result<(), RequestError> {
         self.wait_until(deadline, |_, _| true).await
     }

@@ -10,7 +10,7 @@ use std::sync::Arc;
 /// Invariant: the directory's member is not in `members`, so no application gets its handle.
 #[derive(Default)]
 pub(super) struct View {
-    /// `None` until the host serves, for which its directory must be current.
+    /// `None` until the host serves, or has resumed its members without a majority.
     pub(super) progress: Option<DirectoryProgress>,
     /// A member stays here until it is erased, even if it has stopped: its handle then reports why.
     pub(super) members: BTreeMap<GroupId, MemberStart>,

@@ -43,10 +43,9 @@ impl HostCore {
         }
     }
 
-    /// Asks an oversized log to free its oldest segment. Before the host serves, no member could take a
-    /// snapshot for that.
+    /// Asks an oversized log to free its oldest segment. That needs running members, which take snapshots.
     pub(super) fn request_cleaning(&mut self) {
-        if self.cleaning == Cleaning::Needed && self.is_serving() {
+        if self.cleaning == Cleaning::Needed && self.resume_at.is_none() {
             self.cleaning = Cleaning::Requested;
             self.shared.actions.push(HostAction::Log(LogTask::Clean));
         }

@@ -24,7 +24,7 @@ use crate::placement::Placements;
 use crate::port::{HostAction, HostEvent, Settings};
 use crate::schedule::Schedule;
 use crate::shared::{OWN_TOKENS, Requester, Shared};
-use driftless_node::internal::Memory;
+use driftless_node::internal::{Memory, SharedNode};
 use driftless_node::machine::Durable;
 use driftless_node::raft::{GroupId, Index, Moment, Time};
 use driftless_node::{Event, Node, RequestToken, StartError};
@@ -34,11 +34,15 @@ use std::time::Duration;
 /// A group that has not settled stops counting as waking after this many election timeouts.
 const WAKING_TIMEOUTS: u64 = 4;
 
+/// A starting host waits this many election timeouts for a majority. Meanwhile, any host that knows its disk to be an
+/// old copy can refuse it.
+const RESUME_TIMEOUTS: u64 = 4;
+
 /// The members of one host. It is deterministic: its state depends only on the events.
 ///
 /// # Invariants
 ///
-/// - The directory's member always exists. No other member is placed before the host serves.
+/// - The directory's member always exists. No other member is created or erased before the stage `Serving`.
 /// - A node gets events only during a turn of its member.
 /// - Each member with an open turn is in `open_turns`, which is empty after a flush.
 pub struct HostCore {
@@ -49,6 +53,8 @@ pub struct HostCore {
     schedule: Schedule,
     open_turns: Vec<GroupId>,
     stage: Stage,
+    /// Set until the host has resumed its members or serves: when it stops waiting for a current directory.
+    resume_at: Option<Time>,
     /// The requests that the directory's node has not answered yet.
     directory_requests: BTreeMap<RequestToken, Requester>,
     last_token: u64,
@@ -96,6 +102,7 @@ impl HostCore {
         let StoredMember { recovered, peers } = members.remove(&Slot::DIRECTORY).ok_or(missing)?;
         let durable = Durable::default();
         let mut node = Node::new(options, identity.clone(), recovered, peers, &durable, moment)?;
+        node.record_commits();
         if settings.adds_itself {
             node.add_itself();
         }
@@ -107,6 +114,7 @@ impl HostCore {
         let member = Member::new(DIRECTORY, Slot::DIRECTORY, node, machine, &files);
         let waking_timeout_us = WAKING_TIMEOUTS * shared.election_timeout_us();
         let schedule = Schedule::new(shared.settings.waking_max, waking_timeout_us);
+        let resume_at = Some(moment.now.after(RESUME_TIMEOUTS * shared.election_timeout_us()));
         let mut host = Self {
             shared,
             members: BTreeMap::from([(DIRECTORY, Box::new(member))]),
@@ -114,6 +122,7 @@ impl HostCore {
             schedule,
             open_turns: Vec::new(),
             stage: Stage::Starting,
+            resume_at,
             directory_requests: BTreeMap::new(),
             last_token: OWN_TOKENS,
             tick_at: moment.now,
@@ -200,7 +209,8 @@ impl HostCore {
         self.node(DIRECTORY).expect("the directory's member is never erased")
     }
 
-    fn is_serving(&self) -> bool {
+    /// Whether the host creates and erases members as the directory says. Before that, it may have resumed members.
+    pub fn is_serving(&self) -> bool {
         matches!(self.stage, Stage::Serving { .. })
     }
 
@@ -224,6 +234,7 @@ impl HostCore {
             self.close(link);
         }
         self.register();
+        self.resume();
     }
 
     fn start_catch_up_reads(&mut self, is_tick: bool) {

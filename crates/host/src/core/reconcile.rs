@@ -4,6 +4,9 @@
 //!    the host has erased, or a group that was deleted while the host was down.
 //! 2. It registers its disk. The directory then tells a new member from a member that has lost its data.
 //! 3. It serves: after each change of the directory, it starts and erases members.
+//!
+//! Step 1 needs a majority of all hosts, and a group needs only its own. So if that step takes long, the host *resumes*
+//! the members whose data it has. It then is like a running host that is cut off from that majority.
 
 use super::{HostCore, Stage};
 use crate::directory::DIRECTORY;
@@ -32,6 +35,32 @@ impl HostCore {
         }
     }
 
+    /// Resumes the members, if it is time for that. The directory is as the host last saw it, so it names no member
+    /// that the host has erased.
+    pub(super) fn resume(&mut self) {
+        if self.resume_at.is_none_or(|at| self.shared.now < at) {
+            return;
+        }
+        let node = self.directory_node();
+        let applied = node.applied_position().index;
+        let has_replayed = applied >= node.raft().commit_index();
+        // Only another host can tell this disk from an old copy, and it does so in its handshake.
+        let is_accepted = !node.reached().is_empty();
+        if !has_replayed
+            || !is_accepted
+            || !self.directory().read(|state| self.placements.knows_disk(state))
+        {
+            return;
+        }
+        self.resume_at = None;
+        for (group, placement) in self.directory().read(|state| self.placements.resumable(state)) {
+            self.placements.place(group, placement, &mut self.shared);
+        }
+        self.shared.connections.announce_serving(applied, &mut self.shared.actions);
+        let applied_by_all = self.shared.connections.directory_index_of_all();
+        self.shared.actions.push(HostAction::Serving { applied, applied_by_all });
+    }
+
     /// Exchanges requests and answers with the directory's node, and acts on the directory's changes.
     pub(super) fn reconcile(&mut self) {
         for answer in std::mem::take(&mut self.shared.from_directory) {
@@ -50,6 +79,7 @@ impl HostCore {
             self.reconcile_group(group);
         }
         if begins_to_serve {
+            self.resume_at = None;
             self.placements.erase_unplaced(&mut self.shared);
         }
         self.announce_serving();

@@ -4,7 +4,7 @@
 use crate::directory::{DIRECTORY, host_of};
 use crate::random::mix;
 use crate::shared::{OWN_TOKENS, Shared};
-use driftless_node::raft::{GroupId, NodeId, Role, Time};
+use driftless_node::raft::{GroupId, NodeId, Role, Term, Time};
 use driftless_node::{Answer, ClientRequest, Node, RequestToken};
 
 const TRANSFER_TOKEN: RequestToken = RequestToken(OWN_TOKENS + 1);
@@ -22,8 +22,8 @@ pub(super) struct Balancer {
     stage: Stage,
     /// The attempts to hand over since a peer has returned.
     attempts: u32,
-    /// Whether the current candidacy or leadership began with a pre-vote.
-    has_pre_voted: bool,
+    /// The first term for which this member has asked for pre-votes since it last followed.
+    pre_voted_for: Option<Term>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -36,7 +36,7 @@ enum Stage {
 
 impl Balancer {
     pub(super) fn new(group: GroupId) -> Self {
-        Self { group, stage: Stage::Idle, attempts: 0, has_pre_voted: false }
+        Self { group, stage: Stage::Idle, attempts: 0, pre_voted_for: None }
     }
 
     /// Plans a transfer, if `node` leads and is not the preferred voter.
@@ -57,12 +57,15 @@ impl Balancer {
     }
 
     pub(super) fn on_status_changed(&mut self, node: &Node, shared: &Shared) {
+        let term = node.raft().term();
         match node.raft().role() {
-            Role::PreCandidate => self.has_pre_voted = true,
-            Role::Follower => self.has_pre_voted = false,
+            Role::PreCandidate => self.pre_voted_for = self.pre_voted_for.or(Some(term.next())),
+            Role::Follower => self.pre_voted_for = None,
             // A leader without a pre-vote got its role by a transfer. The previous leader or the
             // application had a reason for that transfer, so it is not undone.
-            Role::Leader if self.has_pre_voted => self.plan(node, shared),
+            Role::Leader if self.pre_voted_for.is_some_and(|first| first <= term) => {
+                self.plan(node, shared)
+            }
             _ => {}
         }
     }

@@ -131,9 +131,11 @@ impl<M: StateMachine, W: Workload<M>> System<'_, M, W> {
             HostAction::Dial(peer, address) => cluster.on_dial_request(process, peer, &address),
             HostAction::HangUp(peer) => cluster.on_hang_up(process, peer),
             HostAction::Started(group, reader) => {
-                self.operator
-                    .groups
-                    .check_start(replica(group), cluster.host(process).started_at)?;
+                // A host that resumes its members may not have learned of a deletion.
+                let host = cluster.host(process);
+                if host.core.is_serving() {
+                    self.operator.groups.check_start(replica(group), host.started_at)?;
+                }
                 cluster.hosted_member_started(replica(group), reader)?;
                 self.clients.on_replica_start(cluster, replica(group));
             }

@@ -4,6 +4,7 @@ mod clients;
 mod disks;
 mod lifecycle;
 mod neighbours;
+mod outages;
 mod released;
 
 use crate::support::{Cluster, Recorder, fast_elections};

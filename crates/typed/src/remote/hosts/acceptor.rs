@@ -9,6 +9,8 @@ use driftless_node::raft::GroupId;
 pub struct Acceptor {
     cluster: u64,
     has_accepted: bool,
+    /// The addresses that the client was last sent. `None` until it has named this cluster.
+    sent_hosts: Option<Vec<String>>,
 }
 
 /// A stream that a client has opened. The host must route it, and close it in the end.
@@ -25,7 +27,7 @@ pub struct AcceptedStream {
 impl Acceptor {
     /// The acceptor for a new connection to a host of the cluster with this ID.
     pub fn new(cluster: u64) -> Self {
-        Self { cluster, has_accepted: false }
+        Self { cluster, has_accepted: false, sent_hosts: None }
     }
 
     /// Processes the frames that `connection` has [received](Multiplexer::receive), up to the next new
@@ -41,7 +43,7 @@ impl Acceptor {
                     let cluster_matches = cluster == self.cluster;
                     // A client of another cluster must keep the addresses of its own hosts.
                     if !self.has_accepted && cluster_matches {
-                        connection.send_hosts(&all_hosts());
+                        connection.send_hosts(self.sent_hosts.insert(all_hosts()));
                     }
                     self.has_accepted = true;
                     return Ok(Some(AcceptedStream { id: stream, group, cluster_matches }));
@@ -55,6 +57,14 @@ impl Acceptor {
             }
         }
         Ok(None)
+    }
+
+    /// Sends the client the addresses of all hosts again, if they have changed.
+    pub fn update_hosts(&mut self, connection: &mut Multiplexer, all_hosts: &[String]) {
+        if let Some(sent) = self.sent_hosts.as_mut().filter(|sent| *sent != all_hosts) {
+            all_hosts.clone_into(sent);
+            connection.send_hosts(all_hosts);
+        }
     }
 
     /// Whether the client has opened any stream. The driver ends a connection that stays silent.

@@ -16,7 +16,7 @@ pub struct KnownHosts {
     cluster: u64,
     /// The addresses from the application. They never change.
     given: Vec<String>,
-    /// The addresses that the host of the newest connection has named.
+    /// The addresses that a host has named last.
     learnt: Vec<String>,
 }
 
@@ -58,10 +58,17 @@ impl KnownHosts {
         }
     }
 
+    /// The address of some host. `random` is any random number.
+    pub fn any(&self, random: u64) -> &str {
+        self.resolve(ANOTHER_HOST, random)
+    }
+
     /// Processes all frames that a connection to a host has [received](Multiplexer::receive).
     pub fn handle_frames(&mut self, connection: &mut Multiplexer) -> Result<(), InvalidFrame> {
         while let Some(frame) = connection.next_control_frame()? {
             match frame {
+                // A host that is starting knows no addresses yet.
+                ControlFrame::Hosts { addresses } if addresses.is_empty() => {}
                 ControlFrame::Hosts { addresses } => self.learnt = split_addresses(&addresses),
                 // The address belongs to a member of a single group. Each caller reports its refusal.
                 ControlFrame::SingleGroup { body } => connection.refuse_streams(&body),

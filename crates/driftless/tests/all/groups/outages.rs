@@ -1,0 +1,46 @@
+//! Hosts that stay away.
+
+use super::{Command, Counter, Hosts, add, create, ids, start, stop_all};
+use driftless::{GroupError, GroupId, NodeId, Typed};
+use driftless_harness::{TIMEOUT, reserve_address};
+
+#[tokio::test]
+async fn hosts_that_restart_without_a_majority_resume_their_groups_but_no_deleted_one() {
+    let cluster = Hosts::new(5);
+    let hosts = cluster.start_all();
+    create(&hosts[0], 0..2, &[1, 2, 3]).await;
+    for group in 0..2 {
+        add(&hosts[0], group, 1).await;
+        add(&hosts[1], group, 1).await;
+    }
+    // No later entry of the directory carries the commit index of this deletion to the disk.
+    hosts[0].delete_group(GroupId(1)).await.unwrap();
+    stop_all(hosts).await;
+
+    let hosts = [1, 2].map(|id| cluster.start(id));
+    assert_eq!(add(&hosts[0], 0, 1).await, 3);
+    let deleted = hosts[0].group::<Typed<Counter>>(GroupId(1)).await;
+    assert!(matches!(deleted, Err(GroupError::Deleted(_))), "{:?}", deleted.err());
+
+    let third = cluster.start(5);
+    create(&hosts[0], [2], &[1]).await;
+    assert_eq!(add(&hosts[0], 2, 7).await, 7);
+    stop_all(hosts.into_iter().chain([third])).await;
+}
+
+#[tokio::test]
+async fn an_idle_client_finds_the_host_that_has_replaced_the_only_one_that_it_knew() {
+    let cluster = Hosts::new(1);
+    let first = cluster.start(1);
+    create(&first, [0], &[1]).await;
+    let client = cluster.connect(1).await;
+
+    let joining = cluster.lone_builder::<0>(2).member(NodeId(2), reserve_address());
+    let second = start(joining.join_through(&cluster.cluster.addresses[0]));
+    second.groups().await.unwrap();
+    second.move_group(GroupId(0), ids(&[2])).await.unwrap();
+    first.stop().await;
+    let counter = client.group::<Counter>(GroupId(0)).with_timeout(TIMEOUT);
+    assert_eq!(counter.call(Command::Add(4)).await.unwrap(), 4);
+    second.stop().await;
+}
