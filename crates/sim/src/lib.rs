@@ -107,6 +107,7 @@ mod invariants;
 pub mod linearizable;
 pub mod observer;
 mod operator;
+mod outage;
 pub mod plan;
 pub mod property;
 pub mod random;

@@ -200,6 +200,7 @@ pub struct RunReport {
     pub(crate) distant_counts: [u64; DISTANT_SITUATIONS.len()],
     pub(crate) joining_counts: [u64; JOINING_SITUATIONS.len()],
     pub(crate) host_counts: [u64; HOST_SITUATIONS.len()],
+    pub(crate) served_probes: u64,
     /// Number of simulations.
     pub worlds: u64,
     /// Number of events in them.
@@ -218,6 +219,7 @@ impl Default for RunReport {
             distant_counts: Default::default(),
             joining_counts: Default::default(),
             host_counts: Default::default(),
+            served_probes: 0,
             worlds: 0,
             events: 0,
             virtual_us: 0,
@@ -270,6 +272,7 @@ impl RunReport {
         for (mine, theirs) in self.host_counts.iter_mut().zip(other.host_counts) {
             *mine += theirs;
         }
+        self.served_probes += other.served_probes;
         self.worlds += other.worlds;
         self.events += other.events;
         self.virtual_us += other.virtual_us;
@@ -299,7 +302,9 @@ impl fmt::Display for RunReport {
         for situation in Situation::ALL.iter().filter(is_shown) {
             writeln!(f, "{:>12}  {}", self.of(*situation), situation.text())?;
         }
-        let further = self.of_joining().chain(self.of_distance()).chain(self.of_hosts());
+        let in_outages = [("a request was served under lasting faults", self.served_probes)];
+        let further =
+            self.of_joining().chain(self.of_distance()).chain(self.of_hosts()).chain(in_outages);
         for (text, count) in further.filter(|(_, count)| *count > 0) {
             writeln!(f, "{count:>12}  {text}")?;
         }

@@ -11,10 +11,11 @@ use crate::checks::{FinalChecks, stop_clients};
 use crate::clients::{Clients, RemoteAppOf};
 use crate::cluster::Cluster;
 use crate::cluster::single::GROUP;
-use crate::engine::event::{OperatorEvent, Phase, SimEvent};
+use crate::engine::event::{FaultEvent, OperatorEvent, Phase, SimEvent};
 use crate::faults::{Faults, schedule_plan};
 use crate::observer::{Observation, Observer};
 use crate::operator::Operator;
+use crate::outage::Outage;
 use crate::plan::distance::Distance;
 use crate::plan::scenario::Scenario;
 use crate::plan::{Plan, Sabotage};
@@ -29,6 +30,9 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 /// Number of events after which a simulation is considered to be in an endless loop.
 const EVENTS_MAX: u64 = 20_000_000;
+
+/// How long clients go on after the faults have ended.
+const NO_FAULTS_US: u64 = 2_000_000;
 
 /// The result of a simulation.
 #[derive(Clone, Debug)]
@@ -63,6 +67,7 @@ pub struct Outcome {
 pub struct World<'a, M: StateMachine, W: Workload<M>> {
     system: System<'a, M, W>,
     faults: Faults<'a, M>,
+    outage: Outage,
     final_checks: FinalChecks,
 }
 
@@ -91,8 +96,9 @@ impl<'a, M: StateMachine, W: Workload<M>> World<'a, M, W> {
         let mut random = Random::new(plan.seed ^ 0x776f_726c_6421);
         let clients = Clients::new(plan, workloads, random.split());
         let operator = Operator::new(plan.members + 1);
+        let outage = Outage::new(scenario.outage.clone());
         let system = System { cluster: Cluster::new(scenario, random), clients, operator };
-        Self { system, faults: Faults::new(), final_checks: FinalChecks::default() }
+        Self { system, faults: Faults::new(), outage, final_checks: FinalChecks::default() }
     }
 
     /// Replaces the distance that the seed has drawn.
@@ -210,6 +216,18 @@ impl<'a, M: StateMachine, W: Workload<M>> World<'a, M, W> {
             }
             SimEvent::Socket(event) => system.clients.on_socket(&mut system.cluster, event),
             SimEvent::Operator(event) => system.operator.on_event(&mut system.cluster, &event),
+            SimEvent::Fault(event @ FaultEvent::EndFaults) => {
+                self.faults.on_event(system, event)?;
+                let cluster = &mut system.cluster;
+                if self.outage.is_planned(cluster) {
+                    let pause_us = cluster.random.below(NO_FAULTS_US);
+                    cluster.after(pause_us, SimEvent::Outage);
+                } else {
+                    cluster.after(NO_FAULTS_US, SimEvent::StopClients);
+                }
+                Ok(())
+            }
+            SimEvent::Outage => self.outage.advance(system),
             SimEvent::Fault(event) => self.faults.on_event(system, event),
             SimEvent::StopClients => {
                 stop_clients(&mut system.cluster);

@@ -151,8 +151,8 @@ impl DiskState {
 
     fn change_name(&mut self, change: NameChange) {
         change.carry_out(&mut self.live);
+        // A power failure may undo it, so no file is gone before the directory is synced.
         self.pending.push(change);
-        self.forget_unreachable();
     }
 
     /// Removes files that cannot be reached by any name, unless they are open.

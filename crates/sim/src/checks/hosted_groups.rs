@@ -28,7 +28,7 @@ pub(super) fn hosted_groups_converged(
     }
     for (process, host) in cluster.hosts() {
         let id = process.member;
-        require(host.is_serving && cluster.committed.is_voter(id), || {
+        require(host.core.is_serving() && cluster.committed.is_voter(id), || {
             format!("host {id} does not serve or vote")
         })?;
         let placed =
@@ -108,9 +108,14 @@ pub(super) fn longest_timeout_us(plan: &Plan) -> u64 {
 }
 
 /// The state of each member of a group, for a failure report.
-pub(super) fn describe_group(cluster: &Cluster<'_, impl StateMachine>, group: GroupId) -> String {
-    let members = cluster
-        .replicas(group)
-        .map(|(_, node)| format!("{:?} {:?}", node.status(), node.raft().membership()));
+pub(crate) fn describe_group(cluster: &Cluster<'_, impl StateMachine>, group: GroupId) -> String {
+    let members = cluster.replicas(group).map(|(_, node)| {
+        let raft = node.raft();
+        let space = if node.status().low_space { ", low on space" } else { "" };
+        format!(
+            "{} is {:?} in term {} (leader {:?}), log to {}, committed {}, applied {}{space}, reaches {:?}, {}",
+            raft.id(), raft.role(), raft.term(), raft.leader(), raft.last(), raft.commit_index(), node.applied_position().index, node.reached().keys(), raft.membership()
+        )
+    });
     members.collect::<Vec<_>>().join("; ")
 }

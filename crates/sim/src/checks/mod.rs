@@ -3,8 +3,9 @@
 
 mod convergence;
 pub(crate) mod final_state;
-mod hosted_groups;
+pub(crate) mod hosted_groups;
 mod idle_groups;
+pub(crate) mod service;
 
 use crate::checks::convergence::{describe_members, has_converged, has_settled_comparisons};
 use crate::checks::hosted_groups::{check_new_groups, hosted_groups_converged};
@@ -31,7 +32,7 @@ const FINAL_GROUPS_MAX: usize = 16;
 const NEW_GROUPS: usize = 2;
 
 /// Whether a condition holds. If not, the text says what the run waits for.
-type Condition = Result<(), String>;
+pub(crate) type Condition = Result<(), String>;
 
 /// Leads a run through its last phases.
 #[derive(Default)]
@@ -60,7 +61,7 @@ impl FinalChecks {
         if system.cluster.phase == Phase::Ended {
             return Ok(());
         }
-        let recovering_us = system.cluster.now - system.cluster.plan.active_us;
+        let recovering_us = system.cluster.now - system.cluster.faults_ended_at;
         ensure!(
             recovering_us < system.cluster.plan.settle_us,
             Liveness,

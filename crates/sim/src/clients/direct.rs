@@ -37,11 +37,21 @@ impl Client {
     }
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Sender {
+    Client(usize),
+    /// The check of an outage, which repeats a failed request.
+    Probe {
+        timeout_us: u64,
+    },
+    /// The end of a run. These requests must succeed.
+    Final,
+}
+
 /// A request without an answer yet.
 #[derive(Debug)]
 struct PendingRequest<I, O> {
-    /// The client; `None` for the final requests of a run.
-    client: Option<usize>,
+    sender: Sender,
     operation: OperationId,
     input: I,
     is_read: bool,
@@ -77,6 +87,8 @@ pub(super) struct DirectClients<M: StateMachine, W: Workload<M>> {
     random: Random,
     /// Requests without an answer.
     pending: BTreeMap<RequestToken, Pending<M, W>>,
+    /// When the last successful probe was sent, by its replica and by whether it was a read.
+    served_probes: BTreeMap<(Replica, bool), WorldTime>,
     history: HistoryOf<M, W>,
 }
 
@@ -91,6 +103,7 @@ impl<M: StateMachine, W: Workload<M>> DirectClients<M, W> {
             all,
             random,
             pending: BTreeMap::new(),
+            served_probes: BTreeMap::new(),
             history: History::new(),
         }
     }
@@ -130,7 +143,7 @@ impl<M: StateMachine, W: Workload<M>> DirectClients<M, W> {
             return;
         };
         let request = workload.next(&mut self.random);
-        let token = self.send_request(cluster, Some(number), receiver, request);
+        let token = self.send_request(cluster, Sender::Client(number), receiver, request);
         self.all[number].pending_request = Some(token);
     }
 
@@ -144,14 +157,17 @@ impl<M: StateMachine, W: Workload<M>> DirectClients<M, W> {
     fn send_request(
         &mut self,
         cluster: &mut Cluster<'_, M>,
-        client: Option<usize>,
+        sender: Sender,
         receiver: Replica,
         request: Request<ModelInput<M, W>>,
     ) -> RequestToken {
         let token = cluster.new_token();
         let Request { input, ask } = request;
-        let number =
-            client.map_or(1_000 + receiver.process.member.0, |client| self.all[client].number);
+        let number = self.number_of(sender, receiver);
+        let patience_us = match sender {
+            Sender::Probe { timeout_us } => timeout_us,
+            Sender::Client(_) | Sender::Final => cluster.plan.patience_us,
+        };
         cluster.log_about(receiver, |name| format!("client {number} sends to {name}: {input:?}"));
         if cluster.is_observed() {
             let (token, client, member) = (token.0, number, receiver.process.member);
@@ -161,7 +177,7 @@ impl<M: StateMachine, W: Workload<M>> DirectClients<M, W> {
         let operation = self.history.invoke(number, input.clone(), cluster.now * 1_000);
         let member =
             cluster.members.get_mut(&receiver.process.member).expect("a member of this world");
-        let deadline = member.clock.at(cluster.now).after(cluster.plan.patience_us);
+        let deadline = member.clock.at(cluster.now).after(patience_us);
         let is_read = matches!(ask, Ask::Read);
         let request = match ask {
             Ask::Command(command) => {
@@ -174,7 +190,7 @@ impl<M: StateMachine, W: Workload<M>> DirectClients<M, W> {
         let sent_at = cluster.now;
         let answer = None;
         let pending = PendingRequest {
-            client,
+            sender,
             operation,
             input,
             is_read,
@@ -188,9 +204,17 @@ impl<M: StateMachine, W: Workload<M>> DirectClients<M, W> {
 
         cluster.after(travel_us, SimEvent::request(receiver, request));
         // A paused member answers late; the client gives up after this time.
-        let timeout_us = cluster.plan.patience_us * 3 + 1_000_000;
+        let timeout_us = patience_us * 3 + 1_000_000;
         cluster.after(timeout_us, SimEvent::Client(self.group, ClientEvent::ClientTimeout(token)));
         token
+    }
+
+    /// The client of a request in the history.
+    fn number_of(&self, sender: Sender, receiver: Replica) -> u64 {
+        match sender {
+            Sender::Client(client) => self.all[client].number,
+            Sender::Probe { .. } | Sender::Final => 1_000 + receiver.process.member.0,
+        }
     }
 
     fn schedule_client_request(&mut self, cluster: &mut Cluster<'_, M>, number: usize) {
@@ -297,7 +321,9 @@ impl<M: StateMachine, W: Workload<M>> DirectClients<M, W> {
             }
         };
         ensure!(
-            pending.client.is_some() || matches!(outcome, ClientOutcome::Output(_)) || is_corrupt,
+            pending.sender != Sender::Final
+                || matches!(outcome, ClientOutcome::Output(_))
+                || is_corrupt,
             Liveness,
             "all faults are over and member {} does not execute {:?}: {answer_text}",
             process.member,
@@ -328,7 +354,7 @@ impl<M: StateMachine, W: Workload<M>> DirectClients<M, W> {
             _ => {}
         }
         if cluster.has_event_log() || cluster.is_observed() {
-            let number = pending.client.map_or(1_000 + process.member.0, |c| self.all[c].number);
+            let number = self.number_of(pending.sender, replica);
             let outcome = match &outcome {
                 ClientOutcome::Output(output) => format!("{output:?}"),
                 ClientOutcome::Refused => format!("refused, {answer_text}"),
@@ -344,19 +370,30 @@ impl<M: StateMachine, W: Workload<M>> DirectClients<M, W> {
     }
 
     pub(super) fn on_answer_arrival(&mut self, cluster: &mut Cluster<'_, M>, token: RequestToken) {
-        let Some(PendingRequest { client, operation, answer: Some(outcome), .. }) =
-            self.pending.remove(&token)
+        let Some(PendingRequest {
+            sender,
+            operation,
+            receiver,
+            is_read,
+            sent_at,
+            answer: Some(outcome),
+            ..
+        }) = self.pending.remove(&token)
         else {
             return;
         };
         match outcome {
             ClientOutcome::Output(output) => {
                 self.history.respond(operation, output, cluster.now * 1_000);
+                if matches!(sender, Sender::Probe { .. }) {
+                    cluster.report.served_probes += 1;
+                    self.served_probes.insert((receiver, is_read), sent_at);
+                }
             }
             ClientOutcome::Refused => self.history.refuse(operation),
             ClientOutcome::Unknown => {}
         }
-        self.continue_client(cluster, client);
+        self.continue_client(cluster, sender);
     }
 
     pub(super) fn on_client_timeout(
@@ -366,7 +403,7 @@ impl<M: StateMachine, W: Workload<M>> DirectClients<M, W> {
     ) -> Result<(), Breach> {
         let Some(pending) = self.pending.remove(&token) else { return Ok(()) };
         ensure!(
-            pending.client.is_some(),
+            pending.sender != Sender::Final,
             Liveness,
             "all faults are over and member {} does not answer {:?}",
             pending.receiver.process.member,
@@ -385,12 +422,12 @@ impl<M: StateMachine, W: Workload<M>> DirectClients<M, W> {
         if cluster.is_observed() {
             cluster.observe(Observation::Answer { token: token.0, text: "no answer".to_owned() });
         }
-        self.continue_client(cluster, pending.client);
+        self.continue_client(cluster, pending.sender);
         Ok(())
     }
 
-    fn continue_client(&mut self, cluster: &mut Cluster<'_, M>, client: Option<usize>) {
-        if let Some(number) = client {
+    fn continue_client(&mut self, cluster: &mut Cluster<'_, M>, sender: Sender) {
+        if let Sender::Client(number) = sender {
             self.all[number].pending_request = None;
             self.schedule_client_request(cluster, number);
         }
@@ -420,15 +457,53 @@ impl<M: StateMachine, W: Workload<M>> DirectClients<M, W> {
     ) {
         let Some(replica) = cluster.replica_on(id, self.group) else { return };
         for input in workload.last_reads() {
-            self.send_request(cluster, None, replica, Request { input, ask: Ask::Read });
+            self.send_request(cluster, Sender::Final, replica, Request { input, ask: Ask::Read });
         }
-        let write = (0..1_000).find_map(|_| {
-            let request = workload.next(&mut self.random);
-            matches!(request.ask, Ask::Command(_)).then_some(request)
-        });
-        if let Some(request) = write {
-            self.send_request(cluster, None, replica, request);
+        if let Some(request) = self.next_write(workload) {
+            self.send_request(cluster, Sender::Final, replica, request);
         }
+    }
+
+    /// See [`Clients::probe`](super::Clients::probe). A replica has at most one write and one read at a time.
+    pub(super) fn probe(
+        &mut self,
+        cluster: &mut Cluster<'_, M>,
+        workload: &mut W,
+        replica: Replica,
+        since: WorldTime,
+        timeout_us: u64,
+    ) -> bool {
+        let mut has_served = true;
+        for is_read in [false, true] {
+            if self.served_probes.get(&(replica, is_read)).is_some_and(|sent_at| *sent_at >= since)
+            {
+                continue;
+            }
+            if self
+                .pending
+                .values()
+                .any(|pending| pending.receiver == replica && pending.is_read == is_read)
+            {
+                has_served = false;
+                continue;
+            }
+            let request = if is_read {
+                workload.last_reads().pop().map(|input| Request { input, ask: Ask::Read })
+            } else {
+                self.next_write(workload)
+            };
+            if let Some(request) = request {
+                self.send_request(cluster, Sender::Probe { timeout_us }, replica, request);
+                has_served = false;
+            }
+        }
+        has_served
+    }
+
+    /// `None` if the workload only reads.
+    fn next_write(&mut self, workload: &mut W) -> Option<Request<ModelInput<M, W>>> {
+        let mut requests = (0..1_000).map(|_| workload.next(&mut self.random));
+        requests.find(|request| matches!(request.ask, Ask::Command(_)))
     }
 }
 

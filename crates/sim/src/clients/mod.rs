@@ -20,6 +20,7 @@ use crate::clients::remote::RemoteClients;
 use crate::clients::remote_app::RemoteApp;
 use crate::clients::streams::{Arrival, Streams};
 use crate::cluster::Cluster;
+use crate::engine::clock::WorldTime;
 use crate::engine::event::{ClientEvent, PortEvent, RemoteEvent, SimEvent, SocketEvent};
 use crate::engine::network::{End, Process, Replica};
 use crate::plan::Plan;
@@ -338,6 +339,18 @@ impl<'a, M: StateMachine, W: Workload<M>> Clients<'a, M, W> {
     pub(crate) fn finish_with(&mut self, cluster: &mut Cluster<'_, M>, group: GroupId, id: NodeId) {
         let clients = self.groups.get_mut(&group).expect("the group has clients");
         clients.direct.send_final_requests(cluster, self.workloads.of(group), id);
+    }
+
+    /// Whether `replica` has served a write and a read that were sent since this time. Otherwise sends them.
+    pub(crate) fn probe(
+        &mut self,
+        cluster: &mut Cluster<'_, M>,
+        replica: Replica,
+        since: WorldTime,
+        timeout_us: u64,
+    ) -> bool {
+        let clients = self.groups.get_mut(&replica.group).expect("the group has clients");
+        clients.direct.probe(cluster, self.workloads.of(replica.group), replica, since, timeout_us)
     }
 
     fn group(&mut self, group: GroupId) -> &mut GroupClients<'a, M, W> {

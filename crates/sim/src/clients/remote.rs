@@ -219,6 +219,10 @@ impl<M: StateMachine> RemoteClients<'_, M> {
         }
         let (now, is_last) = (Time(cluster.now), cluster.phase >= Phase::Converging);
         let think_us = 2 * cluster.plan.active_us / TURNS;
+        if cluster.phase == Phase::Outage {
+            return cluster
+                .after(think_us, SimEvent::remote(self.ports.group, RemoteEvent::Turn(index)));
+        }
         let is_idle = self.clients[index].calls.is_empty();
         // The members that the client knows may all have been replaced.
         if is_idle && (is_last || self.ports.random.chance(1, 6)) {

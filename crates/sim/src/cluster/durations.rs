@@ -14,6 +14,7 @@ impl<M: StateMachine> Cluster<'_, M> {
         };
         let slowness = self.members[&id].disk_slowness;
         (20 + self.random.below(usual_us)) * slowness
+            + self.lasting_us(self.lasting.disk_us.get(&id).copied())
     }
 
     /// The time that a state machine in the process of `id` takes for a batch.
@@ -24,7 +25,13 @@ impl<M: StateMachine> Cluster<'_, M> {
                 blocked_us = blocked_us.max(impairment.remaining_us(self.now));
             }
         }
-        self.random.below(200) + blocked_us + self.slow_job_us()
+        let lasting_us = self.lasting_us(self.lasting.machine_us.get(&id).copied());
+        self.random.below(200) + blocked_us + self.slow_job_us() + lasting_us
+    }
+
+    /// The time that a lasting fault adds to a batch, if there is one.
+    fn lasting_us(&mut self, delay_us_max: Option<u64>) -> u64 {
+        delay_us_max.map_or(0, |max| self.random.between(max * 3 / 4, max))
     }
 
     /// The time of a job that reads or writes a snapshot, or opens a state machine.

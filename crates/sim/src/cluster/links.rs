@@ -26,7 +26,9 @@ impl<M: StateMachine> Cluster<'_, M> {
         let jitter_us = self.random.below(self.plan.latency_jitter_us + 1);
         // Most frames are fast.
         let jitter_us = if self.random.chance(3, 4) { jitter_us / 8 } else { jitter_us };
+        let lasting_us = self.lasting.link_us(one).max(self.lasting.link_us(other));
         (self.distance.latency_us(&self.plan, one, other) + jitter_us) * self.network.slowness
+            + lasting_us
     }
 
     /// The travel time of a frame on a connection.
@@ -61,7 +63,7 @@ impl<M: StateMachine> Cluster<'_, M> {
         let losses = self.distance.losses.iter().filter(|loss| {
             loss.at_us <= self.now && at < (loss.at_us + loss.for_us).min(self.plan.active_us)
         });
-        let percent = losses.map(|loss| loss.percent).max();
+        let percent = losses.map(|loss| loss.percent).chain(self.lasting.loss_percent).max();
         percent.is_some_and(|percent| self.random.chance(percent, 100))
     }
 

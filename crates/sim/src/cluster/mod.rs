@@ -10,6 +10,7 @@
 pub(crate) mod disk;
 mod durations;
 pub(crate) mod host;
+pub(crate) mod lasting;
 mod links;
 mod lost_disks;
 pub(crate) mod member;
@@ -23,6 +24,7 @@ pub(crate) mod start;
 mod step;
 
 use crate::cluster::host::SimHost;
+use crate::cluster::lasting::LastingFaults;
 use crate::cluster::member::SimMember;
 use crate::cluster::observed::Observing;
 use crate::cluster::running::Running;
@@ -37,6 +39,7 @@ use crate::invariants::hosted::HostedGroups;
 use crate::observer::Observer;
 use crate::plan::distance::Distance;
 use crate::plan::impairment::Impairment;
+use crate::plan::outage::{MemberFault, StepKind};
 use crate::plan::scenario::{HostSettings, Scenario};
 use driftless_host::internal::DIRECTORY;
 
@@ -57,8 +60,12 @@ pub(crate) struct Cluster<'a, M: StateMachine> {
     pub(crate) host_settings: Option<HostSettings>,
     /// Replaces the default of the members' option.
     pub(crate) apply_bytes_max: Option<u64>,
+    /// Whether logs keep space free for snapshots, as by default. Otherwise they notice a full disk only when
+    /// their own space is used up.
+    keeps_space: bool,
     pub(crate) now: WorldTime,
     pub(crate) phase: Phase,
+    pub(crate) faults_ended_at: WorldTime,
     pub(crate) random: Random,
     pub(crate) members: BTreeMap<NodeId, SimMember<M>>,
     /// The membership with which the cluster was bootstrapped.
@@ -70,6 +77,7 @@ pub(crate) struct Cluster<'a, M: StateMachine> {
     pub(crate) network: Network,
     pub(crate) distance: Distance,
     pub(crate) impairments: Vec<Impairment>,
+    pub(crate) lasting: LastingFaults,
     /// Checks the main group.
     pub(crate) invariants: InvariantChecker,
     pub(crate) hosted: HostedGroups,
@@ -109,7 +117,10 @@ pub(crate) enum JobOutcome<T> {
 impl<'a, M: StateMachine> Cluster<'a, M> {
     /// The initial members of `scenario`, before their processes start.
     pub(crate) fn new(scenario: Scenario, mut random: Random) -> Self {
-        let Scenario { plan, distance, impairments, host_settings } = scenario;
+        let Scenario { plan, distance, impairments, host_settings, outage } = scenario;
+        let stays_full = outage
+            .iter()
+            .any(|step| matches!(step.kind, StepKind::Fail { how: MemberFault::FullDisk, .. }));
         let ids = (1..=plan.members).map(NodeId);
         let initial = Membership::of(ids.clone());
         let initial_member = |id| {
@@ -120,8 +131,11 @@ impl<'a, M: StateMachine> Cluster<'a, M> {
         };
         let members = ids.map(initial_member).collect();
         Self {
+            keeps_space: stays_full || plan.seed.is_multiple_of(3),
             now: 0,
             phase: Phase::Faults,
+            faults_ended_at: 0,
+            lasting: LastingFaults::default(),
             random,
             members,
             committed: initial.clone(),
@@ -163,7 +177,7 @@ impl<M: StateMachine> Cluster<'_, M> {
 
     /// Whether the clients of `group` still begin requests of their own accord.
     pub(crate) fn has_load(&self, group: GroupId) -> bool {
-        self.phase < Phase::Converging && !self.doomed_groups.contains(&group)
+        self.phase < Phase::Outage && !self.doomed_groups.contains(&group)
     }
 
     /// Takes the earliest event, and advances the time to it.

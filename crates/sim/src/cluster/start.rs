@@ -97,11 +97,9 @@ impl<M: StateMachine> Cluster<'_, M> {
     /// Opens the log of `id` on `disk`, or creates it.
     pub(crate) fn open_log<D: Disk>(&self, id: NodeId, disk: D) -> Result<Opened<D>, OpenError> {
         let member = &self.members[&id];
-        // In one of three simulations, logs keep space free for snapshots, as on real disks.
-        let keeps_space = self.plan.seed.is_multiple_of(3);
         let options = Options {
             reserve_bytes: self.plan.reserve_bytes,
-            keep_free_bytes: if keeps_space { self.plan.segment_bytes / 2 } else { 0 },
+            keep_free_bytes: if self.keeps_space { self.plan.segment_bytes / 2 } else { 0 },
             drawn: member.runs,
             ..Options::small(self.plan.segment_bytes)
         };

@@ -19,6 +19,8 @@ pub(crate) enum SimEvent {
     Socket(SocketEvent),
     Operator(OperatorEvent),
     Fault(FaultEvent),
+    /// The outage continues.
+    Outage,
     /// Clients stop sending requests.
     StopClients,
     /// Check whether the cluster has recovered.
@@ -217,6 +219,8 @@ pub(crate) enum Phase {
     Faults,
     /// Faults have ended, clients still send requests.
     NoFaults,
+    /// Faults stay, and only probes send requests. `NoFaults` follows once more.
+    Outage,
     /// Clients have stopped; all members must agree.
     Converging,
     /// The last membership change, or the last new groups of hosts.

@@ -15,11 +15,11 @@ use driftless_node::raft::{Membership, NodeId, NodeSet};
 
 /// Whether `id` may lose its disk: in every membership that counts, a quorum keeps its
 /// disks, and another member holds all committed entries.
-pub(super) fn may_lose_disk<M: StateMachine>(
+pub(crate) fn may_lose_disk<M: StateMachine>(
     system: &System<'_, M, impl Workload<M>>,
     id: NodeId,
 ) -> bool {
-    system.cluster.phase == Phase::Faults
+    matches!(system.cluster.phase, Phase::Faults | Phase::Outage)
         && !system.cluster.members[&id].is_removed
         && system.cluster.lost_disk_count() == 0
         && tolerates_one_loss(system)
@@ -52,7 +52,7 @@ fn hosted_groups_tolerate_loss(cluster: &Cluster<'_, impl StateMachine>) -> bool
 
 /// Wipes a disk. If the member is not started as a replacement, its peers must know it: a
 /// member that no peer knows counts as new and is accepted.
-pub(super) fn lose_disk<M: StateMachine>(
+pub(crate) fn lose_disk<M: StateMachine>(
     system: &mut System<'_, M, impl Workload<M>>,
     id: NodeId,
     is_replacement: bool,

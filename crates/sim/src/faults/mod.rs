@@ -1,14 +1,15 @@
 //! Injects the faults of a plan, and ends them.
 
 mod divergence;
-mod lost_disks;
-mod processes;
+pub(crate) mod lost_disks;
+pub(crate) mod processes;
 mod rot;
 mod witnesses;
 
 use crate::cluster::Cluster;
+use crate::cluster::lasting::LastingFaults;
 use crate::cluster::member::{DiskDamage, Join};
-use crate::engine::event::{FaultEnd, FaultEvent, Phase, SimEvent};
+use crate::engine::event::{FaultEnd, FaultEvent, Phase};
 use crate::engine::network::Process;
 use crate::faults::divergence::{Divergence, Spoil};
 use crate::faults::lost_disks::{lose_disk, may_lose_disk, restore_old_disk, schedule_old_disk};
@@ -267,6 +268,8 @@ impl<'a, M: StateMachine> Faults<'a, M> {
     ) -> Result<(), Breach> {
         let cluster = &mut system.cluster;
         match end {
+            FaultEnd::Start(id) | FaultEnd::Resume(Process { member: id, .. })
+                if cluster.lasting.is_dead(id) => {}
             FaultEnd::Start(id) => {
                 self.single_loss.end(cluster, id)?;
                 return system.start(id);
@@ -326,6 +329,8 @@ fn end_all_faults<M: StateMachine>(
 ) -> Result<(), Breach> {
     system.cluster.announce(EventKind::Repair, || "all faults have ended".into());
     system.cluster.phase = Phase::NoFaults;
+    system.cluster.faults_ended_at = system.cluster.now;
+    system.cluster.lasting = LastingFaults::default();
     system.cluster.network.slowness = 1;
     if system.cluster.has_hosts() {
         // The last checks of hosts have deadlines that do not allow for narrow links.
@@ -356,11 +361,10 @@ fn end_all_faults<M: StateMachine>(
         let back_us = system.cluster.random.below(100_000);
         system.cluster.schedule_start(id, back_us);
     }
-    system.cluster.after(2_000_000, SimEvent::StopClients);
     Ok(())
 }
 
-fn fill_disk(
+pub(crate) fn fill_disk(
     cluster: &mut Cluster<'_, impl StateMachine>,
     id: NodeId,
     for_us: u64,

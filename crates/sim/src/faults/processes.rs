@@ -10,7 +10,7 @@ use crate::workload::Workload;
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::NodeId;
 
-pub(super) fn crash<M: StateMachine>(
+pub(crate) fn crash<M: StateMachine>(
     system: &mut System<'_, M, impl Workload<M>>,
     id: NodeId,
     loses_power: bool,

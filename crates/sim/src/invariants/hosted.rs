@@ -60,6 +60,14 @@ impl HostedGroups {
         self.groups.iter().find(|(_, group)| group.worked_at >= since).map(|(id, _)| *id)
     }
 
+    /// The groups of which `host` has a member with durable data.
+    pub(crate) fn groups_stored_on(&self, host: NodeId) -> impl Iterator<Item = GroupId> {
+        self.slots_of(host).into_values().filter_map(|MemberId { group, id }| {
+            let member = &self.groups[&group].members[&id];
+            (!member.is_erased && !member.has_promised_nothing()).then_some(group)
+        })
+    }
+
     /// A member begins with an empty log.
     pub(crate) fn member_created(
         &mut self,

@@ -125,6 +125,13 @@ impl Operator {
         }
     }
 
+    /// Moves a hosted group, if there is one.
+    pub(crate) fn move_any_group(&mut self, cluster: &mut Cluster<'_, impl StateMachine>) {
+        if let Some(group) = self.groups.pick(&mut cluster.random) {
+            self.move_group(cluster, group);
+        }
+    }
+
     fn move_group(&mut self, cluster: &mut Cluster<'_, impl StateMachine>, group: GroupId) {
         let hosts = pick_hosts(cluster);
         if self.change_directory(cluster, Command::Move(group, hosts.clone())) {

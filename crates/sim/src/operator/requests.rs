@@ -3,7 +3,7 @@
 use crate::clients::Clients;
 use crate::cluster::Cluster;
 use crate::cluster::member::SimMember;
-use crate::engine::event::{FaultEnd, OperatorEvent, SimEvent};
+use crate::engine::event::{FaultEnd, OperatorEvent, Phase, SimEvent};
 use crate::engine::network::{Process, Replica};
 use crate::operator::{ChangeReason, OperatorAction, OperatorRequest};
 use crate::operator::{Operator, tolerates_loss};
@@ -185,8 +185,8 @@ impl Operator {
     ) {
         // A new member is not connected before it is a member, so a cluster of one or two voters
         // adds it as a voter only if forced. Here all new members do start.
-        let forced =
-            must_succeed || reason != ChangeReason::LostDisk && cluster.random.chance(1, 4);
+        let may_force = reason != ChangeReason::LostDisk && cluster.phase != Phase::Outage;
+        let forced = must_succeed || may_force && cluster.random.chance(1, 4);
         let addresses = changes
             .iter()
             .filter_map(|change| match change {

@@ -9,6 +9,7 @@ mod draw;
 mod fault;
 pub(crate) mod impairment;
 mod mix;
+pub(crate) mod outage;
 pub(crate) mod scenario;
 pub(crate) mod witnesses;
 

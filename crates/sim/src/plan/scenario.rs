@@ -3,12 +3,15 @@
 use crate::plan::Plan;
 use crate::plan::distance::Distance;
 use crate::plan::impairment::Impairment;
+use crate::plan::outage::OutageStep;
 use crate::random::Random;
 use std::fmt;
 
 /// All settings and faults of one simulation.
 ///
-/// Its faults are numbered from 0: first those of the plan, then the impairments, then the packet losses.
+/// Its faults are numbered from 0: first those of the plan, then the impairments, then the packet losses, and
+/// last the steps of its *outage*. These are faults that stay, under which the cluster must serve. Only
+/// [`Scenario::draw`] adds an outage.
 #[derive(Clone, Debug)]
 pub struct Scenario {
     /// The members, their settings, and most faults.
@@ -17,6 +20,7 @@ pub struct Scenario {
     pub distance: Distance,
     /// The faults of state machines and snapshots.
     pub impairments: Vec<Impairment>,
+    pub(crate) outage: Vec<OutageStep>,
     /// Set if the members are hosts.
     pub(crate) host_settings: Option<HostSettings>,
 }
@@ -36,7 +40,7 @@ impl From<Plan> for Scenario {
     fn from(plan: Plan) -> Self {
         let distance = Distance::of(plan.seed);
         let impairments = plan.impairments_of_seed();
-        Self { plan, distance, impairments, host_settings: None }
+        Self { plan, distance, impairments, outage: Vec::new(), host_settings: None }
     }
 }
 
@@ -50,15 +54,17 @@ impl Scenario {
         scenario.plan.faults.retain(|_| keeps_next());
         scenario.impairments.retain(|_| keeps_next());
         scenario.distance.losses.retain(|_| keeps_next());
+        scenario.outage.retain(|_| keeps_next());
         scenario
     }
 
-    /// When each fault begins, in the order of their numbers.
+    /// When each fault begins at the earliest, in the order of their numbers.
     pub(crate) fn fault_times_us(&self) -> Vec<u64> {
         let planned = self.plan.faults.iter().map(|planned| planned.at_us);
         let impairments = self.impairments.iter().map(|impairment| impairment.during_us.start);
         let losses = self.distance.losses.iter().map(|loss| loss.at_us);
-        planned.chain(impairments).chain(losses).collect()
+        let outage = self.outage.iter().map(|_| self.plan.active_us);
+        planned.chain(impairments).chain(losses).chain(outage).collect()
     }
 
     /// Makes each member a host. The faults remain the same.

@@ -187,6 +187,7 @@ impl<M: StateMachine, W: Workload<M>> System<'_, M, W> {
             self.operator.on_membership_committed(&mut self.cluster, &before);
         }
         self.cluster.check_leases(replica, elected)?;
+        self.cluster.check_transfer_target(replica)?;
         let is_under_load = elected && self.clients.pending_count() > 0;
         self.cluster.count_step(replica, elected, is_under_load);
         Ok(())

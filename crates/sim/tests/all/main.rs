@@ -5,6 +5,7 @@ mod distance;
 mod hosts;
 mod joining;
 mod mutations;
+mod outages;
 mod scenarios;
 mod simulations;
 mod slow_applies;

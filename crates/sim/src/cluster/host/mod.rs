@@ -19,7 +19,7 @@ pub(crate) struct SimHost<M: StateMachine> {
     pub(crate) core: HostCore,
     pub(crate) log: LogPort,
     pub(crate) started_at: WorldTime,
-    /// Whether its directory is current, so that it starts members.
+    /// Whether it has begun to start or resume its members.
     pub(crate) is_serving: bool,
     /// The members of hosted groups that have started, and have not stopped.
     pub(crate) members: BTreeMap<GroupId, HostedMember<M>>,

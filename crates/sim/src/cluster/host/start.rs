@@ -1,4 +1,4 @@
-//! Creates a host from its disk. The host starts its members later, when its directory is current.
+//! Creates a host from its disk. The host starts its members later.
 
 use crate::cluster::Cluster;
 use crate::cluster::host::machine::{NextMachine, SharedMachine};

@@ -174,14 +174,16 @@ impl<M: StateMachine> Cluster<'_, M> {
         if let Some(done) = failed {
             return JobOutcome::Done(Event::Log(done));
         }
+        let now = self.now;
         let single = self.single(process);
         let room = single.log.room();
-        if room.low_space != single.node.status().low_space {
+        let has_changed = room.low_space != single.node.status().low_space;
+        if (room.low_space || has_changed) && single.space_check_at <= now {
+            single.space_check_at = now + FREE_SPACE_CHECK_US;
             self.after(FREE_SPACE_CHECK_US, SimEvent::single(process, SingleWork::LogIdle));
-            return JobOutcome::Done(Event::Log(LogDone::Room(room)));
         }
-        if room.low_space {
-            self.after(FREE_SPACE_CHECK_US, SimEvent::single(process, SingleWork::LogIdle));
+        if has_changed {
+            return JobOutcome::Done(Event::Log(LogDone::Room(room)));
         }
         JobOutcome::Nothing
     }

@@ -7,6 +7,7 @@ mod start;
 pub(crate) mod step;
 
 use crate::cluster::disk::SimDisk;
+use crate::engine::clock::WorldTime;
 use bytes::Bytes;
 use driftless_node::log::{Log, SnapshotMeta};
 use driftless_node::machine::{Snapshot, StateMachine};
@@ -31,6 +32,8 @@ pub(crate) struct SingleMember<M: StateMachine> {
     /// The last entry that it applied.
     applied_through: Index,
     log_queue: VecDeque<LogJob>,
+    /// When the idle log next checks a full disk.
+    space_check_at: WorldTime,
     /// The batch that the log executes; complete when its time is over.
     log_batch: VecDeque<LogJob>,
     apply: Option<ApplyJob>,

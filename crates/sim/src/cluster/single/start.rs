@@ -64,6 +64,7 @@ impl<M: StateMachine> Cluster<'_, M> {
             applied,
             applied_through,
             log_queue: VecDeque::new(),
+            space_check_at: 0,
             log_batch: VecDeque::new(),
             apply: None,
             snapshot_queue: VecDeque::new(),

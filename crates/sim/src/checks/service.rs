@@ -1,0 +1,135 @@
+//! Decides what a cluster owes its clients while faults last. `docs/contributors/faults.md` gives the reason for
+//! each situation in which it owes nothing.
+
+use crate::checks::hosted_groups::longest_timeout_us;
+use crate::checks::{Condition, require};
+use crate::cluster::Cluster;
+use crate::cluster::member::DiskDamage;
+use crate::engine::network::Replica;
+use crate::plan::zone;
+use driftless_host::internal::host_of;
+use driftless_node::machine::StateMachine;
+use driftless_node::raft::internal::may_vote;
+use driftless_node::raft::{GroupId, Membership, NodeId, Raft};
+use std::collections::BTreeSet;
+
+/// A handshake, an election, a snapshot, a session and a command each take a few rounds. Elections may fail
+/// several times.
+const ROUNDS_MAX: u64 = 60;
+/// TCP's timeouts and the pauses before retries, which do not depend on the election timeout.
+const FIXED_US: u64 = 15_000_000;
+
+/// The time of one round: an election timeout, a sync, a batch and a round trip.
+pub(crate) fn round_us(cluster: &Cluster<'_, impl StateMachine>) -> u64 {
+    longest_timeout_us(&cluster.plan) + cluster.lasting.delays_us()
+}
+
+/// The time in which these groups must answer, if they can serve.
+pub(crate) fn bound_us(
+    cluster: &mut Cluster<'_, impl StateMachine>,
+    groups: &BTreeSet<GroupId>,
+) -> u64 {
+    // A member may have to apply the whole log again, with a batch for each entry.
+    let entries =
+        groups.iter().map(|group| cluster.checker(*group).commit_index().0).max().unwrap_or(0);
+    let replay_us = entries * cluster.lasting.machine_us.values().max().unwrap_or(&0);
+    // A host wakes only a limited number of groups at once.
+    let waves = cluster.host_settings.map_or(0, |hosts| hosts.groups / hosts.waking_max as u64);
+    FIXED_US + replay_us + (ROUNDS_MAX + 4 * waves) * round_us(cluster)
+}
+
+/// Whether the process of `id` runs with intact data and free space, and reaches all other such processes.
+/// Its disk and its state machines may be slow.
+pub(crate) fn works(cluster: &Cluster<'_, impl StateMachine>, id: NodeId) -> bool {
+    let member = &cluster.members[&id];
+    member.running.is_some()
+        && member.damage == DiskDamage::None
+        && !cluster.lasting.failed.contains_key(&id)
+}
+
+/// The replicas of `group` that must answer, if the process of `except` does not count. There are none unless the
+/// working voters are a quorum, and one of them can be elected.
+pub(crate) fn owing_replicas(
+    cluster: &Cluster<'_, impl StateMachine>,
+    group: GroupId,
+    except: Option<NodeId>,
+) -> Vec<Replica> {
+    let mut working: Vec<(Replica, &Raft)> = Vec::new();
+    for (replica, node) in cluster.replicas(group) {
+        let id = replica.process.member;
+        if works(cluster, id) && Some(id) != except && may_vote(node.raft()) {
+            working.push((replica, node.raft()));
+        }
+    }
+    let may_lead = |raft: &Raft| raft.membership().may_lead(raft.id());
+    let newest =
+        working.iter().map(|(_, raft)| *raft).max_by_key(|raft| (raft.last(), may_lead(raft)));
+    let Some(electable) = newest.filter(|raft| may_lead(raft)) else { return Vec::new() };
+    let membership = electable.membership();
+    let is_working = |id| working.iter().any(|(_, raft)| raft.id() == id);
+    if !membership.is_quorum(is_working) {
+        return Vec::new();
+    }
+
+    // Members forward requests only to the leader itself.
+    let leader = cluster.leader_of(group).map(|node| host_of(node.raft().id()));
+    let is_cut =
+        |one, other| cluster.network.is_cut(one, other) || cluster.network.is_cut(other, one);
+    let reaches_leader =
+        |replica: &Replica| leader.is_none_or(|leader| !is_cut(leader, replica.process.member));
+    let voters = working.iter().filter(|(_, raft)| membership.may_lead(raft.id()));
+    let mut owing: Vec<Replica> = voters.map(|(replica, _)| *replica).collect();
+    if owing.iter().any(reaches_leader) {
+        owing.retain(reaches_leader);
+    }
+    if !covers_zones(membership, cluster.plan.zones, |id| {
+        owing.iter().any(|replica| replica.process.member == id)
+    }) {
+        owing.clear();
+    }
+    owing
+}
+
+/// Whether each zone that must store an entry has a working voter.
+fn covers_zones(membership: &Membership, zones: u64, is_working: impl Fn(NodeId) -> bool) -> bool {
+    let voters = || membership.voters.iter().copied().filter(|id| !membership.is_witness(*id));
+    let covered =
+        |id| voters().any(|other| is_working(other) && zone(other, zones) == zone(id, zones));
+    let spans_zones =
+        voters().any(|one| voters().any(|other| zone(one, zones) != zone(other, zones)));
+    // A leader waits for a voter whose zone it has never learned, unless two other zones store the entry.
+    zones == 1 || voters().all(&is_working) || spans_zones && voters().all(covered)
+}
+
+/// Whether the members that are not dead are a quorum in the newest membership that they have.
+pub(crate) fn has_living_quorum(cluster: &Cluster<'_, impl StateMachine>, group: GroupId) -> bool {
+    let lives = |id| !cluster.lasting.is_dead(host_of(id));
+    let living =
+        cluster.replicas(group).map(|(_, node)| node.raft()).filter(|raft| lives(raft.id()));
+    living.max_by_key(|raft| raft.last()).is_some_and(|raft| raft.membership().is_quorum(lives))
+}
+
+/// Whether each working host has started the members whose data it has. It needs one other host for that.
+pub(crate) fn hosts_run_their_members(cluster: &Cluster<'_, impl StateMachine>) -> Condition {
+    // Hosts that have joined later may not know each other.
+    let knows_others = |id| cluster.initial.contains(id) && cluster.members[&id].wiped.is_empty();
+    let hosts = cluster.hosts().map(|(process, host)| (process.member, host));
+    let working: Vec<_> =
+        hosts.filter(|(id, _)| works(cluster, *id) && knows_others(*id)).collect();
+    if working.len() < 2 {
+        return Ok(());
+    }
+    for (id, host) in working {
+        for group in cluster.hosted.groups_stored_on(id) {
+            // The host may have crashed between learning of a removal and erasing the member.
+            let is_gone = host.core.directory().read(|state| match state.group(group) {
+                Ok(record) => record.removed.iter().any(|member| host_of(*member) == id),
+                Err(_) => cluster.doomed_groups.contains(&group),
+            });
+            require(is_gone || host.core.node(group).is_some(), || {
+                format!("host {id} has not started its member of group {}", group.0)
+            })?;
+        }
+    }
+    Ok(())
+}

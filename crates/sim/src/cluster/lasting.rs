@@ -1,0 +1,68 @@
+//! The faults of an outage that are in effect. None of them ends before the outage does.
+
+use crate::cluster::Cluster;
+use crate::engine::clock::WorldTime;
+use crate::engine::network::Replica;
+use crate::plan::outage::MemberFault;
+use crate::property::{Check, ensure};
+use driftless_host::internal::host_of;
+use driftless_node::Node;
+use driftless_node::machine::StateMachine;
+use driftless_node::raft::NodeId;
+use std::collections::BTreeMap;
+
+#[derive(Debug, Default)]
+pub(crate) struct LastingFaults {
+    pub(crate) failed: BTreeMap<NodeId, MemberFault>,
+    /// Since when each member is dead, or knows that its disk is full.
+    pub(crate) cannot_lead_since: BTreeMap<NodeId, WorldTime>,
+    /// The longest time of a batch.
+    pub(crate) disk_us: BTreeMap<NodeId, u64>,
+    pub(crate) machine_us: BTreeMap<NodeId, u64>,
+    pub(crate) loss_percent: Option<u64>,
+}
+
+impl LastingFaults {
+    pub(crate) fn is_dead(&self, id: NodeId) -> bool {
+        self.failed.get(&id).is_some_and(|fault| fault.is_death())
+    }
+
+    /// The additional travel time of the frames from and to `id`.
+    pub(crate) fn link_us(&self, id: NodeId) -> u64 {
+        match self.failed.get(&id) {
+            Some(&MemberFault::SlowLinks { delay_us }) => delay_us,
+            _ => 0,
+        }
+    }
+
+    /// The time for the slowest sync, the slowest batch and the slowest round trip together.
+    pub(crate) fn delays_us(&self) -> u64 {
+        let longest = |delays: &BTreeMap<NodeId, u64>| delays.values().copied().max().unwrap_or(0);
+        let link_us = self.failed.keys().map(|id| self.link_us(*id)).max().unwrap_or(0);
+        longest(&self.disk_us) + longest(&self.machine_us) + 2 * link_us
+    }
+}
+
+impl<M: StateMachine> Cluster<'_, M> {
+    /// A leader must not hand over to a member that it can know to be worse off.
+    pub(crate) fn check_transfer_target(&self, replica: Replica) -> Check {
+        let Some(raft) = self.node(replica).map(Node::raft) else { return Ok(()) };
+        let Some(target) = raft.transferring_to().map(host_of) else { return Ok(()) };
+        let Some(since) = self.lasting.cannot_lead_since.get(&target) else { return Ok(()) };
+        // An answer counts for an election timeout, and the transfer may last as long.
+        let is_known =
+            self.now - since > 3 * raft.config().election_timeout_us + self.lasting.delays_us();
+        let leader = replica.process.member;
+        // A full disk is better than one that does not respond.
+        let is_worse_off = self.lasting.failed.contains_key(&leader)
+            || self.lasting.disk_us.contains_key(&leader) && !self.lasting.is_dead(target);
+        ensure!(
+            !is_known || is_worse_off,
+            Liveness,
+            "{} hands over to member {target}, which cannot lead: {:?}",
+            self.name(replica),
+            self.lasting
+        );
+        Ok(())
+    }
+}

@@ -1,0 +1,219 @@
+//! The outage of a run: faults that do not end, under which the cluster must serve.
+//!
+//! It follows the random faults, often before the members have recovered from those. After each step, *probes*
+//! write and read at the members that [owe an answer](crate::checks::service). After the last step, further rounds of
+//! probes show that the leaders stay. Only then do the faults end, so that the final checks cover the outage too.
+
+mod steps;
+
+use crate::checks::Condition;
+use crate::checks::hosted_groups::describe_group;
+use crate::checks::service::{
+    bound_us, has_living_quorum, hosts_run_their_members, owing_replicas, round_us,
+};
+use crate::cluster::Cluster;
+use crate::engine::clock::WorldTime;
+use crate::engine::event::{FaultEvent, Phase, SimEvent};
+use crate::plan::outage::{OutageStep, StepKind};
+use crate::property::{Breach, Check, ensure};
+use crate::system::System;
+use crate::workload::Workload;
+use driftless_node::machine::StateMachine;
+use driftless_node::raft::{GroupId, Term};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+/// The number of hosted groups that get probes after a step. The others stay idle.
+const PROBED_GROUPS: usize = 3;
+/// The rounds of probes after the last step.
+const LAST_ROUNDS: u64 = 12;
+/// The most leaders of a group in these rounds. Each of its faults may still cause a transfer.
+const LEADERS_MAX: usize = 4;
+/// Groups quiesce, and the operator's requests have their effect, within this many [rounds](round_us).
+const SETTLE_ROUNDS: u64 = 5;
+
+/// Leads a run through its outage.
+pub(crate) struct Outage {
+    steps: VecDeque<OutageStep>,
+    /// Since when the current probes are due. `None` between two rounds of probes.
+    probing_since: Option<WorldTime>,
+    probed: BTreeSet<GroupId>,
+    /// The time that they may take.
+    bound_us: u64,
+    /// The groups that had a living quorum before the operator's current change.
+    must_keep_quorum: Vec<GroupId>,
+    last_rounds_left: u64,
+    /// The terms in which each group had a leader in the last rounds.
+    led_terms: BTreeMap<GroupId, BTreeSet<Term>>,
+}
+
+impl Outage {
+    pub(crate) fn new(steps: Vec<OutageStep>) -> Self {
+        Self {
+            steps: steps.into(),
+            probing_since: None,
+            probed: BTreeSet::new(),
+            bound_us: 0,
+            must_keep_quorum: Vec::new(),
+            last_rounds_left: LAST_ROUNDS,
+            led_terms: BTreeMap::new(),
+        }
+    }
+
+    /// Whether the outage is still to come. Members whose states differ refuse requests, so they have none.
+    pub(crate) fn is_planned(&self, cluster: &Cluster<'_, impl StateMachine>) -> bool {
+        !self.steps.is_empty() && !cluster.has_spoiled_state
+    }
+
+    /// Continues the outage, and schedules the next call.
+    pub(crate) fn advance<M: StateMachine>(
+        &mut self,
+        system: &mut System<'_, M, impl Workload<M>>,
+    ) -> Check {
+        system.cluster.phase = Phase::Outage;
+        let pause_us = if let Some(since) = self.probing_since {
+            self.continue_probes(system, since)?
+        } else if let Some(step) = self.steps.pop_front() {
+            self.begin_step(system, step)
+        } else if self.last_rounds_left > 0 {
+            self.last_rounds_left -= 1;
+            self.check_leaders(&system.cluster)?;
+            self.probing_since = Some(system.cluster.now);
+            0
+        } else {
+            system.cluster.after(0, FaultEvent::EndFaults);
+            return Ok(());
+        };
+        note_who_cannot_lead(&mut system.cluster);
+        system.cluster.after(pause_us, SimEvent::Outage);
+        Ok(())
+    }
+
+    /// Returns the time until the probes begin.
+    fn begin_step<M: StateMachine>(
+        &mut self,
+        system: &mut System<'_, M, impl Workload<M>>,
+        step: OutageStep,
+    ) -> u64 {
+        let System { cluster, operator, .. } = system;
+        let groups: Vec<GroupId> = if cluster.has_hosts() {
+            operator.groups.live.iter().copied().collect()
+        } else {
+            vec![cluster.main_group()]
+        };
+        self.probed =
+            (0..PROBED_GROUPS).filter_map(|_| cluster.random.pick(&groups).copied()).collect();
+        let is_change = matches!(step.kind, StepKind::Change(_));
+        // An earlier change may have been forced, or accepted just before a member died.
+        if is_change && operator.is_idle() {
+            let records = cluster.group_records();
+            let is_moving =
+                |group: &GroupId| records.get(group).is_some_and(|record| record.moving.is_some());
+            self.must_keep_quorum = groups;
+            self.must_keep_quorum
+                .retain(|group| !is_moving(group) && has_living_quorum(cluster, *group));
+        }
+        steps::execute(system, step);
+        self.bound_us = bound_us(&mut system.cluster, &self.probed);
+        let pause_us = if is_change { SETTLE_ROUNDS * round_us(&system.cluster) } else { 1 };
+        self.probing_since = Some(system.cluster.now + pause_us);
+        pause_us
+    }
+
+    /// Returns the time until the next check or the next step.
+    fn continue_probes<M: StateMachine>(
+        &mut self,
+        system: &mut System<'_, M, impl Workload<M>>,
+        since: WorldTime,
+    ) -> Result<u64, Breach> {
+        let served = self.probe(system, since);
+        let cluster = &mut system.cluster;
+        for group in self.must_keep_quorum.drain(..) {
+            ensure!(
+                has_living_quorum(cluster, group),
+                Liveness,
+                "a change has made group {} depend on a dead member ({:?}): {}",
+                group.0,
+                cluster.lasting,
+                describe_group(cluster, group)
+            );
+        }
+        if let Err(why) = served {
+            let waited_us = cluster.now - since;
+            ensure!(
+                waited_us < self.bound_us,
+                Liveness,
+                "after {} s with {:?}, {why}",
+                waited_us / 1_000_000,
+                cluster.lasting
+            );
+            return Ok(round_us(cluster) / 4);
+        }
+        self.probing_since = None;
+        Ok(match self.steps.front() {
+            Some(step) if step.follows_idle_time => SETTLE_ROUNDS * round_us(cluster),
+            Some(_) => 0,
+            None => cluster.random.below(2 * cluster.plan.election_timeout_us),
+        })
+    }
+
+    /// Whether all replicas that owe it have served since this time. Sends probes to the others.
+    fn probe<M: StateMachine>(
+        &self,
+        system: &mut System<'_, M, impl Workload<M>>,
+        since: WorldTime,
+    ) -> Condition {
+        let System { cluster, clients, operator } = system;
+        // Members cannot find a peer whose new address is not committed.
+        if operator.changes_addresses() {
+            return Ok(());
+        }
+        let mut served = hosts_run_their_members(cluster);
+        let timeout_us = self.bound_us / 3;
+        for &group in &self.probed {
+            for replica in owing_replicas(cluster, group, None) {
+                if !clients.probe(cluster, replica, since, timeout_us) && served.is_ok() {
+                    served = Err(format!(
+                        "{} does not serve: {}",
+                        cluster.name(replica),
+                        describe_group(cluster, group)
+                    ));
+                }
+            }
+        }
+        served
+    }
+
+    fn check_leaders(&mut self, cluster: &Cluster<'_, impl StateMachine>) -> Check {
+        // Lost packets can silence a leader for longer than any timeout.
+        if cluster.lasting.loss_percent.is_some() {
+            return Ok(());
+        }
+        for &group in &self.probed {
+            if owing_replicas(cluster, group, None).is_empty() {
+                continue;
+            }
+            let terms = self.led_terms.entry(group).or_default();
+            terms.extend(cluster.leader_of(group).map(|leader| leader.raft().term()));
+            ensure!(
+                terms.len() <= LEADERS_MAX,
+                Liveness,
+                "with {:?}, the leader of group {} is replaced again and again: {terms:?}",
+                cluster.lasting,
+                group.0
+            );
+        }
+        Ok(())
+    }
+}
+
+fn note_who_cannot_lead(cluster: &mut Cluster<'_, impl StateMachine>) {
+    for (&id, member) in &cluster.members {
+        let knows_full_disk =
+            member.running.as_ref().is_some_and(|running| running.node().status().low_space);
+        if cluster.lasting.is_dead(id) || member.disk_is_full && knows_full_disk {
+            cluster.lasting.cannot_lead_since.entry(id).or_insert(cluster.now);
+        } else {
+            cluster.lasting.cannot_lead_since.remove(&id);
+        }
+    }
+}
