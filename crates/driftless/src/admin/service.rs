@@ -248,7 +248,7 @@ fn find_member(word: &str, members: &Members) -> Result<NodeId, AdminError> {
 }
 
 /// Refuses a removal after which the voters that are up would be no majority. The leader checks this
-/// too, but it counts a voter for an election timeout after its process has ended.
+/// too, but it may wait for an election timeout, and does not name the voters that are down.
 fn check_quorum_without(
     id: NodeId,
     members: &Members,

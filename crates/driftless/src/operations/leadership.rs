@@ -33,7 +33,7 @@ impl<M: StateMachine> Handle<M> {
     /// of earlier leaders.
     ///
     /// A deposed leader does not know at once that another leader was elected, so two tasks can run
-    /// for about an election timeout. The task with the higher term is newer.
+    /// for up to two election timeouts. The task with the higher term is newer.
     ///
     /// The returned task runs on the current runtime, until the node stops, `task` panics, or you
     /// abort it. Dropping the `JoinHandle` does not end it.

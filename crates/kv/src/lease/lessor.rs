@@ -85,8 +85,7 @@ pub struct Lessor {
     to_release: BTreeSet<i64>,
     /// Leases that have reached their deadline. Some may have been renewed since.
     due: VecDeque<i64>,
-    /// The lease clock when `due` was last empty.
-    due_since_ms: u64,
+
     /// The number of leases whose expiry is recorded.
     recorded: usize,
     /// The commands without a result, by their numbers. At most one of them is a checkpoint.
@@ -111,6 +110,8 @@ pub struct Lessor {
     leases_per_command: usize,
     /// When the first command was proposed that has failed since the last one was applied.
     failing_since_ms: Option<u64>,
+    /// The lease clock at that time.
+    failing_clock_ms: Option<u64>,
     retry_at_ms: u64,
 }
 
@@ -181,7 +182,7 @@ impl Lessor {
             to_record: BTreeSet::new(),
             to_release: BTreeSet::new(),
             due: VecDeque::new(),
-            due_since_ms: clock_ms,
+
             recorded: leases.iter().filter(|lease| lease.expiry_ms.is_some()).count(),
             in_flight: BTreeMap::new(),
             commands: 0,
@@ -194,6 +195,7 @@ impl Lessor {
             fastest_ms: u64::MAX,
             leases_per_command: EXPIRED_MAX,
             failing_since_ms: None,
+            failing_clock_ms: None,
             retry_at_ms: now_ms,
         };
         let manage = |lease: &LeaseState| {
@@ -340,9 +342,11 @@ impl Lessor {
         }
         if is_applied {
             self.failing_since_ms = None;
+            self.failing_clock_ms = None;
             self.confirmed_clock_ms = self.confirmed_clock_ms.max(command.clock_ms);
         } else {
             self.failing_since_ms.get_or_insert(command.proposed_at_ms);
+            self.failing_clock_ms.get_or_insert(command.clock_ms);
             self.retry_at_ms = now_ms + RETRY_PAUSE_MS;
         }
         match command.content {
@@ -364,9 +368,12 @@ impl Lessor {
 
     /// Clients could not renew their leases for some time, which began at `stalled_at_ms` of the lease clock.
     fn begin_grace(&mut self, stalled_at_ms: u64, now_ms: u64) {
-        // Otherwise no lease would end while each command is slow.
+        let stalled_at_ms = self.failing_clock_ms.unwrap_or(stalled_at_ms);
+        // The first lease that is still due has used a part of the period. Otherwise no lease would end while each
+        // command is slow.
+        let mut deadlines = self.due.iter().filter_map(|id| Some(self.leases.get(id)?.deadline_ms));
         let used_ms =
-            if self.due.is_empty() { 0 } else { stalled_at_ms.saturating_sub(self.due_since_ms) };
+            deadlines.find_map(|deadline_ms| stalled_at_ms.checked_sub(deadline_ms)).unwrap_or(0);
         self.expire_pace.begin(now_ms + self.options.grace_ms.saturating_sub(used_ms));
     }
 
@@ -443,7 +450,6 @@ impl Lessor {
                 if self.due.is_empty() {
                     self.expire_pace.begin(now_ms);
                     self.fastest_ms = u64::MAX;
-                    self.due_since_ms = self.clock_ms;
                 }
                 self.due.push_back(id);
                 continue;

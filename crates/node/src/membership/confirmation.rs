@@ -4,18 +4,20 @@
 //! one member and remove another within that time, and the cluster could never commit this change.
 
 use crate::retry::RETRY_AFTER_US;
-use driftless_raft::{Change, Raft, Time};
+use driftless_raft::{Change, NodeSet, Raft, Time};
 
 /// The leader forgets a request that is not repeated for an election timeout and this time.
 const REPEATED_WITHIN_US: u64 = 2 * RETRY_AFTER_US;
 
 #[derive(Debug, Default)]
 pub(crate) struct Confirmation {
-    request: Option<Request>,
+    /// The requests that wait, at most one for each result.
+    requests: Vec<Request>,
 }
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Debug)]
 struct Request {
+    voters: NodeSet,
     first_at: Time,
     last_at: Time,
 }
@@ -29,10 +31,8 @@ impl Confirmation {
             return false;
         }
         let timeout_us = leader.config().election_timeout_us;
-        let earlier = self
-            .request
-            .take()
-            .filter(|it| now.since(it.last_at) < timeout_us + REPEATED_WITHIN_US);
+        self.requests.retain(|it| now.since(it.last_at) < timeout_us + REPEATED_WITHIN_US);
+        let earlier = self.requests.extract_if(.., |it| it.voters == target.voters).next();
         let first_at = earlier.map_or(now, |request| request.first_at);
         let has_quorum_since = |since: Time| {
             let has_answered =
@@ -42,7 +42,7 @@ impl Confirmation {
         let must_wait =
             has_quorum_since(Time(now.0.saturating_sub(timeout_us))) && !has_quorum_since(first_at);
         if must_wait {
-            self.request = Some(Request { first_at, last_at: now });
+            self.requests.push(Request { voters: target.voters, first_at, last_at: now });
         }
         must_wait
     }

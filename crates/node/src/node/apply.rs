@@ -224,7 +224,10 @@ impl Node {
 
     /// Answers the commands of this member that were in entries which a snapshot has replaced.
     pub(super) fn answer_from_sessions(&mut self, actions: &mut Vec<Action>) {
-        let Some(session) = self.requests.proposals.session() else { return };
+        let Some(session) = self.requests.proposals.session() else {
+            // The request for a session may have been among these entries.
+            return self.requests.proposals.requeue_all();
+        };
         let position = self.applier.applied();
         if self.applier.sessions().is_open(session) {
             for sequence in self.requests.proposals.unanswered() {

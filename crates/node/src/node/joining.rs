@@ -59,7 +59,12 @@ impl Node {
         } else {
             (Change::AddLearner(me), self.peers.reached().keys().copied().collect())
         };
-        let is_recent = |(sent, at)| sent == change && moment.now.since(at) < RETRY_AFTER_US;
+        // The leader first waits for the answers to a heartbeat, which count only for an election timeout.
+        let pause_us = match change {
+            Change::Promote(_) => RETRY_AFTER_US.min(self.options.raft.election_timeout_us / 4),
+            _ => RETRY_AFTER_US,
+        };
+        let is_recent = |(sent, at)| sent == change && moment.now.since(at) < pause_us;
         if asked.is_empty() || joining.sent.is_some_and(is_recent) {
             return;
         }

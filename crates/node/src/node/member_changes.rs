@@ -190,7 +190,10 @@ impl Node {
         let Transfer { to, deadline, .. } = transfer;
         // The target would refuse all writes until it has handed the leadership back.
         let space = &self.storage.space;
-        if space.full_peers(moment.now).contains(&to) && !space.is_low() {
+        let is_recent = |at| moment.now.since(at) < self.options.raft.election_timeout_us;
+        let heard_at = self.raft.followers().find(|(id, _)| *id == to).map(|(_, it)| it.heard_at());
+        let is_full = heard_at.is_some_and(|at| is_recent(at) && space.was_full(to, at));
+        if is_full && !space.is_low() {
             return Err(RequestError::Transfer(TransferRefusal::CannotLead(to)));
         }
         self.step(moment, Input::TransferLeadership { to, deadline }, actions);

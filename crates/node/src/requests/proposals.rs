@@ -16,7 +16,7 @@ use std::collections::VecDeque;
 /// The request for a session is repeated after this time, and then at doubling intervals. Each request is an entry
 /// and a batch on all members, and a member with a full disk or a slow state machine may wait for hours.
 const OPEN_RETRY_US: u64 = 300_000;
-const OPEN_RETRY_US_MAX: u64 = 30_000_000;
+const OPEN_RETRY_US_MAX: u64 = 10_000_000;
 
 /// The last request for a session.
 #[derive(Clone, Copy, Debug)]

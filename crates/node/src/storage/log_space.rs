@@ -236,6 +236,12 @@ impl LogSpace {
             || members.is_quorum(|id| !self.is_full(id, now, REPORT_LASTS_US))
     }
 
+    /// Whether `peer` had a full disk when it answered the heartbeat that was sent at `heard_at`. In an idle group,
+    /// that is the latest news.
+    pub(crate) fn was_full(&self, peer: NodeId, heard_at: Time) -> bool {
+        self.is_full(peer, heard_at, REPORT_LASTS_US)
+    }
+
     /// Whether `peer` has had space for long enough to become the leader.
     pub(crate) fn has_space_to_lead(&self, now: Time, peer: NodeId) -> bool {
         !self.is_full(peer, now, HAS_SPACE_AFTER_US)

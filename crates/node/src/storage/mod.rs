@@ -69,7 +69,7 @@ impl Storage {
         applied: Index,
     ) -> Action {
         let ticket = persist.ticket;
-        self.stalls.submitted(ticket, now, last);
+        self.stalls.submitted(ticket, now, (!persist.runs.is_empty()).then_some(last));
         if let Some(records) = &mut self.commit_records {
             records.submitted(ticket, persist.hard_state.commit_index);
         }

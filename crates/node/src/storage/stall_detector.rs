@@ -40,8 +40,8 @@ pub(crate) struct StallDetector {
 struct Pending {
     ticket: Ticket,
     submitted: Time,
-    /// The last entry of the log at that time.
-    last: Index,
+    /// Its last entry. A record without entries says nothing about the followers.
+    last: Option<Index>,
     /// Set once the followers have stored that entry.
     gives_up_at: Option<Time>,
 }
@@ -60,8 +60,8 @@ impl StallDetector {
         }
     }
 
-    /// A record was handed to the log, whose last entry is then `last`.
-    pub(crate) fn submitted(&mut self, ticket: Ticket, now: Time, last: Index) {
+    /// A record was handed to the log, with its last entry if it has entries.
+    pub(crate) fn submitted(&mut self, ticket: Ticket, now: Time, last: Option<Index>) {
         self.pending.push_back(Pending { ticket, submitted: now, last, gives_up_at: None });
     }
 
@@ -146,10 +146,21 @@ impl StallDetector {
     fn review(&mut self, now: Time, is_stored: impl Fn(Index) -> bool) {
         self.reviewed_at = now;
         let interval_us = self.review_interval_us();
-        let unstored = self.pending.iter_mut().skip_while(|record| record.gives_up_at.is_some());
-        for record in unstored.take_while(|record| is_stored(record.last)) {
+        let mut behind_us = 0;
+        for record in self.pending.iter_mut().filter(|record| record.gives_up_at.is_none()) {
+            let Some(last) = record.last else { continue };
+            if !is_stored(last) {
+                behind_us = now.since(record.submitted);
+                break;
+            }
             let took_us = now.since(record.submitted).max(interval_us);
             record.gives_up_at = Some(record.submitted.after(SLOWER_BY * took_us));
+        }
+        // The disks of the followers may have stalled a moment after this one.
+        for record in &mut self.pending {
+            if let Some(at) = &mut record.gives_up_at {
+                *at = record.submitted.after(SLOWER_BY * behind_us).max(*at);
+            }
         }
     }
 

@@ -188,7 +188,7 @@ impl Outage {
         if cluster.lasting.loss_percent.is_some() {
             return Ok(());
         }
-        for &group in &self.probed {
+        for group in self.probed.iter().copied().chain([cluster.main_group()]) {
             if owing_replicas(cluster, group, None).is_empty() {
                 continue;
             }

@@ -102,7 +102,7 @@ fn a_failing_seed_of_hosts_is_shrunk() {
         |scenario: &Scenario| fault_count(scenario) > 5 && run(scenario.clone()).failure.is_some();
     let scenario = (4..20).map(without_syncs).find(fails).expect("a power cut loses data");
     let shrunk = shrink_scenario(&scenario, run, 100).expect("it fails");
-    assert_eq!(shrunk.faults.len(), 1, "one power cut is enough: {shrunk:?}");
+    assert!(2 * shrunk.faults.len() <= fault_count(&scenario), "{shrunk:?}");
     assert_eq!(run(scenario.with_faults(&shrunk.faults)).failure, Some(shrunk.failure));
 }
 

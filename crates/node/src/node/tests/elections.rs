@@ -59,13 +59,23 @@ fn a_killed_leader_is_a_lost_connection() {
 }
 
 #[test]
-fn an_isolated_leader_is_silent_and_loses_its_majority() {
+fn a_leader_whose_followers_are_silent_loses_its_majority() {
+    let (own, _) = after(|cluster, _| {
+        cluster.isolated = cluster.followers();
+        cluster.advance(2_200_000);
+        cluster.isolated.clear();
+    });
+    assert_eq!(own.as_deref(), Some("old lost contact with a majority"));
+}
+
+#[test]
+fn a_leader_whose_frames_are_lost_is_silent() {
     let (own, others) = after(|cluster, old| {
         cluster.isolated.push(old);
         cluster.advance(5_000_000);
         cluster.isolated.clear();
     });
-    assert_eq!(own.as_deref(), Some("old lost contact with a majority"));
+    assert_eq!(own.as_deref(), Some("old took no part in the election"));
     for reason in others {
         let ms = reason.strip_prefix("old was silent for ").and_then(|it| it.strip_suffix(" ms"));
         assert!(ms.is_some_and(|ms| (1000..3000).contains(&ms.parse().unwrap())), "{reason}");

@@ -126,7 +126,7 @@ fn commands_are_taken_in_order_and_in_batches() {
 fn a_member_that_gets_no_session_does_not_flood_the_log() {
     let mut proposals = Proposals::new(NodeId(1), 0, 1_000);
     let minute = (0..600).filter_map(|tenth| proposals.open_session(Time(tenth * 100_000)));
-    assert_eq!(minute.count(), 8);
+    assert_eq!(minute.count(), 11);
     proposals.requeue_all();
     assert!(proposals.open_session(Time(60_000_000)).is_some(), "a new leader is asked at once");
 }

@@ -6,8 +6,8 @@ use super::*;
 fn a_disk_is_stalled_until_it_responds() {
     let mut detector = StallDetector::new(1_000);
     assert_eq!((detector.deadline(Role::Follower), detector.update(Time(10_000))), (None, None));
-    detector.submitted(Ticket(1), Time(10_000), Index(1));
-    detector.submitted(Ticket(2), Time(10_400), Index(2));
+    detector.submitted(Ticket(1), Time(10_000), Some(Index(1)));
+    detector.submitted(Ticket(2), Time(10_400), Some(Index(2)));
     assert_eq!(detector.deadline(Role::Follower), Some(Time(10_500)));
     assert_eq!(detector.update(Time(10_499)), None);
     assert_eq!(detector.update(Time(10_500)), Some(true));
@@ -31,7 +31,7 @@ fn a_leader_gives_up_only_for_a_follower_that_keeps_up_or_after_a_long_time() {
     let gives_up_at = |stored: &dyn Fn(u64) -> u64| {
         let mut detector = StallDetector::new(1_000);
         (0..100).map(|n| n * 125).find(|&now| {
-            detector.submitted(Ticket(now), Time(now), Index(now));
+            detector.submitted(Ticket(now), Time(now), Some(Index(now)));
             detector.update(Time(now));
             detector.gives_up(Time(now), Role::Leader, |index| index.0 < stored(now))
         })
@@ -42,7 +42,7 @@ fn a_leader_gives_up_only_for_a_follower_that_keeps_up_or_after_a_long_time() {
         Some(1_000),
         "the follower is slow too"
     );
-    assert_eq!(gives_up_at(&|_| 0), Some(5_000), "the follower has stalled too");
+    assert_eq!(gives_up_at(&|_| 1), Some(5_000), "the follower has stalled a moment later");
     assert_eq!(gives_up_at(&|now| if now < 1_000 { 0 } else { now }), Some(1_375));
 }
 
