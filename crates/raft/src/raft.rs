@@ -112,7 +112,7 @@ impl Raft {
                 }
             }
             (role, Input::Located { peer, zone }) => {
-                server.zones.insert(peer, zone);
+                server.locate(peer, zone);
                 if let Leader(leader) = role {
                     leader.advance_commit_index(server, context)?;
                 }

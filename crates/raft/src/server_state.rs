@@ -35,8 +35,18 @@ pub(crate) struct ServerState {
     pub(crate) connected: Option<BTreeSet<NodeId>>,
     /// How long lost packets may stall a connection that works, if the driver has said so.
     pub(crate) retransmission_us: u64,
-    /// The zones that the peers have reported. `None` for a peer that lost its disk.
-    pub(crate) zones: BTreeMap<NodeId, Option<Zone>>,
+    /// The zones that the peers have reported.
+    pub(crate) zones: BTreeMap<NodeId, Location>,
+}
+
+/// Where a peer stores entries.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) enum Location {
+    In(Zone),
+    /// It has lost its disk. That holds until the membership names another re-admitted disk than this one.
+    Nowhere {
+        readmitted: Option<u64>,
+    },
 }
 
 /// The promise of a voter to support no other candidate for a while.

@@ -7,11 +7,19 @@
 //! rule of the paper.
 
 use crate::roles::Leader;
-use crate::server_state::ServerState;
-use crate::types::{Index, Zone};
+use crate::server_state::{Location, ServerState};
+use crate::types::{Index, NodeId, Zone};
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::iter;
+
+impl ServerState {
+    /// `peer` has reported its zone, or that it has lost its disk.
+    pub(crate) fn locate(&mut self, peer: NodeId, zone: Option<Zone>) {
+        let readmitted = self.log_terms.membership().readmitted.get(&peer).copied();
+        self.zones.insert(peer, zone.map_or(Location::Nowhere { readmitted }, Location::In));
+    }
+}
 
 impl Leader {
     /// The highest index that voters have stored in the configured number of zones, or in all
@@ -27,14 +35,16 @@ impl Leader {
         let mut zones: BTreeMap<Zone, Index> = BTreeMap::new();
         let mut unknown = 0;
         for &id in membership.voters.iter().filter(|&&id| !membership.is_witness(id)) {
-            let own = (id == server.config.id).then_some(Some(server.config.zone));
+            let own = (id == server.config.id).then_some(Location::In(server.config.zone));
             match own.or_else(|| server.zones.get(&id).copied()) {
-                Some(Some(zone)) => {
+                Some(Location::In(zone)) => {
                     let index = zones.entry(zone).or_default();
                     *index = self.stored_by(server, id).max(*index);
                 }
-                Some(None) => {}
-                None => unknown += 1,
+                Some(Location::Nowhere { readmitted })
+                    if readmitted == membership.readmitted.get(&id).copied() => {}
+                // Another leader may have re-admitted the peer, which has not connected to this member since.
+                Some(Location::Nowhere { .. }) | None => unknown += 1,
             }
         }
         let unreported = iter::repeat_n(Index(0), unknown);

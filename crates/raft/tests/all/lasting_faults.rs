@@ -76,3 +76,29 @@ fn qu_3_a_follower_that_is_asked_for_its_vote_wakes_its_leader() {
     assert!(sent(&me.hear(CAROL, pre_vote(2))).contains(&(BOB, pre_vote(2))));
     assert_eq!(sent(&me.hear(CAROL, pre_vote(2))).len(), 1, "once is enough");
 }
+
+/// The link to Carol stays cut, so this member never learns the zone of her new disk.
+#[test]
+fn a_zone_counts_again_when_another_leader_has_readmitted_its_member() {
+    let mut membership = Membership::of([ME, BOB, CAROL]);
+    let mut me =
+        started(Config { commit_zones_min: 2, ..plain() }, Restored::of(membership.clone()));
+    me.step(Input::Located { peer: BOB, zone: Some(me.raft.config().zone) });
+    me.step(Input::Located { peer: CAROL, zone: None });
+    membership.readmitted.insert(CAROL, 7);
+    me.hear(
+        BOB,
+        Message::InstallSnapshot {
+            term: Term(1),
+            leader: BOB,
+            last: at(1, 5),
+            membership: membership.into(),
+        },
+    );
+    me.step(Input::Campaign);
+    me.sync();
+    me.hear(BOB, granted(2));
+    me.sync();
+    me.hear(BOB, stored(2, 6));
+    assert_eq!((me.raft.role(), me.raft.commit_index()), (Role::Leader, Index(5)));
+}

@@ -11,7 +11,6 @@ use driftless_host::internal::host_of;
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::internal::may_vote;
 use driftless_node::raft::{GroupId, Membership, NodeId, Raft};
-use std::collections::BTreeSet;
 
 /// A handshake, an election, a snapshot, a session and a command each take a few rounds. Elections may fail
 /// several times.
@@ -24,18 +23,11 @@ pub(crate) fn round_us(cluster: &Cluster<'_, impl StateMachine>) -> u64 {
     longest_timeout_us(&cluster.plan) + cluster.lasting.delays_us()
 }
 
-/// The time in which these groups must answer, if they can serve.
-pub(crate) fn bound_us(
-    cluster: &mut Cluster<'_, impl StateMachine>,
-    groups: &BTreeSet<GroupId>,
-) -> u64 {
-    // A member may have to apply the whole log again, with a batch for each entry.
-    let entries =
-        groups.iter().map(|group| cluster.checker(*group).commit_index().0).max().unwrap_or(0);
-    let replay_us = entries * cluster.lasting.machine_us.values().max().unwrap_or(&0);
+/// The time in which a group that can serve must answer.
+pub(crate) fn bound_us(cluster: &Cluster<'_, impl StateMachine>) -> u64 {
     // A host wakes only a limited number of groups at once.
     let waves = cluster.host_settings.map_or(0, |hosts| hosts.groups / hosts.waking_max as u64);
-    FIXED_US + replay_us + (ROUNDS_MAX + 4 * waves) * round_us(cluster)
+    FIXED_US + (ROUNDS_MAX + 4 * waves) * round_us(cluster)
 }
 
 /// Whether the process of `id` runs with intact data and free space, and reaches all other such processes.

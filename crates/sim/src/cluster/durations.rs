@@ -5,6 +5,10 @@ use crate::plan::impairment::ImpairmentKind;
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::NodeId;
 
+/// In an outage, a slow state machine works for this time between two delays. If each batch were slow, timers alone
+/// could be more than it can apply.
+const UNBLOCKED_US: u64 = 20_000;
+
 impl<M: StateMachine> Cluster<'_, M> {
     /// The time that the disk takes for a batch.
     pub(crate) fn disk_us(&mut self, id: NodeId) -> u64 {
@@ -13,8 +17,9 @@ impl<M: StateMachine> Cluster<'_, M> {
             _ => self.plan.disk_us_max,
         };
         let slowness = self.members[&id].disk_slowness;
-        (20 + self.random.below(usual_us)) * slowness
-            + self.lasting_us(self.lasting.disk_us.get(&id).copied())
+        let own_us = (20 + self.random.below(usual_us)) * slowness;
+        own_us
+            + self.lasting.disk_us.get(&id).map_or(0, |&max| self.random.between(max * 3 / 4, max))
     }
 
     /// The time that a state machine in the process of `id` takes for a batch.
@@ -25,13 +30,11 @@ impl<M: StateMachine> Cluster<'_, M> {
                 blocked_us = blocked_us.max(impairment.remaining_us(self.now));
             }
         }
-        let lasting_us = self.lasting_us(self.lasting.machine_us.get(&id).copied());
-        self.random.below(200) + blocked_us + self.slow_job_us() + lasting_us
-    }
-
-    /// The time that a lasting fault adds to a batch, if there is one.
-    fn lasting_us(&mut self, delay_us_max: Option<u64>) -> u64 {
-        delay_us_max.map_or(0, |max| self.random.between(max * 3 / 4, max))
+        if let Some(&delay_us) = self.lasting.machine_us.get(&id) {
+            let in_cycle_us = (self.now + id.0 * delay_us / 7) % (delay_us + UNBLOCKED_US);
+            blocked_us += delay_us.saturating_sub(in_cycle_us);
+        }
+        self.random.below(200) + blocked_us + self.slow_job_us()
     }
 
     /// The time of a job that reads or writes a snapshot, or opens a state machine.

@@ -37,8 +37,7 @@ pub(crate) struct Outage {
     /// Since when the current probes are due. `None` between two rounds of probes.
     probing_since: Option<WorldTime>,
     probed: BTreeSet<GroupId>,
-    /// The time that they may take.
-    bound_us: u64,
+
     /// The groups that had a living quorum before the operator's current change.
     must_keep_quorum: Vec<GroupId>,
     last_rounds_left: u64,
@@ -52,7 +51,7 @@ impl Outage {
             steps: steps.into(),
             probing_since: None,
             probed: BTreeSet::new(),
-            bound_us: 0,
+
             must_keep_quorum: Vec::new(),
             last_rounds_left: LAST_ROUNDS,
             led_terms: BTreeMap::new(),
@@ -113,7 +112,7 @@ impl Outage {
                 .retain(|group| !is_moving(group) && has_living_quorum(cluster, *group));
         }
         steps::execute(system, step);
-        self.bound_us = bound_us(&mut system.cluster, &self.probed);
+
         let pause_us = if is_change { SETTLE_ROUNDS * round_us(&system.cluster) } else { 1 };
         self.probing_since = Some(system.cluster.now + pause_us);
         pause_us
@@ -140,7 +139,7 @@ impl Outage {
         if let Err(why) = served {
             let waited_us = cluster.now - since;
             ensure!(
-                waited_us < self.bound_us,
+                waited_us < bound_us(cluster),
                 Liveness,
                 "after {} s with {:?}, {why}",
                 waited_us / 1_000_000,
@@ -168,7 +167,7 @@ impl Outage {
             return Ok(());
         }
         let mut served = hosts_run_their_members(cluster);
-        let timeout_us = self.bound_us / 3;
+        let timeout_us = bound_us(cluster) / 3;
         for &group in &self.probed {
             for replica in owing_replicas(cluster, group, None) {
                 if !clients.probe(cluster, replica, since, timeout_us) && served.is_ok() {

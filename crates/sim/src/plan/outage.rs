@@ -24,7 +24,7 @@ pub(crate) enum StepKind {
         on_all: bool,
         delay_us: u64,
     },
-    /// Each batch of a state machine takes about this time.
+    /// A state machine is blocked for this time, again and again.
     SlowMachine {
         on_all: bool,
         delay_us: u64,
