@@ -11,7 +11,9 @@ use crate::storage::cache::cost;
 use driftless_codec::frame::AppendHead;
 use driftless_codec::{Entry, PeerFrame};
 use driftless_log::SnapshotMeta;
-use driftless_raft::{Effect, Index, Input, Message, Moment, NodeId, SnapshotOutcome, Term, Time};
+use driftless_raft::{
+    Effect, Index, Input, Message, Moment, NodeId, ReadId, ReadRefusal, SnapshotOutcome, Term, Time,
+};
 
 impl Node {
     /// Passes `input` to the Raft algorithm and carries out its effects, until no further inputs
@@ -115,9 +117,7 @@ impl Node {
                 }
             }
             Effect::ReadReady { id, index } => self.requests.reads.confirmed(id, index),
-            Effect::ReadRefused { id, .. } => {
-                self.requests.reads.refused(id, moment.now.after(HOUSEKEEPING_US));
-            }
+            Effect::ReadRefused { id, reason } => self.read_refused(moment.now, id, reason),
             Effect::RoleChanged { leader, .. } => {
                 if leader.is_some() {
                     self.requests.requeue_all();
@@ -129,6 +129,13 @@ impl Node {
                 actions.push(Action::StatusChanged);
             }
         }
+    }
+
+    fn read_refused(&mut self, now: Time, id: ReadId, reason: ReadRefusal) {
+        let reads = &mut self.requests.reads;
+        // The algorithm would ignore a late answer that arrives during a pause.
+        let is_late = reason == ReadRefusal::TimedOut && reads.requested_until() > now;
+        reads.refused(id, if is_late { now } else { now.after(HOUSEKEEPING_US) });
     }
 
     fn allow_applying(&mut self, mut through: Index, actions: &mut Vec<Action>) {

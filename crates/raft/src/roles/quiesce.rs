@@ -16,7 +16,7 @@ use crate::note::Note;
 use crate::progress::{Flow, Permission};
 use crate::roles::{Follower, Leader, Quiescence, RoleState};
 use crate::server_state::ServerState;
-use crate::types::{Config, Index, Moment, NodeId};
+use crate::types::{Config, Index, Moment, NodeId, Promotion};
 
 impl Leader {
     /// Called when a heartbeat is due. Quiesces the cluster instead if there was no request for
@@ -60,6 +60,11 @@ impl Leader {
     fn is_idle(&self, server: &ServerState, last: Index) -> bool {
         let Some(&(beat, _)) = self.heartbeats.back() else { return false };
         let needs_answers = server.connected.is_none();
+        // A promotion needs recent answers, and is tried again only when the next one arrives.
+        let awaits_promotion = |id| {
+            server.config.promotion != Promotion::ByHand
+                && server.log_terms.membership().returning.contains(&id)
+        };
         // (Reads open rounds between two heartbeats.)
         self.round == beat
             && self.reads.is_empty()
@@ -67,6 +72,7 @@ impl Leader {
             && self.followers.iter().all(|(id, progress)| {
                 server.is_absent(id)
                     || matches!(progress.flow, Flow::Replicate(_))
+                        && !awaits_promotion(id)
                         && progress.match_index == last
                         && progress.commit_sent == last
                         && progress.permission == Permission::None
