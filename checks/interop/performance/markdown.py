@@ -1,11 +1,12 @@
 """The form of the tables in docs/operators/performance.md, for printing and reading them."""
 
+import math
 import re
 from collections.abc import Iterable, Sequence
 from statistics import median
 
 # The headings of the columns that are aligned left.
-TEXT = ("work", "figure", "server", "priority of the clients", "bytes per put", "CPU time, s")
+TEXT = ("work", "figure", "fault", "server", "priority of the clients", "bytes per put", "CPU time, s")
 
 
 def head(headings: Sequence[str]) -> str:
@@ -17,6 +18,8 @@ def row(cells: Iterable[str]) -> str:
 
 
 def cell(value: float) -> str:
+    if math.isinf(value):
+        return "none"
     return f"{value:,.0f}" if value >= 100 or isinstance(value, int) else f"{value:.{1 if value >= 1 else 2}f}"
 
 

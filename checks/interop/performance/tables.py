@@ -15,6 +15,7 @@ from typing import NamedTuple
 
 import control_plane
 import etcd_benchmark
+import lasting
 import sizes
 from cluster import Cluster, Server, wait_for
 from figures import Figure, Figures, print_figures
@@ -311,6 +312,7 @@ TABLES = {
     "slow-disk": Table(slow_disk, "clients", f"{SLOW_DISK} true"),
     "distant": Table(distant, "work | figure", NAMESPACES),
     "loss": Table(loss, "work | figure", NAMESPACES),
+    "lasting": Table(lasting.measure, "fault", f"{NAMESPACES} && strace -V", ratio=""),
     "written": Table(written, "bytes per put", "mkfs.ext4 -V && losetup --find", repetitions=1),
     "takeover": Table(takeover, "etcd's database", repetitions=1, ratio=""),
     "growth": Table(growth, "CPU time, s | N", "go version", repetitions=1, ratio=""),
@@ -360,7 +362,7 @@ def main() -> None:
         failed, output = subprocess.getstatusoutput(NEEDS[name])
         if HOSTS and name != "requests":
             failed, output = True, "it does not run on HOSTS"
-        elif name in ("distant", "loss", "written") and os.geteuid() != 0:
+        elif name in ("distant", "loss", "lasting", "written") and os.geteuid() != 0:
             failed, output = True, "it needs root"
         if failed:
             print(f"SKIPPED: {name}: {output}", file=sys.stderr)
