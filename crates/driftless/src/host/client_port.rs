@@ -87,7 +87,7 @@ impl Router {
             while all_hosts.changed().await.is_ok() {
                 let mut acceptor = acceptor.lock();
                 connection.with_multiplexer(|multiplexer| {
-                    acceptor.update_hosts(multiplexer, &all_hosts.borrow())
+                    acceptor.update_hosts(multiplexer, &all_hosts.borrow());
                 });
             }
         };

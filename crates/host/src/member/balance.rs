@@ -64,7 +64,7 @@ impl Balancer {
             // A leader without a pre-vote got its role by a transfer. The previous leader or the
             // application had a reason for that transfer, so it is not undone.
             Role::Leader if self.pre_voted_for.is_some_and(|first| first <= term) => {
-                self.plan(node, shared)
+                self.plan(node, shared);
             }
             _ => {}
         }

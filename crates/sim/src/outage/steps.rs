@@ -100,7 +100,7 @@ fn fail<M: StateMachine>(
         MemberFault::Killed => crash(system, id, false, 0),
         MemberFault::PowerCut => crash(system, id, true, 0),
         MemberFault::Hangs => {
-            cluster.member(id).running.as_mut().expect("it has worked").paused = true
+            cluster.member(id).running.as_mut().expect("it has worked").paused = true;
         }
         MemberFault::FullDisk => fill_disk(cluster, id, 0, 0),
         MemberFault::CutLinks { to_all, outbound, inbound } => {
