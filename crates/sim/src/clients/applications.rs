@@ -2,7 +2,7 @@
 
 use crate::application::{AskResult, Host};
 use crate::cluster::Cluster;
-use crate::engine::event::{SimEvent, ToProcess};
+use crate::engine::event::{Phase, SimEvent, ToProcess};
 use crate::engine::network::Replica;
 use crate::property::{Breach, Property};
 use crate::workload::{Ask, Workload};
@@ -36,7 +36,9 @@ impl Applications {
         let id = replica.process.member;
         let Some(status) = cluster.node(replica).map(Node::status) else { return Ok(Vec::new()) };
         schedule_application(cluster, workload, replica);
-        if !cluster.has_load(replica.group) || cluster.witnesses.contains(&id) {
+        let is_busy =
+            cluster.has_load(replica.group) || cluster.lasting.busy_groups.contains(&replica.group);
+        if !is_busy || cluster.witnesses.contains(&id) {
             return Ok(Vec::new());
         }
         let (now, clock) = (cluster.now, cluster.members[&id].clock);
@@ -101,7 +103,7 @@ pub(super) fn schedule_application<M: StateMachine>(
     replica: Replica,
 ) {
     if let Some(interval_us) = workload.application_interval_us()
-        && cluster.has_load(replica.group)
+        && (cluster.has_load(replica.group) || cluster.phase == Phase::Outage)
     {
         cluster.after(
             interval_us,

@@ -8,8 +8,8 @@ use crate::property::{Check, ensure};
 use driftless_host::internal::host_of;
 use driftless_node::Node;
 use driftless_node::machine::StateMachine;
-use driftless_node::raft::NodeId;
-use std::collections::BTreeMap;
+use driftless_node::raft::{GroupId, NodeId};
+use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Debug, Default)]
 pub(crate) struct LastingFaults {
@@ -20,6 +20,8 @@ pub(crate) struct LastingFaults {
     pub(crate) disk_us: BTreeMap<NodeId, u64>,
     pub(crate) machine_us: BTreeMap<NodeId, u64>,
     pub(crate) loss_percent: Option<u64>,
+    /// The groups whose applications run, such as lessors. Until the last step, all groups may become idle.
+    pub(crate) busy_groups: BTreeSet<GroupId>,
 }
 
 impl LastingFaults {

@@ -75,6 +75,7 @@ impl Outage {
             self.begin_step(system, step)
         } else if self.last_rounds_left > 0 {
             self.last_rounds_left -= 1;
+            system.cluster.lasting.busy_groups.clone_from(&self.probed);
             self.check_leaders(&system.cluster)?;
             self.probing_since = Some(system.cluster.now);
             0

@@ -1,7 +1,8 @@
 //! Leases in the simulation: the lessor of each leader, driven like in the server, and its clients.
 //!
 //! No lease may end before its TTL has passed since its last acknowledged renewal, in the time of the
-//! simulation. When it ends is decided by the clocks of the leaders, which drift.
+//! simulation. When it ends is decided by the clocks of the leaders, which drift. A lease that nobody renews must
+//! end while the commands of a lessor are applied, however slowly.
 
 use driftless_kv::lease::{LeaseChanges, LeaseCommand, Lessor, LessorOptions, Renewal};
 use driftless_kv::{Command, PutRequest, Reader, Reply, Response};
@@ -23,6 +24,10 @@ pub(super) const INTERVAL_US: Time = 100_000;
 const LEASES_MAX: usize = 4;
 /// A client gives up a renewal after this time.
 const RENEWAL_TIMEOUT: Time = 3 * SECOND;
+
+const TTL_MAX_S: u64 = 4;
+/// The client of one in this many leases dies at once.
+const ABANDONED_ONE_IN: i64 = 4;
 
 /// The number of events, for tests.
 #[derive(Debug, Default)]
@@ -62,6 +67,10 @@ struct MemberLeases {
     requests: BTreeMap<u64, Pending>,
     renewing: Vec<Renewing>,
     last_request: u64,
+    /// When the last command of the lessor was applied.
+    applied_at_ms: u64,
+    /// For each abandoned lease, the time for which this lessor has certainly worked since it has the lease.
+    abandoned_ms: BTreeMap<i64, u64>,
 }
 
 /// A request to the member's node.
@@ -137,6 +146,9 @@ impl Leases {
                 }
                 Some(Pending::Lessor { term, number }) => {
                     member.on_command(term, number, in_effect(&result), now_ms);
+                    if in_effect(&result) == Some(true) {
+                        self.check_abandoned(&mut member, reader, now_ms)?;
+                    }
                 }
                 Some(Pending::Grant { id, until }) => {
                     if matches!(reply(&result), Some(Response::Lease { .. })) {
@@ -211,6 +223,30 @@ impl Leases {
         Ok(())
     }
 
+    /// A command of the lessor was applied. It proves up to a second of work, because the rest may have been a stall.
+    fn check_abandoned(
+        &self,
+        member: &mut MemberLeases,
+        reader: &Reader,
+        now_ms: u64,
+    ) -> Result<(), String> {
+        let worked_ms = (now_ms - std::mem::replace(&mut member.applied_at_ms, now_ms)).min(1_000);
+        // Drift can double the TTL, and the command that ends the lease may follow a few others.
+        let limit_ms = 2 * TTL_MAX_S * 1_000 + 2 * self.options.grace_ms + 4_000;
+        for &id in self
+            .held
+            .keys()
+            .filter(|id| *id % ABANDONED_ONE_IN == 0 && reader.lease(**id).is_some())
+        {
+            let abandoned_ms = member.abandoned_ms.entry(id).or_default();
+            *abandoned_ms += worked_ms;
+            if *abandoned_ms > limit_ms {
+                return Err(format!("lease {id} does not end, although nobody renews it"));
+            }
+        }
+        Ok(())
+    }
+
     /// Clients grant and renew leases at random.
     fn act_as_clients(
         &mut self,
@@ -221,7 +257,7 @@ impl Leases {
     ) {
         if self.held.len() < LEASES_MAX && self.random.chance(1, 10) {
             self.last_id += 1;
-            let (id, ttl) = (self.last_id, self.random.between(1, 4));
+            let (id, ttl) = (self.last_id, self.random.between(1, TTL_MAX_S));
             let until = world_us + ttl * SECOND;
             let grant = LeaseCommand::Grant { id, ttl: ttl as i64 };
             let grant = Ask::Command(Command::Lease(grant).encode());
@@ -231,6 +267,7 @@ impl Leases {
         if let Some((lessor, _)) = &mut member.lessor
             && self.random.chance(1, 4)
             && let Some(&id) = self.random.pick(&held)
+            && id % ABANDONED_ONE_IN != 0
         {
             lessor.renew(id, now_ms);
             let renewing = Renewing { id, sent: world_us, arrived_ms: now_ms };
@@ -260,6 +297,7 @@ impl MemberLeases {
         {
             let lessor = Lessor::new(term, &managed.leases, managed.clock_ms, now_ms, options);
             self.lessor = Some((lessor, managed.changes));
+            self.abandoned_ms.clear();
         }
     }
 

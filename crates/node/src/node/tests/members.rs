@@ -4,7 +4,7 @@ use super::cluster::{Cluster, elected, options};
 use crate::port::{
     Answer, ClientRequest, Event, MemberChange, NodeOptions, RequestError, RequestToken, StopReason,
 };
-use driftless_raft::{Change, NodeId, Time};
+use driftless_raft::{Change, ChangeRefusal, NodeId, Time};
 use std::collections::BTreeMap;
 
 impl Cluster {
@@ -515,4 +515,16 @@ fn a_member_adds_itself_although_the_leader_crashes_at_any_step() {
         cluster.advance(10_000_000);
         assert_eq!(cluster.voters(4), [1, 2, 3, 4], "after {events} events");
     }
+}
+
+#[test]
+fn a_member_that_has_hung_a_moment_ago_does_not_count_for_a_change() {
+    let mut cluster = elected(3, options);
+    cluster.advance(1_050_000);
+    let (leader, followers) = (cluster.leader(), cluster.followers());
+    cluster.isolated.push(followers[0]);
+    cluster.change(leader, 1, &[Change::Remove(NodeId(followers[1]))], &[]);
+    cluster.advance(2_000_000);
+    let refusal = RequestError::Change(ChangeRefusal::QuorumUnreachable);
+    assert_eq!(cluster.answer(leader, 1), Some(&Answer::Refused(refusal)));
 }
