@@ -34,5 +34,5 @@ fn a_group_serves_while_faults_last() {
 #[test]
 #[ignore = "long: .ci/run runs it"]
 fn hosts_serve_while_faults_last() {
-    campaign(200, on_hosts, 600);
+    campaign(400, on_hosts, 600);
 }

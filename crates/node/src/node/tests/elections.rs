@@ -1,9 +1,9 @@
 //! Each change of leader has a reason on each member.
 
 use super::cluster::{Cluster, elected, options};
-use crate::port::{ClientRequest, Event, MemberChange, RequestToken};
+use crate::port::{Answer, ClientRequest, Event, MemberChange, RequestError, RequestToken};
 use driftless_log::Room;
-use driftless_raft::{Change, NodeId, Time};
+use driftless_raft::{Change, NodeId, Time, TransferRefusal};
 
 /// The reasons that a member knows. The leader `old` is called "old", and the member itself "me".
 fn reasons(cluster: &Cluster, id: u64, old: u64) -> Vec<String> {
@@ -141,4 +141,24 @@ fn only_the_latest_elections_are_kept() {
     let node = cluster.members[&1].node.as_ref().unwrap();
     assert_eq!(node.elections().count(), 16);
     assert_eq!(node.elections().next_back().unwrap().term, node.status().term);
+}
+
+#[test]
+fn an_idle_leader_hands_over_only_to_a_member_with_free_space() {
+    let mut cluster = elected(3, |id| {
+        let mut options = options(id);
+        options.raft.quiesce_after_us = Some(200_000);
+        options
+    });
+    let (leader, target) = (cluster.leader(), cluster.followers()[0]);
+    let refusal = RequestError::Transfer(TransferRefusal::CannotLead(NodeId(target)));
+    for (low_space, answer) in [(true, Answer::Refused(refusal)), (false, Answer::Transferred)] {
+        super::disk::set_room(&mut cluster, [target], Room { claimed_bytes: 1 << 20, low_space });
+        cluster.advance(5_000_000);
+        let token = cluster.now;
+        transfer(&mut cluster, leader);
+        cluster.settle();
+        cluster.advance(500_000);
+        assert_eq!(cluster.answer(leader, token), Some(&answer));
+    }
 }
