@@ -85,7 +85,6 @@ pub struct Lessor {
     to_release: BTreeSet<i64>,
     /// Leases that have reached their deadline. Some may have been renewed since.
     due: VecDeque<i64>,
-
     /// The number of leases whose expiry is recorded.
     recorded: usize,
     /// The commands without a result, by their numbers. At most one of them is a checkpoint.
@@ -182,7 +181,6 @@ impl Lessor {
             to_record: BTreeSet::new(),
             to_release: BTreeSet::new(),
             due: VecDeque::new(),
-
             recorded: leases.iter().filter(|lease| lease.expiry_ms.is_some()).count(),
             in_flight: BTreeMap::new(),
             commands: 0,

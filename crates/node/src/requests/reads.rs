@@ -53,7 +53,6 @@ impl Reads {
             waiting: Vec::new(),
             requested: None,
             confirmed: VecDeque::new(),
-
             by_lease: 0,
             confirmed_last: None,
         }

@@ -7,7 +7,7 @@
 //! 2. It grants no pre-vote either. So a new term begins only if a quorum has no vote left to send.
 //! 3. A candidate that has timed out, and asks for pre-votes, can still win its own term.
 //!
-//! No rule has an effect once the votes are durable, so a failed election is repeated as soon as before.
+//! The first two rules end when the vote is durable, so they do not delay the election after a split vote.
 
 use crate::context::Context;
 use crate::roles::{PreCandidate, RoleState};

@@ -1,8 +1,8 @@
 //! Leases in the simulation: the lessor of each leader, driven like in the server, and its clients.
 //!
 //! No lease may end before its TTL has passed since its last acknowledged renewal, in the time of the
-//! simulation. When it ends is decided by the clocks of the leaders, which drift. A lease that nobody renews must
-//! end while the commands of a lessor are applied, however slowly.
+//! simulation. When it ends is decided by the clocks of the leaders, which drift. If a client stops renewing its
+//! lease, the leader must revoke the lease, however slowly its commands are committed.
 
 use driftless_kv::lease::{LeaseChanges, LeaseCommand, Lessor, LessorOptions, Renewal};
 use driftless_kv::{Command, PutRequest, Reader, Reply, Response};
@@ -241,7 +241,7 @@ impl Leases {
             let abandoned_ms = member.abandoned_ms.entry(id).or_default();
             *abandoned_ms += worked_ms;
             if *abandoned_ms > limit_ms {
-                return Err(format!("lease {id} does not end, although nobody renews it"));
+                return Err(format!("lease {id} does not end, although its client has died"));
             }
         }
         Ok(())
