@@ -65,7 +65,7 @@ impl Member {
 
         let node_deadline = self.node_deadline(shared);
         let is_quiet = self.node.raft().deadline().is_none() && self.counted_memory.pending == 0;
-        if node_deadline.is_none() || is_quiet {
+        if !self.is_directory() && (node_deadline.is_none() || is_quiet) {
             // An idle member has no turns in which it could give up its cache for busy members.
             self.node.limit_memory(Memory::default());
             self.count_memory(shared);

@@ -4,9 +4,6 @@
 pub(super) enum Sharing {
     /// The node has the memory that its options allow, and detects a pause by a missed deadline.
     Alone,
-    /// A host has limited the node's memory, but keeps all of its deadlines. Only the node of a host's
-    /// directory gets here.
-    Limited { pending_bytes_max: usize },
     /// The node is one of many on a host.
     OnHost {
         /// Its share of the host's memory for waiting entries.
@@ -26,18 +23,13 @@ impl Sharing {
     pub(super) fn pending_bytes_max(self) -> Option<usize> {
         match self {
             Self::Alone => None,
-            Self::Limited { pending_bytes_max } | Self::OnHost { pending_bytes_max, .. } => {
-                Some(pending_bytes_max)
-            }
+            Self::OnHost { pending_bytes_max, .. } => Some(pending_bytes_max),
         }
     }
 
     pub(super) fn limit_pending(&mut self, bytes_max: usize) {
-        match self {
-            Self::Alone | Self::Limited { .. } => {
-                *self = Self::Limited { pending_bytes_max: bytes_max }
-            }
-            Self::OnHost { pending_bytes_max, .. } => *pending_bytes_max = bytes_max,
+        if let Self::OnHost { pending_bytes_max, .. } = self {
+            *pending_bytes_max = bytes_max;
         }
     }
 
@@ -50,7 +42,7 @@ impl Sharing {
     /// Whether the host was paused since the previous call. `None` if the node detects pauses itself.
     pub(super) fn take_pause(&mut self) -> Option<bool> {
         match self {
-            Self::Alone | Self::Limited { .. } => None,
+            Self::Alone => None,
             Self::OnHost { was_paused, .. } => Some(std::mem::take(was_paused)),
         }
     }

@@ -44,3 +44,16 @@ async fn an_idle_client_finds_the_host_that_has_replaced_the_only_one_that_it_kn
     assert_eq!(counter.call(Command::Add(4)).await.unwrap(), 4);
     second.stop().await;
 }
+
+/// The directory of a lone host becomes idle. Its limit for waiting commands must not drop to zero then.
+#[tokio::test]
+async fn a_host_that_was_alone_accepts_many_changes_from_a_new_host_at_once() {
+    let cluster = Hosts::new(1);
+    let first = cluster.start(1);
+    create(&first, [0], &[1]).await;
+    let joining = cluster.lone_builder::<0>(2).member(NodeId(2), reserve_address());
+    let second = start(joining.join_through(&cluster.cluster.addresses[0]));
+    second.groups().await.unwrap();
+    tokio::join!(create(&first, 1..50, &[1]), create(&second, 50..100, &[2]));
+    stop_all([first, second]).await;
+}
