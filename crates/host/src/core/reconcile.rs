@@ -8,7 +8,7 @@
 //! Step 1 needs a majority of all hosts, and a group needs only its own. So if that step takes long, the host *resumes*
 //! the members whose data it has. It then is like a running host that is cut off from that majority.
 
-use super::{HostCore, Stage};
+use super::{HostCore, RESUME_TIMEOUTS, Stage};
 use crate::directory::DIRECTORY;
 use crate::port::{HostAction, MemberEvent};
 use crate::shared::{DirectoryAnswer, DirectoryRequest, Operation, Requester};
@@ -38,16 +38,19 @@ impl HostCore {
     /// Resumes the members, if it is time for that. The directory is as the host last saw it, so it names no member
     /// that the host has erased.
     pub(super) fn resume(&mut self) {
-        if self.resume_at.is_none_or(|at| self.shared.now < at) {
+        let Some(resume_at) = self.resume_at else { return };
+        let node = self.directory_node();
+        // Only another host can tell this disk from an old copy, and it does so in its handshake. So the wait
+        // begins with the first connection.
+        if node.reached().is_empty() {
+            let wait_us = RESUME_TIMEOUTS * self.shared.election_timeout_us();
+            self.resume_at = Some(self.shared.now.after(wait_us));
             return;
         }
-        let node = self.directory_node();
         let applied = node.applied_position().index;
         let has_replayed = applied >= node.raft().commit_index();
-        // Only another host can tell this disk from an old copy, and it does so in its handshake.
-        let is_accepted = !node.reached().is_empty();
-        if !has_replayed
-            || !is_accepted
+        if self.shared.now < resume_at
+            || !has_replayed
             || !self.directory().read(|state| self.placements.knows_disk(state))
         {
             return;
