@@ -1,7 +1,7 @@
 //! Faults of the network between the members. Clients reach all members.
 
 use super::expectation::Expected;
-use super::{Repeated, TIMING, make_leader, together};
+use super::{NAMES, Repeated, TIMING, make_leader, together};
 use crate::common::cluster::Cluster;
 use crate::common::network::{Connections, Fault, Network};
 use driftless_diagnosis::Cause::{Behind, CutOff, NoLeader, SlowNetwork};
@@ -82,11 +82,20 @@ fn behind() {
     cluster.expect(&Expected::healthy());
 }
 
-/// All members are connected, but each vote arrives after its election has timed out.
+/// All members are connected, but none begins an election. A slow network would not do: a leader often outlasts it.
 fn no_leader() {
-    let (cluster, network, _) = three();
-    network.impair(Connections::All, Fault::Delay(Duration::from_millis(1500)));
-    cluster.expect(&Expected::unavailable(NoLeader, "", 0));
-    network.heal();
-    cluster.expect(&Expected::healthy());
+    let mut cluster = super::three(&[]);
+    let all = cluster.initial_cluster(3);
+    let late_election = ["--pre-vote=false", "--election-timeout=50000"];
+    for (options, expected) in
+        [(late_election, Expected::unavailable(NoLeader, "", 0)), (TIMING, Expected::healthy())]
+    {
+        for name in NAMES {
+            cluster.kill(name);
+        }
+        for name in NAMES {
+            cluster.start(name, "new", &all, &options);
+        }
+        cluster.expect(&expected);
+    }
 }
