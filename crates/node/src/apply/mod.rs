@@ -2,6 +2,7 @@
 //! sessions and the members.
 
 pub(crate) mod applied_members;
+pub(crate) mod portable;
 pub(crate) mod replay;
 pub(crate) mod restored_state;
 pub(crate) mod sessions;

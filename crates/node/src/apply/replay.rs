@@ -13,7 +13,7 @@ use driftless_raft::{Membership, NodeId, Position};
 
 /// The node's part of the replicated state, for a state machine that does not store sidecars.
 #[derive(Debug)]
-pub struct Replay(Applier);
+pub struct Replay(pub(super) Applier);
 
 impl Replay {
     /// Begins at the snapshot of the log, which has this sidecar: empty without a snapshot. `None` if

@@ -157,7 +157,7 @@ impl Node {
         }
     }
 
-    fn receive(
+    pub(super) fn receive(
         &mut self,
         moment: Moment,
         from: NodeId,

@@ -7,6 +7,7 @@ mod comparison;
 mod effects;
 mod elections;
 mod eligibility;
+pub(crate) mod forced;
 mod frames;
 mod full_disks;
 mod joining;
@@ -172,7 +173,7 @@ impl Node {
             steps: Steps::new(),
             lifecycle: Lifecycle::default(),
             peers,
-            storage: Storage::new(group, &options, damaged),
+            storage: Storage::new(group, &options, damaged, committed_at_start),
             replication: Replication::new(group),
             requests: Requests::new(&options, moment.random),
             changes: Changes::new(moment.random.rotate_left(48), committed_at_start),

@@ -4,7 +4,7 @@ use crate::node::Node;
 use crate::node::sharing::Sharing;
 use crate::port::{Action, LinkId, StopReason};
 use crate::storage::commit_records::CommitRecords;
-use driftless_raft::{Index, Membership, Moment, NodeId};
+use driftless_raft::{Index, Input, Membership, Moment, NodeId};
 use std::collections::BTreeSet;
 
 /// The operations that a host of many groups needs.
@@ -22,6 +22,15 @@ pub trait SharedNode {
     /// Makes the node apply only the entries that it would apply again after a restart, even without a leader. To be
     /// called before the first flush.
     fn record_commits(&mut self);
+
+    /// Writes the commit index if the log has an older one. Otherwise only the next entries would carry it.
+    fn write_commit_index(&mut self, moment: Moment, actions: &mut Vec<Action>);
+
+    /// Whether the log or the state of this member needs a repair from its peers.
+    fn is_damaged(&self) -> bool;
+
+    /// Whether this member has a new disk, and its log has not re-admitted it yet.
+    fn awaits_readmission(&self) -> bool;
 
     /// Sets how much of the log's claimed space no group has used yet.
     fn set_unused_space(&mut self, bytes: u64);
@@ -92,6 +101,30 @@ impl SharedNode for Node {
 
     fn record_commits(&mut self) {
         self.storage.commit_records = Some(Box::new(CommitRecords::new(self.raft.commit_index())));
+    }
+
+    fn write_commit_index(&mut self, moment: Moment, actions: &mut Vec<Action>) {
+        let is_outdated = self.storage.written_commit_index < self.raft.commit_index();
+        // An only voter elects itself after a restart. The reserve of a full disk is for votes.
+        if is_outdated
+            && !self.raft.membership().is_quorum(|id| id == self.raft.id())
+            && !self.storage.space.is_low()
+            && !self.is_damaged()
+            && !self.lifecycle.has_stopped()
+        {
+            driftless_raft::internal::write_hard_state(&mut self.raft);
+            self.step(moment, Input::Wake, actions);
+        }
+    }
+
+    fn is_damaged(&self) -> bool {
+        !self.storage.repair.is_done() || self.is_corrupt()
+    }
+
+    fn awaits_readmission(&self) -> bool {
+        let disk = self.peers.identity();
+        disk.replacement
+            && self.raft.membership().readmitted.get(&disk.node_id) != Some(&disk.incarnation)
     }
 
     fn host_was_paused(&mut self) {

@@ -133,6 +133,10 @@ impl Peers {
         !view.in_force.contains(peer) && (is_only_voter || former.contains(&peer))
     }
 
+    pub(crate) fn identity(&self) -> &Identity {
+        &self.identity
+    }
+
     pub(crate) fn set_machine_version(&mut self, version: u32) {
         self.machine_version = version;
     }

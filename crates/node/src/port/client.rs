@@ -192,6 +192,9 @@ pub enum RequestError {
     /// The state machine is typed, and takes no bytes. Nothing was done.
     #[error("a typed state machine takes no bytes: use `call` instead of `propose`")]
     NotTyped,
+    /// A new member of a group would run on this host, which does not exist or is being removed. Nothing was done.
+    #[error("host {} does not exist, or is being removed: get the member's ID from `Host::member_id`", .0.0)]
+    NoSuchHost(NodeId),
 }
 
 impl RequestError {

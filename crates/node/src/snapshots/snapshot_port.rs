@@ -249,7 +249,8 @@ fn write_state<D: Disk>(
     }
 }
 
-fn read_sidecar(file: &mut impl Read) -> io::Result<Bytes> {
+/// Reads the beginning of a snapshot file. The data of the state machine follows.
+pub fn read_sidecar(file: &mut impl Read) -> io::Result<Bytes> {
     let mut length = [0; 8];
     file.read_exact(&mut length)?;
     let length = u64::from_le_bytes(length);

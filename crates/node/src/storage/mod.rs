@@ -41,19 +41,27 @@ pub(crate) struct Storage {
     pub(crate) stalls: StallDetector,
     /// Only the directory of a host has them.
     pub(crate) commit_records: Option<Box<CommitRecords>>,
+    /// The commit index in the newest record.
+    pub(crate) written_commit_index: Index,
     /// The reads in progress, by their numbers.
     reads: BTreeMap<u64, ReadPurpose>,
     last_read: u64,
 }
 
 impl Storage {
-    pub(crate) fn new(group: GroupId, options: &NodeOptions, damaged: Vec<Position>) -> Self {
+    pub(crate) fn new(
+        group: GroupId,
+        options: &NodeOptions,
+        damaged: Vec<Position>,
+        commit_index: Index,
+    ) -> Self {
         Self {
             payloads: Payloads::new(group, options.cache_bytes_max),
             space: LogSpace::default(),
             repair: LogRepair::new(damaged),
             stalls: StallDetector::new(options.raft.election_timeout_us),
             commit_records: None,
+            written_commit_index: commit_index,
             reads: BTreeMap::new(),
             last_read: 0,
         }
@@ -69,6 +77,7 @@ impl Storage {
         applied: Index,
     ) -> Action {
         let ticket = persist.ticket;
+        self.written_commit_index = persist.hard_state.commit_index;
         self.stalls.submitted(ticket, now, (!persist.runs.is_empty()).then_some(last));
         if let Some(records) = &mut self.commit_records {
             records.submitted(ticket, persist.hard_state.commit_index);

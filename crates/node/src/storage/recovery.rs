@@ -4,7 +4,7 @@
 use driftless_codec::membership::encode_membership;
 use driftless_codec::{Entry, EntryKind, Founders};
 use driftless_log::{Identity, Record, Recovered as Found};
-use driftless_raft::{HardState, Index, Membership, NodeId, Position};
+use driftless_raft::{HardState, Index, Membership, NodeId, Position, Term};
 use std::collections::BTreeSet;
 
 /// The result of a recovery.
@@ -67,32 +67,44 @@ pub fn recovery(identity: &Identity, found: &Found) -> Result<(Record, Recovered
     if before.iter().eq([me]) && before.voters.contains(&me) {
         return Err(NoSurvivor::Alone(me));
     }
-    let mut membership = Membership::of([me]);
-    if identity.replacement {
-        // This member does not remember its votes and acknowledgements, but the members that
-        // relied on them are gone.
-        membership.readmitted.insert(me, identity.incarnation);
-    }
     let last = found.trail.last();
     let term = found.hard_state.current_term.next();
-    // From the first of the two entries, members that join later learn the former members.
-    let entry = |after: u64, kind, payload| {
-        let position = Position { term, index: Index(last.index.0 + after) };
-        Entry { position, kind, payload }
-    };
-    let founders = Founders { membership: before.clone(), contacts: Vec::new() };
-    let founders = entry(1, EntryKind::Founders, founders.encode());
-    let alone = entry(2, EntryKind::Membership, encode_membership(&membership));
-    let at = alone.position;
+    let entries = entries_to_continue_alone(identity, before, last.index, term);
+    let at = entries[1].position;
     let commit_index = found.hard_state.commit_index;
     let record = Record {
         group: found.group,
         hard_state: HardState { current_term: term, voted_for: Some(me), commit_index },
         truncate_from: None,
         snapshot: None,
-        entries: vec![founders, alone].into(),
+        entries: Vec::from(entries).into(),
     };
     let removed = before.iter().filter(|id| *id != me).collect();
     let cluster_id = identity.cluster_id;
     Ok((record, Recovered { node_id: me, cluster_id, last, commit_index, removed, at }))
+}
+
+/// The entries of `term`, after the entry `last`, that replace the members `before` by this member alone.
+pub(crate) fn entries_to_continue_alone(
+    identity: &Identity,
+    before: &Membership,
+    last: Index,
+    term: Term,
+) -> [Entry; 2] {
+    let mut alone = Membership::of([identity.node_id]);
+    if identity.replacement {
+        // This member does not remember its votes and acknowledgements, but the members that
+        // relied on them are gone.
+        alone.readmitted.insert(identity.node_id, identity.incarnation);
+    }
+    let entry = |after: u64, kind, payload| {
+        let position = Position { term, index: Index(last.0 + after) };
+        Entry { position, kind, payload }
+    };
+    // From the first of the two entries, members that join later learn the former members.
+    let founders = Founders { membership: before.clone(), contacts: Vec::new() };
+    [
+        entry(1, EntryKind::Founders, founders.encode()),
+        entry(2, EntryKind::Membership, encode_membership(&alone)),
+    ]
 }

@@ -1,0 +1,65 @@
+//! Changes of a running member's log that an operator orders, and that no quorum has agreed on.
+//!
+//! They reach the algorithm as messages of a leader. So they become durable and take effect by the usual rules.
+
+use crate::node::Node;
+use crate::port::Action;
+use crate::storage::recovery::entries_to_continue_alone;
+use driftless_codec::PeerFrame;
+use driftless_log::SnapshotMeta;
+use driftless_raft::{Input, Message, Moment, NodeId, Position, Round};
+
+/// The leader that these messages name. The node has no link to it, so the responses are dropped.
+const OPERATOR: NodeId = NodeId(u64::MAX);
+
+/// Lets an empty log begin with a snapshot whose file is durable. All members of the group must begin with
+/// the same snapshot, or with an empty log that names no members.
+pub fn begin_with_snapshot(
+    node: &mut Node,
+    moment: Moment,
+    meta: SnapshotMeta,
+    actions: &mut Vec<Action>,
+) {
+    if node.lifecycle.has_stopped() || node.raft.last() != Position::ZERO {
+        return;
+    }
+    let message = Message::InstallSnapshot {
+        term: node.raft.term().max(meta.last.term),
+        leader: OPERATOR,
+        last: meta.last,
+        membership: Box::new(meta.membership),
+    };
+    receive_from_operator(node, moment, PeerFrame::Raft(message), actions);
+}
+
+/// Makes this member the only one of its group, as [`recovery`](crate::recovery) does for a stopped member. The caller
+/// must keep the other members away for good. It has no effect on a full disk or a damaged log.
+pub fn continue_alone(node: &mut Node, moment: Moment, actions: &mut Vec<Action>) {
+    if node.lifecycle.has_stopped() || node.storage.repair.is_repairing() {
+        return;
+    }
+    let term = node.raft.term().next();
+    let prev_log = node.raft.last();
+    let entries = entries_to_continue_alone(
+        node.peers.identity(),
+        node.raft.membership(),
+        prev_log.index,
+        term,
+    )
+    .into();
+    let leader_commit = node.raft.commit_index();
+    let append = PeerFrame::Append { term, prev_log, leader_commit, round: Round(0), entries };
+    receive_from_operator(node, moment, append, actions);
+}
+
+fn receive_from_operator(
+    node: &mut Node,
+    moment: Moment,
+    frame: PeerFrame,
+    actions: &mut Vec<Action>,
+) {
+    let (message, entries) = frame.into_message().expect("the frame is for the algorithm");
+    node.receive(moment, OPERATOR, message, entries, actions);
+    // The member then starts an election.
+    node.step(moment, Input::Disconnected { peer: OPERATOR }, actions);
+}
