@@ -1,12 +1,15 @@
-//! The commands and snapshots of the directory of groups.
+//! The directory of groups, the requests between hosts, and their backups.
 
 use bytes::Bytes;
-use driftless_host::internal::{Command, Directory};
+use driftless_host::internal::{BackupFile, Command, Directory, HostRequest, HostResponse, Survey};
 use driftless_machine::{AppliedPosition, Batch, StateMachine};
 use driftless_raft::{GroupId, NodeId};
 
 /// Takes the input as a snapshot, and its parts as commands. The state after them can be restored.
+/// The other parsers of hosts get the same input.
 pub fn directory(input: &[u8]) {
+    survey(input);
+    backup(input);
     let mut directory = Directory::default();
     let _ = directory.restore(&mut &*input);
     directory.restore(&mut &*snapshot(directory.clone())).expect("it has written the snapshot");
@@ -25,9 +28,37 @@ pub fn directory_seeds() -> Vec<Vec<u8>> {
         Command::Create(group, [host].into()),
         Command::Move(group, [NodeId(2)].into()),
         Command::Remove(group, host),
+        Command::Import(GroupId(8), [host, NodeId(2)].into(), 9),
+        Command::Recover(GroupId(8), host, [host].into()),
     ]
     .map(|command| command.encode());
     vec![commands.join(&b'|'), snapshot(after(&commands))]
+}
+
+/// Takes the input as a request, and as a response from which a verdict follows.
+fn survey(input: &[u8]) {
+    let _ = HostRequest::decode(Bytes::copy_from_slice(input));
+    if let Ok(response) = HostResponse::decode(Bytes::copy_from_slice(input)) {
+        HostResponse::decode(response.encode()).expect("it was encoded");
+        let mut survey = Survey::default();
+        let directory = after(&[Command::Create(GroupId(0), [NodeId(0)].into()).encode()]);
+        survey.add_round(directory.read(Clone::clone), vec![(NodeId(0), response)]);
+        survey.health(NodeId(0));
+        survey.plan_recoveries(None);
+    }
+}
+
+/// Takes the parts of the input as the records of a backup, and gives them valid checksums.
+fn backup(input: &[u8]) {
+    let mut file = b"driftless groups\x01\0\0\0".to_vec();
+    for body in input.split(|byte| *byte == b'|') {
+        let checksum =
+            crc32c::crc32c_append(crc32c::crc32c(&(file.len() as u64).to_le_bytes()), body);
+        file.extend((body.len() as u32).to_le_bytes());
+        file.extend(checksum.to_le_bytes());
+        file.extend(body);
+    }
+    let _ = BackupFile::verify(Box::new(std::io::Cursor::new(file)));
 }
 
 fn after(commands: &[Bytes]) -> Directory {

@@ -1,29 +1,46 @@
-//! `driftless app`: operates a member of an application of the library, through its data directory.
+//! `driftless app`: operates a member or a host of an application of the library, through its data directory.
 
 use crate::failure::Failure;
 use crate::hexadecimal;
 use crate::output::print;
 use clap::{Args, Subcommand};
-use driftless::internal::{AdminError, Request, ask, export, mark_as_replacement};
-use std::path::PathBuf;
+use driftless::internal::{
+    AdminError, Request, ask, export, mark_as_replacement, mark_for_restore, recover_hosts,
+};
+use std::path::{Path, PathBuf};
 
-/// Operate a member of an application that is built on the library
+/// Operate a member or a host of an application that is built on the library
 #[derive(Subcommand)]
 #[command(after_help = "\
 Run these commands on the machine of a member, as its user or as root. They use a socket in its data
 directory (docs/library/operating.md). For `driftless serve`, use `status` and `member` instead.
+The commands for hosts of many groups are described in docs/library/hosts.md.
 
 Examples:
   driftless app status --data-dir /var/lib/locks
   driftless app export /backups/monday --data-dir /var/lib/locks")]
 pub(crate) enum AppCommand {
-    /// Show the status of the member, and the members of its cluster
-    Status(Directory),
-    /// Print the metrics of the member, in Prometheus' text format
-    Metrics(Directory),
+    /// Show the status of the member and its cluster, or the verdict on all groups of hosts
+    Status {
+        /// On a host: exit with 6 unless all groups are whole
+        #[arg(long, conflicts_with_all = ["may_stop", "group"])]
+        check: bool,
+        /// On a host: exit with 6 unless this host may stop now
+        #[arg(long, conflicts_with = "group")]
+        may_stop: bool,
+        #[command(flatten)]
+        target: Target,
+    },
+    /// Print the metrics of the member or the host, in Prometheus' text format
+    Metrics(Target),
     /// Transfer the leadership to another voter; run it on the leader
-    MoveLeader(MemberArguments),
-    /// Remove a member permanently, unless the cluster would lose its quorum
+    MoveLeader {
+        #[command(flatten)]
+        member: MemberId,
+        #[command(flatten)]
+        target: Target,
+    },
+    /// Remove a member or a drained host permanently, unless the cluster would lose its quorum
     Remove(MemberArguments),
     /// Prepare the empty data directory of a member that lost its disk
     #[command(after_help = REPLACING_A_DISK)]
@@ -31,12 +48,49 @@ pub(crate) enum AppCommand {
     /// Re-admit a member that has started with a new disk, and wait until it has its role again
     #[command(after_help = REPLACING_A_DISK)]
     Readmit(MemberArguments),
-    /// Write the state to a file, from which a new cluster can start
+    /// Write the state, or that of all groups, to a file, from which a new cluster can start
     Export {
         /// The file. It replaces an existing one, and only your user can read it
         file: PathBuf,
         #[command(flatten)]
+        target: Target,
+    },
+    /// Prepare an empty data directory, so that the application starts a new cluster from a file
+    Restore {
+        /// A file from `export` or `recover-hosts`. The application reads it at its next start
+        file: PathBuf,
+        #[command(flatten)]
         directory: Directory,
+    },
+    /// On a host: transfer all of its leaderships to other hosts
+    HandOver(Directory),
+    /// On a host: move a group, and wait until the move is complete
+    MoveGroup {
+        /// The ID of the group
+        group: u64,
+        /// The hosts of its voters, such as 2,3,4
+        #[arg(required = true)]
+        hosts: Vec<String>,
+        #[command(flatten)]
+        directory: Directory,
+    },
+    /// On a host: move all groups away from this or another host
+    Drain(MemberArguments),
+    /// On a host: show how the groups without a majority would be recovered, or recover them
+    RecoverGroups {
+        /// Execute the plan that was shown with this code. The missing hosts must be stopped
+        #[arg(long, value_name = "CODE")]
+        confirm: Option<u32>,
+        #[command(flatten)]
+        target: Target,
+    },
+    /// After a majority of all hosts is lost: write the data of stopped hosts to a file for `restore`
+    RecoverHosts {
+        /// The new file
+        file: PathBuf,
+        /// The data directory of a surviving host, or a copy of it. Repeat this option for each of them
+        #[arg(long, value_name = "DIR", required = true)]
+        data_dir: Vec<PathBuf>,
     },
 }
 
@@ -46,7 +100,8 @@ To replace the disk of member 3:
   2. Start member 3 as usual.
   3. On another member:                 driftless app readmit 3 --data-dir /var/lib/locks
 
-Never use the old disk again. If a command is interrupted, repeat it.";
+Never use the old disk again. If a command is interrupted, repeat it.
+A host needs no step 3: wait until `driftless app status --check` succeeds.";
 
 #[derive(Args)]
 pub(crate) struct Directory {
@@ -56,31 +111,103 @@ pub(crate) struct Directory {
 }
 
 #[derive(Args)]
-pub(crate) struct MemberArguments {
-    /// The ID of a member, in hexadecimal, as `driftless app status` shows it
+pub(crate) struct Target {
+    #[command(flatten)]
+    directory: Directory,
+    /// On a host: apply the command to this group only
+    #[arg(long, value_name = "ID")]
+    group: Option<u64>,
+}
+
+#[derive(Args)]
+pub(crate) struct MemberId {
+    /// The ID as `driftless app status` shows it: of a member in hexadecimal, or of a host in decimal
     #[arg(value_parser = |text: &str| hexadecimal::parse(text).map(|_| text.to_owned()))]
     id: String,
+}
+
+#[derive(Args)]
+pub(crate) struct MemberArguments {
+    #[command(flatten)]
+    member: MemberId,
     #[command(flatten)]
     directory: Directory,
 }
 
+impl Target {
+    /// Passes the request for this target to `send`.
+    fn send<T>(&self, request: Request<'_>, send: impl FnOnce(&Path, Request<'_>) -> T) -> T {
+        match self.group {
+            Some(group) => {
+                send(&self.directory.data_dir, Request::InGroup(group, &request.to_string()))
+            }
+            None => send(&self.directory.data_dir, request),
+        }
+    }
+}
+
 /// Runs `driftless app`.
 pub(crate) fn run(command: &AppCommand) -> Result<(), Failure> {
-    let text = match command {
-        AppCommand::Status(it) => ask(&it.data_dir, Request::Status),
-        AppCommand::Metrics(it) => ask(&it.data_dir, Request::Metrics),
-        AppCommand::MoveLeader(it) => ask(&it.directory.data_dir, Request::MoveLeader(&it.id)),
-        AppCommand::Remove(it) => ask(&it.directory.data_dir, Request::Remove(&it.id)),
-        AppCommand::Readmit(it) => ask(&it.directory.data_dir, Request::Readmit(&it.id)),
-        AppCommand::ReplaceDisk(it) => mark_as_replacement(&it.data_dir).map(|()| {
-            "Start the member, and then run `driftless app readmit ID` on another member.\n".into()
-        }),
-        AppCommand::Export { file, directory } => export(&directory.data_dir, file).map(|last| {
-            format!("{} has the state after entry {}.\n", file.display(), last.index.0)
-        }),
-    };
-    print(&text.map_err(|error| match error {
-        AdminError::Refused(text) => Failure::Failed(text),
-        AdminError::Unavailable(text) => Failure::Unreachable(text),
-    })?)
+    match execute(command) {
+        Ok(text) => print(&text),
+        Err(AdminError::Negative(text)) => {
+            // The exit code is the answer, even if the output is closed.
+            let _ = print(&text);
+            Err(Failure::Command(6))
+        }
+        Err(AdminError::Refused(text)) => Err(Failure::Failed(text)),
+        Err(AdminError::Unavailable(text)) => Err(Failure::Unreachable(text)),
+    }
+}
+
+fn execute(command: &AppCommand) -> Result<String, AdminError> {
+    match command {
+        AppCommand::Status { check: true, target, .. } => target.send(Request::Check, ask),
+        AppCommand::Status { may_stop: true, target, .. } => target.send(Request::MayStop, ask),
+        AppCommand::Status { target, .. } => target.send(Request::Status, ask),
+        AppCommand::Metrics(target) => target.send(Request::Metrics, ask),
+        AppCommand::MoveLeader { member, target } => {
+            target.send(Request::MoveLeader(&member.id), ask)
+        }
+        AppCommand::Remove(it) => ask(&it.directory.data_dir, Request::Remove(&it.member.id)),
+        AppCommand::Readmit(it) => ask(&it.directory.data_dir, Request::Readmit(&it.member.id)),
+        AppCommand::ReplaceDisk(it) => {
+            mark_as_replacement(&it.data_dir)?;
+            Ok("Start the member, and then run `driftless app readmit ID` on another member.\n\
+                For a host, wait until `driftless app status --check` succeeds instead.\n"
+                .into())
+        }
+        AppCommand::Export { file, target } => Ok(
+            match target
+                .send(Request::Export, |directory, request| export(directory, request, file))?
+            {
+                Some(last) => {
+                    format!("{} has the state after entry {}.\n", file.display(), last.index.0)
+                }
+                None => format!(
+                    "{} has all groups. Each is consistent, but they are not of one moment.\n",
+                    file.display()
+                ),
+            },
+        ),
+        AppCommand::Restore { file, directory } => {
+            mark_for_restore(&directory.data_dir, file)?;
+            Ok("Do the same on all other machines of the new cluster, and then start the application.\n\
+                Its user must be able to read the file.\n".into())
+        }
+        AppCommand::HandOver(it) => ask(&it.data_dir, Request::HandOver),
+        AppCommand::MoveGroup { group, hosts, directory } => {
+            let words =
+                hosts.iter().flat_map(|list| list.split(',')).flat_map(str::split_whitespace);
+            ask(
+                &directory.data_dir,
+                Request::MoveGroup(*group, &words.collect::<Vec<_>>().join(",")),
+            )
+        }
+        AppCommand::Drain(it) => ask(&it.directory.data_dir, Request::Drain(&it.member.id)),
+        AppCommand::RecoverGroups { confirm, target } => {
+            target.send(confirm.map_or(Request::PlanRecovery, Request::Recover), ask)
+        }
+        AppCommand::RecoverHosts { file, data_dir } => recover_hosts(data_dir, file),
+    }
 }

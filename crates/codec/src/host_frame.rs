@@ -10,6 +10,8 @@ const HELLO: u8 = 1;
 const LOOKUP: u8 = 11;
 const HEARTBEAT: u8 = 128;
 const CLOSE: u8 = 129;
+const REQUEST: u8 = 130;
+const RESPONSE: u8 = 131;
 
 /// A frame, as far as a host needs to know it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -22,6 +24,10 @@ pub enum HostFrame {
     Hello(GroupId),
     /// A request for the addresses of the hosts.
     Lookup,
+    /// A request to the host itself, with its number. The body follows the header.
+    Request(u64),
+    /// The response to the request with this number.
+    Response(u64),
     /// Any other frame for the member of a group. The member verifies it.
     Other(GroupId),
 }
@@ -35,15 +41,18 @@ pub struct HostHeartbeat {
     pub directory_index: Index,
     /// The number of bytes that the sender has received on this connection.
     pub received_bytes: u64,
+    /// Whether the sender knows [`HostFrame::Request`]. Hosts of 0.1.4 do not.
+    pub answers_requests: bool,
 }
 
 impl HostHeartbeat {
     /// Encodes the frame.
     pub fn encode(self) -> Vec<Bytes> {
-        let mut parts = Parts::new(17);
+        let mut parts = Parts::new(18);
         parts.open.put_u8(self.is_serving.into());
         parts.open.put_u64_le(self.directory_index.0);
         parts.open.put_u64_le(self.received_bytes);
+        parts.open.put_u8(self.answers_requests.into());
         parts.finish(HEARTBEAT, GroupId(0))
     }
 }
@@ -54,6 +63,16 @@ impl HostFrame {
         Parts::new(0).finish(CLOSE, group)
     }
 
+    /// Encodes [`HostFrame::Request`].
+    pub fn request(number: u64, body: &Bytes) -> Vec<Bytes> {
+        numbered(REQUEST, number, body)
+    }
+
+    /// Encodes [`HostFrame::Response`].
+    pub fn response(number: u64, body: &Bytes) -> Vec<Bytes> {
+        numbered(RESPONSE, number, body)
+    }
+
     /// Decodes a complete frame. Later versions may append fields.
     pub fn decode(frame: &Bytes) -> Result<Self, FrameError> {
         let header = frame.first_chunk::<HEADER_BYTES>().ok_or(FrameError::Length(frame.len()))?;
@@ -61,7 +80,7 @@ impl HostFrame {
         match header[9] {
             HELLO => return Ok(Self::Hello(group)),
             LOOKUP => return Ok(Self::Lookup),
-            HEARTBEAT | CLOSE => {}
+            HEARTBEAT | CLOSE | REQUEST | RESPONSE => {}
             _ => return Ok(Self::Other(group)),
         }
         if header[4..8] != crc32c::crc32c(&frame[8..]).to_le_bytes() {
@@ -70,14 +89,25 @@ impl HostFrame {
         if header[8] != FRAME_VERSION {
             return Err(FrameError::Version(header[8]));
         }
-        if header[9] == CLOSE {
-            return Ok(Self::Close(group));
+        match header[9] {
+            CLOSE => return Ok(Self::Close(group)),
+            REQUEST => return Ok(Self::Request(group.0)),
+            RESPONSE => return Ok(Self::Response(group.0)),
+            _ => {}
         }
         let mut reader = Reader::new(frame.slice(HEADER_BYTES..));
         Ok(Self::Heartbeat(HostHeartbeat {
             is_serving: reader.bool("whether the host serves")?,
             directory_index: Index(reader.u64("the index of the directory")?),
             received_bytes: reader.u64("the bytes received")?,
+            answers_requests: reader.remaining() > 0 && reader.bool("whether the host answers")?,
         }))
     }
+}
+
+/// The number takes the place of the group in the header.
+fn numbered(kind: u8, number: u64, body: &Bytes) -> Vec<Bytes> {
+    let mut parts = Parts::new(0);
+    parts.payload(body);
+    parts.finish(kind, GroupId(number))
 }

@@ -67,7 +67,7 @@
 //! | Monitor a member | [`Handle::status`], [`Handle::metrics`] | [`Status`], [`Metrics`], [`Report`], [`Election`], [`FullDisks`], [`Comparison`] |
 //! | Back up and restore | [`Handle::export`], [`Builder::start_from`] | [`recover`], [`restore_member`], [`SnapshotError`] |
 //! | Upgrade one member at a time | [`App::VERSION`], [`App::since`] | [`Versions`], [`VersionStatus`] |
-//! | Split a service into many groups | [`Host`], [`Groups`] | [`HostClient`], [`GroupId`], [`GroupError`] |
+//! | Split a service into many groups | [`Host`], [`Groups`] | [`HostClient`], [`GroupId`], [`GroupError`], [`Health`], [`LocalHosts`] |
 //! | Use your own encoding or disk | [`StateMachine`](machine::StateMachine), [`Handle::propose`] | [`Applied`], [`RequestError`] |
 //! | Use only the algorithm | the crate `driftless_raft`, which is `raft` here | [`Position`], [`Role`] |
 //!
@@ -128,6 +128,8 @@ pub use cluster_id::ClusterId;
 pub use consensus::leadership::Follower;
 #[doc(hidden)]
 pub use consensus::wait_history::{WaitHistory, WaitTimes};
+#[doc(inline)]
+pub use driftless_host::internal::Health;
 pub use driftless_node::StartError as NodeStartError;
 #[doc(hidden)]
 pub use driftless_node::Wait;
@@ -150,7 +152,7 @@ pub use error::{NodeFailure, StartError};
 #[doc(hidden)]
 pub use former_names::*;
 pub use handle::{Applied, Handle};
-pub use host::{GroupError, Groups, Host, HostClient};
+pub use host::{GroupError, Groups, Host, HostClient, LocalHosts};
 pub use inbox::RequestHandler;
 #[doc(hidden)]
 pub use links::contact::{DialFailure, PeerContact};
@@ -185,9 +187,10 @@ pub use typed::subscription::{Notice, Subscription};
 #[doc(hidden)]
 pub mod internal {
     pub use crate::admin::client::{ask, export};
-    pub use crate::admin::lost_disk::mark_as_replacement;
+    pub use crate::admin::marks::{mark_as_replacement, mark_for_restore};
     pub use crate::admin::protocol::{AdminError, Request};
     pub use crate::builder::without_admin_socket;
+    pub use crate::host::recover_hosts;
     pub use crate::metrics_text::MetricsText;
 }
 

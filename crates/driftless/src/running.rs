@@ -1,7 +1,7 @@
 //! Running a node until it stops.
 
 use crate::consensus::Consensus;
-use crate::error::NodeFailure;
+use crate::error::{NodeFailure, StartError};
 use crate::handle::Handle;
 use crate::links::{LinkContext, accept};
 use crate::net::listen::PeerListener;
@@ -127,4 +127,38 @@ pub(crate) async fn catch_panic<T>(future: impl Future<Output = T>) -> Option<T>
         }
     });
     polled.await
+}
+
+/// Runs the future of `prepare` on a new thread.
+pub(crate) fn on_new_thread<T, F: Future<Output = ()> + Send + 'static>(
+    name: String,
+    prepare: impl FnOnce(runtime::Handle) -> Result<(T, F), StartError>,
+) -> Result<T, StartError> {
+    let runtime =
+        runtime::Builder::new_current_thread().enable_all().build().map_err(StartError::System)?;
+    let prepared = {
+        let _within = runtime.enter();
+        prepare(runtime.handle().clone())
+    };
+    let (running, node) = match prepared {
+        Ok(prepared) => prepared,
+        Err(error) => {
+            // Dropping a runtime waits for its threads, which is not allowed on another runtime.
+            runtime.shutdown_background();
+            return Err(error);
+        }
+    };
+    std::thread::Builder::new()
+        .name(name)
+        // Within the runtime, waking a task needs no system call. Waking the future of `block_on` does.
+        .spawn(move || {
+            let node = runtime.spawn(node);
+            if let Err(error) = runtime.block_on(node)
+                && let Ok(panic) = error.try_into_panic()
+            {
+                std::panic::resume_unwind(panic);
+            }
+        })
+        .map_err(StartError::System)?;
+    Ok(running)
 }

@@ -116,6 +116,20 @@ impl Connections {
         if connection.closing.contains(&group) { None } else { Some(link) }
     }
 
+    /// The connection for a request to `host`, or the reason why there is none.
+    pub(crate) fn for_request(&self, host: NodeId) -> Result<LinkId, &'static str> {
+        let leads_there = |connection: &Connection| {
+            connection.host == Some(host) && connection.direction == Direction::Dialled
+        };
+        match self.all.iter().rfind(|(_, connection)| leads_there(connection)) {
+            Some((link, connection)) if connection.theirs.answers_requests => Ok(*link),
+            Some((_, connection)) if connection.theirs.is_serving => {
+                Err("runs a release before 0.1.5, which reports nothing")
+            }
+            _ => Err("is not connected"),
+        }
+    }
+
     /// Notes the handshakes that are complete, for which `host_on` returns the other host. Returns the
     /// hosts to which channels can be opened from now on.
     pub(crate) fn update(
@@ -252,6 +266,7 @@ impl Connection {
             is_serving: own.is_serving,
             directory_index: own.directory_index,
             received_bytes: self.received_bytes,
+            answers_requests: true,
         };
         self.acknowledged_bytes = self.received_bytes;
         actions.push(HostAction::Write(link, Frame { parts: heartbeat.encode() }));

@@ -1,9 +1,11 @@
 //! Work that can take long, and that the environment therefore runs on other threads.
 
+use crate::calls::CallId;
 use crate::directory::Slot;
 use crate::files::GroupDisk;
 use crate::machine::{Applied, Machine};
 use crate::panics::catch_panic;
+use driftless_node::log::SnapshotMeta;
 use driftless_node::machine::Durable;
 use driftless_node::{ComparisonDone, ComparisonJob, Event, SnapshotDone, SnapshotPort};
 
@@ -56,6 +58,13 @@ pub(crate) enum FilesOutcome {
         machine: Box<dyn Machine>,
         done: SnapshotDone,
     },
+    /// A chunk was read for a backup.
+    Exported {
+        call: CallId,
+        done: SnapshotDone,
+    },
+    /// An export was saved as the first snapshot.
+    Imported(SnapshotMeta),
     /// One step of a comparison. Only the last step has a result.
     Compared {
         job: Box<ComparisonJob>,
@@ -100,7 +109,7 @@ impl JobDone {
         };
         match outcome {
             FilesOutcome::Done(done) | FilesOutcome::Loaded { done, .. } => Some(done),
-            FilesOutcome::Nothing | FilesOutcome::Compared { .. } => None,
+            _ => None,
         }
     }
 }

@@ -37,13 +37,19 @@
 //! | `connections.rs` | the connections, and the heartbeats between hosts |
 //! | `budgets.rs`, `catch_up.rs` | divide memory, disk space and bandwidth among the members |
 //! | `files/`, `machine.rs` | the disk and the state machines, without their types |
-//! | `panics.rs`, `random.rs` | the panics of applications, and random numbers |
+//! | `calls/`, `report.rs` | the requests between hosts, and their reports about members |
+//! | `survey/` | the health of all groups, and the plans for a drain and for the recovery of groups |
+//! | `backup/` | backups, restores, and the recovery of a whole cluster |
+//! | `survivor.rs`, `spread.rs` | choose the log from which a group continues, and its new hosts |
+//! | `panics.rs`, `random.rs`, `summary.rs`, `wire.rs` | the panics of applications, random numbers, and helpers for texts and encodings |
 //!
 //! `docs/contributors/adr/0013-many-groups.md` has the reasons.
 
 #![forbid(unsafe_code)]
 
+mod backup;
 mod budgets;
+mod calls;
 mod catch_up;
 mod connections;
 mod core;
@@ -57,16 +63,24 @@ mod panics;
 mod placement;
 mod port;
 mod random;
+mod report;
 mod schedule;
 mod shared;
+mod spread;
+mod summary;
+mod survey;
+mod survivor;
+mod wire;
 
 /// The items for the other packages of Driftless. They may change in any version.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::backup::{Backup, BackupFile, BackupRequest, ReadSeek, Salvage, restore};
+    pub use crate::calls::{HostRequest, HostResponse};
     pub use crate::core::HostCore;
     pub use crate::directory::{
-        Command, DIRECTORY, Directory, GroupRecord, HOST_ID_MAX, Move, Placement, Reply, Slot,
-        State, host_of,
+        Command, DIRECTORY, Directory, GroupRecord, HOST_ID_MAX, Move, Placement, Recoveries,
+        Reply, Slot, State, VERSION, host_of,
     };
     pub use crate::files::{Files, GroupDisk};
     pub use crate::job::{Job, JobDone, JobKind};
@@ -74,5 +88,9 @@ pub mod internal {
         IdleRun, LogPort, LogReport, LogRun, LogTask, MemberResult, NextRun, Stored, StoredMember,
     };
     pub use crate::machine::{Machine, erased};
-    pub use crate::port::{Factory, HostAction, HostEvent, MemberEvent, Settings};
+    pub use crate::port::{Factory, HostAction, HostEvent, Import, MemberEvent, Settings};
+    pub use crate::report::MemberReport;
+    pub use crate::summary::{name_hosts, summarise};
+    pub use crate::survey::{DrainPlan, Health, RecoveryPlan, Survey};
+    pub use crate::survivor::Survivor;
 }

@@ -3,12 +3,13 @@
 use crate::files::GroupDisk;
 use crate::panics::catch_panic;
 use driftless_node::log::SnapshotMeta;
-use driftless_node::machine::{Durable, Snapshot, StateMachine};
+use driftless_node::machine::{Durable, RestoreError, Snapshot, StateMachine};
 use driftless_node::raft::Moment;
 use driftless_node::{
     Action, ApplyJob, ComparisonJob, Event, Node, SnapshotDone, SnapshotPort, apply_detached,
 };
 use std::any::Any;
+use std::io::Read;
 
 /// Applies a batch. It owns the state machine, so that it can run on any thread.
 pub(crate) type Applying = Box<dyn FnOnce() -> Applied + Send>;
@@ -23,6 +24,15 @@ pub struct Applied {
 pub trait Machine: Send {
     /// See [`StateMachine::open`].
     fn open(&mut self) -> Durable;
+
+    /// See [`StateMachine::enable_checks`].
+    fn enable_checks(&mut self);
+
+    /// See [`StateMachine::newest_version`].
+    fn newest_version(&self) -> u32;
+
+    /// See [`StateMachine::restore`].
+    fn restore(&mut self, snapshot: &mut dyn Read) -> Result<(), RestoreError>;
 
     /// Tells a new node about the state machine, and returns its reader.
     fn introduce(&mut self, node: &mut Node, compare_every_us: u64) -> Box<dyn Any + Send>;
@@ -60,6 +70,18 @@ struct Erased<M> {
 impl<M: StateMachine> Machine for Erased<M> {
     fn open(&mut self) -> Durable {
         self.machine.open()
+    }
+
+    fn enable_checks(&mut self) {
+        self.machine.enable_checks();
+    }
+
+    fn newest_version(&self) -> u32 {
+        self.machine.newest_version()
+    }
+
+    fn restore(&mut self, snapshot: &mut dyn Read) -> Result<(), RestoreError> {
+        self.machine.restore(snapshot)
     }
 
     fn introduce(&mut self, node: &mut Node, compare_every_us: u64) -> Box<dyn Any + Send> {

@@ -11,12 +11,13 @@ use crate::machine::Machine;
 use crate::member::Member;
 use crate::panics::catch_panic;
 use crate::port::HostAction;
+use crate::report::{MemberReport, MemberState};
 use crate::shared::Shared;
 use driftless_node::log::{Identity, KnownCluster, Recovered};
 use driftless_node::machine::Durable;
 use driftless_node::raft::{GroupId, HardState, LogTerms, Membership, NodeId};
 use driftless_node::{Node, NodeOptions};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The members that a host has data of, or is about to start.
 ///
@@ -32,6 +33,12 @@ pub(crate) struct Placements {
     stored: BTreeMap<Slot, StoredMember>,
     placed: BTreeMap<GroupId, Placement>,
     groups: BTreeMap<Slot, GroupId>,
+    /// Why placed members could not start.
+    failures: BTreeMap<GroupId, String>,
+    /// The members that a recovery has dropped. Their data stays.
+    set_aside: BTreeSet<Slot>,
+    /// The same slots, by their groups.
+    set_aside_of: BTreeMap<GroupId, Vec<Slot>>,
 }
 
 impl Placements {
@@ -41,7 +48,16 @@ impl Placements {
         stored: BTreeMap<Slot, StoredMember>,
     ) -> Self {
         let groups = BTreeMap::from([(Slot::DIRECTORY, DIRECTORY)]);
-        Self { files, identity, stored, placed: BTreeMap::new(), groups }
+        Self {
+            files,
+            identity,
+            stored,
+            placed: BTreeMap::new(),
+            groups,
+            failures: BTreeMap::new(),
+            set_aside: BTreeSet::new(),
+            set_aside_of: BTreeMap::new(),
+        }
     }
 
     pub(crate) fn group_in(&self, slot: Slot) -> Option<GroupId> {
@@ -118,6 +134,42 @@ impl Placements {
         })
     }
 
+    /// The placed member of `group` cannot start.
+    pub(crate) fn fail(&mut self, group: GroupId, why: String, shared: &mut Shared) {
+        self.failures.insert(group, why.clone());
+        shared.actions.push(HostAction::NotStarted(group, why));
+    }
+
+    pub(crate) fn failures(&self) -> impl Iterator<Item = MemberReport> {
+        self.failures.iter().map(|(&group, why)| MemberReport {
+            group,
+            id: self.placed[&group].member,
+            state: MemberState::stopped(why),
+        })
+    }
+
+    /// Follows the directory's list of the members of `group` that keep their data, and erases those that have left it.
+    pub(crate) fn update_set_aside(&mut self, group: GroupId, shared: &mut Shared) {
+        let listed: Vec<Slot> = shared.directory.read(|state| {
+            let all =
+                state.group(group).into_iter().flat_map(|record| &record.recoveries.set_aside);
+            all.filter(|old| host_of(old.member) == self.identity.node_id)
+                .map(|old| old.slot)
+                .collect()
+        });
+        for slot in self.set_aside_of.remove(&group).unwrap_or_default() {
+            if !listed.contains(&slot) {
+                self.set_aside.remove(&slot);
+                self.erase_entries(slot, shared);
+                self.erase_files(slot, (), shared);
+            }
+        }
+        if !listed.is_empty() {
+            self.set_aside.extend(&listed);
+            self.set_aside_of.insert(group, listed);
+        }
+    }
+
     /// Erases the placed member of `group`, if there is one. `stopped` is that member, if it had started.
     pub(crate) fn erase(
         &mut self,
@@ -127,8 +179,8 @@ impl Placements {
     ) {
         let Some(Placement { slot, .. }) = self.placed.remove(&group) else { return };
         self.groups.remove(&slot);
-        self.stored.remove(&slot);
-        shared.actions.push(HostAction::Log(LogTask::Remove(slot)));
+        self.failures.remove(&group);
+        self.erase_entries(slot, shared);
         shared.actions.push(HostAction::Erased(group));
         self.erase_files(slot, stopped, shared);
     }
@@ -138,8 +190,7 @@ impl Placements {
         let in_log: Vec<Slot> = self.stored.keys().copied().collect();
         for slot in in_log {
             if self.group_in(slot).is_none() {
-                self.stored.remove(&slot);
-                shared.actions.push(HostAction::Log(LogTask::Remove(slot)));
+                self.erase_entries(slot, shared);
             }
         }
         // A crash can leave the snapshots of a member that the log has removed already.
@@ -150,7 +201,14 @@ impl Placements {
         }
     }
 
-    /// Removes the snapshots in a slot. The job also drops `remains`, because dropping a large state
+    fn erase_entries(&mut self, slot: Slot, shared: &mut Shared) {
+        self.stored.remove(&slot);
+        if !self.set_aside.contains(&slot) {
+            shared.actions.push(HostAction::Log(LogTask::Remove(slot)));
+        }
+    }
+
+    /// Removes the snapshots in a slot that is not set aside. The job also drops `remains`, because dropping a large state
     /// machine would delay all groups.
     pub(crate) fn erase_files(
         &self,
@@ -160,10 +218,13 @@ impl Placements {
     ) {
         assert!(self.group_in(slot).is_none(), "the files of a placed member must stay");
         let files = self.files.clone();
+        let is_set_aside = self.set_aside.contains(&slot);
         let erase = move || {
             // The member is gone already, so a panic of its destructor changes nothing.
             let _ = catch_panic(|| drop(remains));
-            files.erase(slot);
+            if !is_set_aside {
+                files.erase(slot);
+            }
             Outcome::Erased
         };
         shared.actions.push(HostAction::Run(Job::new(JobKind::Files, slot, erase)));
@@ -184,8 +245,10 @@ impl Placements {
             stored
         } else {
             // A member that has lost its disk may have voted before. Like a member that is added later,
-            // it begins without a membership, and waits for the leader.
-            let membership = if record.initial_members.contains(&member) && !has_lost_disk {
+            // it begins without a membership, and waits for the leader. The members of an imported group get
+            // their membership with the export.
+            let is_founder = record.initial_members.contains(&member) && record.imported.is_none();
+            let membership = if is_founder && !has_lost_disk {
                 Membership::of(record.initial_members.iter().copied())
             } else {
                 Membership::default()

@@ -1,12 +1,14 @@
 //! The interface between a host and its environment.
 
+use crate::calls::{HostRequest, HostResponse};
 use crate::files::GroupDisk;
 use crate::job::{Job, JobDone};
 use crate::log::{LogReport, LogTask};
 use crate::machine::Machine;
 use bytes::Bytes;
+use driftless_node::codec::Versions;
 use driftless_node::machine::Snapshot;
-use driftless_node::raft::{GroupId, Index, NodeId};
+use driftless_node::raft::{GroupId, Index, NodeId, Position};
 use driftless_node::{
     Action, ClientRequest, Frame, LeaderReply, LinkId, NodeOptions, ReplyTo, SnapshotPort,
     StopReason,
@@ -60,6 +62,8 @@ pub enum HostEvent {
     },
     /// An input for the member of a group. It is ignored unless that member runs.
     Member(GroupId, MemberEvent),
+    /// A request to this or another host, with a number that no earlier request had.
+    Request(u64, NodeId, HostRequest),
 }
 
 /// An input of one member.
@@ -74,6 +78,20 @@ pub enum MemberEvent {
     Snapshot,
     /// Call this function in a job, while no other job uses the member's snapshots.
     ReadSnapshots(ReadSnapshots),
+    /// Begin with an export, unless the member has entries already.
+    Import(Box<Import>),
+}
+
+/// The export whose checksum is in the record of a group.
+pub struct Import {
+    /// Its last entry.
+    pub last: Position,
+    /// The versions that its cluster had agreed on.
+    pub agreed: Versions,
+    /// The snapshot of the state machine.
+    pub state: Box<dyn Snapshot>,
+    /// Gets the result, once the member has a copy on its disk.
+    pub report: Box<dyn FnOnce(Result<(), String>) + Send>,
 }
 
 /// See [`MemberEvent::ReadSnapshots`].
@@ -114,6 +132,8 @@ pub enum HostAction {
         /// The last entry that this host and all connected, serving hosts have applied.
         applied_by_all: Index,
     },
+    /// The response to the [`HostEvent::Request`] with this number.
+    Response(u64, HostResponse),
     /// The whole host must stop.
     Stop(StopReason),
 }

@@ -4,6 +4,7 @@
 //! and the host empties them.
 
 use crate::budgets::{MemoryBudget, SpaceBudget};
+use crate::calls::{CallId, HostResponse};
 use crate::catch_up::{CatchUp, Read};
 use crate::connections::Connections;
 use crate::directory::{Command, Directory};
@@ -47,6 +48,8 @@ pub(crate) struct Shared {
     pub(crate) from_directory: Vec<DirectoryAnswer>,
     /// The connections that the directory's node wants closed.
     pub(crate) links_to_close: Vec<LinkId>,
+    /// The responses to hosts that are not sent yet.
+    pub(crate) responses: Vec<(CallId, HostResponse)>,
 }
 
 /// Empty queues for the inputs and outputs of a node.
@@ -102,6 +105,7 @@ impl Shared {
             to_directory: Vec::new(),
             from_directory: Vec::new(),
             links_to_close: Vec::new(),
+            responses: Vec::new(),
             settings,
         }
     }
@@ -124,6 +128,10 @@ impl Shared {
     /// its host by the peer's ID.
     pub(crate) fn address(&self, host: NodeId) -> String {
         self.addresses.get(&host).map_or("unknown", String::as_str).to_owned()
+    }
+
+    pub(crate) fn refuse(&mut self, call: CallId, why: impl Into<String>) {
+        self.responses.push((call, HostResponse::Failed(why.into())));
     }
 
     pub(crate) fn ask_directory(&mut self, from: Requester, operation: Operation) {

@@ -34,9 +34,13 @@ pub(crate) enum HostSituation {
     StreamRedirected,
     StreamBlocked,
     AddressRetired,
+    BackupRestored,
+    BackupFailedOver,
+    HostsRecovered,
+    GroupRecovered,
 }
 
-const HOST_SITUATIONS: [&str; 14] = [
+const HOST_SITUATIONS: [&str; 18] = [
     "a group was created",
     "a group was moved",
     "a group was deleted",
@@ -51,6 +55,10 @@ const HOST_SITUATIONS: [&str; 14] = [
     "a host redirected a client to other hosts",
     "a stream waited for credit",
     "the only address that a client was given had ceased to work",
+    "a backup of all groups was restored",
+    "a host could not supply a group to a backup",
+    "the disks of some hosts were recovered and restored",
+    "a group without a majority was recovered",
 ];
 
 macro_rules! situations {

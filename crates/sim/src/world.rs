@@ -196,6 +196,7 @@ impl<'a, M: StateMachine, W: Workload<M>> World<'a, M, W> {
             system.cluster.log(|| settings.to_string());
             system.start_initial_members()?;
             system.cluster.after(0, OperatorEvent::ChangeGroups);
+            system.cluster.after(0, SimEvent::BackUp);
         } else {
             system.clients.add_group(&mut system.cluster, GROUP);
             system.start_initial_members()?;
@@ -226,6 +227,9 @@ impl<'a, M: StateMachine, W: Workload<M>> World<'a, M, W> {
                     cluster.after(NO_FAULTS_US, SimEvent::StopClients);
                 }
                 Ok(())
+            }
+            SimEvent::BackUp => {
+                system.operator.backups.on_timer(&mut system.cluster, system.clients.workloads())
             }
             SimEvent::Outage => self.outage.advance(system),
             SimEvent::Fault(event) => self.faults.on_event(system, event),

@@ -1,7 +1,7 @@
 //! Accounts in 32 Raft groups. The hosts 1 to 3 begin, and the groups spread over those that join.
 use accounts::{Accounts, Deposit, SHARDS, shard_of};
 use driftless::{Builder, GroupError, GroupId, Groups, Host, HostClient, NodeId, Typed};
-use std::{collections::BTreeSet, env, error::Error, mem::replace, time::Duration};
+use std::{collections::BTreeSet, env, error::Error, time::Duration};
 
 const USAGE: &str =
     "serve ADDRESS PEER,PEER,PEER ID | join ADDRESS OWN,PEER ID | deposit ADDRESS ACCOUNT AMOUNT";
@@ -28,12 +28,12 @@ async fn main() -> Result<(), Box<dyn Error>> {
     .start_host()?;
     let mut placed_on = 0;
     loop {
-        match place_shards(&host, NodeId(number)).await {
-            Ok(Some(hosts)) if replace(&mut placed_on, hosts) != hosts => {
-                println!("the shards are on {hosts} hosts");
+        // Only a change of the hosts moves shards, so an operator can drain a host.
+        if placed_on != host.hosts().members.len() {
+            match place_shards(&host, NodeId(number)).await {
+                Ok(hosts) => placed_on = hosts,
+                Err(error) => eprintln!("the shards are not placed yet: {error}"),
             }
-            Ok(_) => {}
-            Err(error) => eprintln!("the shards are not placed yet: {error}"),
         }
         if let Ok(ended) = tokio::time::timeout(Duration::from_secs(1), host.wait()).await {
             return Ok(ended?);
@@ -41,15 +41,15 @@ async fn main() -> Result<(), Box<dyn Error>> {
     }
 }
 
-/// Creates the shards. The host with the highest ID also gives each shard three consecutive hosts,
-/// and returns the number of hosts.
-async fn place_shards(host: &Host, id: NodeId) -> Result<Option<usize>, GroupError> {
+/// Creates the shards, and returns the number of hosts. The host with the highest ID also gives each
+/// shard three consecutive hosts.
+async fn place_shards(host: &Host, id: NodeId) -> Result<usize, GroupError> {
     for shard in 0..SHARDS {
         host.create_group(GroupId(shard), [1, 2, 3].map(NodeId)).await?;
     }
     let all: Vec<NodeId> = host.hosts().members.into_keys().collect();
     if all.last() != Some(&id) {
-        return Ok(None);
+        return Ok(all.len());
     }
     for (shard, current) in host.groups().await? {
         let ring = all.iter().copied().cycle().skip(shard.0 as usize);
@@ -59,5 +59,6 @@ async fn place_shards(host: &Host, id: NodeId) -> Result<Option<usize>, GroupErr
             println!("moved shard {}", shard.0);
         }
     }
-    Ok(Some(all.len()))
+    println!("the shards are on {} hosts", all.len());
+    Ok(all.len())
 }

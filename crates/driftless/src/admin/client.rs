@@ -1,10 +1,11 @@
 //! The command's side of the admin socket. Its calls block.
 
-use super::protocol::AdminError::{self, Refused, Unavailable};
+use super::protocol::AdminError::{self, Negative, Refused, Unavailable};
 use super::protocol::{DENIED, GREETING, Head, LINE_BYTES_MAX, Request};
 use crate::handle::TIMEOUT;
 use crate::storage::disk::{ADMIN_SOCKET, RealDisk};
 use crate::storage::export_file::{self, Export};
+use crate::storage::whole_file;
 use crate::system::SocketFile;
 use driftless_node::raft::Position;
 use socket2::Socket;
@@ -20,41 +21,74 @@ pub fn ask(directory: &Path, request: Request<'_>) -> Result<String, AdminError>
     body.text().map_err(|error| explain(directory, &error))
 }
 
-/// Writes the state of the member that runs in `directory` to `file`, as
-/// [`Handle::export`](crate::Handle::export) does. The file belongs to the user of this process.
-pub fn export(directory: &Path, file: &Path) -> Result<Position, AdminError> {
-    let (Head::Export(last, agreed), body) = send(directory, Request::Export)? else {
-        return Err(explain(directory, &ErrorKind::InvalidData.into()));
+/// Sends a request for an export, and writes the reply to `file`, which belongs to the user of this process. Returns the
+/// last entry of the exported group, or `None` for a backup of all groups.
+pub fn export(
+    directory: &Path,
+    request: Request<'_>,
+    file: &Path,
+) -> Result<Option<Position>, AdminError> {
+    let written = match send(directory, request)? {
+        (Head::Export(last, agreed), body) => {
+            export_file::write(file, Export { last, agreed, state: Box::new(body) }).map(Some)
+        }
+        (Head::Backup, mut body) => whole_file::write(file, |file| {
+            whole_file::copy(&mut body, file)?;
+            read_reply(directory, body.stream).map(drop).map_err(io::Error::other)
+        })
+        .map(|()| None),
+        _ => return Err(explain(directory, &ErrorKind::InvalidData.into())),
     };
-    let written = export_file::write(file, Export { last, agreed, state: Box::new(body) });
-    written.map_err(|error| match error.kind() {
-        ErrorKind::UnexpectedEof => explain(directory, &error),
-        _ => Refused(format!("cannot export to {}: {error}", file.display())),
+    written.map_err(|error| match error.downcast() {
+        Ok(reported) => reported,
+        Err(error) if error.kind() == ErrorKind::UnexpectedEof => explain(directory, &error),
+        Err(error) => Refused(format!("cannot export to {}: {error}", file.display())),
     })
 }
 
-/// Returns the reply, unless it is an error.
 fn send(directory: &Path, request: Request<'_>) -> Result<(Head, Body), AdminError> {
+    read_reply(directory, connect(directory, request).map_err(|error| explain(directory, &error))?)
+}
+
+/// Returns the reply, unless it is an error.
+fn read_reply(directory: &Path, mut stream: BufReader<Socket>) -> Result<(Head, Body), AdminError> {
     let failed = |error| explain(directory, &error);
-    match exchange(directory, request).map_err(failed)? {
-        (Head::Refused, body) => Err(Refused(body.text().map_err(failed)?)),
-        (Head::Unavailable, body) => Err(Unavailable(body.text().map_err(failed)?)),
-        reply => Ok(reply),
+    let head = Head::parse(&read_line(&mut stream).map_err(failed)?);
+    let body = Body { stream, chunk_bytes: 0, has_ended: false };
+    match head {
+        Some(Head::Negative) => Err(Negative(body.text().map_err(failed)?)),
+        Some(Head::Refused) => Err(Refused(body.text().map_err(failed)?)),
+        Some(Head::Unavailable) => Err(Unavailable(body.text().map_err(failed)?)),
+        Some(head) => Ok((head, body)),
+        None => Err(failed(ErrorKind::InvalidData.into())),
     }
 }
 
-fn exchange(directory: &Path, request: Request<'_>) -> io::Result<(Head, Body)> {
+fn connect(directory: &Path, request: Request<'_>) -> io::Result<BufReader<Socket>> {
     let mut stream = BufReader::new(SocketFile::connect(directory, ADMIN_SOCKET, TIMEOUT)?);
     match &*read_line(&mut stream)? {
         GREETING => {}
         DENIED => return Err(ErrorKind::PermissionDenied.into()),
         _ => return Err(ErrorKind::InvalidData.into()),
     }
-    let grows_with_state = matches!(request, Request::Export | Request::Readmit(_));
-    stream.get_ref().set_read_timeout((!grows_with_state).then_some(2 * TIMEOUT))?;
+    stream.get_ref().set_read_timeout((!grows_with_state(request)).then_some(2 * TIMEOUT))?;
     stream.get_mut().write_all(format!("{request}\n").as_bytes())?;
-    let head = Head::parse(&read_line(&mut stream)?).ok_or(ErrorKind::InvalidData)?;
-    Ok((head, Body { stream, chunk_bytes: 0, has_ended: false }))
+    Ok(stream)
+}
+
+/// Whether the time for a request has no limit.
+fn grows_with_state(request: Request<'_>) -> bool {
+    match request {
+        Request::InGroup(_, request) => Request::parse(request).is_some_and(grows_with_state),
+        Request::Export
+        | Request::Readmit(_)
+        | Request::HandOver
+        | Request::Drain(_)
+        | Request::MoveGroup(..)
+        | Request::PlanRecovery
+        | Request::Recover(_) => true,
+        _ => false,
+    }
 }
 
 fn read_line(stream: &mut impl BufRead) -> io::Result<String> {
@@ -77,7 +111,7 @@ fn explain(directory: &Path, error: &io::Error) -> AdminError {
         }
         ErrorKind::NotFound => Unavailable(format!(
             "{shown} has no socket {ADMIN_SOCKET}: start the member. If it runs, it uses a release \
-             before 0.1.4, or its log says why it has no socket"
+             before 0.1.4 (for a host: 0.1.5), or its log says why it has no socket"
         )),
         ErrorKind::ConnectionRefused => {
             Unavailable(format!("the member in {shown} does not run: start it"))

@@ -1,4 +1,4 @@
-//! The admin socket, through which `driftless app` operates a member of any application.
+//! The admin socket, through which `driftless app` operates a member or a host of any application.
 //!
 //! It is a Unix socket in the data directory, for the member's user and root. It has a thread of its
 //! own, so it answers while `apply` blocks the consensus thread. A member runs without the socket if
@@ -7,24 +7,26 @@
 //! | file | content |
 //! |---|---|
 //! | `protocol.rs` | the requests and the replies |
-//! | `service.rs`, `status.rs` | the member's side |
+//! | `connection.rs` | the serving side |
+//! | `service.rs`, `status.rs` | the operations on a member; `host/admin.rs` has those on a host |
 //! | `client.rs` | the command's side |
-//! | `lost_disk.rs` | the mark that lets an unchanged application replace its lost disk |
+//! | `marks.rs` | the marks that let an unchanged application replace its lost disk, or start from a backup |
 
 pub(crate) mod client;
-pub(crate) mod lost_disk;
+pub(crate) mod connection;
+pub(crate) mod marks;
 pub(crate) mod protocol;
-mod service;
+pub(crate) mod service;
 mod status;
 
-use crate::admin::service::Service;
+use crate::admin::connection::{Service, serve, stopped};
 use crate::error::NodeFailure;
-use crate::handle::Handle;
 use crate::storage::disk::{ADMIN_SOCKET, RealDisk};
 use crate::system::{SocketFile, UnixListener};
-use driftless_node::machine::StateMachine;
+use driftless_node::raft::NodeId;
 use std::future::poll_fn;
 use std::io;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime;
 use tokio::sync::{oneshot, watch};
@@ -49,12 +51,8 @@ pub(crate) struct AdminThread {
 
 impl AdminThread {
     /// Listens in the directory of `disk`. Logs a warning and returns `None` if that fails.
-    pub(crate) fn start<M: StateMachine>(
-        disk: RealDisk,
-        handle: Handle<M>,
-        is_replacement: bool,
-    ) -> Option<Self> {
-        let (id, path) = (handle.status().node_id, disk.path().join(ADMIN_SOCKET));
+    pub(crate) fn start(disk: RealDisk, id: NodeId, service: Arc<dyn Service>) -> Option<Self> {
+        let path = disk.path().join(ADMIN_SOCKET);
         let warn = move |error: io::Error| {
             log::warn!(
                 "member {id}: cannot listen on {}, so `driftless app` cannot reach this process: \
@@ -65,13 +63,12 @@ impl AdminThread {
         let (file, bound) = SocketFile::bind(disk.path(), ADMIN_SOCKET).map_err(&warn).ok()?;
         let file = LockedSocketFile { _file: file, _disk: disk };
         let ((outcome, stopping), (end, ended)) = (watch::channel(None), oneshot::channel());
-        let service = Service { handle, is_replacement, stopping };
         let warn_later = warn.clone();
         let run = move || {
             let runtime = runtime::Builder::new_current_thread().enable_all().build();
             let served = runtime.and_then(|runtime| {
                 let served = runtime.block_on(async {
-                    accept(UnixListener::from_std(bound)?, service).await;
+                    accept(UnixListener::from_std(bound)?, service, stopping).await;
                     Ok(())
                 });
                 // An export may still wait for the disk.
@@ -98,15 +95,19 @@ impl AdminThread {
     }
 }
 
-async fn accept<M: StateMachine>(listener: UnixListener, service: Service<M>) {
+async fn accept(
+    listener: UnixListener,
+    service: Arc<dyn Service>,
+    stopping: watch::Receiver<Outcome>,
+) {
     let mut connections = JoinSet::new();
     loop {
         let next = poll_fn(|context| listener.poll_accept(context));
         tokio::select! {
-            _ = service.stopped() => break,
+            _ = stopped(stopping.clone()) => break,
             Some(_) = connections.join_next() => {}
             accepted = next, if connections.len() < CONNECTIONS_MAX => match accepted {
-                Ok((stream, _)) => drop(connections.spawn(service.clone().serve(stream))),
+                Ok((stream, _)) => drop(connections.spawn(serve(service.clone(), stopping.clone(), stream))),
                 Err(_) => sleep(ACCEPT_RETRY).await,
             },
         }

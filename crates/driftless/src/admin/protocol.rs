@@ -5,6 +5,7 @@
 //! 2. The client sends a [`Request`] as a line. If it closes the connection, the member stops waiting.
 //! 3. The member sends a [`Head`] as a line, and then a text or the exported state in chunks. Each
 //!    chunk begins with its length as four little-endian bytes. An empty chunk ends the reply.
+//! 4. A backup can fail after its first chunks, so a second reply follows it.
 
 use driftless_node::codec::{Version, Versions};
 use driftless_node::raft::Position;
@@ -15,7 +16,8 @@ pub(super) const DENIED: &str = "denied";
 /// The length of the longest line, with its line break.
 pub(super) const LINE_BYTES_MAX: u64 = 256;
 
-/// A request of an operator. A member is named by its ID in hexadecimal, as the operator typed it.
+/// A request of an operator. A member is named by its ID as the operator typed it: in hexadecimal, or in
+/// decimal for a host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Request<'a> {
     /// The status and the members, as text.
@@ -28,19 +30,43 @@ pub enum Request<'a> {
     MoveLeader(&'a str),
     /// Re-admits a member that has replaced its disk, and restores its role.
     Readmit(&'a str),
-    /// The state of the state machine.
+    /// The state of the state machine, or a backup of all groups.
     Export,
+    /// The status of a host, which is negative unless all groups are whole.
+    Check,
+    /// The status of a host, which is negative unless it may stop.
+    MayStop,
+    /// A host gives up its leaderships.
+    HandOver,
+    /// Moves all groups away from a host.
+    Drain(&'a str),
+    /// Moves a group to these hosts, which are separated by commas.
+    MoveGroup(u64, &'a str),
+    /// Shows the recovery of the groups without a majority.
+    PlanRecovery,
+    /// Recovers these groups, if their plan still has this code.
+    Recover(u32),
+    /// The request in this text applies to one group of a host.
+    InGroup(u64, &'a str),
 }
 
 impl<'a> Request<'a> {
-    pub(super) fn parse(line: &'a str) -> Option<Self> {
-        Some(match line.strip_suffix('\n')?.split(' ').collect::<Vec<_>>()[..] {
+    pub(crate) fn parse(line: &'a str) -> Option<Self> {
+        Some(match line.splitn(3, ' ').collect::<Vec<_>>()[..] {
             ["status"] => Self::Status,
             ["metrics"] => Self::Metrics,
             ["remove", member] => Self::Remove(member),
             ["move-leader", member] => Self::MoveLeader(member),
             ["readmit", member] => Self::Readmit(member),
             ["export"] => Self::Export,
+            ["check"] => Self::Check,
+            ["may-stop"] => Self::MayStop,
+            ["hand-over"] => Self::HandOver,
+            ["drain", host] => Self::Drain(host),
+            ["move-group", group, hosts] => Self::MoveGroup(group.parse().ok()?, hosts),
+            ["plan-recovery"] => Self::PlanRecovery,
+            ["recover", code] => Self::Recover(code.parse().ok()?),
+            ["group", group, request] => Self::InGroup(group.parse().ok()?, request),
             _ => return None,
         })
     }
@@ -55,6 +81,14 @@ impl fmt::Display for Request<'_> {
             Self::MoveLeader(member) => write!(f, "move-leader {member}"),
             Self::Readmit(member) => write!(f, "readmit {member}"),
             Self::Export => f.write_str("export"),
+            Self::Check => f.write_str("check"),
+            Self::MayStop => f.write_str("may-stop"),
+            Self::HandOver => f.write_str("hand-over"),
+            Self::Drain(host) => write!(f, "drain {host}"),
+            Self::MoveGroup(group, hosts) => write!(f, "move-group {group} {hosts}"),
+            Self::PlanRecovery => f.write_str("plan-recovery"),
+            Self::Recover(code) => write!(f, "recover {code}"),
+            Self::InGroup(group, request) => write!(f, "group {group} {request}"),
         }
     }
 }
@@ -67,12 +101,17 @@ pub(super) enum Head {
     Unavailable,
     /// The state after this entry follows.
     Export(Position, Versions),
+    Negative,
+    /// The file of a backup follows.
+    Backup,
 }
 
 impl Head {
     pub(super) fn parse(line: &str) -> Option<Self> {
         Some(match line.split(' ').collect::<Vec<_>>()[..] {
             ["done"] => Self::Done,
+            ["negative"] => Self::Negative,
+            ["backup"] => Self::Backup,
             ["refused"] => Self::Refused,
             ["unavailable"] => Self::Unavailable,
             ["export", term, index, protocol, machine] => Self::Export(
@@ -91,6 +130,8 @@ impl fmt::Display for Head {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Done => f.write_str("done"),
+            Self::Negative => f.write_str("negative"),
+            Self::Backup => f.write_str("backup"),
             Self::Refused => f.write_str("refused"),
             Self::Unavailable => f.write_str("unavailable"),
             Self::Export(Position { term, index }, Versions { protocol, machine }) => {
@@ -109,4 +150,7 @@ pub enum AdminError {
     /// The member does not run, or the member or its cluster did not answer in time.
     #[error("{0}")]
     Unavailable(String),
+    /// The answer to a check is no. The text is the status.
+    #[error("{0}")]
+    Negative(String),
 }

@@ -1,96 +1,42 @@
-//! The member's side of a connection to the admin socket: the operations, and their checks.
+//! The operations on one member, and their checks.
 
+use super::connection::{Executing, Reply, Service};
 use super::protocol::AdminError::{self, Refused, Unavailable};
-use super::protocol::{DENIED, GREETING, Head, LINE_BYTES_MAX, Request};
-use super::{Outcome, status};
+use super::protocol::Request;
+use super::status;
 use crate::handle::{Handle, TIMEOUT};
 use crate::operations::snapshots::SnapshotError;
 use crate::storage::export_file::Export;
-use crate::system::{UnixStream, is_of_owner_or_root};
 use driftless_node::internal::Readmission;
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::{Change, ChangeRefusal, NodeId, TransferRefusal};
 use driftless_node::{MemberKind, Members, RequestError};
-use std::io::{self, Read};
 use std::time::Duration;
-use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
-use tokio::sync::watch;
-use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout};
 
-/// How long a client may take to send its request.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long a client may take to read a chunk. During an export, it syncs its file in between.
-const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The node enforces the deadline of a request, unless `apply` blocks the consensus thread.
 const NODE_TIMEOUT: Duration = TIMEOUT.saturating_add(Duration::from_secs(5));
 const READMISSION_POLL: Duration = Duration::from_millis(100);
-const CHUNK_BYTES: u64 = 256 << 10;
 
 /// Executes the requests of operators.
-pub(super) struct Service<M: StateMachine> {
-    pub(super) handle: Handle<M>,
+pub(crate) struct MemberService<M: StateMachine> {
+    pub(crate) handle: Handle<M>,
     /// Whether the data directory has replaced a lost one.
-    pub(super) is_replacement: bool,
-    pub(super) stopping: watch::Receiver<Outcome>,
+    pub(crate) is_replacement: bool,
 }
 
-enum Reply {
-    Text(String),
-    Export(Export),
+impl<M: StateMachine> Service for MemberService<M> {
+    fn execute<'a>(&'a self, request: Request<'a>) -> Executing<'a> {
+        Box::pin(self.reply_to(request))
+    }
+
+    fn own_removal(&self, word: &str) -> Option<String> {
+        hexadecimal(word).filter(|id| *id == self.handle.status().node_id).map(removed)
+    }
 }
 
-impl<M: StateMachine> Service<M> {
-    /// Waits until the node has stopped. Returns whether it was removed from its cluster.
-    pub(super) async fn stopped(&self) -> bool {
-        let mut stopping = self.stopping.clone();
-        let outcome = stopping.wait_for(Option::is_some).await;
-        outcome.is_ok_and(|it| matches!(&*it, Some(Err(failure)) if failure.is_removal()))
-    }
-
-    /// Answers the request on `stream`. An error only ends this connection.
-    pub(super) async fn serve(self, mut stream: UnixStream) -> io::Result<()> {
-        // The mode of the socket file is not enough, because it can be changed.
-        if !is_of_owner_or_root(&stream)? {
-            return send(&mut stream, format!("{DENIED}\n").as_bytes()).await;
-        }
-        send(&mut stream, format!("{GREETING}\n").as_bytes()).await?;
-        let mut line = Vec::new();
-        let mut reader = BufReader::new((&mut stream).take(LINE_BYTES_MAX));
-        tokio::select! {
-            read = timeout(REQUEST_TIMEOUT, reader.read_until(b'\n', &mut line)) => read??,
-            _ = self.stopped() => return Ok(()),
-        };
-        let reply = match str::from_utf8(&line).ok().and_then(Request::parse) {
-            None => Err(Refused("the member does not know this request: upgrade it".into())),
-            Some(request) => {
-                let own = self.handle.status().node_id;
-                let is_leaving =
-                    matches!(request, Request::Remove(it) if hexadecimal(it) == Some(own));
-                tokio::select! {
-                    biased;
-                    reply = self.execute(request) => reply,
-                    is_removed = self.stopped() => if is_removed && is_leaving {
-                        Ok(Reply::Text(removed(own)))
-                    } else {
-                        Err(RequestError::Stopped.into())
-                    },
-                    _ = stream.read_u8() => return Ok(()),
-                }
-            }
-        };
-        let (head, text) = match reply {
-            Ok(Reply::Export(export)) => return send_export(&mut stream, export).await,
-            Ok(Reply::Text(text)) => (Head::Done, text),
-            Err(Refused(text)) => (Head::Refused, text),
-            Err(Unavailable(text)) => (Head::Unavailable, text),
-        };
-        send(&mut stream, format!("{head}\n").as_bytes()).await?;
-        send_chunk(&mut stream, text.as_bytes()).await?;
-        send_chunk(&mut stream, &[]).await
-    }
-
-    async fn execute(&self, request: Request<'_>) -> Result<Reply, AdminError> {
+impl<M: StateMachine> MemberService<M> {
+    async fn reply_to(&self, request: Request<'_>) -> Result<Reply, AdminError> {
         let member = |word| find_member(word, &self.handle.members());
         Ok(Reply::Text(match request {
             Request::Status => status::text(&self.handle, self.is_replacement),
@@ -99,6 +45,11 @@ impl<M: StateMachine> Service<M> {
             Request::MoveLeader(word) => self.move_leader(member(word)?).await?,
             Request::Readmit(word) => self.readmit(member(word)?).await?,
             Request::Export => return self.export().await.map(Reply::Export),
+            _ => {
+                return Err(Refused(
+                    "this request is for a host of many groups, and not for one member".into(),
+                ));
+            }
         }))
     }
 
@@ -196,12 +147,6 @@ impl<M: StateMachine> Service<M> {
     }
 }
 
-impl<M: StateMachine> Clone for Service<M> {
-    fn clone(&self) -> Self {
-        Self { handle: self.handle.clone(), stopping: self.stopping.clone(), ..*self }
-    }
-}
-
 impl From<RequestError> for AdminError {
     fn from(error: RequestError) -> Self {
         match error {
@@ -269,33 +214,6 @@ fn check_quorum_without(
 
 fn list<'a>(ids: impl IntoIterator<Item = &'a NodeId>) -> String {
     ids.into_iter().map(NodeId::to_string).collect::<Vec<_>>().join(", ")
-}
-
-/// Sends the state. The client writes the file, so the member opens no path that a client names.
-async fn send_export(stream: &mut UnixStream, export: Export) -> io::Result<()> {
-    let Export { last, agreed, mut state } = export;
-    send(stream, format!("{}\n", Head::Export(last, agreed)).as_bytes()).await?;
-    loop {
-        let read = move || {
-            let mut chunk = Vec::new();
-            state.by_ref().take(CHUNK_BYTES).read_to_end(&mut chunk).map(|_| (state, chunk))
-        };
-        let warn = |error: &io::Error| log::warn!("an export cannot read the snapshot: {error}");
-        let chunk;
-        (state, chunk) = spawn_blocking(read).await?.inspect_err(warn)?;
-        send_chunk(stream, &chunk).await?;
-        if chunk.is_empty() {
-            return Ok(());
-        }
-    }
-}
-
-async fn send_chunk(stream: &mut UnixStream, chunk: &[u8]) -> io::Result<()> {
-    send(stream, &[&(chunk.len() as u32).to_le_bytes(), chunk].concat()).await
-}
-
-async fn send(stream: &mut UnixStream, bytes: &[u8]) -> io::Result<()> {
-    timeout(WRITE_TIMEOUT, stream.write_all(bytes)).await?
 }
 
 #[cfg(test)]

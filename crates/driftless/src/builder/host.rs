@@ -1,16 +1,23 @@
 //! Starting a host of many groups.
 
-use super::{Builder, Origin, on_new_thread};
-use crate::admin::lost_disk;
+use super::Builder;
+use crate::admin::marks;
 use crate::error::StartError;
-use crate::host::{Groups, Host, HostParts, HostStorage, assemble};
+use crate::host::{
+    Groups, Host, HostNetwork, HostParts, HostStorage, assemble, default_log_options,
+};
 use crate::metrics::Counters;
 use crate::operations::join as joining;
+use crate::running::on_new_thread;
 use crate::storage::disk::RealDisk;
 use crate::storage::metered::Metered;
+use crate::storage::restore::Restoring;
 use crate::storage::{InitialState, open_log};
-use driftless_host::internal::{DIRECTORY, Files, HOST_ID_MAX, LogPort};
-use driftless_node::log::{Options as LogOptions, Owner};
+use driftless_host::internal::{BackupFile, DIRECTORY, Files, HOST_ID_MAX, LogPort, restore};
+use driftless_node::log::{Identity, Options as LogOptions, Owner};
+use std::fs::File;
+use std::io::BufReader;
+use std::path::Path;
 use std::sync::Arc;
 
 impl Builder<Groups> {
@@ -30,20 +37,13 @@ impl Builder<Groups> {
         self.check_host_options().map_err(StartError::Host)?;
         let log_options = self.log_options.take().unwrap_or_else(default_log_options);
         let listener = self.bind(&log_options)?;
-        let has_lost_disk_mark = lost_disk::is_marked(&self.directory);
-        if has_lost_disk_mark {
-            self.origin = Origin::ReplaceDisk;
-        }
-        // There is nothing to import, because the check of the options has refused an export.
-        let initial = self.initial_state(|_export| Ok(()))?;
+        self.find_directory()?;
+        let initial = self.initial_state(|file| self.restore_host(file, log_options.clone()))?;
         let client_port = self.bind_client_port(self.machine.port.as_ref())?;
 
         let counters = Arc::new(Counters::new(self.options.raft.heartbeat_interval_us));
-        let storage = self.open_host_storage(&initial, log_options, &counters)?;
-        if has_lost_disk_mark {
-            // From now on, the log records that this disk is a replacement.
-            lost_disk::remove_mark(&self.directory);
-        }
+        let (disk, storage) = self.open_host_storage(&initial, log_options, &counters)?;
+        marks::remove(&self.directory);
         let is_joining = self.continue_join()?;
 
         let (host, runner) = assemble(HostParts {
@@ -53,9 +53,12 @@ impl Builder<Groups> {
             is_joining,
             storage,
             counters,
-            security: self.security,
-            listener,
-            client_port,
+            network: HostNetwork::Sockets {
+                security: self.security,
+                listener,
+                client_port: client_port.map(Box::new),
+                disk,
+            },
         })?;
         let hosts = host.watch_hosts();
         let joining = async move {
@@ -81,10 +84,23 @@ impl Builder<Groups> {
         if !self.options.raft.pre_vote || !self.options.raft.check_quorum {
             return Err("a host needs `pre_vote` and `check_quorum`");
         }
-        if matches!(self.origin, Origin::Export(_)) {
-            return Err("a host cannot start from an export");
-        }
         Ok(())
+    }
+
+    /// Creates the data directory from a backup.
+    fn restore_host(&self, file: &Path, mut options: LogOptions) -> Result<(), StartError> {
+        let mut backup = File::open(file)
+            .and_then(|opened| BackupFile::verify(Box::new(BufReader::new(opened))))
+            .map_err(|error| StartError::Export { file: file.to_owned(), error: error.into() })?;
+        log::info!("host {} restores its groups from {}", self.node_id.0, file.display());
+        let write = |disk: &RealDisk| {
+            let identity = Identity::new(self.cluster_id.0, self.node_id, getrandom::u64()?);
+            options.drawn = getrandom::u64()?;
+            restore(&mut backup, &Files::open(disk.clone())?, &identity, &self.members, options)
+        };
+        Restoring::begin(&self.directory)
+            .and_then(|mut restoring| restoring.complete_by(write))
+            .map_err(StartError::Restore)
     }
 
     /// Opens the data directory. A new log begins with only the directory of groups.
@@ -93,7 +109,7 @@ impl Builder<Groups> {
         initial: &InitialState,
         log_options: LogOptions,
         counters: &Arc<Counters>,
-    ) -> Result<HostStorage, StartError> {
+    ) -> Result<(RealDisk, HostStorage), StartError> {
         let data_error = |error| StartError::Data { directory: self.directory.clone(), error };
         let disk = RealDisk::open(&self.directory).map_err(data_error)?;
         let files = Files::open(Metered::new(disk.clone(), counters.clone()))
@@ -119,11 +135,6 @@ impl Builder<Groups> {
         let promise_us = self.options.raft.prior_promise_us().max(opened.identity.lease_promise_us);
         opened.log.persist_lease_promise(promise_us).map_err(|error| data_error(error.into()))?;
         let (log, stored) = LogPort::new(opened);
-        Ok(HostStorage { files, log, stored })
+        Ok((disk, HostStorage { files, log, stored }))
     }
-}
-
-fn default_log_options() -> LogOptions {
-    // On a full disk, the reserve must have space for an election in each group.
-    LogOptions { reserve_bytes: 8 << 20, first_segment_bytes: 16 << 20, ..LogOptions::default() }
 }

@@ -5,7 +5,9 @@ mod join;
 mod options;
 mod start_from;
 
-use crate::admin::{AdminThread, lost_disk};
+use crate::admin::marks::Mark;
+use crate::admin::service::MemberService;
+use crate::admin::{AdminThread, marks};
 use crate::assembly::{Assembled, Assembly, COMPARE_EVERY};
 use crate::cluster_id::ClusterId;
 use crate::consensus::report_logger::{Hints, ReportLogger};
@@ -15,7 +17,7 @@ use crate::net::address;
 use crate::net::listen::{Binder, PeerListener};
 use crate::net::security::Security;
 use crate::operations::join as joining;
-use crate::running::{Running, run};
+use crate::running::{Running, on_new_thread, run};
 use crate::storage::log_thread::LogThread;
 use crate::storage::release::LockRelease;
 use crate::storage::snapshot_thread::SnapshotThread;
@@ -311,6 +313,27 @@ impl<M> Builder<M> {
         PeerListener::bind_with(binder, listen_at, self.security.as_deref())
     }
 
+    /// Fixes the path, because the application may change its working directory, and follows a mark of `driftless app`.
+    fn find_directory(&mut self) -> Result<(), StartError> {
+        let failed = |error| StartError::Directory { directory: self.directory.clone(), error };
+        let directory = std::path::absolute(&self.directory).map_err(failed)?;
+        match marks::read(&directory).map_err(failed)? {
+            Some(Mark::ReplaceDisk) => self.origin = Origin::ReplaceDisk,
+            // Without the list of all members, it would restore a cluster of its own.
+            Some(Mark::StartFrom(_))
+                if matches!(self.origin, Origin::Join | Origin::Through(_)) =>
+            {
+                return Err(StartError::Host(
+                    "a member that joins cannot be restored: start it with the list of all members, or empty its data directory",
+                ));
+            }
+            Some(Mark::StartFrom(file)) => self.origin = Origin::Export(file),
+            None => {}
+        }
+        self.directory = directory;
+        Ok(())
+    }
+
     /// Listens for clients, if the application has asked for that.
     fn bind_client_port(
         &self,
@@ -352,40 +375,6 @@ impl<M> Builder<M> {
     }
 }
 
-/// Runs the future of `prepare` on a new thread.
-fn on_new_thread<T, F: Future<Output = ()> + Send + 'static>(
-    name: String,
-    prepare: impl FnOnce(runtime::Handle) -> Result<(T, F), StartError>,
-) -> Result<T, StartError> {
-    let runtime =
-        runtime::Builder::new_current_thread().enable_all().build().map_err(StartError::System)?;
-    let prepared = {
-        let _within = runtime.enter();
-        prepare(runtime.handle().clone())
-    };
-    let (running, node) = match prepared {
-        Ok(prepared) => prepared,
-        Err(error) => {
-            // Dropping a runtime waits for its threads, which is not allowed on another runtime.
-            runtime.shutdown_background();
-            return Err(error);
-        }
-    };
-    std::thread::Builder::new()
-        .name(name)
-        // Within the runtime, waking a task needs no system call. Waking the future of `block_on` does.
-        .spawn(move || {
-            let node = runtime.spawn(node);
-            if let Err(error) = runtime.block_on(node)
-                && let Ok(panic) = error.try_into_panic()
-            {
-                std::panic::resume_unwind(panic);
-            }
-        })
-        .map_err(StartError::System)?;
-    Ok(running)
-}
-
 impl<M: StateMachine> Builder<M> {
     /// Starts the node on a new thread.
     pub fn start(self) -> Result<Running<M>, StartError> {
@@ -414,10 +403,7 @@ impl<M: StateMachine> Builder<M> {
     ) -> Result<(Running<M>, impl Future<Output = ()> + Send + 'static), StartError> {
         let (node_id, log_options) = (self.node_id, self.log_options.take().unwrap_or_default());
         let listener = self.bind(&log_options)?;
-        let is_marked = lost_disk::is_marked(&self.directory);
-        if is_marked {
-            self.origin = Origin::ReplaceDisk;
-        }
+        self.find_directory()?;
         let initial = self.initial_state(|file| self.import(file))?;
         let peer_address = listener.local_addr();
         let port_plan = self.client_port.take();
@@ -429,9 +415,7 @@ impl<M: StateMachine> Builder<M> {
         let promise_us = self.options.raft.prior_promise_us();
         let Storage { disk, log, identity, recovered, known_peers, snapshots } =
             storage::open(&self.directory, owner, &initial, log_options, promise_us, &counters)?;
-        if is_marked {
-            lost_disk::remove_mark(&self.directory);
-        }
+        marks::remove(&self.directory);
         let is_replacement = identity.replacement;
         let needs_operator = self.has_admin_socket && !self.options.readmit_lost_disks;
         if self.origin == Origin::Bootstrap && recovered.membership != initial.membership {
@@ -470,11 +454,17 @@ impl<M: StateMachine> Builder<M> {
             assembly.finish(node, self.machine, log, snapshots, dialler);
         let hints: Hints = Box::new(move |report, status| {
             let own = self.hints.as_ref().and_then(|hints| hints(report, status));
-            own.or_else(|| lost_disk::hint(report).filter(|_| needs_operator))
+            own.or_else(|| marks::hint(report).filter(|_| needs_operator))
         });
         let consensus = consensus.log_reports_with(ReportLogger::new(Some(hints)));
         let admin = self.has_admin_socket.then_some(disk);
-        let admin = admin.and_then(|disk| AdminThread::start(disk, handle.clone(), is_replacement));
+        let admin = admin.and_then(|disk| {
+            AdminThread::start(
+                disk,
+                node_id,
+                Arc::new(MemberService { handle: handle.clone(), is_replacement }),
+            )
+        });
         let members = handle.watch_members();
         let joined = async move {
             if is_joining {

@@ -9,19 +9,23 @@ use super::member::EndSender;
 use super::pool::Pool;
 use super::thread_tracker::ThreadTracker;
 use super::workers::Workers;
+use crate::admin::AdminThread;
 use crate::clock::Clock;
 use crate::consensus::FAILED_DISK_TIMEOUT;
 use crate::error::{NodeFailure, StartError};
-use crate::links::{LinkContext, LinkLimits, accept};
+use crate::links::{Dialler, LinkContext, LinkLimits, LocalNetwork, accept};
 use crate::metrics::Counters;
 use crate::net::listen::PeerListener;
 use crate::net::security::Security;
 use crate::running::catch_panic;
+use crate::storage::disk::RealDisk;
 use crate::storage::snapshot_thread::{CancelOnDrop, ThrottledSnapshot};
 use crate::typed::port::{BoundPort, PortThread};
 use driftless_host::internal::{Files, HostCore, LogPort, Settings, Stored};
 use driftless_node::NodeOptions;
 use driftless_node::raft::Moment;
+use std::net::SocketAddr;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinSet;
@@ -39,9 +43,20 @@ pub(crate) struct HostParts {
     pub(crate) is_joining: bool,
     pub(crate) storage: HostStorage,
     pub(crate) counters: Arc<Counters>,
-    pub(crate) security: Option<Arc<dyn Security>>,
-    pub(crate) listener: PeerListener,
-    pub(crate) client_port: Option<BoundPort>,
+    pub(crate) network: HostNetwork,
+}
+
+/// How peers, clients and operators reach a host.
+pub(crate) enum HostNetwork {
+    Sockets {
+        security: Option<Arc<dyn Security>>,
+        listener: PeerListener,
+        client_port: Option<Box<BoundPort>>,
+        /// The directory for the admin socket.
+        disk: RealDisk,
+    },
+    /// The host belongs to a test. Its address for clients is its ID.
+    Local(LocalNetwork),
 }
 
 /// The open data directory of a host.
@@ -55,12 +70,15 @@ pub(crate) struct HostStorage {
 /// A host that is ready to run. It owns all threads and ports.
 pub(crate) struct HostRunner {
     consensus: HostConsensus,
-    links: Arc<LinkContext>,
-    listener: PeerListener,
+    /// Accepts the connections of peers until it is dropped.
+    accepting: Accepting,
+    admin: Option<AdminThread>,
     client_threads: Option<ClientThreads>,
     threads: ThreadTracker,
     end_sender: EndSender,
 }
+
+type Accepting = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 /// The threads of a host that listens for clients.
 struct ClientThreads {
@@ -83,17 +101,36 @@ pub(crate) fn assemble(mut parts: HostParts) -> Result<(Host, HostRunner), Start
     let core = HostCore::new(settings, files, stored, moment).map_err(StartError::Node)?;
 
     let inbox = Arc::new(HostInbox::new(pending_bytes_max));
-    let limits = link_limits(pending_bytes_max);
-    let links =
-        Arc::new(LinkContext::new(inbox.clone(), parts.counters.clone(), limits, parts.security));
+    let mut peer_address = SocketAddr::from(([0; 4], 0));
+    let mut client_port = None;
+    let mut admin_disk = None;
+    let (dialler, accepting): (_, Accepting) = match parts.network {
+        HostNetwork::Sockets { security, listener, client_port: port, disk } => {
+            peer_address = listener.local_addr();
+            client_port = port;
+            admin_disk = Some(disk);
+            let limits = link_limits(pending_bytes_max);
+            let links =
+                Arc::new(LinkContext::new(inbox.clone(), parts.counters.clone(), limits, security));
+            (Dialler::new(links.clone()), Box::pin(accept(links, listener)))
+        }
+        HostNetwork::Local(network) => {
+            let registration = network.register(id, inbox.clone());
+            let stay_registered = async move {
+                let _registration = registration;
+                std::future::pending::<()>().await;
+            };
+            (Dialler::local(network.dialler(id, inbox.clone())), Box::pin(stay_registered))
+        }
+    };
     let threads = ThreadTracker::new();
     let workers =
         Workers::start(id, log, inbox.clone(), parts.counters, cancel_snapshots, &threads)
             .map_err(StartError::System)?;
     let (consensus, handles) = HostConsensus::new(
         core,
-        inbox,
-        links.clone(),
+        inbox.clone(),
+        dialler,
         workers,
         kinds.clone(),
         pending_bytes_max,
@@ -104,18 +141,19 @@ pub(crate) fn assemble(mut parts: HostParts) -> Result<(Host, HostRunner), Start
         directory: handles.directory,
         view: handles.view,
         kinds,
+        inbox,
         timeout: None,
-        peer_address: parts.listener.local_addr(),
-        client_address: parts.client_port.as_ref().map(BoundPort::address),
+        peer_address,
+        client_address: client_port.as_deref().map(BoundPort::address),
     };
-    let client_threads = match parts.client_port {
-        Some(port) => Some(ClientThreads::start(&host, port, &threads)?),
+    let client_threads = match client_port {
+        Some(port) => Some(ClientThreads::start(&host, *port, &threads)?),
         None => None,
     };
     let runner = HostRunner {
         consensus,
-        links,
-        listener: parts.listener,
+        accepting,
+        admin: admin_disk.and_then(|disk| AdminThread::start(disk, id, Arc::new(host.clone()))),
         client_threads,
         threads,
         end_sender: handles.end_sender,
@@ -127,7 +165,7 @@ impl HostRunner {
     /// Runs the host until it stops, and reports its end once its ports and files are free.
     pub(crate) async fn run(self) {
         let mut accepting = JoinSet::new();
-        accepting.spawn(accept(self.links, self.listener));
+        accepting.spawn(self.accepting);
         // The end of this future drops the workers, which tells their threads to end.
         let outcome = match catch_panic(self.consensus.run()).await {
             Some(ended) => ended.map_err(NodeFailure::Stopped),
@@ -145,18 +183,25 @@ impl HostRunner {
             // A supervisor must learn of the failure now, even if the disk never responds.
             log::error!("the disk or a state machine does not respond; stopping without it");
         }
+        if let Some(admin) = self.admin {
+            admin.finish(&outcome).await;
+        }
         self.end_sender.send_replace(Some(outcome));
     }
 }
 
 impl HostParts {
     fn core_settings(&self, kinds: Arc<GroupKinds>, cancel_snapshots: &CancelOnDrop) -> Settings {
+        let is_test = matches!(self.network, HostNetwork::Local(_));
         let is_cancelled = cancel_snapshots.0.clone();
         Settings {
             options: self.options.clone(),
             factory: Arc::new(move |group, member| {
-                let kind = kinds.of(group)?;
-                Some((kind.new_machine)(group, member))
+                let mut machine = (kinds.of(group)?.new_machine)(group, member);
+                if is_test {
+                    machine.enable_checks();
+                }
+                Some(machine)
             }),
             compare_every_us: self.compare_every.as_micros().try_into().unwrap_or(u64::MAX),
             client_address: self.advertised_client_address().unwrap_or_default(),
@@ -170,8 +215,11 @@ impl HostParts {
 
     /// The address that the host registers in the directory, so that other hosts can redirect clients.
     fn advertised_client_address(&self) -> Option<String> {
-        let port = self.client_port.as_ref()?;
         let id = self.options.raft.id;
+        let port = match &self.network {
+            HostNetwork::Sockets { client_port, .. } => client_port.as_ref()?,
+            HostNetwork::Local(_) => return Some(id.0.to_string()),
+        };
         // A host with data can start without being given its own peer address.
         let stored_addresses = &self.storage.stored.identity.cluster.addresses;
         let peer_address = self.options.addresses.get(&id).or(stored_addresses.get(&id));

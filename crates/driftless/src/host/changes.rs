@@ -7,8 +7,7 @@ use super::directory::{any_group_on, hosts_of, move_target, was_created_on};
 use super::error::{GroupError, refusal};
 use super::handle::Host;
 use super::view::View;
-use crate::handle::TIMEOUT_MAX;
-use driftless_host::internal::{Command, DIRECTORY, Reply, State};
+use driftless_host::internal::{Command, DIRECTORY, Reply, State, VERSION};
 use driftless_node::RequestError;
 use driftless_node::raft::{GroupId, Index, NodeId};
 use std::collections::BTreeSet;
@@ -21,8 +20,8 @@ const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(1);
 impl Host {
     /// Creates a group with a voter on each of `hosts`. A host that is down starts its member later.
     ///
-    /// Nothing changes if the group was created with the same hosts before, even if it has moved since.
-    /// So every host may create all groups at each of its starts.
+    /// Nothing changes if the group was created with the same hosts before, even if it has moved since,
+    /// or if it began with an export or a backup. So every host may create all groups at each of its starts.
     pub async fn create_group(
         &self,
         group: GroupId,
@@ -33,15 +32,7 @@ impl Host {
         if self.read_directory(|directory| was_created_on(directory, group, &hosts)) {
             return Ok(());
         }
-        if group == DIRECTORY {
-            let why = "the highest group ID is reserved: choose another ID";
-            return Err(GroupError::Invalid(why.into()));
-        }
-        if self.kinds.of(group).is_none() {
-            let why = format!("no range of `Groups` contains the ID {}", group.0);
-            return Err(GroupError::Invalid(why));
-        }
-        self.check_hosts(&hosts).await?;
+        self.check_new_group(group, &hosts).await?;
         self.change_group(group, &hosts, &Command::Create(group, hosts.clone())).await
     }
 
@@ -57,7 +48,7 @@ impl Host {
         hosts: impl IntoIterator<Item = NodeId>,
     ) -> Result<(), GroupError> {
         let hosts: BTreeSet<NodeId> = hosts.into_iter().collect();
-        let deadline = Instant::now() + self.timeout.unwrap_or(TIMEOUT_MAX);
+        let deadline = self.long_deadline();
         self.check_hosts(&hosts).await?;
         self.change_group(group, &hosts, &Command::Move(group, hosts.clone())).await?;
 
@@ -120,8 +111,33 @@ impl Host {
         Err(GroupError::Invalid(why))
     }
 
+    pub(super) async fn check_new_group(
+        &self,
+        group: GroupId,
+        hosts: &BTreeSet<NodeId>,
+    ) -> Result<(), GroupError> {
+        if group == DIRECTORY {
+            let why = "the highest group ID is reserved: choose another ID";
+            return Err(GroupError::Invalid(why.into()));
+        }
+        if self.kinds.of(group).is_none() {
+            let why = format!("no range of `Groups` contains the ID {}", group.0);
+            return Err(GroupError::Invalid(why));
+        }
+        self.check_hosts(hosts).await
+    }
+
+    /// Waits until all hosts have agreed on the newest commands of the directory.
+    pub(super) async fn wait_for_version(&self) -> Result<(), GroupError> {
+        self.refresh_directory().await?;
+        let is_agreed = |_: &View, _: &State| self.directory.versions().agreed.machine >= VERSION;
+        self.wait_until(self.deadline(), is_agreed).await.map_err(|_| {
+            GroupError::Invalid("this needs release 0.1.5 or later on all hosts, and they must all have run it at one time".into())
+        })
+    }
+
     /// Checks that a group can be placed on `hosts`.
-    async fn check_hosts(&self, hosts: &BTreeSet<NodeId>) -> Result<(), GroupError> {
+    pub(super) async fn check_hosts(&self, hosts: &BTreeSet<NodeId>) -> Result<(), GroupError> {
         if hosts.is_empty() {
             return Err(GroupError::Invalid("a group needs at least one host".into()));
         }
@@ -145,7 +161,7 @@ impl Host {
     }
 
     /// Proposes `command`, which places `group` on `hosts`.
-    async fn change_group(
+    pub(super) async fn change_group(
         &self,
         group: GroupId,
         hosts: &BTreeSet<NodeId>,

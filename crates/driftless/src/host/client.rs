@@ -16,6 +16,7 @@ use driftless_typed::{App, CallError};
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::fmt;
+use std::io;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 use tokio::time::{sleep, timeout};
@@ -41,11 +42,14 @@ pub struct HostClient {
 /// Invariant: each address has at most one connection that is not shut down.
 struct ConnectionPool {
     cluster: ClusterId,
-    security: Option<Arc<dyn Security>>,
+    open_socket: OpenSocket,
     known_hosts: Arc<Mutex<KnownHosts>>,
     /// By the address without its scheme.
     slots: Mutex<HashMap<String, Arc<ConnectionSlot>>>,
 }
+
+/// Connects to the host with an address.
+pub(super) type OpenSocket = Box<dyn Fn(String) -> Opening + Send + Sync>;
 
 /// A caller holds this lock while it connects, so that the callers of other groups wait for its socket.
 type ConnectionSlot = tokio::sync::Mutex<Option<PooledConnection>>;
@@ -82,11 +86,24 @@ impl HostClient {
         security: Option<Arc<dyn Security>>,
     ) -> Result<Self, CallError> {
         let given = checked(addresses, security.as_deref())?;
+        Self::through(
+            cluster,
+            given,
+            Box::new(move |address| Box::pin(open(address, security.clone()))),
+        )
+        .await
+    }
+
+    pub(super) async fn through(
+        cluster: ClusterId,
+        given: Vec<String>,
+        open_socket: OpenSocket,
+    ) -> Result<Self, CallError> {
         let known_hosts = KnownHosts::new(cluster.0, given);
         let first_caller = known_hosts.first_caller();
         let connections = Arc::new(ConnectionPool {
             cluster,
-            security,
+            open_socket,
             known_hosts: Arc::new(Mutex::new(known_hosts)),
             slots: Mutex::default(),
         });
@@ -103,7 +120,11 @@ impl HostClient {
     pub fn group<A: App>(&self, group: GroupId) -> Client<A> {
         let start_caller = || {
             let caller = self.connections.known_hosts.lock().caller(group);
-            let task = self.connections.start_caller(group, caller);
+            let task = if group == DIRECTORY {
+                CallerTask::start(caller, Box::new(refuse_reserved_group))
+            } else {
+                self.connections.start_caller(group, caller)
+            };
             Arc::new(task.expect("`connect` has started the thread"))
         };
         let mut callers = self.callers.lock();
@@ -136,7 +157,7 @@ impl ConnectionPool {
         {
             return Ok(Box::new(connection.open(self.cluster.0, group)));
         }
-        let socket = open(address, self.security.clone()).await?;
+        let socket = (self.open_socket)(address).await?;
         let connection = Arc::new(Connection::default());
         let stream = connection.open(self.cluster.0, group);
         *slot = Some(PooledConnection { connection: connection.clone() });
@@ -156,6 +177,12 @@ impl ConnectionPool {
         let endpoint = address::parse(address).next().map_or("", |address| address.endpoint);
         self.slots.lock().entry(endpoint.to_owned()).or_default().clone()
     }
+}
+
+/// A host welcomes a stream to the directory, but never answers a call on it.
+fn refuse_reserved_group(_address: &str) -> Opening {
+    let error = io::Error::new(io::ErrorKind::InvalidInput, "the highest group ID is reserved");
+    Box::pin(std::future::ready(Err(error)))
 }
 
 /// Keeps a connection to some host, so that an idle client learns of new hosts before the old ones are gone.

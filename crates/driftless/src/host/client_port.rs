@@ -13,7 +13,7 @@ use crate::typed::listener::{OpenPort, accept};
 use crate::typed::service::GREETING_TIMEOUT;
 use driftless_host::internal::DIRECTORY;
 use driftless_typed::internal::{
-    AcceptedStream, Acceptor, GroupLookup, InvalidFrame, Routing, route_stream,
+    AcceptedStream, Acceptor, GroupLookup, InvalidFrame, Limits, Routing, route_stream,
 };
 use parking_lot::Mutex;
 use std::io;
@@ -25,7 +25,7 @@ use tokio::time::sleep;
 const STREAMS_MAX: usize = 100_000;
 
 /// The state that the tasks of all connections share.
-struct Router {
+pub(super) struct Router {
     /// Its lookups give up after [`GroupLookup::WAIT`].
     host: Host,
     cluster: u64,
@@ -37,29 +37,34 @@ struct Router {
 
 /// Serves the port until the future is dropped.
 pub(super) async fn serve(host: Host, queries: Arc<WorkQueue>, port: OpenPort) {
-    let mut limits = port.options.limits(port.cluster, port.command_bytes_max);
-    // The connections of a group's service are streams. The listener limits the sockets.
-    limits.connections_max = STREAMS_MAX;
-    let directory = host.directory.reader().clone();
-    let router = Arc::new(Router {
-        host: host.with_timeout(GroupLookup::WAIT),
-        cluster: limits.cluster,
-        stream_permits: Arc::new(Semaphore::new(STREAMS_MAX)),
-        services: Arc::new(GroupServices::new(host.id(), directory, queries, limits)),
-        all_hosts: watch::Sender::default(),
-    });
+    let router =
+        Router::new(&host, queries, port.options.limits(port.cluster, port.command_bytes_max));
     let accepting = accept(&port, |socket| router.clone().serve_connection(socket));
     tokio::join!(accepting, router.follow_hosts());
 }
 
 impl Router {
+    pub(super) fn new(host: &Host, queries: Arc<WorkQueue>, mut limits: Limits) -> Arc<Self> {
+        // The connections of a group's service are streams. The listener limits the sockets.
+        limits.connections_max = STREAMS_MAX;
+        let directory = host.directory.reader().clone();
+        Arc::new(Self {
+            host: host.with_timeout(GroupLookup::WAIT),
+            cluster: limits.cluster,
+            stream_permits: Arc::new(Semaphore::new(STREAMS_MAX)),
+            services: Arc::new(GroupServices::new(host.id(), directory, queries, limits)),
+            all_hosts: watch::Sender::default(),
+        })
+    }
+
     /// Keeps `all_hosts` current. Most changes of the directory leave it as it is, and then wake no connection.
-    async fn follow_hosts(&self) {
+    pub(super) async fn follow_hosts(&self) {
         let mut view = self.host.view.clone();
         let mut hosts = self.host.watch_hosts();
         loop {
             let current = self.addresses_of_all_hosts();
-            if *self.all_hosts.borrow() != current {
+            // A host that still replays its directory would send outdated lists.
+            if view.borrow().progress.is_some() && *self.all_hosts.borrow() != current {
                 self.all_hosts.send_replace(current);
             }
             let changed = tokio::select! {
@@ -72,7 +77,10 @@ impl Router {
         }
     }
 
-    async fn serve_connection(self: Arc<Self>, socket: Box<dyn Stream>) -> io::Result<()> {
+    pub(super) async fn serve_connection(
+        self: Arc<Self>,
+        socket: Box<dyn Stream>,
+    ) -> io::Result<()> {
         let connection = Arc::new(Connection::default());
         let acceptor = Mutex::new(Acceptor::new(self.cluster));
         let serving =
@@ -109,8 +117,11 @@ impl Router {
             connection.with_multiplexer(|multiplexer| acceptor.accept(multiplexer, all_hosts))?
         {
             let stream = connection.own_stream(accepted.id);
-            // Beyond the limit, the stream is dropped, and its client tries another host.
-            if let Ok(permit) = self.stream_permits.clone().try_acquire_owned() {
+            // A connection may have as many streams as remain free, so that some are left for other clients. Beyond
+            // that, the stream is dropped, and its client tries another host.
+            if connection.stream_count() <= self.stream_permits.available_permits()
+                && let Ok(permit) = self.stream_permits.clone().try_acquire_owned()
+            {
                 tokio::spawn(self.clone().route(accepted, ClientStream::new(stream, permit)));
             }
         }

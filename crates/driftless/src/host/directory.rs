@@ -1,15 +1,12 @@
 //! Lookups in this host's copy of the directory, which may be behind the copies of other hosts.
 
-use driftless_host::internal::{State, host_of};
+use driftless_host::internal::State;
 use driftless_node::raft::{GroupId, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The hosts with a member of `group`, in the order of their IDs. Empty if there is no such group.
 pub(super) fn hosts_of(directory: &State, group: GroupId) -> Vec<NodeId> {
-    let Ok(record) = directory.group(group) else { return Vec::new() };
-    let hosts: BTreeSet<NodeId> =
-        record.placed.iter().map(|placement| host_of(placement.member)).collect();
-    hosts.into_iter().collect()
+    directory.group(group).map(|record| record.hosts().into_iter().collect()).unwrap_or_default()
 }
 
 /// Whether the directory has placed a member of `group` on `host`.
@@ -25,8 +22,7 @@ pub(super) fn any_group_on(directory: &State, host: NodeId) -> Option<GroupId> {
 
 /// Whether `group` exists, and began on exactly these hosts.
 pub(super) fn was_created_on(directory: &State, group: GroupId, hosts: &BTreeSet<NodeId>) -> bool {
-    // The initial members have the IDs of their hosts.
-    directory.group(group).is_ok_and(|record| record.initial_members.iter().eq(hosts))
+    directory.group(group).is_ok_and(|record| record.was_created_on(hosts))
 }
 
 /// The hosts to which `group` is moving, if it is.

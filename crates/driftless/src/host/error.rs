@@ -33,6 +33,9 @@ pub enum GroupError {
     /// The replaced move was committed, and may already have added or removed members.
     #[error("{0}")]
     Invalid(String),
+    /// An operation on many groups or on a file is incomplete, for this reason. It can be repeated.
+    #[error("{0}")]
+    Incomplete(String),
 }
 
 fn list(hosts: &[NodeId]) -> String {

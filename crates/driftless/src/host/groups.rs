@@ -35,6 +35,8 @@ pub(super) struct GroupKind {
     ids: (Bound<u64>, Bound<u64>),
     pub(super) new_machine: Box<dyn Fn(GroupId, NodeId) -> Box<dyn Machine> + Send + Sync>,
     pub(super) new_handle: fn(HandleParts) -> MemberHandle,
+    /// A typed state machine has no files, so a second one of the same member does no harm.
+    pub(super) is_typed: bool,
 }
 
 impl Groups {
@@ -91,6 +93,7 @@ impl Groups {
             ids: (ids.start_bound().cloned(), ids.end_bound().cloned()),
             new_machine: Box::new(move |group, member| erased(new_machine(group, member))),
             new_handle,
+            is_typed: !M::takes_any_bytes(),
         });
         self
     }

@@ -1,15 +1,16 @@
-//! The application's interface to a host: its lookups, and its end. `changes.rs` has the other methods.
+//! The application's interface to a host: its lookups, and its end. The files beside this one have the other methods.
 
 use super::directory::{hosts_of, is_placed_on};
 use super::error::{GroupError, refusal};
 use super::groups::GroupKinds;
+use super::inbox::{Call, HostInbox, HostMessage};
 use super::member_handle::MemberHandle;
 use super::view::{MemberStart, View};
 use crate::error::NodeFailure;
 use crate::handle::{Handle, TIMEOUT_MAX};
 use crate::metrics::Metrics;
 use crate::typed::background;
-use driftless_host::internal::{Directory, Reply, State};
+use driftless_host::internal::{Directory, HostRequest, HostResponse, Reply, State};
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::{GroupId, NodeId};
 use driftless_node::{Members, RequestError};
@@ -18,7 +19,7 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::watch;
+use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, timeout_at};
 
 /// A process with members of many Raft groups, which share its port, its log and its threads. It is cheap
@@ -65,6 +66,7 @@ pub struct Host {
     pub(super) directory: Handle<Directory>,
     pub(super) view: watch::Receiver<View>,
     pub(super) kinds: Arc<GroupKinds>,
+    pub(super) inbox: Arc<HostInbox>,
     /// The timeout that the application has set.
     pub(super) timeout: Option<Duration>,
     pub(super) peer_address: SocketAddr,
@@ -101,6 +103,23 @@ impl Host {
     /// The hosts. A new host is a learner until it has caught up with the others.
     pub fn hosts(&self) -> Members {
         self.directory.members()
+    }
+
+    /// The ID of the member of `group` on `host`, or else the ID that a new member there must get. The methods of a
+    /// [`Handle`] take these IDs.
+    pub async fn member_id(&self, group: GroupId, host: NodeId) -> Result<NodeId, GroupError> {
+        self.refresh_directory().await?;
+        if !self.hosts().members.contains_key(&host) {
+            return Err(GroupError::Invalid(format!("there is no host {}", host.0)));
+        }
+        let record = self.read_directory(|directory| directory.group(group).cloned());
+        let mut record = record.map_err(|reply| refusal(group, reply))?;
+        // A removal reaches the directory a moment after its call has returned.
+        if let Some(MemberStart::Started(member)) = self.view.borrow().members.get(&group) {
+            record.removed.extend(member.any().members().removed);
+        }
+        record.placed.retain(|placement| !record.removed.contains(&placement.member));
+        Ok(record.member_id(host))
     }
 
     /// A clone whose calls, and those of the handles that it returns, give up after `timeout`. The
@@ -147,6 +166,22 @@ impl Host {
 
     pub(super) fn id(&self) -> NodeId {
         self.directory.shared.views.status.borrow().node_id
+    }
+
+    /// Sends a request to this or another host, at once.
+    pub(super) fn ask(
+        &self,
+        to: NodeId,
+        request: HostRequest,
+    ) -> impl Future<Output = Result<HostResponse, RequestError>> + use<> {
+        let (response, received) = oneshot::channel();
+        self.inbox.push(HostMessage::Request(Box::new(Call { to, request, response })));
+        async { received.await.map_err(|_| RequestError::Stopped) }
+    }
+
+    /// The deadline of an operation whose time grows with the state.
+    pub(super) fn long_deadline(&self) -> Instant {
+        Instant::now() + self.timeout.unwrap_or(TIMEOUT_MAX)
     }
 
     /// The deadline of a step that begins now.

@@ -5,11 +5,12 @@
 //! thread never looks at the inbox of an idle group.
 
 use crate::inbox::{ApplicationInbox, ApplicationMessage, Inbox, LinkMessage};
-use driftless_host::internal::{JobDone, LogReport};
-use driftless_node::raft::GroupId;
+use driftless_host::internal::{HostRequest, HostResponse, Import, JobDone, LogReport};
+use driftless_node::raft::{GroupId, NodeId};
 use std::sync::{Arc, Weak};
 use std::task::{Context, Wake, Waker};
 use std::time::Duration;
+use tokio::sync::oneshot;
 
 pub(super) type HostInbox = Inbox<HostMessage>;
 
@@ -23,8 +24,18 @@ pub(super) enum HostMessage {
     Log(Box<LogReport>),
     /// A pool has run a job, which took this long.
     JobDone { done: Box<JobDone>, busy: Duration },
+    /// A request to this or another host.
+    Request(Box<Call>),
+    /// The member of this group must begin with an export.
+    Import(GroupId, Box<Import>),
     /// The log thread has panicked, so the host must stop.
     LogPanicked,
+}
+
+pub(super) struct Call {
+    pub(super) to: NodeId,
+    pub(super) request: HostRequest,
+    pub(super) response: oneshot::Sender<HostResponse>,
 }
 
 /// The consensus thread's end of a member's inbox. Dropping it closes the inbox, so that no caller waits

@@ -9,6 +9,7 @@ use crate::storage::log_thread::IDLE_AFTER;
 use crate::storage::{FULL_DISK_RETRY, IDLE_CHECK_INTERVAL};
 use driftless_host::internal::{IdleRun, LogPort, LogReport, LogRun, LogTask, NextRun};
 use driftless_node::LogDone;
+use driftless_node::log::Options as LogOptions;
 use std::io;
 use std::sync::Arc;
 use std::sync::mpsc::{self, RecvTimeoutError};
@@ -97,4 +98,9 @@ impl LogLoop {
 
 fn appended_records(report: &LogReport) -> usize {
     report.done.iter().filter(|result| matches!(result.done, LogDone::Appended { .. })).count()
+}
+
+pub(crate) fn default_log_options() -> LogOptions {
+    // On a full disk, the reserve must have space for an election in each group.
+    LogOptions { reserve_bytes: 8 << 20, first_segment_bytes: 16 << 20, ..LogOptions::default() }
 }

@@ -2,6 +2,8 @@
 //! different types.
 
 use super::group_service::TypedMember;
+use crate::admin::connection::Service;
+use crate::admin::service::MemberService;
 use crate::clock::Clock;
 use crate::consensus::views::StatusReceivers;
 use crate::error::NodeFailure;
@@ -9,17 +11,58 @@ use crate::handle::{Handle, Shared};
 use crate::inbox::ApplicationInbox;
 use crate::metrics::Counters;
 use driftless_node::machine::StateMachine;
+use driftless_node::{Members, RequestError};
 use driftless_typed::{App, Typed};
 use std::any::Any;
+use std::pin::Pin;
 use std::sync::Arc;
 use tokio::sync::watch;
+use tokio::time::Instant;
 
 /// A [`Handle`] of any state machine.
 pub(super) struct MemberHandle {
     /// The application names the type when it asks for the handle.
-    handle: Box<dyn Any + Send + Sync>,
+    handle: Box<dyn AnyHandle>,
     /// The handle through which the client port serves this member, if its state machine is typed.
     typed: Option<Box<dyn TypedMember>>,
+}
+
+type Boxed<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
+
+/// The uses of a [`Handle`] that do not depend on its state machine.
+pub(super) trait AnyHandle: Any + Send + Sync {
+    fn counters(&self) -> &Counters;
+    fn members(&self) -> Members;
+    fn leads(&self) -> bool;
+    fn hand_over(&self, deadline: Instant) -> Boxed<'_, bool>;
+    fn read_barrier(&self, deadline: Instant) -> Boxed<'_, Result<(), RequestError>>;
+    fn admin_service(&self) -> Box<dyn Service>;
+}
+
+impl<M: StateMachine> AnyHandle for Handle<M> {
+    fn counters(&self) -> &Counters {
+        &self.shared.counters
+    }
+
+    fn members(&self) -> Members {
+        Handle::members(self)
+    }
+
+    fn leads(&self) -> bool {
+        self.shared.views.leadership.borrow().is_some()
+    }
+
+    fn hand_over(&self, deadline: Instant) -> Boxed<'_, bool> {
+        Box::pin(Handle::hand_over(self, deadline))
+    }
+
+    fn read_barrier(&self, deadline: Instant) -> Boxed<'_, Result<(), RequestError>> {
+        Box::pin(Handle::read_barrier(self, deadline))
+    }
+
+    fn admin_service(&self) -> Box<dyn Service> {
+        Box::new(MemberService { handle: self.clone(), is_replacement: false })
+    }
 }
 
 /// The parts of a handle, as the consensus thread creates them.
@@ -47,7 +90,11 @@ impl MemberHandle {
 
     /// The handle, if the state machine has the type `M`.
     pub(super) fn downcast<M: StateMachine>(&self) -> Option<&Handle<M>> {
-        self.handle.downcast_ref()
+        (self.any() as &dyn Any).downcast_ref()
+    }
+
+    pub(super) fn any(&self) -> &dyn AnyHandle {
+        &*self.handle
     }
 
     pub(super) fn as_typed(&self) -> Option<&dyn TypedMember> {

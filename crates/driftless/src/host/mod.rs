@@ -18,8 +18,12 @@
 //!
 //! The command of another process reaches the member's inbox through `client.rs`, `streams.rs`,
 //! `client_port.rs` and `group_service.rs`.
+//!
+//! `admin.rs` passes the commands of an operator to `health.rs`, `maintenance.rs`, `backup.rs` and `recovery.rs`.
 
+mod admin;
 mod assembly;
+mod backup;
 mod changes;
 mod client;
 mod client_port;
@@ -29,18 +33,27 @@ mod error;
 mod group_service;
 mod groups;
 mod handle;
+mod health;
 mod inbox;
+mod local;
 mod log_thread;
+mod maintenance;
 mod member;
 mod member_handle;
 mod pool;
+mod recovery;
 mod streams;
+mod tasks;
 mod thread_tracker;
+mod totals;
 mod view;
 mod workers;
 
-pub(crate) use assembly::{HostParts, HostStorage, assemble};
+pub(crate) use assembly::{HostNetwork, HostParts, HostStorage, assemble};
 pub use client::HostClient;
 pub use error::GroupError;
 pub use groups::Groups;
 pub use handle::Host;
+pub use local::LocalHosts;
+pub(crate) use log_thread::default_log_options;
+pub use recovery::recover_hosts;

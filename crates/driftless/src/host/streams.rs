@@ -32,6 +32,8 @@ struct State {
     multiplexer: Multiplexer,
     blocked_readers: HashMap<StreamId, Waker>,
     blocked_writers: HashMap<StreamId, Waker>,
+    /// The number of [`Substream`]s.
+    stream_count: usize,
 }
 
 /// The only owner of one stream, which it offers like a socket. Dropping it closes the stream.
@@ -49,7 +51,12 @@ impl Connection {
 
     /// Creates the owner of a new stream.
     pub(super) fn own_stream(self: &Arc<Self>, id: StreamId) -> Substream {
+        self.state.lock().stream_count += 1;
         Substream { connection: self.clone(), id }
+    }
+
+    pub(super) fn stream_count(&self) -> usize {
+        self.state.lock().stream_count
     }
 
     /// Calls the multiplexer. `call` holds its lock, so it must not use or drop a [`Substream`].
@@ -190,6 +197,7 @@ impl Drop for Substream {
     fn drop(&mut self) {
         self.connection.change(|state| {
             state.multiplexer.close(self.id);
+            state.stream_count -= 1;
             state.blocked_readers.remove(&self.id);
             state.blocked_writers.remove(&self.id);
         });

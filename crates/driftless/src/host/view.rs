@@ -1,6 +1,7 @@
 //! The state that the consensus thread of a host publishes, so that a lookup does not wake that thread.
 
 use super::member_handle::MemberHandle;
+use super::totals::Totals;
 use driftless_node::raft::{GroupId, Index};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,6 +15,18 @@ pub(super) struct View {
     pub(super) progress: Option<DirectoryProgress>,
     /// A member stays here until it is erased, even if it has stopped: its handle then reports why.
     pub(super) members: BTreeMap<GroupId, MemberStart>,
+    /// With these, the counters of the host never decrease.
+    pub(super) of_erased_members: Totals,
+}
+
+impl View {
+    pub(super) fn started(&self) -> Vec<(GroupId, Arc<MemberHandle>)> {
+        let started = self.members.iter().filter_map(|(group, start)| match start {
+            MemberStart::Started(member) => Some((*group, member.clone())),
+            MemberStart::Failed { .. } => None,
+        });
+        started.collect()
+    }
 }
 
 /// The last entry of the directory for which hosts have begun to start and erase their members.

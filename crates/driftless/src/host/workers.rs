@@ -17,6 +17,8 @@ use std::time::Instant;
 /// The log thread and the pools. They end when this value is dropped.
 pub(super) struct Workers {
     inbox: Arc<HostInbox>,
+    /// The metrics of the disk and the links.
+    pub(super) counters: Arc<Counters>,
     log: LogThread,
     apply_pool: Pool,
     /// Snapshots can take minutes, so they must not occupy the threads that apply commands.
@@ -34,10 +36,23 @@ impl Workers {
         cancel_snapshots: CancelOnDrop,
         threads: &ThreadTracker,
     ) -> io::Result<Self> {
-        let log = LogThread::start(&format!("log-{host}"), log, inbox.clone(), counters, threads)?;
+        let log = LogThread::start(
+            &format!("log-{host}"),
+            log,
+            inbox.clone(),
+            counters.clone(),
+            threads,
+        )?;
         let apply_pool = Pool::start(&format!("apply-{host}"), threads)?;
         let file_pool = Pool::start(&format!("snapshots-{host}"), threads)?;
-        Ok(Self { inbox, log, apply_pool, file_pool, _cancel_snapshots: cancel_snapshots })
+        Ok(Self {
+            inbox,
+            counters,
+            log,
+            apply_pool,
+            file_pool,
+            _cancel_snapshots: cancel_snapshots,
+        })
     }
 
     /// Passes the tasks of a turn to the log.

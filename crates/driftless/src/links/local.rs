@@ -4,7 +4,7 @@
 //! As with sockets, a link that ended is dialled again while the peer runs, until the node hangs
 //! up. A link that is cut closes, and is dialled again when it is healed.
 
-use crate::inbox::{Inbox, LinkInbox, LinkMessage, PeerLink};
+use crate::inbox::{LinkInbox, LinkMessage, PeerLink};
 use bytes::Bytes;
 use driftless_node::raft::NodeId;
 use driftless_node::{Frame, LinkId};
@@ -35,7 +35,7 @@ pub(crate) struct LocalNetwork {
 
 #[derive(Default)]
 struct NetworkState {
-    running: BTreeMap<NodeId, Arc<Inbox>>,
+    running: BTreeMap<NodeId, Arc<dyn LinkInbox>>,
     /// The pairs of members that cannot connect, in both orders.
     cut: BTreeSet<(NodeId, NodeId)>,
     /// The newest link from each member to each other one.
@@ -46,7 +46,7 @@ struct NetworkState {
 pub(crate) struct Registration {
     network: LocalNetwork,
     node_id: NodeId,
-    inbox: Arc<Inbox>,
+    inbox: Arc<dyn LinkInbox>,
 }
 
 /// Dials the other members of a [`LocalNetwork`] for one member.
@@ -54,7 +54,7 @@ pub(crate) struct Registration {
 pub(crate) struct LocalDialler {
     network: LocalNetwork,
     node_id: NodeId,
-    inbox: Arc<Inbox>,
+    inbox: Arc<dyn LinkInbox>,
 }
 
 impl LocalNetwork {
@@ -63,7 +63,7 @@ impl LocalNetwork {
     }
 
     /// Lets the other members connect to `node_id`, whose messages go to `inbox`.
-    pub(crate) fn register(&self, node_id: NodeId, inbox: Arc<Inbox>) -> Registration {
+    pub(crate) fn register(&self, node_id: NodeId, inbox: Arc<dyn LinkInbox>) -> Registration {
         self.state.send_modify(|state| {
             state.running.insert(node_id, inbox.clone());
         });
@@ -71,7 +71,7 @@ impl LocalNetwork {
     }
 
     /// The dialler of the member with this `inbox`.
-    pub(crate) fn dialler(&self, node_id: NodeId, inbox: Arc<Inbox>) -> LocalDialler {
+    pub(crate) fn dialler(&self, node_id: NodeId, inbox: Arc<dyn LinkInbox>) -> LocalDialler {
         LocalDialler { network: self.clone(), node_id, inbox }
     }
 
@@ -105,7 +105,7 @@ impl LocalNetwork {
 
 impl Drop for Registration {
     fn drop(&mut self) {
-        let is_this = |inbox: &Arc<Inbox>| Arc::ptr_eq(inbox, &self.inbox);
+        let is_this = |inbox: &Arc<dyn LinkInbox>| Arc::ptr_eq(inbox, &self.inbox);
         self.network.state.send_if_modified(|NetworkState { running, .. }| {
             // If the member was restarted, its new registration is kept.
             running.get(&self.node_id).is_some_and(is_this)
@@ -148,7 +148,7 @@ impl LocalDialler {
 /// An open link, owned by the task that dialled it. Dropping it closes the link for both members.
 struct OpenLink {
     id: LinkId,
-    ends: [Arc<Inbox>; 2],
+    ends: [Arc<dyn LinkInbox>; 2],
     state: Arc<LinkState>,
 }
 
@@ -171,11 +171,11 @@ impl OpenLink {
     fn open(
         id: LinkId,
         state: Arc<LinkState>,
-        from: &Arc<Inbox>,
-        to: &Arc<Inbox>,
+        from: &Arc<dyn LinkInbox>,
+        to: &Arc<dyn LinkInbox>,
         peer: NodeId,
     ) -> Self {
-        let end = |remote: &Arc<Inbox>| {
+        let end = |remote: &Arc<dyn LinkInbox>| {
             let (remote, state) = (remote.clone(), state.clone());
             Arc::new(LocalLink { id, remote, state, queue: Mutex::default() })
         };
@@ -202,7 +202,7 @@ impl Drop for OpenLink {
 /// One end of a link, as its consensus thread uses it.
 pub(crate) struct LocalLink {
     id: LinkId,
-    remote: Arc<Inbox>,
+    remote: Arc<dyn LinkInbox>,
     /// Shared by both ends, because either may close the link.
     state: Arc<LinkState>,
     queue: Mutex<Queue>,

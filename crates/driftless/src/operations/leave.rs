@@ -20,6 +20,7 @@ impl<M: StateMachine> Handle<M> {
     pub async fn leave(&self) -> Result<(), RequestError> {
         let (now, deadline) = (Instant::now(), self.deadline());
         let halfway = now + (deadline - now) / 2;
+        // The removal also works without a transfer, because a removed leader steps down.
         self.hand_over(halfway).await;
         match self.remove_patiently(self.status().node_id, halfway, deadline).await {
             Ok(()) => {
@@ -53,9 +54,9 @@ impl<M: StateMachine> Handle<M> {
         }
     }
 
-    /// As leader: transfers leadership to the voter that lags least, or else to another voter. If
-    /// none takes over, the removal still works, because a removed leader steps down.
-    async fn hand_over(&self, deadline: Instant) {
+    /// As leader: transfers leadership to the voter that lags least, or else to another voter. Returns
+    /// whether one has taken over.
+    pub(crate) async fn hand_over(&self, deadline: Instant) -> bool {
         let members = self.members().members;
         let is_voter = |id| members.get(&id).is_some_and(|it| it.kind == MemberKind::Voter);
         let mut candidates = self.followers().unwrap_or_default();
@@ -63,8 +64,9 @@ impl<M: StateMachine> Handle<M> {
         candidates.sort_by_key(|follower| follower.lag);
         for candidate in candidates {
             if self.transfer_leadership(candidate.id, deadline).await.is_ok() {
-                return;
+                return true;
             }
         }
+        false
     }
 }

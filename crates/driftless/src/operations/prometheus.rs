@@ -94,7 +94,7 @@ fn write_verdict(text: &mut MetricsText, current: &str) {
 }
 
 #[rustfmt::skip]
-fn write_counters(text: &mut MetricsText, it: &Metrics) {
+pub(crate) fn write_counters(text: &mut MetricsText, it: &Metrics) {
     write_values(text, "gauge", &[
         ("etcd_server_proposals_pending", "Commands that wait for their reply.", it.proposals_pending),
     ]);
@@ -124,7 +124,7 @@ fn write_counters(text: &mut MetricsText, it: &Metrics) {
 }
 
 #[rustfmt::skip]
-fn write_durations(text: &mut MetricsText, it: &Metrics) {
+pub(crate) fn write_durations(text: &mut MetricsText, it: &Metrics) {
     for (name, help, histogram) in [
         ("etcd_disk_wal_fsync_duration_seconds", "Time of each fsync.", &it.fsync_us),
         ("etcd_disk_backend_commit_duration_seconds", "Time to write and fsync a batch of entries.", &it.commit_us),
@@ -134,7 +134,7 @@ fn write_durations(text: &mut MetricsText, it: &Metrics) {
     }
 }
 
-fn write_values(text: &mut MetricsText, kind: &str, rows: &[Row<u64>]) {
+pub(crate) fn write_values(text: &mut MetricsText, kind: &str, rows: &[Row<u64>]) {
     for (name, help, value) in rows {
         text.head(name, kind, help);
         text.sample(name, "", value);

@@ -14,6 +14,8 @@ mod tests;
 pub(crate) const LOCK: &str = "lock";
 /// The socket for `driftless app`. It stays if the process is killed.
 pub(crate) const ADMIN_SOCKET: &str = "admin.sock";
+/// Has the path of the file from which a new directory starts.
+pub(crate) const START_FROM: &str = "start-from";
 /// Exists until a restore is complete.
 pub(crate) const RESTORING: &str = "restoring";
 /// Written by the log. A copy of a directory may lack the lock file, but has this file.

@@ -13,13 +13,15 @@
 //!
 //! Members, their addresses and their own sessions belong to the old cluster, and are not exported.
 
-use crate::system::{Directory, FileExt, private_file};
+use super::whole_file;
+use crate::system::FileExt;
 use bytes::{Buf, BufMut};
 use crc32c::{Crc32cReader, crc32c};
 use driftless_node::codec::{Version, Versions};
+use driftless_node::machine::Snapshot;
 use driftless_node::raft::Position;
-use std::fs::{self, File};
-use std::io::{self, BufReader, BufWriter, Read, Seek, SeekFrom, Write};
+use std::fs::File;
+use std::io::{self, BufReader, Read, Seek, SeekFrom, Write};
 use std::path::Path;
 use tokio::sync::oneshot;
 
@@ -28,9 +30,6 @@ const FORMAT: u32 = 1;
 const HEADER_BYTES: usize = 54;
 const CHECKSUM_BYTES: usize = 4;
 const BUFFER_BYTES: usize = 256 << 10;
-/// The file is synced after this many bytes. One large sync would delay those of the log, if both
-/// are on the same disk.
-const SYNC_EVERY_BYTES: u64 = 8 << 20;
 
 /// Why a new cluster cannot start from a file.
 #[derive(Debug, thiserror::Error)]
@@ -73,39 +72,31 @@ pub(crate) struct Export {
     pub(crate) state: Box<dyn Read + Send>,
 }
 
+/// The state in an export, as a snapshot to save.
+pub(crate) struct Exported(pub(crate) Box<dyn Read + Send>);
+
+impl Snapshot for Exported {
+    fn read_chunk(&mut self, bytes_max: usize, out: &mut Vec<u8>) -> io::Result<()> {
+        self.0.by_ref().take(bytes_max as u64).read_to_end(out).map(drop)
+    }
+}
+
 /// Receives an open snapshot, which stays readable when a newer snapshot replaces it.
 pub(crate) type OpenReply = oneshot::Sender<io::Result<Export>>;
 
 /// Writes the file under another name, and renames it when it is durable. Returns its last entry.
 pub(crate) fn write(path: &Path, export: Export) -> io::Result<Position> {
     let last = export.last;
-    let mut partial = path.as_os_str().to_owned();
-    partial.push(format!(".{:08x}.partial", getrandom::u32()?));
-    let file = private_file().create_new(true).open(&partial)?;
-    if let Err(error) = write_to(&file, export).and_then(|()| fs::rename(&partial, path)) {
-        let _ = fs::remove_file(&partial);
-        return Err(error);
-    }
-    let directory = path.parent().filter(|parent| !parent.as_os_str().is_empty());
-    Directory::open(directory.unwrap_or(Path::new(".")))?.sync()?;
+    whole_file::write(path, |file| write_to(file, export))?;
     Ok(last)
 }
 
-fn write_to(file: &File, Export { last, agreed, state }: Export) -> io::Result<()> {
-    let mut out = BufWriter::with_capacity(BUFFER_BYTES, file);
-    out.write_all(&[0; HEADER_BYTES])?;
+fn write_to(mut file: &File, Export { last, agreed, state }: Export) -> io::Result<()> {
+    file.write_all(&[0; HEADER_BYTES])?;
     let mut state = Crc32cReader::new(state);
-    let mut length = 0;
-    loop {
-        let copied = io::copy(&mut state.by_ref().take(SYNC_EVERY_BYTES), &mut out)?;
-        length += copied;
-        if copied < SYNC_EVERY_BYTES {
-            break;
-        }
-        file.sync_data()?;
-    }
-    out.write_all(&state.crc32c().to_le_bytes())?;
-    out.flush()?;
+    let length = whole_file::copy(&mut state, file)?;
+    file.write_all(&state.crc32c().to_le_bytes())?;
+
     let mut header = MAGIC.to_vec();
     header.put_u32_le(FORMAT);
     header.put_u64_le(last.term.0);
@@ -114,8 +105,7 @@ fn write_to(file: &File, Export { last, agreed, state }: Export) -> io::Result<(
     header.put_u32_le(agreed.machine);
     header.put_u64_le(length);
     header.put_u32_le(crc32c(&header));
-    file.write_all_at(&header, 0)?;
-    file.sync_all()
+    file.write_all_at(&header, 0)
 }
 
 /// Verifies the whole file. Returns its content, and a checksum that identifies it.
@@ -164,6 +154,8 @@ pub(crate) fn read(path: &Path) -> Result<(Export, u64), ExportFileError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::fs;
+    use whole_file::SYNC_EVERY_BYTES;
 
     /// Files outlive programs, so these bytes must stay readable.
     #[test]

@@ -9,6 +9,7 @@ pub(crate) mod recover;
 pub(crate) mod release;
 pub(crate) mod restore;
 pub(crate) mod snapshot_thread;
+pub(crate) mod whole_file;
 
 use crate::cluster_id::{ClusterId, GROUP};
 use crate::error::StartError;

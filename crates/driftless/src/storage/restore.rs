@@ -1,7 +1,7 @@
 //! Creates the data directory of a member from a backup.
 
 use crate::cluster_id::{ClusterId, GROUP};
-use crate::storage::disk::{ADMIN_SOCKET, LOCK, RESTORING, RealDisk, SNAPSHOTS};
+use crate::storage::disk::{ADMIN_SOCKET, LOCK, RESTORING, RealDisk, SNAPSHOTS, START_FROM};
 use driftless_node::codec::{Version, Versions};
 use driftless_node::log::{Disk, Identity, Log, OpenError, Opened, Options, SnapshotStore};
 use driftless_node::machine::{Snapshot, StateMachine};
@@ -155,6 +155,22 @@ impl Restoring {
         Ok(())
     }
 
+    /// Lets `write` create the files, and then removes the mark.
+    pub(crate) fn complete_by(
+        &mut self,
+        write: impl FnOnce(&RealDisk) -> io::Result<()>,
+    ) -> Result<(), RestoreMemberError> {
+        write(&self.disk)
+            .and_then(|()| self.disk.remove(RESTORING))
+            .and_then(|()| self.disk.sync_directory(""))
+            .map_err(|error| RestoreMemberError::Write {
+                directory: self.path().to_owned(),
+                error,
+            })?;
+        self.is_complete = true;
+        Ok(())
+    }
+
     fn remove_files(&self) -> io::Result<()> {
         files_in(self.path())?.iter().try_for_each(fs::remove_file)
     }
@@ -182,7 +198,7 @@ pub(crate) fn files_in(directory: &Path) -> io::Result<Vec<PathBuf>> {
     for entry in fs::read_dir(directory)? {
         let entry = entry?;
         match entry.file_name().to_str() {
-            Some(ADMIN_SOCKET | LOCK | RESTORING | "lost+found") => {}
+            Some(ADMIN_SOCKET | LOCK | RESTORING | START_FROM | "lost+found") => {}
             Some(SNAPSHOTS) => files.extend(files_in(&entry.path())?),
             _ => files.push(entry.path()),
         }

@@ -7,8 +7,12 @@ use driftless_node::{Frame, LinkId};
 
 const LINK: LinkId = LinkId(1);
 const PEER: NodeId = NodeId(2);
-const SERVING: HostHeartbeat =
-    HostHeartbeat { is_serving: true, directory_index: Index(5), received_bytes: 0 };
+const SERVING: HostHeartbeat = HostHeartbeat {
+    is_serving: true,
+    directory_index: Index(5),
+    received_bytes: 0,
+    answers_requests: true,
+};
 
 fn after_handshake(direction: Direction) -> Connections {
     let mut connections = Connections::new(100, 1_000);

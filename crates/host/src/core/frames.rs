@@ -4,11 +4,13 @@
 //! members only have channels on connections whose handshake is complete.
 
 use super::HostCore;
+use crate::calls::CallId;
 use crate::connections::Direction;
 use crate::directory::{DIRECTORY, host_of};
 use crate::port::HostAction;
 use bytes::Bytes;
 use driftless_node::codec::PeerFrame;
+use driftless_node::codec::frame::HEADER_BYTES;
 use driftless_node::codec::internal::HostFrame;
 use driftless_node::internal::SharedNode;
 use driftless_node::raft::{GroupId, NodeId};
@@ -55,6 +57,13 @@ impl HostCore {
                     }
                 }
             }
+        } else if let (Some(_), Ok(HostFrame::Request(number))) = (connection.host, kind) {
+            self.on_request_frame(CallId { link: Some(link), number }, frame.slice(HEADER_BYTES..));
+        } else if let (Some(_), Ok(HostFrame::Response(number))) = (connection.host, kind) {
+            self.on_response_frame(
+                CallId { link: Some(link), number },
+                frame.slice(HEADER_BYTES..),
+            );
         } else if kind == Ok(HostFrame::Lookup) {
             self.tell_directory(Event::Frame { link, frame: address_to_directory(frame) });
         } else {
@@ -65,12 +74,22 @@ impl HostCore {
 
     fn on_hello(&mut self, group: GroupId, link: LinkId, host: NodeId, hello: Bytes) {
         let is_running = self.members.get(&group).is_some_and(|member| member.is_running());
-        if !is_running {
+        if !is_running || self.is_from_before_recovery(group, &hello) {
             // A member that waits for its start dials the caller later.
             self.shared.connections.send_close(link, group, &mut self.shared.actions);
         } else if let Some(turn) = self.turn_of(group) {
             turn.member.on_hello(link, host, hello, turn.shared);
         }
+    }
+
+    /// Whether a recovery has dropped the sender. It may be a leader with a higher term, whose entries the node would accept.
+    fn is_from_before_recovery(&self, group: GroupId, hello: &Bytes) -> bool {
+        self.directory().read(|state| match state.group(group) {
+            Ok(record) if record.recoveries.count > 0 => {
+                matches!(PeerFrame::decode(hello), Ok((_, PeerFrame::Hello(hello))) if record.removed.contains(&hello.node_id))
+            }
+            _ => false,
+        })
     }
 
     /// Passes an event of a connection to the directory's node.
@@ -126,7 +145,10 @@ fn channel_of(kind: HostFrame) -> Option<GroupId> {
         HostFrame::Hello(group) | HostFrame::Close(group) | HostFrame::Other(group) => {
             (group != DIRECTORY).then_some(group)
         }
-        HostFrame::Heartbeat(_) | HostFrame::Lookup => None,
+        HostFrame::Heartbeat(_)
+        | HostFrame::Lookup
+        | HostFrame::Request(_)
+        | HostFrame::Response(_) => None,
     }
 }
 

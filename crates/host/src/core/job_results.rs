@@ -2,7 +2,6 @@
 
 use super::HostCore;
 use crate::job::{JobDone, Outcome};
-use crate::port::HostAction;
 
 impl HostCore {
     pub(super) fn on_job_done(&mut self, JobDone { slot, outcome }: JobDone, busy_us: u64) {
@@ -26,14 +25,14 @@ impl HostCore {
                         // Thousands of members may start at once, so its first turn waits.
                         self.schedule.add_to_backlog(group);
                     }
-                    Err(why) => self.shared.actions.push(HostAction::NotStarted(group, why)),
+                    Err(why) => self.placements.fail(group, why, &mut self.shared),
                 }
             }
             Outcome::Failed(why) if self.members.contains_key(&group) => {
                 let turn = self.turn_of(group).expect("the member has started");
                 turn.member.on_job_failed(why, turn.shared);
             }
-            Outcome::Failed(why) => self.shared.actions.push(HostAction::NotStarted(group, why)),
+            Outcome::Failed(why) => self.placements.fail(group, why, &mut self.shared),
             Outcome::Erased => {
                 assert!(!self.members.contains_key(&group), "a started member's files were erased");
             }

@@ -6,14 +6,17 @@
 //! | `frames.rs` | passes frames to the members, and follows the connections |
 //! | `log_reports.rs` | passes the log's results to the members, and keeps the log small |
 //! | `job_results.rs` | passes the results of jobs to the members |
+//! | `calls.rs` | sends requests to hosts, and answers theirs |
 //! | `reconcile.rs` | starts the host, and keeps its members equal to those in the directory |
 
+mod calls;
 mod frames;
 mod job_results;
 mod log_reports;
 mod reconcile;
 mod turns;
 
+use crate::calls::CallId;
 use crate::connections::Direction;
 use crate::directory::{DIRECTORY, Directory, Slot};
 use crate::files::Files;
@@ -58,6 +61,8 @@ pub struct HostCore {
     /// The requests that the directory's node has not answered yet.
     directory_requests: BTreeMap<RequestToken, Requester>,
     last_token: u64,
+    /// The open requests to hosts, with their deadlines.
+    calls: BTreeMap<CallId, Time>,
     tick_at: Time,
     cleaning: Cleaning,
     /// The last member that was reported to pin the log, so that the operator is warned only once.
@@ -125,6 +130,7 @@ impl HostCore {
             resume_at,
             directory_requests: BTreeMap::new(),
             last_token: OWN_TOKENS,
+            calls: BTreeMap::new(),
             tick_at: moment.now,
             cleaning: Cleaning::NotNeeded,
             reported_stuck: None,
@@ -154,6 +160,7 @@ impl HostCore {
                 self.tell_directory(Event::Connected { link, peer });
             }
             HostEvent::Closed(link) => self.on_closed(link),
+            HostEvent::Request(number, to, request) => self.send_request(number, to, request),
         }
     }
 
@@ -177,6 +184,7 @@ impl HostCore {
             self.end_turns();
             self.update_connections();
         }
+        self.send_responses();
         actions.append(&mut self.shared.actions);
     }
 
@@ -233,6 +241,7 @@ impl HostCore {
         for link in silent {
             self.close(link);
         }
+        self.expire_calls();
         self.register();
         self.resume();
     }

@@ -124,6 +124,7 @@ impl HostCore {
     /// The record of `group` may have changed.
     fn reconcile_group(&mut self, group: GroupId) {
         assert!(self.stage != Stage::Starting, "the directory may be outdated");
+        self.placements.update_set_aside(group, &mut self.shared);
         let wanted = self.directory().read(|state| self.placements.wanted(state, group));
         if wanted != self.placements.current(group) {
             self.erase_member(group);

@@ -31,7 +31,19 @@ pub enum Command {
     Retire(NodeId),
     /// The removal of a host was refused. This cancels one `Retire`; that of another caller stays.
     Keep(NodeId),
+    /// Creates a group whose members begin with the export that has this checksum. Since [`VERSION`].
+    Import(GroupId, BTreeSet<NodeId>, u64),
+    /// Drops all members of a group but this survivor, which continues alone, and moves the group to these hosts. Since
+    /// [`VERSION`].
+    Recover(GroupId, NodeId, BTreeSet<NodeId>),
+    /// The survivor leads its group alone.
+    Recovered(GroupId),
+    /// A command whose sender knows of this many recoveries of the group. Without it, a sender knows of none.
+    AfterRecoveries(u64, Box<Command>),
 }
+
+/// The newest version of the directory's state machine. Hosts of 0.1.4 have version 0.
+pub const VERSION: u32 = 1;
 
 /// The reply to a [`Command`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,11 +61,32 @@ pub enum Reply {
 }
 
 impl Command {
+    /// The command of a sender that knows of this many recoveries of the group.
+    pub(crate) fn after_recoveries(self, recoveries: u64) -> Self {
+        if recoveries == 0 { self } else { Self::AfterRecoveries(recoveries, Box::new(self)) }
+    }
+
+    /// Whether the command follows from the members of a group, so that a recovery makes it outdated.
+    pub(super) fn depends_on_members(&self) -> bool {
+        matches!(
+            self,
+            Self::Moved(..)
+                | Self::Place(..)
+                | Self::Remove(..)
+                | Self::Recover(..)
+                | Self::Recovered(_)
+        )
+    }
+
     /// The group whose record the command may change.
     pub(super) fn group(&self) -> Option<GroupId> {
         match *self {
             Self::Register { .. } | Self::Retire(_) | Self::Keep(_) => None,
-            Self::Create(group, _)
+            Self::AfterRecoveries(_, ref command) => command.group(),
+            Self::Import(group, ..)
+            | Self::Recover(group, ..)
+            | Self::Recovered(group)
+            | Self::Create(group, _)
             | Self::Delete(group)
             | Self::Move(group, _)
             | Self::Moved(group, _)

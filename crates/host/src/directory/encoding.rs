@@ -3,13 +3,14 @@
 use super::command::{Command, Reply};
 use super::ids::Slot;
 use super::state::{GroupRecord, HostRecord, Move, Placement, State};
+use crate::wire::{ID_BYTES, put_ids, put_optional, read_ids, read_optional};
 use bytes::{BufMut, Bytes, BytesMut};
 use driftless_node::codec::wire::{DecodeError, Reader, put_bytes};
 use driftless_node::machine::RestoreError;
 use driftless_node::raft::{GroupId, NodeId};
 
-/// The format of snapshots. Format 1 has no retired hosts.
-const FORMAT: u32 = 2;
+/// The format of snapshots. Format 1 has no retired hosts, and format 2 neither imports nor recoveries.
+const FORMAT: u32 = 3;
 
 // The kinds of commands.
 const REGISTER: u8 = 1;
@@ -21,9 +22,12 @@ const PLACE: u8 = 6;
 const REMOVE: u8 = 7;
 const RETIRE: u8 = 8;
 const KEEP: u8 = 9;
+const IMPORT: u8 = 10;
+const RECOVER: u8 = 11;
+const RECOVERED: u8 = 12;
+const AFTER_RECOVERIES: u8 = 13;
 
 // The sizes with which a count is checked against the remaining bytes.
-const ID_BYTES: usize = 8;
 const PLACEMENT_BYTES: usize = 24;
 const HOST_BYTES_MIN: usize = 28;
 
@@ -64,11 +68,26 @@ impl Command {
             }
             Self::Retire(host) => put_head(&mut out, RETIRE, host.0),
             Self::Keep(host) => put_head(&mut out, KEEP, host.0),
+            Self::Import(group, hosts, checksum) => {
+                put_head(&mut out, IMPORT, group.0);
+                put_ids(&mut out, hosts.iter());
+                out.put_u64_le(*checksum);
+            }
+            Self::Recover(group, survivor, hosts) => {
+                put_head(&mut out, RECOVER, group.0);
+                out.put_u64_le(survivor.0);
+                put_ids(&mut out, hosts.iter());
+            }
+            Self::Recovered(group) => put_head(&mut out, RECOVERED, group.0),
+            Self::AfterRecoveries(count, command) => {
+                put_head(&mut out, AFTER_RECOVERIES, *count);
+                out.put_slice(&command.encode());
+            }
         }
         out.freeze()
     }
 
-    pub(super) fn decode(bytes: &Bytes) -> Result<Self, DecodeError> {
+    pub(crate) fn decode(bytes: &Bytes) -> Result<Self, DecodeError> {
         let mut reader = Reader::new(bytes.clone());
         let kind = reader.u8("the kind")?;
         let id = reader.u64("the ID")?;
@@ -86,6 +105,19 @@ impl Command {
             REMOVE => Self::Remove(GroupId(id), NodeId(reader.u64("the member")?)),
             RETIRE => Self::Retire(NodeId(id)),
             KEEP => Self::Keep(NodeId(id)),
+            IMPORT => {
+                Self::Import(GroupId(id), read_ids(&mut reader)?, reader.u64("the checksum")?)
+            }
+            RECOVER => Self::Recover(
+                GroupId(id),
+                NodeId(reader.u64("the survivor")?),
+                read_ids(&mut reader)?,
+            ),
+            RECOVERED => Self::Recovered(GroupId(id)),
+            // Nested commands of this kind could overflow the stack.
+            AFTER_RECOVERIES if bytes.get(1 + ID_BYTES) != Some(&AFTER_RECOVERIES) => {
+                Self::AfterRecoveries(id, Box::new(Self::decode(&reader.rest())?))
+            }
             _ => return Err(DecodeError::Invalid { what: "the kind", value: kind.into() }),
         };
         reader.end()?;
@@ -106,9 +138,12 @@ impl Reply {
 }
 
 impl State {
-    pub(super) fn encode(&self) -> Vec<u8> {
+    pub(crate) fn encode(&self) -> Vec<u8> {
         let mut out = BytesMut::new();
-        out.put_u32_le(FORMAT);
+        // Hosts of 0.1.4 can read the snapshot until a command of a newer version has been applied.
+        let is_newer = |group: &GroupRecord| group.imported.is_some() || group.recoveries.count > 0;
+        let format = if self.groups.values().any(is_newer) { FORMAT } else { 2 };
+        out.put_u32_le(format);
         out.put_u64_le(self.issued);
         out.put_u32_le(self.hosts.len() as u32);
         for (id, HostRecord { incarnation, replaced_disks, client_address }) in &self.hosts {
@@ -124,12 +159,12 @@ impl State {
         }
         for (id, group) in &self.groups {
             out.put_u64_le(id.0);
-            group.put(&mut out);
+            group.put(&mut out, format);
         }
         out.into()
     }
 
-    pub(super) fn decode(bytes: Bytes) -> Result<Self, RestoreError> {
+    pub(crate) fn decode(bytes: Bytes) -> Result<Self, RestoreError> {
         let length = bytes.len();
         let mut reader = Reader::new(bytes);
         let state = match reader.u32("the format") {
@@ -162,49 +197,46 @@ impl State {
         }
         while reader.remaining() > 0 {
             let id = GroupId(reader.u64("a group")?);
-            state.groups.insert(id, GroupRecord::read(reader)?);
+            state.groups.insert(id, GroupRecord::read(reader, format)?);
         }
         Ok(state)
     }
 }
 
 impl GroupRecord {
-    fn put(&self, out: &mut BytesMut) {
-        let Self { initial_members, placed, removed, moving } = self;
+    fn put(&self, out: &mut BytesMut, format: u32) {
+        let Self { initial_members, placed, removed, moving, imported, recoveries } = self;
         put_ids(out, initial_members.iter());
         put_ids(out, removed.iter());
-        out.put_u32_le(placed.len() as u32);
-        for placement in placed {
-            out.put_u64_le(placement.member.0);
-            out.put_u64_le(placement.slot.0);
-            out.put_u64_le(placement.replaced_disks);
-        }
+        put_placements(out, placed);
         out.put_u8(moving.is_some().into());
         if let Some(Move { number, hosts }) = moving {
             out.put_u64_le(*number);
             put_ids(out, hosts.iter());
         }
+        if format >= 3 {
+            put_optional(out, *imported);
+            out.put_u64_le(recoveries.count);
+            put_optional(out, recoveries.survivor.map(|id| id.0));
+            put_placements(out, &recoveries.set_aside);
+        }
     }
 
-    fn read(reader: &mut Reader) -> Result<Self, DecodeError> {
+    fn read(reader: &mut Reader, format: u32) -> Result<Self, DecodeError> {
         let initial_members = read_ids(reader)?;
         let removed = read_ids(reader)?;
-        let mut placed = Vec::new();
-        for _ in 0..reader.count(PLACEMENT_BYTES, "the number of members")? {
-            placed.push(Placement {
-                member: NodeId(reader.u64("a member")?),
-                slot: Slot(reader.u64("a slot")?),
-                replaced_disks: reader.u64("the number of disks")?,
-            });
+        let placed = read_placements(reader)?;
+        let mut record = Self { initial_members, placed, removed, ..Self::default() };
+        if let Some(number) = read_optional(reader)? {
+            record.moving = Some(Move { number, hosts: read_ids(reader)? });
         }
-        let moving = if reader.bool("whether the group moves")? {
-            let number = reader.u64("the move")?;
-            let hosts = read_ids(reader)?;
-            Some(Move { number, hosts })
-        } else {
-            None
-        };
-        Ok(Self { initial_members, placed, removed, moving })
+        if format >= 3 {
+            record.imported = read_optional(reader)?;
+            record.recoveries.count = reader.u64("the number of recoveries")?;
+            record.recoveries.survivor = read_optional(reader)?.map(NodeId);
+            record.recoveries.set_aside = read_placements(reader)?;
+        }
+        Ok(record)
     }
 }
 
@@ -213,14 +245,23 @@ fn put_head(out: &mut BytesMut, kind: u8, id: u64) {
     out.put_u64_le(id);
 }
 
-fn put_ids<'a>(out: &mut BytesMut, ids: impl ExactSizeIterator<Item = &'a NodeId>) {
-    out.put_u32_le(ids.len() as u32);
-    for id in ids {
-        out.put_u64_le(id.0);
+fn put_placements(out: &mut BytesMut, placements: &[Placement]) {
+    out.put_u32_le(placements.len() as u32);
+    for placement in placements {
+        out.put_u64_le(placement.member.0);
+        out.put_u64_le(placement.slot.0);
+        out.put_u64_le(placement.replaced_disks);
     }
 }
 
-fn read_ids<C: FromIterator<NodeId>>(reader: &mut Reader) -> Result<C, DecodeError> {
-    let count = reader.count(ID_BYTES, "the number of IDs")?;
-    (0..count).map(|_| reader.u64("an ID").map(NodeId)).collect()
+fn read_placements(reader: &mut Reader) -> Result<Vec<Placement>, DecodeError> {
+    let mut placements = Vec::new();
+    for _ in 0..reader.count(PLACEMENT_BYTES, "the number of members")? {
+        placements.push(Placement {
+            member: NodeId(reader.u64("a member")?),
+            slot: Slot(reader.u64("a slot")?),
+            replaced_disks: reader.u64("the number of disks")?,
+        });
+    }
+    Ok(placements)
 }

@@ -18,9 +18,10 @@ use std::collections::BTreeSet;
 use std::io::{Cursor, Read};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-pub use command::{Command, Reply};
+pub use command::{Command, Reply, VERSION};
 pub use ids::{DIRECTORY, HOST_ID_MAX, Slot, host_of};
-pub use state::{GroupRecord, Move, Placement, State};
+pub(crate) use state::ANY_EXPORT;
+pub use state::{GroupRecord, Move, Placement, Recoveries, State};
 
 /// The state machine of the directory, which is also its own reader.
 #[derive(Clone, Debug, Default)]
@@ -86,9 +87,13 @@ impl StateMachine for Directory {
         Box::new(Cursor::new(self.read(State::encode)))
     }
 
+    fn newest_version(&self) -> u32 {
+        VERSION
+    }
+
     fn frees_space(command: &Bytes) -> bool {
         // A move is the way to empty a full disk.
-        !matches!(Command::decode(command), Ok(Command::Create(..)))
+        !matches!(Command::decode(command), Ok(Command::Create(..) | Command::Import(..)))
     }
 
     fn restore(&mut self, snapshot: &mut dyn Read) -> Result<(), RestoreError> {

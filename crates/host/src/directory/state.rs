@@ -2,8 +2,11 @@
 
 use super::command::{Command, Reply};
 use super::ids::{DIRECTORY, Slot, first_unremoved_id, host_of};
-use driftless_node::raft::{GroupId, NodeId};
+use driftless_node::raft::{GroupId, Membership, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
+
+/// In the place of a checksum: the group has lost all of its data, and waits for an import.
+pub(crate) const ANY_EXPORT: u64 = 0;
 
 /// The replicated state.
 ///
@@ -14,7 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// - A group has at most one placed member on each host.
 ///
 /// Commands and snapshots come from peers, so tests check these rules instead of assertions.
-#[derive(Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct State {
     pub(super) hosts: BTreeMap<NodeId, HostRecord>,
     pub(super) groups: BTreeMap<GroupId, GroupRecord>,
@@ -26,7 +29,7 @@ pub struct State {
 }
 
 /// The last registration of a host.
-#[derive(Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct HostRecord {
     /// The incarnation of its data directory.
     pub(crate) incarnation: u64,
@@ -47,6 +50,21 @@ pub struct GroupRecord {
     pub removed: Vec<NodeId>,
     /// The move that is in progress.
     pub moving: Option<Move>,
+    /// The checksum of the export or the backup with which the group began. No member begins with an empty state then.
+    pub imported: Option<u64>,
+    /// The recoveries after the loss of a majority.
+    pub recoveries: Recoveries,
+}
+
+/// The recoveries of a group.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Recoveries {
+    /// How many there were.
+    pub count: u64,
+    /// The member that must continue alone, until it reports that it does.
+    pub survivor: Option<NodeId>,
+    /// The dropped members. Each keeps its data until a move to its host is complete.
+    pub set_aside: Vec<Placement>,
 }
 
 /// A move of a group to other hosts.
@@ -70,6 +88,37 @@ pub struct Placement {
 }
 
 impl GroupRecord {
+    /// The hosts with a member.
+    pub fn hosts(&self) -> BTreeSet<NodeId> {
+        self.placed.iter().map(|placement| host_of(placement.member)).collect()
+    }
+
+    /// The hosts that should have the voters, if the group's log has this membership.
+    pub(crate) fn voting_hosts(&self, membership: &Membership) -> BTreeSet<NodeId> {
+        match &self.moving {
+            Some(moving) => moving.hosts.clone(),
+            None => membership
+                .voters
+                .iter()
+                .chain(&membership.returning)
+                .copied()
+                .map(host_of)
+                .collect(),
+        }
+    }
+
+    /// Whether a creation on `hosts` is a repetition. The hosts of a restored group are not the application's choice.
+    pub fn was_created_on(&self, hosts: &BTreeSet<NodeId>) -> bool {
+        // The initial members have the IDs of their hosts.
+        self.imported.is_some() || self.initial_members.iter().eq(hosts)
+    }
+
+    /// The ID of the member on `host`, or else that of the next member there.
+    pub fn member_id(&self, host: NodeId) -> NodeId {
+        self.on(host)
+            .map_or_else(|| first_unremoved_id(host, &self.removed), |placement| placement.member)
+    }
+
     /// The member on `host`.
     pub fn on(&self, host: NodeId) -> Option<Placement> {
         self.placed.iter().copied().find(|placement| host_of(placement.member) == host)
@@ -77,6 +126,19 @@ impl GroupRecord {
 }
 
 impl State {
+    /// A directory without groups, in which the IDs of these groups cannot be used.
+    pub(crate) fn with_deleted(deleted: BTreeSet<GroupId>) -> Self {
+        Self { deleted, ..Self::default() }
+    }
+
+    pub(crate) fn deleted(&self) -> &BTreeSet<GroupId> {
+        &self.deleted
+    }
+
+    pub(crate) fn is_retired(&self, host: NodeId) -> bool {
+        self.retired.contains(&host)
+    }
+
     /// The record of a group that exists.
     pub fn group(&self, group: GroupId) -> Result<&GroupRecord, Reply> {
         match self.groups.get(&group) {
@@ -112,6 +174,17 @@ impl State {
     }
 
     pub(crate) fn apply(&mut self, command: Command) -> Result<(), Reply> {
+        self.apply_after_recoveries(0, command)
+    }
+
+    fn apply_after_recoveries(&mut self, recoveries: u64, command: Command) -> Result<(), Reply> {
+        // A late report of a leader from before a recovery could remove the survivor.
+        if command.depends_on_members()
+            && let Some(group) = command.group()
+            && self.group(group)?.recoveries.count != recoveries
+        {
+            return Err(Reply::Unknown);
+        }
         match command {
             Command::Register { host, incarnation, client_address } => {
                 self.register(host, incarnation, client_address);
@@ -124,6 +197,12 @@ impl State {
             Command::Remove(group, member) => self.remove(group, member)?,
             Command::Retire(host) => self.retire(host)?,
             Command::Keep(host) => self.cancel_retirement(host),
+            Command::Import(group, hosts, checksum) => self.import(group, hosts, checksum)?,
+            Command::Recover(group, survivor, hosts) => self.recover(group, survivor, hosts)?,
+            Command::Recovered(group) => self.group_mut(group)?.recoveries.survivor = None,
+            Command::AfterRecoveries(count, command) => {
+                self.apply_after_recoveries(count, *command)?;
+            }
         }
         Ok(())
     }
@@ -140,8 +219,7 @@ impl State {
     fn create(&mut self, id: GroupId, hosts: BTreeSet<NodeId>) -> Result<(), Reply> {
         if let Some(group) = self.groups.get(&id) {
             // The same command succeeds again, so that a caller can repeat it.
-            let is_repeated = group.initial_members.iter().eq(&hosts);
-            return if is_repeated { Ok(()) } else { Err(Reply::Exists) };
+            return if group.was_created_on(&hosts) { Ok(()) } else { Err(Reply::Exists) };
         }
         if self.deleted.contains(&id) {
             return Err(Reply::Deleted);
@@ -159,6 +237,41 @@ impl State {
             self.place(id, member)?;
         }
         Ok(())
+    }
+
+    fn import(&mut self, id: GroupId, hosts: BTreeSet<NodeId>, checksum: u64) -> Result<(), Reply> {
+        if let Some(group) = self.groups.get(&id) {
+            let takes_export =
+                group.imported == Some(checksum) || group.imported == Some(ANY_EXPORT);
+            if !takes_export || !group.initial_members.iter().eq(&hosts) {
+                return Err(Reply::Exists);
+            }
+        }
+        self.create(id, hosts)?;
+        self.group_mut(id)?.imported = Some(checksum);
+        Ok(())
+    }
+
+    fn recover(
+        &mut self,
+        id: GroupId,
+        survivor: NodeId,
+        hosts: BTreeSet<NodeId>,
+    ) -> Result<(), Reply> {
+        if self.retired_among(&hosts).is_some() {
+            return Err(Reply::Retired);
+        }
+        let group = self.group_mut(id)?;
+        if hosts.is_empty() || !group.placed.iter().any(|placement| placement.member == survivor) {
+            return Err(Reply::Unknown);
+        }
+        for dropped in group.placed.extract_if(.., |placement| placement.member != survivor) {
+            group.removed.push(dropped.member);
+            group.recoveries.set_aside.push(dropped);
+        }
+        group.recoveries.count += 1;
+        group.recoveries.survivor = Some(survivor);
+        self.begin_move(id, hosts)
     }
 
     fn delete(&mut self, id: GroupId) -> Result<(), Reply> {
@@ -188,8 +301,8 @@ impl State {
     fn end_move(&mut self, id: GroupId, number: u64) -> Result<(), Reply> {
         let group = self.group_mut(id)?;
         // Another move may have replaced the move that the leader has completed.
-        if group.moving.as_ref().is_some_and(|current| current.number == number) {
-            group.moving = None;
+        if let Some(ended) = group.moving.take_if(|current| current.number == number) {
+            group.recoveries.set_aside.retain(|old| !ended.hosts.contains(&host_of(old.member)));
         }
         Ok(())
     }

@@ -15,7 +15,9 @@ fn command(random: u64) -> Command {
         1 if random >> 63 == 0 => Command::Keep(host),
         1 => Command::Retire(host),
         2..4 => Command::Register { host, incarnation: random >> 62, client_address: "a:1".into() },
-        4..10 => Command::Create(group, hosts),
+        4..8 => Command::Create(group, hosts),
+        8 => Command::Import(group, hosts, random >> 62),
+        9 => Command::Recover(group, member, hosts).after_recoveries(random >> 63),
         10..16 => Command::Move(group, hosts),
         16..20 => Command::Moved(group, (random >> 40) % 50),
         20..26 => Command::Place(group, member),
@@ -86,7 +88,23 @@ fn a_snapshot_of_the_first_format_has_no_retired_hosts() {
 #[test]
 fn a_snapshot_of_a_later_format_is_refused_as_newer() {
     let mut snapshot = State::default().encode();
-    snapshot[0] += 1;
+    snapshot[0] = 4;
     let error = State::decode(snapshot.into()).expect_err("the format is unknown");
-    assert!(matches!(error, super::RestoreError::NewerVersion { found: 3, known: 2 }));
+    assert!(matches!(error, super::RestoreError::NewerVersion { found: 4, known: 3 }));
+}
+
+#[test]
+fn commands_from_before_a_recovery_have_no_effect_after_it() {
+    let group = GroupId(1);
+    let hosts = BTreeSet::from([1, 2, 3].map(NodeId));
+    let mut state = State::default();
+    state.apply(Command::Create(group, hosts.clone())).unwrap();
+    assert_eq!(state.encode()[0], 2, "older hosts can still read the snapshot");
+    let recover = Command::Recover(group, NodeId(1), hosts);
+    state.apply(recover.clone()).unwrap();
+    let recovered = state.clone();
+    for late in [recover, Command::Remove(group, NodeId(1)), Command::Place(group, NodeId(4))] {
+        assert_eq!(state.apply(late), Err(Reply::Unknown));
+    }
+    assert_eq!(state, recovered);
 }

@@ -27,3 +27,4 @@ mod writer;
 pub use port::{IdleRun, LogPort, LogRun, NextRun, Stored, StoredMember};
 pub(crate) use task::Release;
 pub use task::{LogReport, LogTask, MemberResult};
+pub(crate) use writer::first_record;

@@ -61,16 +61,9 @@ enum Attempt {
 }
 
 impl Writer {
-    /// Queues the first record of a member: position zero, with its initial membership.
     pub(super) fn create(&mut self, slot: Slot, membership: Membership) {
-        let record = Record {
-            group: slot.in_log(),
-            hard_state: HardState::default(),
-            truncate_from: None,
-            snapshot: Some(Box::new(SnapshotMeta { last: Position::ZERO, membership })),
-            entries: Entries::NONE,
-        };
-        self.records.push_back(WaitingRecord { ticket: None, record });
+        self.records
+            .push_back(WaitingRecord { ticket: None, record: first_record(slot, membership) });
     }
 
     /// Queues a record of a node. The node names its group, but the log stores it under its slot.
@@ -281,5 +274,16 @@ impl Writer {
             self.write_batch(log, Vec::new(), WithNotes::Yes, report)?;
         }
         Ok(())
+    }
+}
+
+/// The record that creates a member: position zero, with its initial membership.
+pub(crate) fn first_record(slot: Slot, membership: Membership) -> Record {
+    Record {
+        group: slot.in_log(),
+        hard_state: HardState::default(),
+        truncate_from: None,
+        snapshot: Some(Box::new(SnapshotMeta { last: Position::ZERO, membership })),
+        entries: Entries::NONE,
     }
 }

@@ -1,6 +1,7 @@
 //! Executes the actions of a member's node with the resources of the host.
 
 use super::duties::CHANGE_TOKEN;
+use super::exports::EXPORT_TOKENS;
 use super::{Member, Phase};
 use crate::catch_up::{Read, ReadJob};
 use crate::directory::host_of;
@@ -80,6 +81,8 @@ impl Member {
             shared.actions.push(HostAction::Member(self.group, Action::Answer { token, answer }));
         } else if self.is_directory() {
             shared.from_directory.push(DirectoryAnswer { token, answer });
+        } else if token.0 >= EXPORT_TOKENS {
+            self.on_export_barrier(token, &answer, shared);
         } else if token == CHANGE_TOKEN {
             self.duties.on_answer(&answer, shared);
         } else {
@@ -173,6 +176,9 @@ impl Member {
                 self.duties.request_check(shared.now);
                 self.balancer.on_status_changed(&self.node, shared);
             }
+            Action::Report(Report::SnapshotFailed(why)) => {
+                self.exports.fail_all(&format!("cannot save a snapshot: {why}"), shared);
+            }
             Action::Report(Report::PeerReached { peer }) => {
                 self.channels.on_peer_reached(*peer);
                 self.balancer.on_peer_reached(&self.node, shared);
@@ -182,7 +188,7 @@ impl Member {
     }
 
     fn stop(&mut self, reason: StopReason, shared: &mut Shared) {
-        self.halt(shared);
+        self.halt(&reason.to_string(), shared);
         shared.actions.push(HostAction::Member(self.group, Action::Stop(reason.clone())));
         // All members share the disk, and depend on the directory.
         let is_disk_refused =
@@ -193,8 +199,9 @@ impl Member {
     }
 
     /// Returns the resources of a member whose node has stopped.
-    pub(super) fn halt(&mut self, shared: &mut Shared) {
-        self.phase = Phase::Stopped;
+    pub(super) fn halt(&mut self, why: &str, shared: &mut Shared) {
+        self.phase = Phase::Stopped(why.into());
+        self.exports.fail_all("has stopped its member", shared);
         self.channels.close_all(shared);
         self.node.limit_memory(Memory::default());
         shared.catch_up.forget(self.slot);

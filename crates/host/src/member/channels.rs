@@ -184,8 +184,13 @@ impl Channels {
     /// Closes all channels of a node that has stopped, and therefore needs no events.
     pub(super) fn close_all(&mut self, shared: &mut Shared) {
         self.dials.clear();
+        self.reset(shared, &mut VecDeque::new());
+    }
+
+    /// Closes all channels, so that each peer needs a new handshake.
+    pub(super) fn reset(&mut self, shared: &mut Shared, events: &mut VecDeque<Event>) {
         while let Some(channel) = self.open.last() {
-            self.close(channel.link, shared, &mut VecDeque::new());
+            self.close(channel.link, shared, events);
         }
     }
 
@@ -210,6 +215,12 @@ impl Channels {
     /// Whether the node wants a link to a peer on `host`.
     pub(super) fn dials(&self, host: NodeId) -> bool {
         self.dials.iter().any(|dial| host_of(dial.peer) == host)
+    }
+
+    pub(super) fn is_open_to(&self, peer: NodeId, shared: &Shared) -> bool {
+        self.open.iter().any(|channel| {
+            channel.dialled == Some(peer) && shared.connections.is_open(channel.connection)
+        })
     }
 
     pub(super) fn uses(&self, connection: LinkId) -> bool {

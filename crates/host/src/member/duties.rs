@@ -32,9 +32,17 @@ enum Stage {
     Confirmed,
 }
 
+/// A duty that the member's own node must do.
+pub(super) enum NodeDuty {
+    Change(ClientRequest),
+    /// The member is the survivor of a recovery, and must drop all other members.
+    ContinueAlone,
+}
+
 impl Duties {
     pub(super) fn new(group: GroupId) -> Self {
-        Self { group, stage: Stage::Idle }
+        // The member may have to complete a recovery.
+        Self { group, stage: Stage::CheckAt(Time(0)) }
     }
 
     /// The group or its record in the directory has changed.
@@ -60,12 +68,17 @@ impl Duties {
         }
     }
 
-    /// Begins the next duty, if a check is due. Returns a change of members that the node must make.
-    pub(super) fn run(&mut self, node: &Node, shared: &mut Shared) -> Option<ClientRequest> {
+    /// Begins the next duty, if a check is due.
+    pub(super) fn run(&mut self, node: &Node, shared: &mut Shared) -> Option<NodeDuty> {
         let is_confirmed = self.stage == Stage::Confirmed;
         let is_due = self.deadline().is_some_and(|deadline| deadline <= shared.now);
         if !is_confirmed && !is_due {
             return None;
+        }
+        if self.must_continue_alone(node, shared) {
+            // A full disk may keep the node from doing so.
+            self.stage = Stage::CheckAt(shared.now.after(shared.election_timeout_us()));
+            return Some(NodeDuty::ContinueAlone);
         }
         let has_applied_own_term = node.applied_position().term == node.raft().term();
         match self.find_duty(node, shared) {
@@ -74,15 +87,33 @@ impl Duties {
             Some(Duty::Report(Command::Moved(..))) if !has_applied_own_term => {
                 self.retry_later(shared);
             }
-            Some(Duty::Report(command)) => self.ask(Operation::Propose(command), shared),
+            Some(Duty::Report(command)) => {
+                let recoveries = shared.directory.read(|state| {
+                    state.group(self.group).map_or(0, |record| record.recoveries.count)
+                });
+                self.ask(Operation::Propose(command.after_recoveries(recoveries)), shared);
+            }
             Some(Duty::Change(_)) if !is_confirmed => self.ask(Operation::ReadBarrier, shared),
             Some(Duty::Change(change)) => {
                 self.stage = Stage::Waiting;
                 let deadline = shared.now.after(CHANGE_TIMEOUTS * shared.election_timeout_us());
-                return Some(ClientRequest::Change { token: CHANGE_TOKEN, change, deadline });
+                return Some(NodeDuty::Change(ClientRequest::Change {
+                    token: CHANGE_TOKEN,
+                    change,
+                    deadline,
+                }));
             }
         }
         None
+    }
+
+    fn must_continue_alone(&self, node: &Node, shared: &Shared) -> bool {
+        let id = node.raft().id();
+        let members = node.raft().membership();
+        let survivor =
+            shared.directory.read(|state| state.group(self.group).ok()?.recoveries.survivor);
+        // A survivor that has lost its disk since is in no membership.
+        survivor == Some(id) && members.contains(id) && members.iter().count() > 1
     }
 
     fn find_duty(&self, node: &Node, shared: &Shared) -> Option<Duty> {
@@ -90,7 +121,11 @@ impl Duties {
             return None;
         }
         shared.directory.read(|state| {
-            let record = state.group(self.group).ok()?;
+            // The host is about to erase a member that the directory has dropped.
+            let record = state
+                .group(self.group)
+                .ok()
+                .filter(|record| !record.removed.contains(&node.raft().id()))?;
             next_duty(self.group, &LeaderView::of(node), record, |host| shared.address(host))
         })
     }

@@ -11,8 +11,8 @@ use crate::panics::catch_panic;
 use crate::port::{HostAction, MemberEvent};
 use crate::shared::Shared;
 use bytes::Bytes;
-use driftless_node::internal::SharedNode;
-use driftless_node::raft::{Index, NodeId};
+use driftless_node::internal::{SharedNode, begin_with_snapshot};
+use driftless_node::raft::{Change, ChangeRefusal, Index, NodeId};
 use driftless_node::{
     Action, Answer, ClientRequest, Event, LinkId, LogDone, RequestError, SnapshotDone, StopReason,
 };
@@ -27,25 +27,63 @@ impl Member {
             }
             MemberEvent::Stop => {
                 self.node.stop_for(None, &mut self.actions);
-                self.halt(shared);
+                self.halt("the application has stopped it", shared);
             }
             MemberEvent::Snapshot => {
                 self.node.demand_snapshot(&mut self.actions);
             }
-            MemberEvent::ReadSnapshots(read) => self.jobs.read_snapshots(read, shared),
+            MemberEvent::ReadSnapshots(read) => self.jobs.use_snapshots(shared, |snapshots| {
+                read(snapshots);
+                FilesOutcome::Nothing
+            }),
+            MemberEvent::Import(import) => self.import(*import, shared),
         }
         self.advance(shared);
     }
 
     fn on_request(&mut self, request: ClientRequest, shared: &mut Shared) {
-        if let ClientRequest::Propose { token, command, .. } = &request
-            && self.lacks_memory_for(command, shared)
-        {
-            let answer = Answer::Refused(RequestError::Busy);
-            self.execute(Action::Answer { token: *token, answer }, shared);
+        let refusal = match &request {
+            ClientRequest::Propose { command, .. } if self.lacks_memory_for(command, shared) => {
+                Some(RequestError::Busy)
+            }
+            ClientRequest::Change { change, .. } if !self.is_directory() => {
+                self.check_hosts(&change.changes, shared).err()
+            }
+            _ => None,
+        };
+        if let Some(error) = refusal {
+            self.execute(
+                Action::Answer { token: request.token(), answer: Answer::Refused(error) },
+                shared,
+            );
         } else {
             self.handle(Event::Client(request), shared);
         }
+    }
+
+    /// Refuses a new member that no host would start.
+    fn check_hosts(&self, changes: &[Change], shared: &Shared) -> Result<(), RequestError> {
+        let mut members: Vec<NodeId> = self.node.raft().membership().iter().collect();
+        members.retain(|id| !changes.contains(&Change::Remove(*id)));
+        for change in changes {
+            let (Change::AddVoter(id) | Change::AddLearner(id) | Change::AddWitness(id)) = *change
+            else {
+                continue;
+            };
+            let host = host_of(id);
+            if !shared.addresses.contains_key(&host)
+                || shared.directory.read(|state| state.is_retired(host))
+            {
+                return Err(RequestError::NoSuchHost(host));
+            }
+            if let Some(&other) =
+                members.iter().find(|other| **other != id && host_of(**other) == host)
+            {
+                return Err(RequestError::Change(ChangeRefusal::AlreadyMember(other)));
+            }
+            members.push(id);
+        }
+        Ok(())
     }
 
     fn lacks_memory_for(&self, command: &Bytes, shared: &Shared) -> bool {
@@ -133,6 +171,10 @@ impl Member {
     fn on_files_outcome(&mut self, outcome: FilesOutcome, busy_us: u64, shared: &mut Shared) {
         match outcome {
             FilesOutcome::Nothing => {}
+            FilesOutcome::Exported { call, done } => self.exports.on_chunk_read(call, done, shared),
+            FilesOutcome::Imported(meta) => {
+                begin_with_snapshot(&mut self.node, shared.moment(), meta, &mut self.actions);
+            }
             FilesOutcome::Done(done) => {
                 if let SnapshotDone::Chunk { to, .. } = done {
                     shared.catch_up.done(host_of(to), Source::Snapshot, self.slot);

@@ -5,7 +5,7 @@ use crate::directory::Slot;
 use crate::files::GroupDisk;
 use crate::job::{FilesOutcome, Job, JobKind, MemberOutcome, Outcome};
 use crate::machine::Machine;
-use crate::port::{HostAction, ReadSnapshots};
+use crate::port::HostAction;
 use crate::shared::Shared;
 use driftless_node::{ComparisonDone, ComparisonJob, SnapshotJob, SnapshotPort};
 use std::collections::VecDeque;
@@ -107,11 +107,13 @@ impl Jobs {
         self.run_next(shared);
     }
 
-    pub(super) fn read_snapshots(&mut self, read: ReadSnapshots, shared: &mut Shared) {
-        self.waiting.push_back(Box::new(move |snapshots| {
-            read(snapshots);
-            FilesOutcome::Nothing
-        }));
+    /// Runs work that the node has not requested.
+    pub(super) fn use_snapshots(
+        &mut self,
+        shared: &mut Shared,
+        work: impl FnOnce(&mut Snapshots) -> FilesOutcome + Send + 'static,
+    ) {
+        self.waiting.push_back(Box::new(work));
         self.run_next(shared);
     }
 

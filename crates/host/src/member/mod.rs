@@ -8,6 +8,7 @@
 //! | `actions.rs` | executes the actions of the node |
 //! | `channels.rs` | its links |
 //! | `jobs.rs` | lends its state machine and its snapshots to other threads |
+//! | `exports.rs` | passes its state to a backup, or begins with an export |
 //! | `duties.rs`, `next_duty.rs` | as the leader: keeps the group and the directory in agreement |
 //! | `balance.rs` | as the leader: hands over to the preferred voter |
 
@@ -16,6 +17,7 @@ mod balance;
 mod channels;
 mod duties;
 mod events;
+mod exports;
 mod jobs;
 mod next_duty;
 mod turn;
@@ -23,13 +25,16 @@ mod turn;
 use crate::directory::{DIRECTORY, Slot};
 use crate::files::Files;
 use crate::machine::Machine;
+use crate::report::{Integrity, LogFacts, MemberReport, MemberState, Running};
 use crate::schedule::Alarm;
+use crate::shared::Shared;
 use balance::Balancer;
 use channels::Channels;
 use driftless_node::internal::{Memory, SharedNode};
 use driftless_node::raft::{GroupId, NodeId, Time};
 use driftless_node::{Action, Event, LinkId, Node};
 use duties::Duties;
+use exports::Exports;
 use jobs::Jobs;
 use std::collections::VecDeque;
 
@@ -53,6 +58,7 @@ pub(crate) struct Member {
 
     channels: Channels,
     jobs: Jobs,
+    exports: Exports,
     duties: Duties,
     balancer: Balancer,
 
@@ -67,12 +73,13 @@ pub(crate) struct Member {
     campaign_at: Option<Time>,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(PartialEq, Eq)]
 enum Phase {
     /// The member has had no turn yet.
     New,
     Running,
-    Stopped,
+    /// The text has the reason.
+    Stopped(Box<str>),
 }
 
 impl Member {
@@ -101,6 +108,7 @@ impl Member {
             actions,
             channels: Channels::new(group),
             jobs: Jobs::new(slot, machine, files.port(slot, group)),
+            exports: Exports::default(),
             duties: Duties::new(group),
             balancer: Balancer::new(group),
             counted_memory: Memory::default(),
@@ -115,12 +123,50 @@ impl Member {
         &self.node
     }
 
+    /// `None` while the member starts.
+    pub(crate) fn report(&self, shared: &Shared) -> Option<MemberReport> {
+        let state = match &self.phase {
+            Phase::New => return None,
+            Phase::Running => MemberState::Running(self.describe(shared)),
+            Phase::Stopped(why) => MemberState::stopped(why),
+        };
+        Some(MemberReport { group: self.group, id: self.node.raft().id(), state })
+    }
+
+    /// An idle node learns of a lost connection or a full disk only in its next turn, so these facts are the host's.
+    fn describe(&self, shared: &Shared) -> Running {
+        let raft = self.node.raft();
+        let is_connected = |peer: NodeId| {
+            self.node.reached().contains_key(&peer)
+                && (self.is_directory() || self.channels.is_open_to(peer, shared))
+        };
+        let integrity = if self.node.is_damaged() {
+            Integrity::Damaged
+        } else if self.node.awaits_readmission() {
+            Integrity::NewDisk
+        } else {
+            Integrity::Intact
+        };
+        Running {
+            term: raft.term(),
+            leader: raft.leader().filter(|leader| *leader == raft.id() || is_connected(*leader)),
+            unreached: raft
+                .membership()
+                .every_voter()
+                .filter(|id| *id != raft.id() && !is_connected(*id))
+                .collect(),
+            applied: self.node.applied_position().index,
+            is_low_on_space: shared.space.free().low_space,
+            log: LogFacts::of(raft.log_terms(), raft.commit_index(), integrity),
+        }
+    }
+
     pub(crate) fn is_running(&self) -> bool {
         self.phase == Phase::Running
     }
 
     pub(crate) fn has_stopped(&self) -> bool {
-        self.phase == Phase::Stopped
+        matches!(self.phase, Phase::Stopped(_))
     }
 
     pub(crate) fn has_open_turn(&self) -> bool {

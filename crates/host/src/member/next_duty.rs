@@ -45,6 +45,11 @@ pub(super) fn next_duty(
     record: &GroupRecord,
     address: impl Fn(NodeId) -> String,
 ) -> Option<Duty> {
+    if record.recoveries.survivor.is_some() {
+        let is_recovered =
+            view.applied == view.in_force && view.applied.iter().eq(record.recoveries.survivor);
+        return is_recovered.then_some(Duty::Report(Command::Recovered(group)));
+    }
     // Only an applied removal is final, and the member's data may then be erased.
     for &member in view.removed {
         if !record.removed.contains(&member) {

@@ -1,10 +1,11 @@
 //! Runs the node during a turn, and finds the time of the next turn.
 
 use super::balance::ranked_voters;
+use super::duties::NodeDuty;
 use super::{Member, Phase};
 use crate::panics::catch_panic;
 use crate::shared::{Buffers, Shared};
-use driftless_node::internal::{Memory, SharedNode};
+use driftless_node::internal::{Memory, SharedNode, continue_alone};
 use driftless_node::raft::{Moment, Role, Time};
 use driftless_node::{Event, LogDone};
 
@@ -53,10 +54,17 @@ impl Member {
             self.handle(Event::Wake, shared);
         }
         self.balancer.update(&self.node, shared.now);
-        if let Some(change) = self.duties.run(&self.node, shared) {
-            self.handle(Event::Client(change), shared);
-        }
+        self.do_duty(shared);
         self.flush(shared);
+        if self.node.raft().deadline().is_none()
+            && !self.is_directory()
+            && self.counted_memory.pending == 0
+        {
+            // The next entries may never come. After a restart, the member must not need a leader to apply its last ones.
+            self.node.write_commit_index(shared.moment(), &mut self.actions);
+            self.advance(shared);
+        }
+        self.advance_exports(shared);
         self.return_buffers(shared);
         self.has_open_turn = false;
         if self.has_stopped() {
@@ -78,6 +86,21 @@ impl Member {
             self.balancer.deadline(),
         ];
         deadlines.into_iter().flatten().min().filter(|deadline| *deadline < Time(u64::MAX))
+    }
+
+    fn do_duty(&mut self, shared: &mut Shared) {
+        match self.duties.run(&self.node, shared) {
+            Some(NodeDuty::Change(change)) => self.handle(Event::Client(change), shared),
+            Some(NodeDuty::ContinueAlone) if !shared.space.free().low_space => {
+                // The host refuses new channels of the dropped members.
+                self.channels.reset(shared, &mut self.events);
+                self.advance(shared);
+                self.set_limits(shared);
+                continue_alone(&mut self.node, shared.moment(), &mut self.actions);
+                self.advance(shared);
+            }
+            Some(NodeDuty::ContinueAlone) | None => {}
+        }
     }
 
     /// Whether the member has finished waking: its group is idle again or has clients, or it cannot get a leader.

@@ -78,6 +78,8 @@ impl IdleStage {
                     "idle clients keep their streams".into()
                 })?;
                 converged(system)?;
+                let health = system.cluster.survey().health(ISOLATED);
+                require(health.is_whole(), || health.to_string())?;
                 resources_freed(&system.cluster)
             }
             Self::FailingOver(_) => failed_over(&system.cluster),
@@ -103,6 +105,9 @@ fn quiesced(cluster: &Cluster<'_, impl StateMachine>, since: WorldTime) -> Condi
 }
 
 fn resources_freed(cluster: &Cluster<'_, impl StateMachine>) -> Condition {
+    let records = cluster.group_records().into_values();
+    let set_aside: Vec<Slot> =
+        records.flat_map(|record| record.recoveries.set_aside).map(|old| old.slot).collect();
     for (process, host) in cluster.hosts() {
         let id = process.member;
         let memory = host.core.memory();
@@ -112,8 +117,9 @@ fn resources_freed(cluster: &Cluster<'_, impl StateMachine>) -> Condition {
         let bytes = host.log.used_bytes();
         require(bytes <= bytes_max, || format!("the log of host {id} has {bytes} bytes"))?;
         for name in cluster.members[&id].disk.memory.names() {
-            let is_orphan =
-                slot_of_snapshot(&name).is_some_and(|slot| host.core.group_in(slot).is_none());
+            let is_orphan = slot_of_snapshot(&name).is_some_and(|slot| {
+                host.core.group_in(slot).is_none() && !set_aside.contains(&slot)
+            });
             require(!is_orphan, || format!("host {id} keeps {name} of an erased member"))?;
         }
     }

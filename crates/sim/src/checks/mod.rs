@@ -14,6 +14,7 @@ use crate::cluster::Cluster;
 use crate::engine::clock::WorldTime;
 use crate::engine::event::{Phase, SimEvent};
 use crate::observer::EventKind;
+use crate::operator::group_recovery::GroupRecovery;
 use crate::property::{Breach, ensure};
 use crate::report::Situation;
 use crate::system::System;
@@ -42,6 +43,9 @@ pub(crate) struct FinalChecks {
     /// When the last groups were created.
     created_at: WorldTime,
     idle_stage: IdleStage,
+    /// Whether a hosted group was picked to lose its majority.
+    has_lost_majority: bool,
+    recovery: Option<GroupRecovery>,
 }
 
 impl FinalChecks {
@@ -79,9 +83,16 @@ impl FinalChecks {
         &mut self,
         system: &mut System<'_, M, impl Workload<M>>,
     ) -> Condition {
+        self.recovery
+            .take_if(|recovery| recovery.advance(&mut system.cluster, &mut system.operator));
+        require(self.recovery.is_none(), || "a group is not recovered".into())?;
         converged(system)?;
         let System { cluster, clients, operator } = system;
         match cluster.phase {
+            Phase::Converging if cluster.has_hosts() && !self.has_lost_majority => {
+                self.has_lost_majority = true;
+                self.recovery = GroupRecovery::begin(cluster, operator);
+            }
             Phase::Converging => {
                 cluster.announce(EventKind::Phase, || {
                     "all members agree; last membership change".into()

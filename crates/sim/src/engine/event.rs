@@ -3,7 +3,7 @@
 use crate::engine::clock::WorldTime;
 use crate::engine::network::{Call, ConnectionId, End, Process, Replica};
 use bytes::Bytes;
-use driftless_host::internal::{Job, JobDone, JobKind};
+use driftless_host::internal::{HostEvent, Job, JobDone, JobKind};
 use driftless_node::raft::{GroupId, NodeId};
 use driftless_node::{ClientRequest, Event, LinkId, ReplyTo, RequestError, RequestToken};
 use driftless_typed::internal::Ticket;
@@ -19,6 +19,8 @@ pub(crate) enum SimEvent {
     Socket(SocketEvent),
     Operator(OperatorEvent),
     Fault(FaultEvent),
+    /// The operator of hosts begins a backup, and rehearses a recovery.
+    BackUp,
     /// The outage continues.
     Outage,
     /// Clients stop sending requests.
@@ -95,6 +97,8 @@ pub(crate) enum HostWork {
     Job(Job),
     /// A job has saved a slow snapshot.
     LateResult(Box<JobDone>),
+    /// An input from the operator.
+    Operator(Box<HostEvent>),
 }
 
 impl SimEvent {

@@ -100,6 +100,11 @@ impl InvariantChecker {
         Index(self.committed.len() as u64)
     }
 
+    /// The hashes of all commands that any member has applied, in order.
+    pub(crate) fn applied_commands(&self) -> &[u64] {
+        &self.applied
+    }
+
     /// Whether a leader was seen in `term`.
     pub(crate) fn had_leader(&self, term: Term) -> bool {
         self.leaders.contains_key(&term)

@@ -27,7 +27,7 @@ pub(crate) struct KnownGroups {
     /// When the deletion of each group was acknowledged.
     deleted_at: BTreeMap<GroupId, WorldTime>,
     /// The target of each group's only move. `None` after any other change, which may have overlapped.
-    moves: BTreeMap<GroupId, Option<BTreeSet<NodeId>>>,
+    pub(super) moves: BTreeMap<GroupId, Option<BTreeSet<NodeId>>>,
     next_id: u64,
 }
 
@@ -80,7 +80,7 @@ impl KnownGroups {
         Ok(())
     }
 
-    fn pick(&self, random: &mut Random) -> Option<GroupId> {
+    pub(super) fn pick(&self, random: &mut Random) -> Option<GroupId> {
         self.live.iter().nth(random.below(self.live.len() as u64) as usize).copied()
     }
 }
@@ -141,7 +141,7 @@ impl Operator {
     }
 
     /// Sends a command to a host that serves. Returns false if there is none.
-    fn change_directory(
+    pub(super) fn change_directory(
         &mut self,
         cluster: &mut Cluster<'_, impl StateMachine>,
         command: Command,

@@ -2,17 +2,21 @@
 //! time, and replaces lost disks. With hosts, it also creates, moves and deletes groups.
 
 mod address_changes;
+mod backups;
 mod events;
+pub(crate) mod group_recovery;
 mod groups;
 pub(crate) mod joining;
 mod quorum_loss;
 mod readmission;
 mod requests;
+mod restores;
 
 use crate::clients::Clients;
 use crate::cluster::Cluster;
 use crate::engine::clock::WorldTime;
 use crate::engine::network::{PeerAddress, Replica};
+use crate::operator::backups::Backups;
 use crate::operator::groups::KnownGroups;
 use crate::plan::RequestedChange;
 use crate::property::{Breach, Property};
@@ -36,6 +40,7 @@ pub(crate) struct Operator {
     address_changes: BTreeMap<NodeId, AddressChange>,
     quorum_loss: QuorumLoss,
     pub(crate) groups: KnownGroups,
+    pub(crate) backups: Backups,
 }
 
 /// A request of the operator.
@@ -106,6 +111,7 @@ impl Operator {
             address_changes: BTreeMap::new(),
             quorum_loss: QuorumLoss::default(),
             groups: KnownGroups::default(),
+            backups: Backups::default(),
         }
     }
 

@@ -37,7 +37,9 @@ impl Operator {
         pick: u64,
     ) -> Result<(), Breach> {
         if cluster.has_hosts() {
-            cluster.log(|| "hosts cannot recover from one survivor, so no quorum is lost".into());
+            cluster.log(|| {
+                "hosts are recovered from copies of their disks, so no quorum is lost".into()
+            });
             return Ok(());
         }
         let mut random = Random::new(pick);

@@ -62,6 +62,10 @@ impl<M: StateMachine, W: Workload<M>> System<'_, M, W> {
             }
             HostWork::Job(job) => self.run_job(process, job),
             HostWork::LateResult(done) => self.complete_job(process, *done),
+            HostWork::Operator(event) => {
+                self.cluster.step_host(process, *event);
+                self.flush_soon(process)
+            }
         }
     }
 
@@ -164,6 +168,14 @@ impl<M: StateMachine, W: Workload<M>> System<'_, M, W> {
             HostAction::Serving { .. } => {
                 cluster.hosted.check_serving(process.member)?;
                 cluster.host(process).is_serving = true;
+            }
+            HostAction::Response(number, response) => {
+                self.operator.backups.on_response(
+                    cluster,
+                    self.clients.workloads(),
+                    number,
+                    response,
+                )?;
             }
             HostAction::Stop(reason) => end.stop = Some(reason),
         }

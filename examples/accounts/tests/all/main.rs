@@ -1,6 +1,8 @@
 //! Real processes grow from three hosts to five, under load and while they are killed.
 #![allow(clippy::unwrap_used, reason = "what fails here fails the test")]
 
+mod operations;
+
 use accounts::{Accounts, Deposit, SHARDS, shard_of};
 use driftless::HostClient;
 use driftless_harness::{Process, TIMEOUT, reserve_address};
@@ -16,6 +18,11 @@ struct Cluster {
 }
 
 impl Cluster {
+    fn new() -> Self {
+        let addresses = || [(); 5].map(|()| reserve_address());
+        Self { directory: tempfile::tempdir().unwrap(), peers: addresses(), clients: addresses() }
+    }
+
     fn run(&self, arguments: [&str; 4]) -> Process {
         let mut command = Command::new(env!("CARGO_BIN_EXE_accounts"));
         Process::spawn(command.args(arguments).current_dir(self.directory.path()))
@@ -54,9 +61,7 @@ async fn load(address: &str, began: &mpsc::Sender<()>, stop: &Arc<AtomicBool>) -
 
 #[test]
 fn no_deposit_is_lost_or_repeated_while_the_shards_spread_and_hosts_are_killed() {
-    let addresses = || [(); 5].map(|()| reserve_address());
-    let directory = tempfile::tempdir().unwrap();
-    let cluster = Cluster { directory, peers: addresses(), clients: addresses() };
+    let cluster = Cluster::new();
     let mut hosts: Vec<Process> = (0..3).map(|index| cluster.start(index)).collect();
     hosts[2].expect("the shards are on 3 hosts");
 

@@ -7,10 +7,11 @@ use super::HostConsensus;
 use crate::host::inbox::MemberInbox;
 use crate::host::member::RunningMember;
 use crate::host::view::{DirectoryProgress, MemberStart};
-use driftless_host::internal::{DIRECTORY, HostAction, Job, LogTask};
-use driftless_node::raft::{GroupId, Time};
+use driftless_host::internal::{DIRECTORY, HostAction, Job, LogTask, host_of, name_hosts};
+use driftless_node::raft::{GroupId, Role, Time};
 use driftless_node::{Action, Report, StopReason};
 use std::any::Any;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 
@@ -109,6 +110,14 @@ impl HostConsensus {
                 self.publish_start(group, MemberStart::Failed { why });
             }
             HostAction::Erased(group) => self.remove_member(group),
+            HostAction::Response(number, response) => {
+                // The caller may have stopped waiting.
+                let _ = self
+                    .calls
+                    .remove(&number)
+                    .expect("each request gets one response")
+                    .send(response);
+            }
             HostAction::LogPinned(group) => log::warn!(
                 "the log cannot be freed, because the member of group {} takes no snapshot, and its \
                  entries are damaged or too large for the free disk space: fix its state machine, or move or \
@@ -142,6 +151,9 @@ impl HostConsensus {
             }
             Action::Report(report) => self.report(group, &report),
             action => {
+                if matches!(action, Action::StatusChanged) {
+                    self.summary.on_status_changed(group);
+                }
                 // A member that has ended has already failed its requests.
                 if let Some(member) = self.members.get_mut(&group) {
                     member.front.execute(action, self.core.node(group), &mut self.answers);
@@ -157,6 +169,17 @@ impl HostConsensus {
         if group == DIRECTORY {
             let node = self.core.node(DIRECTORY).expect("a host has a directory");
             self.report_logger.report(&node.status(), report, None);
+        } else if let Report::Members(members) = report
+            && !members.is_joint()
+            && self.core.node(group).is_some_and(|node| node.raft().role() == Role::Leader)
+        {
+            let hosts: BTreeSet<_> = members.voters.iter().copied().map(host_of).collect();
+            log::info!(
+                "group {} has changed its members: voters on {}; learners: {}",
+                group.0,
+                name_hosts(&hosts),
+                members.learners.len()
+            );
         } else {
             self.report_logger.report_of_group(group, report);
         }
@@ -187,7 +210,12 @@ impl HostConsensus {
         let was_running = self.members.contains_key(&group);
         self.end_member(group, Err(StopReason::Removed));
         let mut handle = None;
-        self.view.send_modify(|view| handle = view.members.remove(&group));
+        self.view.send_modify(|view| {
+            handle = view.members.remove(&group);
+            if let Some(MemberStart::Started(member)) = &handle {
+                view.of_erased_members.add(member.any().counters());
+            }
+        });
         assert!(handle.is_some() || !was_running, "a running member was not in the view");
         // The handle may have the last reference to a large state.
         self.workers.drop_in_background(handle);

@@ -22,6 +22,14 @@ impl HostConsensus {
                 let busy_us = busy.as_micros() as u64;
                 self.core.handle(now, HostEvent::Done { done: *done, busy_us });
             }
+            HostMessage::Request(call) => {
+                self.last_call += 1;
+                self.calls.insert(self.last_call, call.response);
+                self.core.handle(now, HostEvent::Request(self.last_call, call.to, call.request));
+            }
+            HostMessage::Import(group, import) => {
+                self.core.handle(now, HostEvent::Member(group, MemberEvent::Import(import)));
+            }
             HostMessage::LogPanicked => panic!("the log's thread panicked: this host must stop"),
         }
         Next::Continue

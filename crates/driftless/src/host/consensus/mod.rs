@@ -8,6 +8,7 @@
 
 mod actions;
 mod messages;
+mod summary;
 
 use super::groups::GroupKinds;
 use super::inbox::{HostInbox, MemberInbox};
@@ -21,9 +22,9 @@ use crate::consensus::{Ended, yield_to_other_tasks};
 use crate::handle::Handle;
 use crate::inbox::answers::Answers;
 use crate::inbox::{ApplicationMessage, CloseInbox, PeerLink};
-use crate::links::{Dialler, LinkContext};
+use crate::links::Dialler;
 use crate::metrics::Counters;
-use driftless_host::internal::{DIRECTORY, Directory, HostAction, HostCore};
+use driftless_host::internal::{DIRECTORY, Directory, HostAction, HostCore, HostResponse};
 use driftless_node::raft::{GroupId, NodeId, Time};
 use driftless_node::{LinkId, StopReason};
 use std::collections::{BTreeMap, HashMap};
@@ -31,7 +32,8 @@ use std::future::poll_fn;
 use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
-use tokio::sync::watch;
+use summary::Summary;
+use tokio::sync::{oneshot, watch};
 
 /// The state of a host's consensus thread.
 ///
@@ -58,6 +60,10 @@ pub(super) struct HostConsensus {
     links: BTreeMap<LinkId, Arc<dyn PeerLink>>,
     answers: Answers,
     report_logger: ReportLogger,
+    summary: Summary,
+    /// The receivers of the open requests to hosts, by their numbers.
+    calls: HashMap<u64, oneshot::Sender<HostResponse>>,
+    last_call: u64,
 
     // Buffers that are reused.
     member_messages: Vec<ApplicationMessage>,
@@ -81,17 +87,17 @@ enum Next {
 }
 
 impl HostConsensus {
-    /// A host on which only the directory's member runs yet. `links` must send to `inbox`.
+    /// A host on which only the directory's member runs yet. The links of `dialler` must send to `inbox`.
     pub(super) fn new(
         core: HostCore,
         inbox: Arc<HostInbox>,
-        links: Arc<LinkContext>,
+        dialler: Dialler,
         workers: Workers,
         kinds: Arc<GroupKinds>,
         pending_bytes_max: usize,
         clock: Clock,
     ) -> (Self, ConsensusHandles) {
-        let counters = links.counters.clone();
+        let counters = workers.counters.clone();
         let node = core.node(DIRECTORY).expect("a host has a directory");
         let reader = Box::new(core.directory().clone());
         let member_inbox = MemberInbox::new(DIRECTORY, &inbox, pending_bytes_max);
@@ -114,10 +120,13 @@ impl HostConsensus {
             pending_bytes_max,
             view,
             members: HashMap::from([(DIRECTORY, Box::new(member))]),
-            dialler: Dialler::new(links),
+            dialler,
             links: BTreeMap::new(),
             answers: Answers::default(),
             report_logger: ReportLogger::default(),
+            summary: Summary::default(),
+            calls: HashMap::new(),
+            last_call: 0,
             member_messages: Vec::new(),
             actions: Vec::new(),
         };
@@ -130,8 +139,8 @@ impl HostConsensus {
         let outcome = self.run_turns().await;
         match &outcome {
             Ok(()) => {}
-            Err(reason @ StopReason::Removed) => log::info!("host {} stops: {reason}", self.id),
-            Err(reason) => log::error!("host {} stops: {reason}", self.id),
+            Err(reason @ StopReason::Removed) => log::info!("host {} stops: {reason}", self.id.0),
+            Err(reason) => log::error!("host {} stops: {reason}", self.id.0),
         }
         for (_, member) in self.members.drain() {
             member.end(outcome.clone(), &mut self.answers);
@@ -148,6 +157,7 @@ impl HostConsensus {
         loop {
             // This comes first, because a new host already has actions, such as dialling the others.
             self.finish_turn()?;
+            self.summary.log_if_due(self.clock.now(), &self.core, self.members.keys().copied());
             let due = self.wait_for_work(&mut timer).await;
             self.inbox.take(&mut batch);
             let now = self.clock.read().time;

@@ -1,6 +1,7 @@
 //! Local links end at both ends, and are dialled again.
 
 use super::*;
+use crate::inbox::Inbox;
 use crate::inbox::Message;
 
 /// The next open link in `inbox`, with its peer if it was dialled. Other messages are dropped.

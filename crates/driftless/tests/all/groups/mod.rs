@@ -1,16 +1,19 @@
 //! Hosts of many groups.
 
+mod backups;
 mod clients;
 mod disks;
 mod lifecycle;
 mod neighbours;
+mod operating;
 mod outages;
+mod recovery;
 mod released;
 
 use crate::support::{Cluster, Recorder, fast_elections};
 use driftless::{
-    App, Builder, Context, Events, GroupId, Groups, Handle, Host, HostClient, NodeId, Queries,
-    Typed,
+    App, Builder, Context, Events, GroupId, Groups, Handle, Health, Host, HostClient, NodeId,
+    Queries, Typed,
 };
 use driftless_harness::{TIMEOUT, reserve_address};
 use serde::{Deserialize, Serialize};
@@ -144,4 +147,21 @@ async fn add(host: &Host, group: u64, number: u64) -> u64 {
 
 async fn count(host: &Host, group: u64) -> u64 {
     counter(host, group).await.read(|counter| counter.0).await.unwrap()
+}
+
+/// Waits for a verdict of `host`.
+async fn health_where(host: &Host, holds: impl Fn(&Health) -> bool) -> Health {
+    let began = std::time::Instant::now();
+    loop {
+        let health = host.health().await.unwrap();
+        if holds(&health) {
+            return health;
+        }
+        assert!(began.elapsed() < TIMEOUT, "the verdict stays:\n{health}");
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+}
+
+async fn whole(host: &Host) -> Health {
+    health_where(host, Health::is_whole).await
 }

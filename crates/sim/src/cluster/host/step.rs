@@ -5,7 +5,9 @@ use crate::cluster::running::Running;
 use crate::engine::clock::wall_clock;
 use crate::engine::network::{Process, Replica};
 use crate::property::Breach;
-use driftless_host::internal::{GroupRecord, HostAction, HostEvent, host_of};
+use driftless_host::internal::{
+    GroupRecord, HostAction, HostEvent, HostResponse, State, Survey, host_of,
+};
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::{GroupId, NodeId};
 use std::collections::BTreeMap;
@@ -39,6 +41,18 @@ impl<M: StateMachine> Cluster<'_, M> {
         let members = self.hosts().flat_map(|(_, host)| &host.members);
         let (group, _) = members.max_by_key(|(_, member)| member.applied)?;
         Some(host_of(self.leader_of(*group)?.raft().id()))
+    }
+
+    /// The reports of all running hosts at this moment.
+    pub(crate) fn survey(&self) -> Survey {
+        let mut survey = Survey::default();
+        if let Some((_, first)) = self.hosts().next() {
+            let reports = self.hosts().map(|(process, host)| {
+                (process.member, HostResponse::Members(host.core.reports()))
+            });
+            survey.add_round(first.core.directory().read(State::clone), reports.collect());
+        }
+        survey
     }
 
     /// The groups in the directory of the first host that runs.

@@ -1,0 +1,103 @@
+//! The *mark* in an empty data directory tells an unchanged application how to start.
+//!
+//! It has the effect of [`Builder::replace_lost_disk`](crate::Builder::replace_lost_disk) or of
+//! [`Builder::start_from`](crate::Builder::start_from), and is removed once the log exists.
+
+use super::protocol::AdminError::{self, Refused};
+use crate::storage::disk::START_FROM;
+use crate::storage::export_file::{self, ExportFileError};
+use crate::storage::restore::{Restoring, files_in};
+use crate::system::{Directory, path_from_bytes};
+use driftless_host::internal::BackupFile;
+use driftless_node::Report;
+use driftless_node::codec::frame::HelloRefusal;
+use std::fs::{self, File};
+use std::io::{self, BufReader, ErrorKind, Write};
+use std::path::{Path, PathBuf};
+
+/// An empty file. The member never opens it, so its owner does not matter.
+const REPLACE_DISK: &str = "replace-lost-disk";
+
+pub(crate) enum Mark {
+    ReplaceDisk,
+    StartFrom(PathBuf),
+}
+
+/// Marks an empty `directory` as the replacement of a lost disk.
+pub fn mark_as_replacement(directory: &Path) -> Result<(), AdminError> {
+    write(directory, REPLACE_DISK, &[])
+}
+
+/// Verifies `file`, which is an export or a backup of hosts, and marks an empty `directory` to start from it.
+pub fn mark_for_restore(directory: &Path, file: &Path) -> Result<(), AdminError> {
+    let verify = || {
+        match export_file::read(file) {
+            Err(ExportFileError::NotAnExport) => {
+                drop(BackupFile::verify(Box::new(BufReader::new(File::open(file)?)))?);
+            }
+            read => drop(read.map_err(io::Error::other)?),
+        }
+        file.canonicalize()
+    };
+    let path =
+        verify().map_err(|error| Refused(format!("cannot restore {}: {error}", file.display())))?;
+    write(directory, START_FROM, path.as_os_str().as_encoded_bytes())
+}
+
+/// Replaces any mark. The directory must exist, because only the operator knows its owner.
+fn write(directory: &Path, name: &str, content: &[u8]) -> Result<(), AdminError> {
+    let shown = directory.display();
+    let failed = |error: io::Error| match error.kind() {
+        ErrorKind::NotFound => Refused(format!(
+            "{shown} does not exist: create it, with the user of the member as its owner"
+        )),
+        _ => Refused(format!("cannot prepare {shown}: {error}")),
+    };
+    let repeats_restore = name == START_FROM && Restoring::is_incomplete(directory);
+    if !repeats_restore
+        && files_in(directory).map_err(failed)?.iter().any(|file| !file.ends_with(REPLACE_DISK))
+    {
+        return Err(Refused(format!(
+            "{shown} is not empty, so nothing was changed: stop the member, move the files away, \
+             and repeat this command"
+        )));
+    }
+    remove(directory);
+    let create = || {
+        let mut mark = File::create_new(directory.join(name))?;
+        mark.write_all(content)?;
+        mark.sync_all()?;
+        Directory::open(directory)?.sync()
+    };
+    create().map_err(failed)
+}
+
+pub(crate) fn read(directory: &Path) -> io::Result<Option<Mark>> {
+    if directory.join(START_FROM).exists() {
+        return Ok(Some(Mark::StartFrom(path_from_bytes(fs::read(directory.join(START_FROM))?))));
+    }
+    Ok(directory.join(REPLACE_DISK).exists().then_some(Mark::ReplaceDisk))
+}
+
+/// To be called once the log exists. A mark that stays has no effect on a directory with a log.
+pub(crate) fn remove(directory: &Path) {
+    for mark in [REPLACE_DISK, START_FROM].map(|name| directory.join(name)) {
+        if mark.exists() {
+            let _ = fs::remove_file(mark);
+        }
+    }
+}
+
+/// The procedure, for the server log of a member that refuses a new disk or is refused with one.
+pub(crate) fn hint(report: &Report) -> Option<&'static str> {
+    let is_about_disk = matches!(
+        report,
+        Report::PeerLostItsDisk { .. }
+            | Report::RefusedBy { refusal: HelloRefusal::Incarnation, .. }
+    );
+    is_about_disk.then_some(
+        "a member that lost its disk must start on an empty directory, after `driftless app \
+         replace-disk` or with `Builder::replace_lost_disk`; then run `driftless app readmit ID` on \
+         another member, unless the leader has the option `readmit_lost_disks`",
+    )
+}

@@ -1,0 +1,182 @@
+//! The commands of `driftless app` on a host. They name hosts and groups in decimal, as programs do.
+
+use super::error::{GroupError, refusal};
+use super::handle::Host;
+use super::view::MemberStart;
+use crate::admin::connection::{Executing, Reply, Service};
+use crate::admin::protocol::AdminError::{self, Negative, Refused};
+use crate::admin::protocol::Request;
+use driftless_host::internal::{GroupRecord, State, name_hosts};
+use driftless_node::raft::{GroupId, NodeId};
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Write as _;
+
+impl Service for Host {
+    fn execute<'a>(&'a self, request: Request<'a>) -> Executing<'a> {
+        Box::pin(self.reply_to(request))
+    }
+
+    fn own_removal(&self, word: &str) -> Option<String> {
+        host_id(word).ok().filter(|id| *id == self.id()).map(removed)
+    }
+}
+
+impl Host {
+    async fn reply_to(&self, request: Request<'_>) -> Result<Reply, AdminError> {
+        Ok(Reply::Text(match request {
+            Request::Status | Request::Check | Request::MayStop => {
+                let health = self.health().await?;
+                let text = format!("{health}\n{}", self.table_of_hosts());
+                if request == Request::Check && !health.is_whole()
+                    || request == Request::MayStop && !health.may_stop()
+                {
+                    return Err(Negative(text));
+                }
+                text
+            }
+            Request::Metrics => self.prometheus().await?,
+            Request::Export => return Ok(Reply::Backup(self.begin_backup().await?)),
+            Request::Remove(word) => {
+                self.remove_host(host_id(word)?).await?;
+                removed(host_id(word)?)
+            }
+            Request::HandOver => {
+                self.hand_over().await?;
+                "This host has handed over its leaderships.\n".to_owned()
+            }
+            Request::Drain(word) => {
+                self.drain(host_id(word)?).await?;
+                format!(
+                    "The groups have left host {word}. `driftless app remove {word}` removes it.\n"
+                )
+            }
+            Request::MoveGroup(group, words) => {
+                let hosts: BTreeSet<NodeId> =
+                    words.split(',').map(host_id).collect::<Result<_, _>>()?;
+                self.move_group(GroupId(group), hosts.clone()).await?;
+                format!("Group {group} is on {}.\n", name_hosts(&hosts))
+            }
+            Request::PlanRecovery => self.describe_recovery(None).await?,
+            Request::Recover(code) => self.recover(None, code).await?,
+            Request::InGroup(group, line) => {
+                return self.reply_in_group(GroupId(group), Request::parse(line)).await;
+            }
+            Request::MoveLeader(_) => {
+                return Err(Refused(
+                    "a host has many groups: add --group, or use `driftless app hand-over`".into(),
+                ));
+            }
+            Request::Readmit(_) => return Err(Refused(
+                "hosts re-admit a new disk by themselves: wait for `driftless app status --check`"
+                    .into(),
+            )),
+        }))
+    }
+
+    async fn reply_in_group(
+        &self,
+        group: GroupId,
+        request: Option<Request<'_>>,
+    ) -> Result<Reply, AdminError> {
+        let record = self
+            .read_directory(|directory| directory.group(group).cloned())
+            .map_err(|reply| refusal(group, reply))?;
+        match request {
+            Some(Request::Status) => self.status_of_group(group, &record).await.map(Reply::Text),
+            Some(Request::PlanRecovery) => {
+                self.describe_recovery(Some(group)).await.map(Reply::Text)
+            }
+            Some(Request::Recover(code)) => self.recover(Some(group), code).await.map(Reply::Text),
+            Some(Request::MoveLeader(word)) => {
+                let Some(target) = record.on(host_id(word)?) else {
+                    return Err(Refused(format!(
+                        "group {} is on {}",
+                        group.0,
+                        name_hosts(&record.hosts())
+                    )));
+                };
+                self.ask_member(group, Request::MoveLeader(&format!("0x{}", target.member)))
+                    .await?;
+                Ok(Reply::Text(format!("Host {word} leads group {}.\n", group.0)))
+            }
+            Some(request @ (Request::Metrics | Request::Export)) => {
+                self.ask_member(group, request).await
+            }
+            _ => Err(Refused("this command does not apply to one group".into())),
+        }
+    }
+
+    async fn ask_member(&self, group: GroupId, request: Request<'_>) -> Result<Reply, AdminError> {
+        self.member(group).await?.any().admin_service().execute(request).await
+    }
+
+    async fn status_of_group(
+        &self,
+        group: GroupId,
+        record: &GroupRecord,
+    ) -> Result<String, AdminError> {
+        let verdict =
+            self.health().await?.problems.remove(&group).unwrap_or_else(|| "it is whole".into());
+        let mut text = format!("group {} on {}: {verdict}\n", group.0, name_hosts(&record.hosts()));
+        let has_member =
+            matches!(self.view.borrow().members.get(&group), Some(MemberStart::Started(_)));
+        if has_member
+            && let Reply::Text(of_member) = self.ask_member(group, Request::Status).await?
+        {
+            let _ = write!(text, "\n{of_member}");
+        }
+        Ok(text)
+    }
+
+    fn table_of_hosts(&self) -> String {
+        let members = self.read_directory(count_members);
+        let mut table = "HOST    MEMBERS  STATE          ADDRESS\n".to_owned();
+        for (id, host) in self.hosts().members {
+            let state = match self.directory.reached_for(id) {
+                _ if id == self.id() => "this host",
+                Some(_) => "connected",
+                None => "not connected",
+            };
+            let _ = writeln!(
+                table,
+                "{:<6}  {:<7}  {state:13}  {}",
+                id.0,
+                members.get(&id).unwrap_or(&0),
+                host.address.unwrap_or_default()
+            );
+        }
+        table
+    }
+}
+
+fn count_members(directory: &State) -> BTreeMap<NodeId, usize> {
+    let mut counts = BTreeMap::new();
+    for host in directory.groups().flat_map(|(_, record)| record.hosts()) {
+        *counts.entry(host).or_default() += 1;
+    }
+    counts
+}
+
+fn host_id(word: &str) -> Result<NodeId, AdminError> {
+    word.parse()
+        .map(NodeId)
+        .map_err(|_| Refused(format!("{word:?} is not the ID of a host: write it in decimal")))
+}
+
+fn removed(id: NodeId) -> String {
+    format!("Host {} is removed. Its data directory can be deleted once it has stopped.\n", id.0)
+}
+
+impl From<GroupError> for AdminError {
+    fn from(error: GroupError) -> Self {
+        match error {
+            GroupError::Request(error) => error.into(),
+            GroupError::Elsewhere(group, hosts) => Refused(format!(
+                "group {} is on {}: run this command there",
+                group.0,
+                name_hosts(&hosts)
+            )),
+            error => Refused(error.to_string()),
+        }
+    }
+}

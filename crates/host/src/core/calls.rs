@@ -1,0 +1,103 @@
+//! Sends requests to hosts, and answers theirs. Each request of this host gets exactly one response.
+
+use super::HostCore;
+use crate::calls::{CallId, HostRequest, HostResponse};
+use crate::port::HostAction;
+use crate::report::MemberReport;
+use bytes::Bytes;
+use driftless_node::Frame;
+use driftless_node::codec::internal::HostFrame;
+use driftless_node::raft::{NodeId, Time};
+
+impl HostCore {
+    /// The reports of all members that run or have stopped.
+    pub fn reports(&self) -> Vec<MemberReport> {
+        let started = self.members.values().filter_map(|member| member.report(&self.shared));
+        started.chain(self.placements.failures()).collect()
+    }
+
+    pub(super) fn send_request(&mut self, number: u64, to: NodeId, request: HostRequest) {
+        let deadline = request.deadline(self.shared.now, self.shared.election_timeout_us());
+        if to == self.directory_node().raft().id() {
+            let call = CallId { link: None, number };
+            self.calls.insert(call, deadline);
+            return self.on_request(call, request);
+        }
+        match self.shared.connections.for_request(to) {
+            Ok(link) => {
+                self.calls.insert(CallId { link: Some(link), number }, deadline);
+                let frame = Frame { parts: HostFrame::request(number, &request.encode()) };
+                self.shared.connections.write(link, frame, &mut self.shared.actions);
+            }
+            Err(why) => self
+                .shared
+                .actions
+                .push(HostAction::Response(number, HostResponse::Failed(why.into()))),
+        }
+    }
+
+    pub(super) fn on_request_frame(&mut self, call: CallId, body: Bytes) {
+        match HostRequest::decode(body) {
+            Ok(request) => self.on_request(call, request),
+            Err(_) => self.shared.refuse(call, "does not know this request: upgrade it"),
+        }
+    }
+
+    pub(super) fn on_response_frame(&mut self, call: CallId, body: Bytes) {
+        let invalid =
+            |error| HostResponse::Failed(format!("has sent an invalid response: {error}"));
+        self.end_call(call, HostResponse::decode(body).unwrap_or_else(invalid));
+    }
+
+    /// Sends the responses that the host and its members have made.
+    pub(super) fn send_responses(&mut self) {
+        for (call, response) in std::mem::take(&mut self.shared.responses) {
+            if let Some(link) = call.link {
+                let frame = Frame { parts: HostFrame::response(call.number, &response.encode()) };
+                self.shared.connections.write(link, frame, &mut self.shared.actions);
+            } else {
+                self.end_call(call, response);
+            }
+        }
+    }
+
+    /// Fails the requests whose connection has ended, or whose time is over.
+    pub(super) fn expire_calls(&mut self) {
+        let shared = &mut self.shared;
+        self.calls.retain(|call, deadline: &mut Time| {
+            let waits = shared.now < *deadline
+                && call.link.is_none_or(|link| shared.connections.is_open(link));
+            if !waits {
+                shared.actions.push(HostAction::Response(
+                    call.number,
+                    HostResponse::Failed("does not answer".into()),
+                ));
+            }
+            waits
+        });
+    }
+
+    fn on_request(&mut self, call: CallId, request: HostRequest) {
+        let group = match request {
+            HostRequest::Members => {
+                return self.shared.responses.push((call, HostResponse::Members(self.reports())));
+            }
+            HostRequest::Export(group) | HostRequest::Chunk(group, ..) => group,
+        };
+        let Some(turn) = self.turn_of(group).filter(|turn| turn.member.can_export()) else {
+            return self.shared.refuse(call, "runs no member of the group");
+        };
+        match request {
+            HostRequest::Chunk(_, snapshot, offset) => {
+                turn.member.export_chunk(call, snapshot, offset, turn.shared);
+            }
+            _ => turn.member.begin_export(call, turn.shared),
+        }
+    }
+
+    fn end_call(&mut self, call: CallId, response: HostResponse) {
+        if self.calls.remove(&call).is_some() {
+            self.shared.actions.push(HostAction::Response(call.number, response));
+        }
+    }
+}

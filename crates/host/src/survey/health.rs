@@ -1,0 +1,234 @@
+//! The verdict on all groups. A member counts as good only if its host has reported so.
+
+use super::Survey;
+use crate::directory::{DIRECTORY, GroupRecord, host_of};
+use crate::report::{Integrity, Running};
+use crate::summary::{name_groups, name_hosts, summarise};
+use driftless_node::raft::{GroupId, Membership, NodeId};
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+/// The verdict of one host on all groups of its cluster. It prints as `driftless app status` shows it.
+///
+/// A group is *whole* if it is not moving, and all of its members run, follow one leader and are up to date.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Health {
+    /// The number of groups, as far as this host knows them.
+    pub groups: usize,
+    /// Each group that is not whole, with the reasons. The texts are for people, and may change.
+    pub problems: BTreeMap<GroupId, String>,
+    /// Those of these groups that are not known to have a leader with a majority.
+    pub unavailable: Vec<GroupId>,
+    /// The problems of the hosts themselves, and of their directory.
+    pub host_problems: Vec<String>,
+    /// How many further hosts may fail, whichever they are, before a group or the directory loses its majority.
+    pub tolerated_failures: usize,
+    /// The groups that have no majority of good members without this host.
+    needed_by: Vec<GroupId>,
+    /// The same for the directory.
+    is_needed_by_directory: bool,
+    has_majority: bool,
+}
+
+/// The verdict on one group.
+struct GroupHealth {
+    problems: Vec<String>,
+    is_available: bool,
+    tolerated_failures: usize,
+    needs_this_host: bool,
+}
+
+impl Health {
+    /// Whether all groups and all hosts are whole.
+    pub fn is_whole(&self) -> bool {
+        self.problems.is_empty() && self.host_problems.is_empty()
+    }
+
+    /// Whether the groups of this host, and the directory, have a majority of good members without it.
+    pub fn may_stop(&self) -> bool {
+        self.needed_by.is_empty() && !self.is_needed_by_directory
+    }
+}
+
+impl Survey {
+    /// The verdict of `this_host`.
+    pub fn health(&self, this_host: NodeId) -> Health {
+        let directory = self.judge(DIRECTORY, self.hosts.keys().copied().collect(), this_host);
+        let mut health = Health {
+            groups: 0,
+            problems: BTreeMap::new(),
+            unavailable: Vec::new(),
+            host_problems: directory.problems,
+            tolerated_failures: directory.tolerated_failures,
+            needed_by: Vec::new(),
+            is_needed_by_directory: directory.needs_this_host,
+            has_majority: directory.is_available,
+        };
+        let is_current =
+            self.member(DIRECTORY, this_host).is_ok_and(|own| self.is_up_to_date(DIRECTORY, own));
+        if !is_current {
+            // This host may not know all groups.
+            health.tolerated_failures = 0;
+            health.is_needed_by_directory = true;
+        }
+        for host in self.hosts.keys().filter(|host| self.directory.is_retired(**host)) {
+            health
+                .host_problems
+                .push(format!("the removal of host {} is incomplete: repeat it", host.0));
+        }
+        for (group, record) in self.directory.groups() {
+            let placed = record.placed.iter().map(|placement| placement.member).collect();
+            let mut verdict = self.judge(group, placed, this_host);
+            verdict.problems.extend(self.pending_change(group, record));
+            health.groups += 1;
+            health.tolerated_failures = health.tolerated_failures.min(verdict.tolerated_failures);
+            if !verdict.problems.is_empty() {
+                health.problems.insert(group, verdict.problems.join("; "));
+            }
+            if !verdict.is_available {
+                health.unavailable.push(group);
+            }
+            if verdict.needs_this_host {
+                health.needed_by.push(group);
+            }
+        }
+        health
+    }
+
+    /// Judges the `members` that the directory names, and those that the leader names.
+    fn judge(
+        &self,
+        group: GroupId,
+        mut members: BTreeSet<NodeId>,
+        this_host: NodeId,
+    ) -> GroupHealth {
+        let leader = self.serving_leader(group);
+        let mut problems = Vec::new();
+        match leader {
+            Some(leader) => members.extend(leader.log.membership().iter()),
+            None => problems.push("NO LEADER with a majority is known".to_owned()),
+        }
+        let mut good = BTreeSet::new();
+        for &id in &members {
+            match self.check_member(group, id, leader) {
+                Ok(()) => _ = good.insert(id),
+                Err(problem) => problems.push(problem),
+            }
+        }
+        // A membership that is not committed yet may be replaced by the one before it.
+        let spare = |good: &BTreeSet<NodeId>| {
+            leader?.log.memberships.iter().map(|members| spare_voters(members, good)).min()?
+        };
+        let tolerated_failures = spare(&good).unwrap_or(0);
+        good.retain(|id| host_of(*id) != this_host);
+        let needs_this_host =
+            members.iter().any(|id| host_of(*id) == this_host) && spare(&good).is_none();
+        GroupHealth {
+            problems,
+            is_available: leader.is_some(),
+            tolerated_failures,
+            needs_this_host,
+        }
+    }
+
+    fn check_member(
+        &self,
+        group: GroupId,
+        id: NodeId,
+        leader: Option<&Running>,
+    ) -> Result<(), String> {
+        let member = self.member(group, id)?;
+        let problem = match (member.log.integrity, leader) {
+            (Integrity::Damaged, _) => "is damaged, and waits for a repair",
+            _ if member.is_low_on_space => "has a nearly full disk",
+            (Integrity::NewDisk, None) => {
+                "has a new disk, and its re-admission needs a majority of the others"
+            }
+            (Integrity::NewDisk, Some(_)) => "has a new disk, and is being re-admitted",
+            (_, None) => return Ok(()),
+            (_, Some(leader)) if !leader.log.membership().contains(id) => {
+                "is being added or removed"
+            }
+            (_, Some(leader)) if leader.log.membership().returning.contains(&id) => {
+                "has a new disk, and is catching up"
+            }
+            (_, Some(leader)) if !member.follows(leader) => "is not connected to the leader",
+            // The two could not elect the next leader.
+            (_, Some(leader))
+                if member.unreached.iter().any(|peer| {
+                    self.member(group, *peer).is_ok_and(|peer| peer.follows(leader))
+                }) =>
+            {
+                "is not connected to all other voters"
+            }
+            _ if !self.is_up_to_date(group, member) => "has not applied all commands",
+            _ => return Ok(()),
+        };
+        Err(format!("the member on host {} {problem}", host_of(id).0))
+    }
+
+    fn pending_change(&self, group: GroupId, record: &GroupRecord) -> Option<String> {
+        let newest = self.running(group).map(|(_, member)| member.log.last().index.0).max();
+        if let Some(survivor) = record.recoveries.survivor {
+            Some(format!("it is being recovered from host {}", host_of(survivor).0))
+        } else if record.imported.is_some() && newest == Some(0) {
+            Some("no running member has data: import it, or delete it".to_owned())
+        } else {
+            Some(format!(
+                "its move to {} is not complete",
+                name_hosts(&record.moving.as_ref()?.hosts)
+            ))
+        }
+    }
+}
+
+/// How many of the `good` voters may fail. `None` if they are no quorum, or if none of them can lead.
+fn spare_voters(members: &Membership, good: &BTreeSet<NodeId>) -> Option<usize> {
+    let mut spare = good.iter().filter(|id| members.may_lead(**id)).count().checked_sub(1)?;
+    for voters in [&members.voters, &members.outgoing] {
+        if !voters.is_empty() {
+            let count = voters.iter().filter(|id| good.contains(id)).count();
+            spare = spare.min(count.checked_sub(voters.len() / 2 + 1)?);
+        }
+    }
+    Some(spare)
+}
+
+impl fmt::Display for Health {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let verdict = if self.is_whole() {
+            "HEALTHY"
+        } else if self.has_majority && self.unavailable.is_empty() {
+            "DEGRADED"
+        } else {
+            "UNAVAILABLE"
+        };
+        write!(
+            f,
+            "{verdict}  {} of {} groups are whole.",
+            self.groups - self.problems.len(),
+            self.groups
+        )?;
+        match self.tolerated_failures {
+            0 => writeln!(f, " No host may fail.")?,
+            1 => writeln!(f, " 1 host may fail.")?,
+            hosts => writeln!(f, " {hosts} hosts may fail.")?,
+        }
+        if !self.needed_by.is_empty() {
+            writeln!(
+                f,
+                "This host must not stop: it is needed by {}.",
+                name_groups(&self.needed_by)
+            )?;
+        } else if self.is_needed_by_directory {
+            writeln!(f, "This host must not stop: the directory may need it.")?;
+        } else {
+            writeln!(f, "This host may stop.")?;
+        }
+        if !self.host_problems.is_empty() {
+            writeln!(f, "the directory: {}", self.host_problems.join("; "))?;
+        }
+        f.write_str(&summarise(&self.problems))
+    }
+}

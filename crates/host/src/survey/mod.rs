@@ -1,0 +1,134 @@
+//! A *survey* has the reports of all hosts about their members. The decisions of an operator follow from it:
+//! `health.rs` judges the groups, and `plans.rs` drains a host and recovers groups.
+//!
+//! Hosts report at different moments, so a busy follower always seems to be behind. A survey therefore has
+//! several rounds. A member is up to date once it has applied what its leader had committed in the first round.
+
+mod health;
+mod plans;
+#[cfg(test)]
+mod tests;
+
+pub use health::Health;
+pub use plans::{DrainPlan, RecoveryPlan};
+
+use crate::calls::HostResponse;
+use crate::directory::{State, host_of};
+use crate::report::{MemberReport, MemberState, Running};
+use driftless_node::raft::{GroupId, Index, NodeId};
+use std::collections::BTreeMap;
+
+/// The newest reports of all hosts.
+#[derive(Debug, Default)]
+pub struct Survey {
+    /// The directory, as the asking host knows it.
+    directory: State,
+    /// Whether each host has reported, or else why not.
+    hosts: BTreeMap<NodeId, Result<(), String>>,
+    groups: BTreeMap<GroupId, Vec<MemberReport>>,
+    /// The first commit index that a leader of each group has reported.
+    targets: BTreeMap<GroupId, Index>,
+}
+
+impl Survey {
+    /// Replaces the reports by the responses of all hosts to [`HostRequest::Members`](crate::internal::HostRequest).
+    pub fn add_round(&mut self, directory: State, responses: Vec<(NodeId, HostResponse)>) {
+        self.directory = directory;
+        self.hosts.clear();
+        self.groups.clear();
+        for (host, response) in responses {
+            let outcome = match response {
+                HostResponse::Members(reports) => {
+                    self.add_reports(reports);
+                    Ok(())
+                }
+                HostResponse::Failed(why) => Err(why),
+                HostResponse::Chunk(_) => Err("has answered another request".into()),
+            };
+            self.hosts.insert(host, outcome);
+        }
+        for &group in self.groups.keys() {
+            if let Some(committed) = self.leader(group).map(|leader| leader.log.committed()) {
+                self.targets.entry(group).or_insert(committed.index);
+            }
+        }
+    }
+
+    /// Whether a further round may find more members up to date.
+    pub fn is_changing(&self) -> bool {
+        self.groups.keys().any(|&group| {
+            let leader = self.leader(group);
+            self.running(group).any(|(_, member)| {
+                !leader.is_some_and(|leader| {
+                    member.follows(leader) && self.is_up_to_date(group, member)
+                })
+            })
+        })
+    }
+
+    fn add_reports(&mut self, reports: Vec<MemberReport>) {
+        for report in reports {
+            // A host whose directory is behind may still run a leader from before a recovery.
+            let is_dropped = self
+                .directory
+                .group(report.group)
+                .is_ok_and(|record| record.removed.contains(&report.id));
+            if !is_dropped {
+                self.groups.entry(report.group).or_default().push(report);
+            }
+        }
+    }
+
+    fn has_reported(&self, host: NodeId) -> bool {
+        self.hosts.get(&host).is_some_and(Result::is_ok)
+    }
+
+    fn state_of(&self, group: GroupId, id: NodeId) -> Option<&MemberState> {
+        self.groups.get(&group)?.iter().find(|report| report.id == id).map(|report| &report.state)
+    }
+
+    /// A member that runs, or else a sentence about it.
+    fn member(&self, group: GroupId, id: NodeId) -> Result<&Running, String> {
+        let host = host_of(id).0;
+        match (self.hosts.get(&host_of(id)), self.state_of(group, id)) {
+            (_, Some(MemberState::Running(running))) => Ok(running),
+            (_, Some(MemberState::Stopped(why))) => {
+                Err(format!("the member on host {host} does not run: {why}"))
+            }
+            (Some(Ok(())), None) => Err(format!("host {host} has not started its member yet")),
+            (Some(Err(why)), None) => Err(format!("host {host} {why}")),
+            (None, None) => Err(format!("host {host} is unknown")),
+        }
+    }
+
+    fn running(&self, group: GroupId) -> impl Iterator<Item = (NodeId, &Running)> {
+        self.groups.get(&group).into_iter().flatten().filter_map(|report| match &report.state {
+            MemberState::Running(running) => Some((report.id, running)),
+            MemberState::Stopped(_) => None,
+        })
+    }
+
+    /// The leader with the highest term.
+    fn leader(&self, group: GroupId) -> Option<&Running> {
+        let leaders = self.running(group).filter(|(id, member)| member.leader == Some(*id));
+        leaders.map(|(_, leader)| leader).max_by_key(|leader| leader.term)
+    }
+
+    /// The leader, if a quorum follows it.
+    fn serving_leader(&self, group: GroupId) -> Option<&Running> {
+        let leader = self.leader(group)?;
+        let follows =
+            |id| self.running(group).any(|(of, member)| of == id && member.follows(leader));
+        leader.log.membership().is_quorum(follows).then_some(leader)
+    }
+
+    fn is_up_to_date(&self, group: GroupId, member: &Running) -> bool {
+        self.targets.get(&group).is_some_and(|target| member.applied >= *target)
+    }
+}
+
+impl Running {
+    fn follows(&self, leader: &Self) -> bool {
+        self.term == leader.term && self.leader == leader.leader
+    }
+}

@@ -1,0 +1,73 @@
+//! A hosted group loses all members but one, and the operator recovers it while the survivor's host crashes.
+//!
+//! A recovery may lose commands in general. So this happens once all members agree, and all invariants still apply.
+
+use crate::cluster::Cluster;
+use crate::engine::event::{FaultEnd, HostWork, SimEvent};
+use crate::engine::network::{Process, Replica};
+use crate::operator::Operator;
+use crate::report::HostSituation;
+use driftless_host::internal::{HostEvent, MemberEvent};
+use driftless_node::machine::StateMachine;
+use driftless_node::raft::GroupId;
+
+/// A recovery in progress.
+pub(crate) struct GroupRecovery {
+    group: GroupId,
+    /// The process that crashes.
+    survivor: Process,
+}
+
+impl GroupRecovery {
+    /// Stops the other members of some group, if they are needed for its quorum.
+    pub(crate) fn begin(
+        cluster: &mut Cluster<'_, impl StateMachine>,
+        operator: &mut Operator,
+    ) -> Option<Self> {
+        let group = operator.groups.pick(&mut cluster.random)?;
+        let mut members = cluster.data_replicas(group);
+        let survivor = *cluster.random.pick(&members)?;
+        let raft = cluster.node(survivor)?.raft();
+        if raft.membership().is_quorum(|id| id == raft.id()) {
+            return None;
+        }
+        cluster.log(|| {
+            format!(
+                "group {} loses all members but that on host {}",
+                group.0, survivor.process.member
+            )
+        });
+        members.retain(|member| *member != survivor);
+        for Replica { process, .. } in members {
+            let stop = Box::new(HostEvent::Member(group, MemberEvent::Stop));
+            cluster.after(0, SimEvent::host(process, HostWork::Operator(stop)));
+        }
+        operator.groups.moves.insert(group, None);
+        Some(Self { group, survivor: survivor.process })
+    }
+
+    /// Orders the recovery, again if necessary. Returns whether the directory has it, and the crash is over.
+    pub(crate) fn advance(
+        &mut self,
+        cluster: &mut Cluster<'_, impl StateMachine>,
+        operator: &mut Operator,
+    ) -> bool {
+        let is_ordered = cluster
+            .group_records()
+            .get(&self.group)
+            .is_some_and(|record| record.recoveries.count > 0);
+        if is_ordered && !cluster.is_running(self.survivor) {
+            cluster.count_on_hosts(HostSituation::GroupRecovered);
+            return true;
+        }
+        if operator.is_idle()
+            && let Some(Ok(plan)) =
+                cluster.survey().plan_recoveries(Some(self.group)).remove(&self.group)
+        {
+            operator.change_directory(cluster, plan.command);
+            let crash_us = cluster.random.below(cluster.plan.election_timeout_us);
+            cluster.after(crash_us, FaultEnd::Restart(self.survivor));
+        }
+        false
+    }
+}
