@@ -11,6 +11,7 @@ import (
 	"io"
 	"log"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -92,7 +93,9 @@ func (h host) touch(groups uint64) {
 	})
 }
 
-func (h host) load(groups, callers, milliseconds uint64) uint64 {
+// load returns the number of commands, and the 99th percentile of their latency.
+func (h host) load(groups, callers, milliseconds uint64) (uint64, time.Duration) {
+	latencies := make([][]time.Duration, callers)
 	var count atomic.Uint64
 	end := time.Now().Add(time.Duration(milliseconds) * time.Millisecond)
 	each(callers, func(caller uint64) {
@@ -101,14 +104,19 @@ func (h host) load(groups, callers, milliseconds uint64) uint64 {
 			return
 		}
 		for time.Now().Before(end) {
-			if !h.call(group) {
+			began := time.Now()
+			isApplied := h.call(group)
+			latencies[caller] = append(latencies[caller], time.Since(began))
+			if !isApplied {
 				time.Sleep(time.Millisecond)
 			} else if time.Now().Before(end) {
 				count.Add(1)
 			}
 		}
 	})
-	return count.Load()
+	all := append(slices.Concat(latencies...), 0)
+	slices.Sort(all)
+	return count.Load(), all[len(all)*99/100]
 }
 
 func main() {
@@ -124,6 +132,7 @@ func main() {
 		settings.Expert.LogDBFactory = tan.Factory
 	}
 	h.NodeHost = must(dragonboat.NewNodeHost(settings))
+	var latency time.Duration
 	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
 		var verb string
 		var groups, callers, milliseconds, answer uint64
@@ -134,7 +143,9 @@ func main() {
 		case "touch":
 			h.touch(groups)
 		case "load":
-			answer = h.load(groups, callers, milliseconds)
+			answer, latency = h.load(groups, callers, milliseconds)
+		case "latency":
+			answer = uint64(latency.Microseconds())
 		}
 		fmt.Println(answer)
 	}

@@ -2,7 +2,8 @@
 
 use crate::Result;
 use driftless_harness::{Process, eventually};
-use std::path::{Path, PathBuf};
+use driftless_peers::ThreadTimes;
+use std::path::PathBuf;
 use std::process::Command;
 
 const PEERS: &str = "10.9.0.1:7001,10.9.0.1:7002,10.9.0.2:7003";
@@ -69,11 +70,12 @@ impl<'a> Cluster<'a> {
         let namespace = if id == 3 { self.network.0.pid() } else { std::process::id() as i32 };
         let mut command = Command::new("nsenter");
         command.args(["--net", "--target", &namespace.to_string()]);
-        match self.kind {
-            "pebble" | "tan" => command.arg(beside_program("dragonboat")?),
-            _ => command.arg(std::env::current_exe()?).arg("host"),
+        match (self.kind, self.kind.split_once('@')) {
+            ("pebble" | "tan", _) => command.arg(beside_program("dragonboat")?).arg(self.kind),
+            (_, Some((kind, program))) => command.args([program, "host", kind]),
+            (kind, None) => command.arg(std::env::current_exe()?).args(["host", kind]),
         };
-        command.args([self.kind, &id.to_string(), PEERS]);
+        command.args([&id.to_string(), PEERS]);
         Ok(Process::spawn_interactive(command.arg(self.directory.path().join(id.to_string()))))
     }
 
@@ -95,7 +97,12 @@ impl<'a> Cluster<'a> {
 
     /// The share of a core that each host uses during this time.
     pub(crate) fn cpu_shares(&self, milliseconds: u64) -> Vec<f64> {
-        let used = || self.hosts.iter().map(|host| cpu_nanoseconds(host.pid())).collect::<Vec<_>>();
+        let used = || {
+            self.hosts
+                .chunks(1)
+                .map(|host| ThreadTimes::of(host).total().as_nanos() as u64)
+                .collect::<Vec<_>>()
+        };
         let before = used();
         std::thread::sleep(std::time::Duration::from_millis(milliseconds));
         let share =
@@ -112,15 +119,6 @@ impl<'a> Cluster<'a> {
         };
         self.hosts.iter().map(|host| resident(host).expect("it runs") * 1024).max().unwrap_or(0)
     }
-}
-
-fn cpu_nanoseconds(pid: i32) -> u64 {
-    let used = |thread: &Path| {
-        let statistics = std::fs::read_to_string(thread.join("schedstat")).ok()?;
-        statistics.split(' ').next()?.parse::<u64>().ok()
-    };
-    let threads = std::fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten();
-    threads.filter_map(|thread| used(&thread.ok()?.path())).sum()
 }
 
 pub(crate) fn beside_program(name: &str) -> Result<PathBuf> {

@@ -8,18 +8,24 @@
 //! | `last GROUPS` | applies one command in the last group, through this host | 0 |
 //! | `leads GROUPS` | | how many of the groups this host leads |
 //! | `load GROUPS CALLERS MILLISECONDS` | runs those callers whose group this host leads | their commands |
+//! | `latency` | | the 99th percentile since the last such line, in microseconds |
 
 use crate::Result;
 use driftless::machine::{Batch, Durable, RestoreError, Snapshot, StateMachine};
 use driftless::{App, Builder, Bytes, Context, GroupId, Groups, Handle, Host, NodeId, Role, Typed};
+use driftless_peers::percentile_99;
 use serde::{Deserialize, Serialize};
 use std::io::{Cursor, Read};
+use std::sync::Mutex;
 use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 /// The most groups for which a `create` or a `touch` waits at once.
 const WAITING: u64 = 1024;
+
+/// The latencies of the commands of `load`.
+static LATENCIES: Mutex<Vec<Duration>> = Mutex::new(Vec::new());
 
 /// Adds the first eight bytes of each command.
 #[derive(Default, Serialize, Deserialize)]
@@ -95,6 +101,10 @@ pub(crate) fn run(arguments: &[String]) -> Result<()> {
     for line in std::io::stdin().lines() {
         let line = line?;
         let answer = match kind.as_str() {
+            _ if line == "latency" => percentile_99(&mut std::mem::take(
+                &mut *LATENCIES.lock().expect("no caller panics"),
+            ))
+            .as_micros() as u64,
             "typed" => runtime.block_on(answer::<Typed<Counter>>(&host, &line)),
             _ => runtime.block_on(answer::<Counter>(&host, &line)),
         };
@@ -150,13 +160,21 @@ async fn leads<M: Kind>(host: Host, groups: impl Iterator<Item = GroupId>) -> u6
 
 async fn load<M: Kind>(host: Host, group: GroupId, end: Instant) -> u64 {
     let handle = host.group::<M>(group).await.expect("the group exists");
-    let (leads, mut count) = (handle.status().role == Role::Leader, 0);
-    while leads && Instant::now() < end {
-        if M::call(&handle).await {
-            count += u64::from(Instant::now() < end);
+    let leads = handle.status().role == Role::Leader;
+    let mut count = 0;
+    let mut latencies = Vec::new();
+    let mut began = Instant::now();
+    while leads && began < end {
+        let is_applied = M::call(&handle).await;
+        let now = Instant::now();
+        latencies.push(now - began);
+        began = now;
+        if is_applied {
+            count += u64::from(now < end);
         } else {
             sleep(Duration::from_millis(1)).await;
         }
     }
+    LATENCIES.lock().expect("no caller panics").extend(latencies);
     count
 }

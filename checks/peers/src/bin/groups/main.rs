@@ -2,6 +2,8 @@
 //!
 //!     groups throughput [KIND,... [ROUNDS]]
 //!     groups failures [GROUPS [ROUNDS]]
+//!
+//! A kind such as `bytes@PROGRAM` runs the hosts of another build of this program.
 
 #![forbid(unsafe_code)]
 
@@ -10,6 +12,7 @@ mod host;
 
 use cluster::{Cluster, Network, beside_program};
 use driftless_harness::{Process, Signal, eventually, signal};
+use driftless_peers::ThreadTimes;
 use std::os::unix::process::CommandExt as _;
 use std::process::Command;
 use std::time::Instant;
@@ -85,14 +88,28 @@ fn throughput(kinds: &str, rounds: usize) -> Result<()> {
             let mut cluster = Cluster::start(&network, kind, groups)?;
             cluster.ask_all(&format!("load {groups} 1024 {LOAD_MILLISECONDS}"));
             for callers in if groups == 1 { &[1, 1024][..] } else { &[1024] } {
+                cluster.ask_all("latency");
+                let before = ThreadTimes::of(&cluster.hosts);
                 let counts =
                     cluster.ask_all(&format!("load {groups} {callers} {LOAD_MILLISECONDS}"));
-                let rate = counts.iter().sum::<u64>() * 1000 / LOAD_MILLISECONDS;
-                table.add(&format!("groups: {groups}, callers: {callers}"), column, rate as f64);
+                let busiest = ThreadTimes::of(&cluster.hosts).busiest_since(&before);
+                let commands = counts.iter().sum::<u64>() as f64;
+                let latency_us = cluster.ask_all("latency").into_iter().max().unwrap_or(0);
+                for (what, value) in [
+                    ("commands per second", commands * 1e3 / LOAD_MILLISECONDS as f64),
+                    ("99% in ms", latency_us as f64 / 1e3),
+                    ("µs of the busiest thread", busiest.as_secs_f64() * 1e6 / commands),
+                ] {
+                    table.add(
+                        &format!("groups: {groups}, callers: {callers}: {what}"),
+                        column,
+                        value,
+                    );
+                }
             }
         }
     }
-    table.print(&kinds, 0);
+    table.print(&kinds, 1);
     Ok(())
 }
 

@@ -4,6 +4,7 @@
 use crate::{Implementation, Result, Settings, on_bytes, on_frozen, on_openraft, on_typed};
 use driftless::{Running, machine::StateMachine};
 use driftless_harness::{Process, reserve_address};
+use driftless_peers::ThreadTimes;
 use openraft::async_runtime::WatchReceiver;
 use std::path::Path;
 use std::process::Command;
@@ -70,6 +71,10 @@ impl Cluster {
             Ok(rest.split_whitespace().next().unwrap_or_default().parse::<u64>()? >> 10)
         };
         self.members.iter().try_fold(0, |most, member| Ok(most.max(peak(member)?)))
+    }
+
+    pub fn thread_times(&self) -> ThreadTimes {
+        ThreadTimes::of(&self.members)
     }
 
     pub fn term(&mut self) -> Result<u64> {

@@ -3,6 +3,7 @@
 
 use crate::wire::Connection;
 use crate::{Implementation, Result, on_bytes, on_openraft, on_typed};
+use driftless_peers::percentile_99;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
@@ -35,6 +36,8 @@ enum Client {
 pub struct Measured {
     pub per_second: f64,
     pub wait_max: Duration,
+    pub wait_99: Duration,
+    pub commands: u64,
 }
 
 impl Load {
@@ -100,14 +103,20 @@ async fn measure(shared: &Arc<Shared>, callers: usize, passes: u64) -> Result<Me
     let begun = Instant::now();
     let caller = |first| call(shared.clone(), first, callers, passes);
     let mut tasks: JoinSet<_> = (0..callers).map(caller).collect();
-    let mut wait_max = Duration::ZERO;
+    let mut waits = Vec::new();
     loop {
         let answered = shared.answered.load(Relaxed);
         match tokio::time::timeout(STALL_MAX, tasks.join_next()).await {
-            Ok(Some(ended)) => wait_max = wait_max.max(ended??),
+            Ok(Some(ended)) => waits.extend(ended??),
             Ok(None) => {
                 let per_second = answered as f64 / begun.elapsed().as_secs_f64();
-                return Ok(Measured { per_second, wait_max });
+                let wait_max = waits.iter().copied().max().unwrap_or_default();
+                return Ok(Measured {
+                    per_second,
+                    wait_max,
+                    wait_99: percentile_99(&mut waits),
+                    commands: answered,
+                });
             }
             Err(_) if shared.answered.load(Relaxed) > answered => {}
             Err(_) => return Err(format!("no reply for {STALL_MAX:?}").into()),
@@ -115,9 +124,14 @@ async fn measure(shared: &Arc<Shared>, callers: usize, passes: u64) -> Result<Me
     }
 }
 
-/// One caller. Returns its longest wait.
-async fn call(shared: Arc<Shared>, first: usize, step: usize, passes: u64) -> Result<Duration> {
-    let mut wait_max = Duration::ZERO;
+/// One caller. Returns the wait for each command.
+async fn call(
+    shared: Arc<Shared>,
+    first: usize,
+    step: usize,
+    passes: u64,
+) -> Result<Vec<Duration>> {
+    let mut waits = Vec::new();
     let numbers = (0..passes).flat_map(|_| (first..shared.versions.len()).step_by(step));
     for number in numbers {
         if shared.stopped.load(Relaxed) {
@@ -134,7 +148,7 @@ async fn call(shared: Arc<Shared>, first: usize, step: usize, passes: u64) -> Re
             Client::Bytes(client) => on_bytes::set(client, new_key, new_value).await?,
             Client::Openraft(client) => on_openraft::set(client, new_key, new_value).await?,
         };
-        wait_max = wait_max.max(begun.elapsed());
+        waits.push(begun.elapsed());
         shared.answered.fetch_add(1, Relaxed);
         if previous != value(version) {
             if previous != value(version + 1) {
@@ -143,5 +157,5 @@ async fn call(shared: Arc<Shared>, first: usize, step: usize, passes: u64) -> Re
             shared.repeated.fetch_add(1, Relaxed);
         }
     }
-    Ok(wait_max)
+    Ok(waits)
 }

@@ -115,6 +115,9 @@ struct Comparison {
 struct Column {
     /// For each of `CALLERS`, the commands per second. Each list has a value for each round.
     rates: [Vec<u64>; CALLERS.len()],
+    waits_99_us: [Vec<u64>; CALLERS.len()],
+    /// The CPU time of the members' busiest thread, for each command.
+    busiest_ns: [Vec<u64>; CALLERS.len()],
     snapshot_wait_ms: Vec<u64>,
     comparison_wait_ms: Vec<u64>,
     peak_mib: Vec<u64>,
@@ -163,12 +166,16 @@ impl Comparison {
     }
 
     fn measure_throughput(&self, service: Implementation, column: &mut Column) -> Result<()> {
-        column.elections += self.with_cluster(service, FEW_OBJECTS, true, |_, load| {
-            for (callers, rates) in CALLERS.into_iter().zip(&mut column.rates) {
+        column.elections += self.with_cluster(service, FEW_OBJECTS, true, |cluster, load| {
+            for (index, callers) in CALLERS.into_iter().enumerate() {
+                let before = cluster.thread_times();
                 let begun = Instant::now();
                 let measured = load.run(callers, || Ok(begun.elapsed() >= self.length))?;
                 eprintln!("  {callers}: {:.0} commands per second", measured.per_second);
-                rates.push(measured.per_second as u64);
+                let busiest = cluster.thread_times().busiest_since(&before);
+                column.rates[index].push(measured.per_second as u64);
+                column.waits_99_us[index].push(measured.wait_99.as_micros() as u64);
+                column.busiest_ns[index].push(busiest.as_nanos() as u64 / measured.commands.max(1));
             }
             Ok(())
         })?;
@@ -254,6 +261,8 @@ fn print_table(columns: &[(Implementation, Column)], objects: usize) {
         let noun = if callers == 1 { "caller" } else { "callers" };
         let title = format!("commands per second, {} {noun}", grouped(callers));
         row(&title, &|_, column| spread(&column.rates[index]));
+        row("99% of them in µs", &|_, column| spread(&column.waits_99_us[index]));
+        row("ns of the busiest thread for each", &|_, column| spread(&column.busiest_ns[index]));
     }
     let title = format!("longest wait in ms, snapshots of {} objects", grouped(objects));
     row(&title, &|_, column| spread(&column.snapshot_wait_ms));
