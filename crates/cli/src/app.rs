@@ -78,7 +78,7 @@ pub(crate) enum AppCommand {
     Drain(MemberArguments),
     /// On a host: show how the groups without a majority would be recovered, or recover them
     RecoverGroups {
-        /// Execute the plan that was shown with this code. The missing hosts must be stopped
+        /// Execute the plan that was shown with this code. The missing hosts must stay stopped
         #[arg(long, value_name = "CODE")]
         confirm: Option<u32>,
         #[command(flatten)]
@@ -173,8 +173,9 @@ fn execute(command: &AppCommand) -> Result<String, AdminError> {
         AppCommand::Readmit(it) => ask(&it.directory.data_dir, Request::Readmit(&it.member.id)),
         AppCommand::ReplaceDisk(it) => {
             mark_as_replacement(&it.data_dir)?;
-            Ok("Start the member, and then run `driftless app readmit ID` on another member.\n\
-                For a host, wait until `driftless app status --check` succeeds instead.\n"
+            Ok("Start the application.\n\
+                In a single cluster, then run `driftless app readmit ID` on another member.\n\
+                With many groups, then wait until `driftless app status --check` succeeds.\n"
                 .into())
         }
         AppCommand::Export { file, target } => Ok(
@@ -185,15 +186,19 @@ fn execute(command: &AppCommand) -> Result<String, AdminError> {
                     format!("{} has the state after entry {}.\n", file.display(), last.index.0)
                 }
                 None => format!(
-                    "{} has all groups. Each is consistent, but they are not of one moment.\n",
+                    "{} has all groups. Each is consistent, but they are from different points in time.\n",
                     file.display()
                 ),
             },
         ),
         AppCommand::Restore { file, directory } => {
-            mark_for_restore(&directory.data_dir, file)?;
-            Ok("Do the same on all other machines of the new cluster, and then start the application.\n\
-                Its user must be able to read the file.\n".into())
+            let description = mark_for_restore(&directory.data_dir, file)?;
+            Ok(format!(
+                "{} is {description}.\n\
+                Do the same on all other machines of the new cluster, and then start the application.\n\
+                Its user must be able to read the file.\n",
+                file.display()
+            ))
         }
         AppCommand::HandOver(it) => ask(&it.data_dir, Request::HandOver),
         AppCommand::MoveGroup { group, hosts, directory } => {

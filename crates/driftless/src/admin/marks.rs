@@ -29,19 +29,25 @@ pub fn mark_as_replacement(directory: &Path) -> Result<(), AdminError> {
 }
 
 /// Verifies `file`, which is an export or a backup of hosts, and marks an empty `directory` to start from it.
-pub fn mark_for_restore(directory: &Path, file: &Path) -> Result<(), AdminError> {
+/// Returns a description of the file.
+pub fn mark_for_restore(directory: &Path, file: &Path) -> Result<String, AdminError> {
     let verify = || {
-        match export_file::read(file) {
+        let description = match export_file::read(file) {
+            Ok((export, _)) => format!(
+                "an export after entry {}, for a single cluster and not for hosts",
+                export.last.index.0
+            ),
             Err(ExportFileError::NotAnExport) => {
-                drop(BackupFile::verify(Box::new(BufReader::new(File::open(file)?)))?);
+                BackupFile::verify(Box::new(BufReader::new(File::open(file)?)))?.describe()
             }
-            read => drop(read.map_err(io::Error::other)?),
-        }
-        file.canonicalize()
+            Err(error) => return Err(io::Error::other(error)),
+        };
+        Ok((file.canonicalize()?, description))
     };
-    let path =
+    let (path, description) =
         verify().map_err(|error| Refused(format!("cannot restore {}: {error}", file.display())))?;
-    write(directory, START_FROM, path.as_os_str().as_encoded_bytes())
+    write(directory, START_FROM, path.as_os_str().as_encoded_bytes())?;
+    Ok(description)
 }
 
 /// Replaces any mark. The directory must exist, because only the operator knows its owner.

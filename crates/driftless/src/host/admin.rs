@@ -11,6 +11,9 @@ use driftless_node::raft::{GroupId, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
+const OTHER_CLUSTER: &str = "\nA host of another cluster has another name or list of hosts, or was not restored from the same file. \
+    Find out which side has the right data before you replace a disk.\n";
+
 impl Service for Host {
     fn execute<'a>(&'a self, request: Request<'a>) -> Executing<'a> {
         Box::pin(self.reply_to(request))
@@ -53,6 +56,9 @@ impl Host {
             Request::MoveGroup(group, words) => {
                 let hosts: BTreeSet<NodeId> =
                     words.split(',').map(host_id).collect::<Result<_, _>>()?;
+                if hosts.len() < words.split(',').count() {
+                    return Err(Refused(format!("{words:?} names a host twice")));
+                }
                 self.move_group(GroupId(group), hosts.clone()).await?;
                 format!("Group {group} is on {}.\n", name_hosts(&hosts))
             }
@@ -90,7 +96,7 @@ impl Host {
             Some(Request::MoveLeader(word)) => {
                 let Some(target) = record.on(host_id(word)?) else {
                     return Err(Refused(format!(
-                        "group {} is on {}",
+                        "group {} is on {}, and not on host {word}",
                         group.0,
                         name_hosts(&record.hosts())
                     )));
@@ -131,10 +137,17 @@ impl Host {
     fn table_of_hosts(&self) -> String {
         let members = self.read_directory(count_members);
         let mut table = "HOST    MEMBERS  STATE          ADDRESS\n".to_owned();
+        let mut hint = "";
         for (id, host) in self.hosts().members {
+            let contact =
+                self.directory.shared.counters.known_contact(id).map(|contact| contact.read());
             let state = match self.directory.reached_for(id) {
                 _ if id == self.id() => "this host",
                 Some(_) => "connected",
+                None if contact.is_some_and(|contact| contact.is_in_other_cluster) => {
+                    hint = OTHER_CLUSTER;
+                    "OTHER CLUSTER"
+                }
                 None => "not connected",
             };
             let _ = writeln!(
@@ -145,7 +158,7 @@ impl Host {
                 host.address.unwrap_or_default()
             );
         }
-        table
+        table + hint
     }
 }
 
@@ -176,6 +189,7 @@ impl From<GroupError> for AdminError {
                 group.0,
                 name_hosts(&hosts)
             )),
+            GroupError::Unknown(group) => Refused(format!("there is no group {}", group.0)),
             error => Refused(error.to_string()),
         }
     }

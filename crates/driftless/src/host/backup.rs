@@ -22,7 +22,7 @@ use tokio::time::Instant;
 
 impl Host {
     /// Writes a backup of all groups to `file`, from which a new cluster can [start](crate::Builder::start_from). Each group
-    /// has all commands that it acknowledged before this call, but **the groups are not of one moment**.
+    /// has all commands that it acknowledged before this call, but **the groups are from different points in time**.
     ///
     /// The directory and every group need a majority. The file appears atomically, and only its owner can read it.
     /// If the future is dropped, the file may still appear.

@@ -105,7 +105,10 @@ impl Host {
                     Some(group) => format!("group {}", group.0),
                     None => "a group".to_owned(),
                 };
-                format!("host {} has a member of {group}: move its groups first", host.0)
+                format!(
+                    "host {} has a member of {group}: move its groups first, for example with `drain`",
+                    host.0
+                )
             }
         };
         Err(GroupError::Invalid(why))
@@ -150,7 +153,7 @@ impl Host {
             return Err(GroupError::Invalid(format!("host {} was removed", unknown.0)));
         }
         Err(GroupError::Invalid(format!(
-            "there is no host {}: start it with `join_through`, and wait until `hosts` lists it",
+            "there is no host {}: check the ID; a new host must first join with `join_through`",
             unknown.0
         )))
     }

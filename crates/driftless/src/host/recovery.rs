@@ -21,8 +21,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio::time::Instant;
 
-const STOP_OLD_HOSTS: &str = "First make sure that the missing hosts are stopped. A majority that is only cut off keeps serving, \
-                              and its commands would be lost.";
+const STOP_OLD_HOSTS: &str = "First make sure that the missing hosts are stopped, and never start again with their old disks. \
+    Together they could still acknowledge commands, which would be lost.";
 
 /// How long a command waits for a survivor, whose host may fail too. The recovery continues afterwards.
 const SURVIVOR_TIMEOUT: Duration = Duration::from_secs(30);
@@ -56,7 +56,7 @@ impl Host {
         let plans = self.plan_recovery(only).await?;
         let text = describe(&plans);
         if !plans.is_empty() && code != crc32c(text.as_bytes()) {
-            return Err(Refused("the code is not that of the current plan, so nothing was changed: repeat the command without --confirm".into()));
+            return Err(Refused("the code does not match the current plan, so nothing was changed: repeat the command without --confirm".into()));
         }
         let mut errors = BTreeMap::new();
         let mut work = Vec::new();
@@ -73,7 +73,7 @@ impl Host {
                 summarise(&errors)
             )));
         }
-        Ok(text + "`driftless app status` shows when all groups are whole again.\n")
+        Ok(text + "Done. `driftless app status` shows when all groups are whole again.\n")
     }
 
     async fn plan_recovery(&self, only: Option<GroupId>) -> Result<Plans, AdminError> {
@@ -148,6 +148,8 @@ pub fn recover_hosts(directories: &[PathBuf], file: &Path) -> Result<String, Adm
 
     let mut text = String::new();
     let mut complete = 0;
+    let mut lost = 0;
+
     for (group, survivor) in salvage.groups() {
         match survivor {
             Some(survivor) if !survivor.may_lose_commands && survivor.conflicts.is_empty() => {
@@ -155,6 +157,7 @@ pub fn recover_hosts(directories: &[PathBuf], file: &Path) -> Result<String, Adm
             }
             Some(survivor) => _ = writeln!(text, "group {}: {survivor}", group.0),
             None => {
+                lost += 1;
                 _ = writeln!(
                     text,
                     "group {}: LOST, because none of these hosts has usable data of it",
@@ -168,9 +171,9 @@ pub fn recover_hosts(directories: &[PathBuf], file: &Path) -> Result<String, Adm
     }
     let _ = writeln!(
         text,
-        "{complete} of {} groups certainly lose no command. {} has the surviving data.\n\n{STOP_OLD_HOSTS}\n\
+        "Groups that lose no command: {complete}. Groups that may lose commands: {}. Groups that are lost: {lost}. {} has the surviving data.\n\n{STOP_OLD_HOSTS}\n\
          Then run `driftless app restore` with this file and an empty data directory, on each host of the new cluster.",
-        salvage.groups().count(),
+        salvage.groups().count() - complete - lost,
         file.display()
     );
     Ok(text)

@@ -13,7 +13,7 @@ pub(crate) fn write(path: &Path, write: impl FnOnce(&File) -> io::Result<()>) ->
         Ok(_) => {
             return Err(io::Error::new(
                 ErrorKind::InvalidInput,
-                "it exists, and is no regular file: choose another name",
+                "it exists, and is not a regular file: choose another name",
             ));
         }
         Err(_) => path.to_owned(),

@@ -96,7 +96,7 @@ impl BackupFile {
     pub fn verify(mut file: Box<dyn ReadSeek>) -> io::Result<Self> {
         if read_exactly(&mut file, MAGIC.len() as u64)? != MAGIC {
             return Err(io::Error::other(
-                "it is no backup of hosts: write one with `driftless app export` on a host. \
+                "it is not a backup of hosts: write one with `driftless app export` on a host. \
                  The export of one group needs `Host::import_group`",
             ));
         }
@@ -124,6 +124,11 @@ impl BackupFile {
                 }
             }
         }
+    }
+
+    /// A text with which an operator can compare the files on several machines.
+    pub fn describe(&self) -> String {
+        format!("the backup {:016x} of {} groups", self.id, self.groups.len())
     }
 
     pub(super) fn seek(&mut self, offset: u64) -> io::Result<()> {

@@ -5,7 +5,7 @@ use super::{
 };
 use driftless::internal::{Request, ask, mark_for_restore, recover_hosts};
 use driftless::{GroupId, Host};
-use driftless_harness::{TIMEOUT, eventually_async, skip_without_unix};
+use driftless_harness::{TIMEOUT, eventually, eventually_async, skip_without_unix};
 use std::fs;
 
 /// Starts a cluster of one host from the data of the stopped host `id`.
@@ -59,6 +59,11 @@ async fn one_of_three_disks_is_enough_and_an_old_host_stays_out() {
         assert_eq!(add(&hosts[1], group, 1).await, group + 2);
     }
     assert!(hosts[0].health().await.unwrap().to_string().contains("host 2 is not connected"));
+    if cfg!(unix) {
+        let is_named =
+            || ask(&directory(1), Request::Status).unwrap().contains("OTHER CLUSTER").then_some(());
+        eventually("the status names the cause", is_named);
+    }
     old.stop().await;
 
     // The new logs serve an empty disk too.
