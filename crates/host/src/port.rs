@@ -37,6 +37,9 @@ pub struct Settings {
     pub adds_itself: bool,
     /// How many groups may elect a leader or connect at once, unless requests wait for them.
     pub waking_max: usize,
+    /// The host is *busy* for a heartbeat interval after this many groups have had inputs in one flush. Its leaders then
+    /// announce a commit only with their next message, unless clients of the follower wait for it.
+    pub busy_groups_min: usize,
     /// Wraps a frozen state before it is saved.
     pub throttle: Arc<Throttle>,
 }
@@ -56,7 +59,7 @@ pub enum HostEvent {
     /// A job is done.
     Done {
         /// Its result.
-        done: JobDone,
+        done: Box<JobDone>,
         /// How long it has worked.
         busy_us: u64,
     },

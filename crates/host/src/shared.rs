@@ -10,7 +10,7 @@ use crate::connections::Connections;
 use crate::directory::{Command, Directory};
 use crate::port::{HostAction, Settings};
 use crate::random::Random;
-use driftless_node::internal::Memory;
+use driftless_node::internal::{Memory, StepBuffers};
 use driftless_node::raft::{GroupId, Moment, NodeId, Time};
 use driftless_node::{Action, Answer, Event, LinkId, RequestToken};
 use std::collections::{BTreeMap, VecDeque};
@@ -31,6 +31,8 @@ pub(crate) struct Shared {
     pub(crate) wall_clock: Duration,
     /// How often the process has been paused. A member compares it in its next turn, so a pause wakes no group.
     pub(crate) pauses: u64,
+    /// See [`Settings::busy_groups_min`].
+    pub(crate) busy_until: Time,
     random: Random,
 
     pub(crate) connections: Connections,
@@ -38,7 +40,7 @@ pub(crate) struct Shared {
     pub(crate) memory: MemoryBudget,
     pub(crate) catch_up: CatchUp,
     /// Members borrow these for a turn, so that thousands of idle members hold no buffers.
-    pub(crate) spare_buffers: Vec<Buffers>,
+    pub(crate) buffers: Buffers,
 
     /// The output of the host's next flush.
     pub(crate) actions: Vec<HostAction>,
@@ -57,6 +59,7 @@ pub(crate) struct Shared {
 pub(crate) struct Buffers {
     pub(crate) events: VecDeque<Event>,
     pub(crate) actions: Vec<Action>,
+    pub(crate) steps: StepBuffers,
 }
 
 pub(crate) struct DirectoryRequest {
@@ -95,12 +98,13 @@ impl Shared {
             now: moment.now,
             wall_clock: Duration::ZERO,
             pauses: 0,
+            busy_until: Time(0),
             random: Random::new(moment.random),
             connections: Connections::new(options.raft.election_timeout_us, chunk_bytes),
             space: SpaceBudget::default(),
             memory: MemoryBudget::new(memory_limit),
             catch_up: CatchUp::new(chunk_bytes),
-            spare_buffers: Vec::new(),
+            buffers: Buffers::default(),
             actions: Vec::new(),
             to_directory: Vec::new(),
             from_directory: Vec::new(),

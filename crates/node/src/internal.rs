@@ -6,5 +6,6 @@ pub use crate::node::forced::{begin_with_snapshot, continue_alone};
 pub use crate::node::member_changes::{Readmission, readmissions};
 pub use crate::node::shared::{Memory, SharedNode};
 pub use crate::node::snapshot_turns::is_saving_snapshot;
+pub use crate::node::steps::StepBuffers;
 pub use crate::snapshots::snapshot_port::read_sidecar;
 pub use crate::storage::log_space::record_bytes;

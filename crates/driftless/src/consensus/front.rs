@@ -114,10 +114,11 @@ impl Front {
     pub(crate) fn publish(&mut self, node: &impl DrivenNode, now: Time) {
         let status = node.status();
         let newest_snapshot = status.snapshot;
-        self.counters.reads_by_lease.store(node.reads_by_lease(), Relaxed);
+        if node.reads_by_lease() > 0 {
+            self.counters.reads_by_lease.store(node.reads_by_lease(), Relaxed);
+        }
         let changed = std::mem::take(&mut self.status_changed);
-        self.publishers.set_term(status.term);
-        self.publishers.set_leadership(node, &status);
+        self.publishers.set_role(node, &status);
         let election = if changed { self.publishers.set_elections(node) } else { None };
         self.publishers.status.send_if_modified(|current| {
             if changed {
@@ -127,14 +128,12 @@ impl Front {
             changed
         });
         self.snapshot_demands.answer(newest_snapshot);
-        publish_change(&self.publishers.full_disks, node.full_disks(now));
-        if let Some(comparison) = node.comparison()
-            && *self.publishers.comparison.borrow() != *comparison
-        {
-            self.publishers.comparison.send_replace(comparison.clone());
+        self.publishers.full_disks.set(&node.full_disks(now));
+        if let Some(comparison) = node.comparison() {
+            self.publishers.comparison.set(comparison);
         }
-        publish_change(&self.publishers.versions, node.versions());
-        publish_change(&self.publishers.readmissions, node.readmissions());
+        self.publishers.versions.set(&node.versions());
+        self.publishers.readmissions.set(&node.readmissions());
     }
 
     /// The node has stopped.

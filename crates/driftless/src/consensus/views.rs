@@ -17,15 +17,17 @@ pub(crate) struct StatusPublishers {
     pub(crate) status: watch::Sender<Status>,
     pub(crate) members: watch::Sender<Members>,
     pub(crate) reached: watch::Sender<BTreeMap<NodeId, Time>>,
-    pub(crate) versions: watch::Sender<VersionStatus>,
-    pub(crate) full_disks: watch::Sender<FullDisks>,
-    pub(crate) comparison: watch::Sender<Comparison>,
-    pub(crate) readmissions: watch::Sender<BTreeMap<NodeId, Readmission>>,
+    pub(crate) versions: Published<VersionStatus>,
+    pub(crate) full_disks: Published<FullDisks>,
+    pub(crate) comparison: Published<Comparison>,
+    pub(crate) readmissions: Published<BTreeMap<NodeId, Readmission>>,
     /// Notifies when a leadership of this member begins or ends.
     pub(crate) leadership: watch::Sender<Option<Leadership>>,
     elections: watch::Sender<Vec<(SystemTime, Election)>>,
     pub(crate) waits: WaitHistory,
     term: Arc<AtomicU64>,
+    /// The role and the term that were published last.
+    last_role: Option<(Role, Term)>,
 }
 
 /// The handles' side.
@@ -43,13 +45,45 @@ pub(crate) struct StatusReceivers {
     term: Arc<AtomicU64>,
 }
 
+/// A value that each turn computes, but that rarely changes. It is compared with a copy, which needs no lock.
+pub(crate) struct Published<T> {
+    sender: watch::Sender<T>,
+    copy: T,
+}
+
+impl<T: Clone + PartialEq> Published<T> {
+    fn new(value: T) -> (Self, watch::Receiver<T>) {
+        let (sender, receiver) = watch::channel(value.clone());
+        (Self { sender, copy: value }, receiver)
+    }
+
+    pub(crate) fn set(&mut self, value: &T) {
+        if self.copy != *value {
+            self.copy.clone_from(value);
+            self.sender.send_replace(value.clone());
+        }
+    }
+}
+
 /// Publishes `value`, and notifies the watchers if it has changed.
 pub(crate) fn publish_change<T: PartialEq>(publisher: &watch::Sender<T>, value: T) {
     publisher.send_if_modified(|current| std::mem::replace(current, value) != *current);
 }
 
 impl StatusPublishers {
-    pub(crate) fn set_leadership(&self, node: &impl DrivenNode, status: &Status) {
+    /// Publishes the term and, on a leader, the progress of the followers.
+    pub(crate) fn set_role(&mut self, node: &impl DrivenNode, status: &Status) {
+        let role = (status.role, status.term);
+        let is_new = self.last_role.replace(role) != Some(role);
+        if is_new {
+            self.term.store(status.term.0, Relaxed);
+        }
+        if is_new || status.role == Role::Leader {
+            self.set_leadership(node, status);
+        }
+    }
+
+    fn set_leadership(&self, node: &impl DrivenNode, status: &Status) {
         let term = (status.role == Role::Leader).then_some(status.term);
         self.leadership.send_if_modified(|current| {
             let changed = current.as_ref().map(|leadership| leadership.term) != term;
@@ -78,13 +112,6 @@ impl StatusPublishers {
         });
         newest
     }
-
-    pub(crate) fn set_term(&self, term: Term) {
-        // Each write removes the value from the caches of the other cores.
-        if self.term.load(Relaxed) != term.0 {
-            self.term.store(term.0, Relaxed);
-        }
-    }
 }
 
 impl StatusReceivers {
@@ -98,10 +125,10 @@ pub(crate) fn views(node: &impl DrivenNode) -> (StatusPublishers, StatusReceiver
     let (status, status_view) = watch::channel(node.status());
     let (members, members_view) = watch::channel(node.members());
     let (reached, reached_view) = watch::channel(node.reached());
-    let (versions, versions_view) = watch::channel(node.versions());
-    let (full_disks, full_disks_view) = watch::channel(FullDisks::default());
-    let (comparison, comparison_view) = watch::channel(Comparison::default());
-    let (readmissions, readmissions_view) = watch::channel(node.readmissions());
+    let (versions, versions_view) = Published::new(node.versions());
+    let (full_disks, full_disks_view) = Published::new(FullDisks::default());
+    let (comparison, comparison_view) = Published::new(Comparison::default());
+    let (readmissions, readmissions_view) = Published::new(node.readmissions());
     let (leadership, leadership_view) = watch::channel(None);
     let (elections, elections_view) = watch::channel(Vec::new());
     let waits = WaitHistory::default();
@@ -132,6 +159,7 @@ pub(crate) fn views(node: &impl DrivenNode) -> (StatusPublishers, StatusReceiver
             elections,
             waits,
             term,
+            last_role: None,
         },
         views,
     )

@@ -29,7 +29,7 @@ use crate::net::failure_log::FailureLog;
 use crate::net::security::{Connection, Security};
 use crate::net::unix_socket::is_unix;
 use crate::system;
-use bytes::{Buf, Bytes};
+use bytes::{Buf, Bytes, BytesMut};
 use driftless_node::{Frame, LinkId};
 use frame_decoder::FrameDecoder;
 use halves::{ReadHalf, WriteHalf, split};
@@ -124,6 +124,8 @@ pub(crate) struct Link {
 #[derive(Default)]
 struct Outbound {
     queue: VecDeque<Bytes>,
+    /// Copies of the small parts that follow `queue`.
+    tail: BytesMut,
     bytes: usize,
     /// Whether the link ends when the queue is empty.
     closing: bool,
@@ -183,6 +185,8 @@ struct LinkReport {
 
 /// Maximum number of slices in a vectored write.
 const SLICES_MAX: usize = 64;
+/// Parts up to this size are copied into one buffer, so that the frames of a thousand groups need one write.
+const COPIED_BYTES_MAX: usize = 1024;
 
 impl PeerLink for Link {
     fn id(&self) -> LinkId {
@@ -209,7 +213,9 @@ impl PeerLink for Link {
             return;
         }
         add(&self.counters.frames_out, 1);
-        outbound.queue.extend(frame.parts.into_iter().filter(|part| !part.is_empty()));
+        for part in frame.parts {
+            outbound.push(part);
+        }
     }
 
     /// Closes the link after the queued frames are written.
@@ -230,6 +236,7 @@ impl Link {
     /// Writes until the queue is empty (returns false) or the send buffer is full (returns true).
     fn write_available(&self) -> bool {
         let mut outbound = self.outbound.lock();
+        outbound.queue_tail();
         while outbound.ended.is_none() {
             let written = if outbound.queue.is_empty() {
                 match self.write.try_flush() {
@@ -293,6 +300,21 @@ impl Link {
 }
 
 impl Outbound {
+    fn push(&mut self, part: Bytes) {
+        if part.len() <= COPIED_BYTES_MAX {
+            self.tail.extend_from_slice(&part);
+        } else {
+            self.queue_tail();
+            self.queue.push_back(part);
+        }
+    }
+
+    fn queue_tail(&mut self) {
+        if !self.tail.is_empty() {
+            self.queue.push_back(self.tail.split().freeze());
+        }
+    }
+
     fn advance(&mut self, mut written: usize) {
         self.bytes -= written;
         while written > 0 {

@@ -4,6 +4,7 @@
 //! members only have channels on connections whose handshake is complete.
 
 use super::HostCore;
+use super::arrivals::Arrival;
 use crate::calls::CallId;
 use crate::connections::Direction;
 use crate::directory::{DIRECTORY, host_of};
@@ -28,35 +29,11 @@ impl HostCore {
         self.shared.connections.on_frame(now, link, frame.len(), &mut self.shared.actions);
         let Some(connection) = self.shared.connections.get_mut(link) else { return };
 
-        if let Some(host) = connection.host
+        if connection.host.is_some()
             && let Ok(kind) = kind
             && let Some(group) = channel_of(kind)
         {
-            let is_closing = connection.closing.contains(&group);
-            match kind {
-                // Only the dialling end may open channels.
-                HostFrame::Hello(_) if connection.direction == Direction::Dialled => {
-                    self.close(link);
-                }
-                // The other end confirms the close, so the member can open its next channel.
-                HostFrame::Close(_) if is_closing => {
-                    connection.closing.remove(&group);
-                    self.wake(group);
-                }
-                // The frame belongs to the closed channel.
-                _ if is_closing => {}
-                HostFrame::Hello(_) => self.on_hello(group, link, host, frame),
-                HostFrame::Close(_) => {
-                    if let Some(turn) = self.turn_of(group) {
-                        turn.member.on_channel_closed(link, turn.shared);
-                    }
-                }
-                _ => {
-                    if let Some(turn) = self.turn_of(group) {
-                        turn.member.on_frame(link, frame, turn.shared);
-                    }
-                }
-            }
+            self.on_arrival(group, Arrival::Frame { link, kind, frame });
         } else if let (Some(_), Ok(HostFrame::Request(number))) = (connection.host, kind) {
             self.on_request_frame(CallId { link: Some(link), number }, frame.slice(HEADER_BYTES..));
         } else if let (Some(_), Ok(HostFrame::Response(number))) = (connection.host, kind) {
@@ -69,6 +46,43 @@ impl HostCore {
         } else {
             // The directory's node also gets invalid frames. It reports them, and closes the connection.
             self.tell_directory(Event::Frame { link, frame });
+        }
+    }
+
+    /// Passes a frame of a channel to its member, unless this end has closed the connection since.
+    pub(super) fn deliver_frame(
+        &mut self,
+        group: GroupId,
+        link: LinkId,
+        kind: HostFrame,
+        frame: Bytes,
+    ) {
+        let Some(connection) = self.shared.connections.get_mut(link) else { return };
+        let host = connection.host.expect("the handshake was complete at the arrival");
+        let is_closing = connection.closing.contains(&group);
+        match kind {
+            // Only the dialling end may open channels.
+            HostFrame::Hello(_) if connection.direction == Direction::Dialled => {
+                self.close(link);
+            }
+            // The other end confirms the close, so the member can open its next channel.
+            HostFrame::Close(_) if is_closing => {
+                connection.closing.remove(&group);
+                self.wake(group);
+            }
+            // The frame belongs to the closed channel.
+            _ if is_closing => {}
+            HostFrame::Hello(_) => self.on_hello(group, link, host, frame),
+            HostFrame::Close(_) => {
+                if let Some(turn) = self.turn_of(group) {
+                    turn.member.on_channel_closed(link, turn.shared);
+                }
+            }
+            _ => {
+                if let Some(turn) = self.turn_of(group) {
+                    turn.member.on_frame(link, frame, turn.shared);
+                }
+            }
         }
     }
 

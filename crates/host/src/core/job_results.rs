@@ -1,17 +1,21 @@
 //! Passes the results of jobs to their members, and starts the members whose state machines are open.
 
 use super::HostCore;
+use super::arrivals::Arrival;
 use crate::job::{JobDone, Outcome};
+use driftless_node::raft::GroupId;
 
 impl HostCore {
-    pub(super) fn on_job_done(&mut self, JobDone { slot, outcome }: JobDone, busy_us: u64) {
-        let Some(group) = self.group_in(slot) else {
+    pub(super) fn on_job_done(&mut self, done: Box<JobDone>, busy_us: u64) {
+        if let Some(group) = self.group_in(done.slot) {
+            self.on_arrival(group, Arrival::Job { done, busy_us });
+        } else if !matches!(done.outcome, Outcome::Erased) {
             // The job may have written a file after its member was erased.
-            if !matches!(outcome, Outcome::Erased) {
-                self.placements.erase_files(slot, outcome, &mut self.shared);
-            }
-            return;
-        };
+            self.placements.erase_files(done.slot, done.outcome, &mut self.shared);
+        }
+    }
+
+    pub(super) fn deliver_outcome(&mut self, group: GroupId, outcome: Outcome, busy_us: u64) {
         match outcome {
             Outcome::Member(outcome) => {
                 if let Some(turn) = self.turn_of(group) {

@@ -1,6 +1,7 @@
 //! Passes the log's results to the members, and asks them to release their entries in the oldest
 //! segment (`log/cleaner.rs`).
 
+use super::arrivals::Arrival;
 use super::{Cleaning, HostCore};
 use crate::directory::{DIRECTORY, Slot};
 use crate::log::{LogReport, LogTask, MemberResult, Release};
@@ -21,9 +22,7 @@ impl HostCore {
         for MemberResult { slot, done } in report.done {
             // The member may have been erased since it sent the task.
             let Some(group) = self.group_in(slot) else { continue };
-            if let Some(turn) = self.turn_of(group) {
-                turn.member.on_log_done(done, turn.shared);
-            }
+            self.on_arrival(group, Arrival::Log(done));
             if group == DIRECTORY {
                 // A handshake may have waited for this write.
                 self.update_connections();
@@ -39,6 +38,7 @@ impl HostCore {
             self.report_stuck(slot);
         }
         if let Some(releases) = report.releases {
+            self.deliver_all();
             self.ask_to_release(releases);
         }
     }

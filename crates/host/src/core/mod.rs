@@ -1,14 +1,16 @@
-//! The host: [`HostCore::handle`] passes an event to a member, and [`HostCore::flush`] returns the actions.
+//! The host: [`HostCore::handle`] takes an event, and [`HostCore::flush`] runs the members and returns their actions.
 //!
 //! | file | job |
 //! |---|---|
-//! | `turns.rs` | gives each member one turn for all of its events, and wakes members |
+//! | `arrivals.rs` | sorts the inputs, so that each member has one turn for all of them |
+//! | `turns.rs` | begins and ends turns, and wakes members |
 //! | `frames.rs` | passes frames to the members, and follows the connections |
 //! | `log_reports.rs` | passes the log's results to the members, and keeps the log small |
 //! | `job_results.rs` | passes the results of jobs to the members |
 //! | `calls.rs` | sends requests to hosts, and answers theirs |
 //! | `reconcile.rs` | starts the host, and keeps its members equal to those in the directory |
 
+mod arrivals;
 mod calls;
 mod frames;
 mod job_results;
@@ -27,6 +29,7 @@ use crate::placement::Placements;
 use crate::port::{HostAction, HostEvent, Settings};
 use crate::schedule::Schedule;
 use crate::shared::{OWN_TOKENS, Requester, Shared};
+use arrivals::{Arrival, Arrivals};
 use driftless_node::internal::{Memory, SharedNode};
 use driftless_node::machine::Durable;
 use driftless_node::raft::{GroupId, Index, Moment, Time};
@@ -41,20 +44,24 @@ const WAKING_TIMEOUTS: u64 = 4;
 /// old copy can refuse it.
 const RESUME_TIMEOUTS: u64 = 4;
 
+/// The states of this many members fit into the CPU's cache.
+const GROUPS_PER_PART: usize = 4;
+
 /// The members of one host. It is deterministic: its state depends only on the events.
 ///
 /// # Invariants
 ///
 /// - The directory's member always exists. No other member is created or erased before the stage `Serving`.
 /// - A node gets events only during a turn of its member.
-/// - Each member with an open turn is in `open_turns`, which is empty after a flush.
+/// - Only the member of `open_turn` can have an open turn. After a flush, no turn is open and no input waits.
 pub struct HostCore {
     shared: Shared,
     /// The members that have started. A stopped member stays until the directory drops it.
     members: BTreeMap<GroupId, Box<Member>>,
     placements: Placements,
     schedule: Schedule,
-    open_turns: Vec<GroupId>,
+    arrivals: Arrivals,
+    open_turn: Option<GroupId>,
     stage: Stage,
     /// Set until the host has resumed its members or serves: when it stops waiting for a current directory.
     resume_at: Option<Time>,
@@ -125,7 +132,8 @@ impl HostCore {
             members: BTreeMap::from([(DIRECTORY, Box::new(member))]),
             placements: Placements::new(files, identity, members),
             schedule,
-            open_turns: Vec::new(),
+            arrivals: Arrivals::default(),
+            open_turn: None,
             stage: Stage::Starting,
             resume_at,
             directory_requests: BTreeMap::new(),
@@ -143,11 +151,7 @@ impl HostCore {
     pub fn handle(&mut self, now: Time, event: HostEvent) {
         self.set_time(now);
         match event {
-            HostEvent::Member(group, event) => {
-                if let Some(turn) = self.turn_of(group) {
-                    turn.member.on_event(event, turn.shared);
-                }
-            }
+            HostEvent::Member(group, event) => self.on_arrival(group, Arrival::Application(event)),
             HostEvent::Log(report) => self.on_log_report(report),
             HostEvent::Done { done, busy_us } => self.on_job_done(done, busy_us),
             HostEvent::Frame(link, frame) => self.on_frame(link, frame),
@@ -159,9 +163,32 @@ impl HostCore {
                 self.shared.connections.open(now, link, Direction::Dialled);
                 self.tell_directory(Event::Connected { link, peer });
             }
-            HostEvent::Closed(link) => self.on_closed(link),
+            HostEvent::Closed(link) => {
+                // The last frames of a stopping host may hand over its leaderships.
+                self.deliver_all();
+                self.on_closed(link);
+            }
             HostEvent::Request(number, to, request) => self.send_request(number, to, request),
         }
+    }
+
+    /// Does a part of the next flush, so that the caller can execute the actions while they are in the CPU's cache. Returns
+    /// false, and no actions, once only the flush is left.
+    pub fn flush_part(
+        &mut self,
+        now: Time,
+        wall_clock: Duration,
+        actions: &mut Vec<HostAction>,
+    ) -> bool {
+        self.set_time(now);
+        self.shared.wall_clock = wall_clock;
+        self.deliver_to(GROUPS_PER_PART);
+        if self.arrivals.is_empty() {
+            return false;
+        }
+        self.end_turn();
+        actions.append(&mut self.shared.actions);
+        true
     }
 
     /// Does the work whose time has come, and ends the turns of all members that have had events. The
@@ -169,6 +196,7 @@ impl HostCore {
     pub fn flush(&mut self, now: Time, wall_clock: Duration, actions: &mut Vec<HostAction>) {
         self.set_time(now);
         self.shared.wall_clock = wall_clock;
+        self.deliver_all();
         let is_tick = self.tick_at <= self.shared.now;
         if is_tick {
             self.tick();
@@ -178,10 +206,10 @@ impl HostCore {
         loop {
             self.reconcile();
             self.start_catch_up_reads(is_tick);
-            if self.open_turns.is_empty() {
+            if self.open_turn.is_none() {
                 break;
             }
-            self.end_turns();
+            self.end_turn();
             self.update_connections();
         }
         self.send_responses();

@@ -1,6 +1,6 @@
-//! Gives each member one turn for all of its events.
+//! Gives the members their turns, one member at a time.
 //!
-//! A *turn* begins with the first event for a member, and ends with the host's flush at the latest. The
+//! A *turn* begins with the first event for a member, and ends with the next member's turn or the host's flush. The
 //! node is flushed when the turn ends, so the commands of one turn share a record and a message. A member
 //! without events has no turn, and costs no time.
 
@@ -10,9 +10,6 @@ use crate::port::HostAction;
 use crate::shared::Shared;
 use driftless_node::raft::GroupId;
 
-/// The most members with an open turn. At this limit, all turns end before the flush, because the
-/// states of these members are still in the CPU's cache.
-const OPEN_TURNS_MAX: usize = 16;
 /// The most timers that fire in one flush, so that sockets are served in between.
 const TIMERS_PER_FLUSH: usize = 2048;
 
@@ -25,12 +22,12 @@ pub(super) struct Turn<'a> {
 impl HostCore {
     /// Begins or continues the turn of the member of `group`. `None` if no such member has started.
     pub(super) fn turn_of(&mut self, group: GroupId) -> Option<Turn<'_>> {
-        if self.open_turns.len() >= OPEN_TURNS_MAX && !self.open_turns.contains(&group) {
-            self.end_turns();
+        if self.open_turn != Some(group) {
+            self.end_turn();
+            self.open_turn = Some(group);
         }
         let member = self.members.get_mut(&group)?;
         if !member.has_open_turn() {
-            self.open_turns.push(group);
             member.begin_turn(&mut self.shared);
         }
         Some(Turn { member, shared: &mut self.shared })
@@ -59,14 +56,9 @@ impl HostCore {
         }
     }
 
-    pub(super) fn end_turns(&mut self) {
-        for group in std::mem::take(&mut self.open_turns) {
-            self.end_turn(group);
-        }
-    }
-
-    fn end_turn(&mut self, group: GroupId) {
-        // The member that began the turn may have been erased since.
+    pub(super) fn end_turn(&mut self) {
+        let Some(group) = self.open_turn.take() else { return };
+        // The group may have no member, or another one than at the beginning of the turn.
         let Some(member) = self.members.get_mut(&group) else { return };
         if !member.has_open_turn() {
             return;

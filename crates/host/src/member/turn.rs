@@ -4,7 +4,7 @@ use super::balance::ranked_voters;
 use super::duties::NodeDuty;
 use super::{Member, Phase};
 use crate::panics::catch_panic;
-use crate::shared::{Buffers, Shared};
+use crate::shared::Shared;
 use driftless_node::internal::{Memory, SharedNode, continue_alone};
 use driftless_node::raft::{Moment, Role, Time};
 use driftless_node::{Event, LogDone};
@@ -20,7 +20,8 @@ impl Member {
     pub(crate) fn begin_turn(&mut self, shared: &mut Shared) {
         assert!(!self.has_open_turn, "a turn began twice");
         self.has_open_turn = true;
-        self.borrow_buffers(shared);
+        self.swap_buffers(shared);
+        self.node.set_host_busy(shared.now < shared.busy_until && !self.is_directory());
         if self.phase == Phase::New {
             self.phase = Phase::Running;
             // A new node must be flushed before its first event.
@@ -55,6 +56,7 @@ impl Member {
         }
         self.balancer.update(&self.node, shared.now);
         self.do_duty(shared);
+        self.node.evict_replicated();
         self.flush(shared);
         if self.node.raft().deadline().is_none()
             && !self.is_directory()
@@ -65,7 +67,7 @@ impl Member {
             self.advance(shared);
         }
         self.advance_exports(shared);
-        self.return_buffers(shared);
+        self.swap_buffers(shared);
         self.has_open_turn = false;
         if self.has_stopped() {
             return None;
@@ -218,20 +220,16 @@ impl Member {
         self.counted_memory = current;
     }
 
-    fn borrow_buffers(&mut self, shared: &mut Shared) {
-        assert!(self.events.is_empty(), "an event arrived between two turns");
-        let mut buffers = shared.spare_buffers.pop().unwrap_or_default();
-        // A new member has actions already.
-        buffers.actions.append(&mut self.actions);
-        self.events = buffers.events;
-        self.actions = buffers.actions;
-    }
-
-    fn return_buffers(&mut self, shared: &mut Shared) {
+    /// Borrows the host's buffers, or returns them.
+    fn swap_buffers(&mut self, shared: &mut Shared) {
         assert!(self.events.is_empty(), "another member would get these events");
-        assert!(self.actions.is_empty(), "another member would execute these actions");
-        let events = std::mem::take(&mut self.events);
-        let actions = std::mem::take(&mut self.actions);
-        shared.spare_buffers.push(Buffers { events, actions });
+        let buffers = &mut shared.buffers;
+        std::mem::swap(&mut self.events, &mut buffers.events);
+        std::mem::swap(&mut self.actions, &mut buffers.actions);
+        if !buffers.actions.is_empty() {
+            assert!(self.phase == Phase::New, "only a new member has actions between two turns");
+            self.actions.extend(std::mem::take(&mut buffers.actions));
+        }
+        self.node.swap_buffers(&mut buffers.steps);
     }
 }

@@ -22,7 +22,7 @@ mod sharing;
 mod slow_apply;
 pub(crate) mod snapshot_turns;
 mod snapshots;
-mod steps;
+pub(crate) mod steps;
 mod waits;
 
 use crate::apply::applied_members::AppliedMembers;

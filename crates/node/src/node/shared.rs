@@ -1,5 +1,6 @@
 //! A node that shares its log, its connections and its memory with the nodes of other groups.
 
+use super::steps::StepBuffers;
 use crate::node::Node;
 use crate::node::sharing::Sharing;
 use crate::port::{Action, LinkId, StopReason};
@@ -15,6 +16,12 @@ pub trait SharedNode {
 
     /// The process was paused since the last event of this node.
     fn host_was_paused(&mut self);
+    /// Sets whether commit notices wait for the next entries or the next heartbeat.
+    fn set_host_busy(&mut self, is_busy: bool);
+    /// Exchanges the memory for the steps of the algorithm.
+    fn swap_buffers(&mut self, buffers: &mut StepBuffers);
+    /// Drops the applied entries from memory, unless this member leads and a follower lacks them.
+    fn evict_replicated(&mut self);
 
     /// The state machine has applied commands.
     fn commands_applied(&mut self, moment: Moment);
@@ -125,6 +132,24 @@ impl SharedNode for Node {
         let disk = self.peers.identity();
         disk.replacement
             && self.raft.membership().readmitted.get(&disk.node_id) != Some(&disk.incarnation)
+    }
+
+    fn set_host_busy(&mut self, is_busy: bool) {
+        self.replication.notices.hold_all_us =
+            is_busy.then_some(self.raft.config().heartbeat_interval_us);
+    }
+
+    fn swap_buffers(&mut self, buffers: &mut StepBuffers) {
+        self.steps.swap_buffers(buffers);
+    }
+
+    fn evict_replicated(&mut self) {
+        let cache = &mut self.storage.payloads.cache;
+        if cache.applied_bytes() > 0 {
+            let own = self.applier.applied().index.min(self.raft.durable_index());
+            let stored = self.raft.followers().map(|(_, progress)| progress.match_index());
+            cache.evict_down_to(0, stored.fold(own, Index::min));
+        }
     }
 
     fn host_was_paused(&mut self) {

@@ -6,29 +6,47 @@ use std::collections::VecDeque;
 /// The queue of inputs for the next steps of the algorithm.
 #[derive(Debug)]
 pub(super) struct Steps {
-    due: VecDeque<Input>,
-    /// Reused for its allocated memory.
-    effects: Effects,
+    buffers: StepBuffers,
     /// The notes of earlier steps, if they are recorded.
     recorded: Option<Vec<Note>>,
     is_proposal_refused: bool,
 }
 
+/// The memory that the steps of a node reuse. The nodes of a host share it.
+#[derive(Debug)]
+pub struct StepBuffers {
+    due: VecDeque<Input>,
+    effects: Effects,
+}
+
+impl Default for StepBuffers {
+    fn default() -> Self {
+        Self { due: VecDeque::new(), effects: Effects::with_notes() }
+    }
+}
+
 impl Steps {
     pub(super) fn new() -> Self {
-        let effects = Effects::with_notes();
-        Self { due: VecDeque::new(), effects, recorded: None, is_proposal_refused: false }
+        Self { buffers: StepBuffers::default(), recorded: None, is_proposal_refused: false }
+    }
+
+    /// Exchanges the memory, but keeps the waiting inputs.
+    pub(super) fn swap_buffers(&mut self, other: &mut StepBuffers) {
+        std::mem::swap(&mut self.buffers, other);
+        while let Some(input) = other.due.pop_front() {
+            self.then(input);
+        }
     }
 
     /// Adds `input` after all waiting ones.
     pub(super) fn then(&mut self, input: Input) {
-        self.due.push_back(input);
+        self.buffers.due.push_back(input);
     }
 
     /// Adds `input` after all waiting ones, and takes the first.
     pub(super) fn begin(&mut self, input: Input) -> Input {
-        if let Some(first) = self.due.pop_front() {
-            self.due.push_back(input);
+        if let Some(first) = self.buffers.due.pop_front() {
+            self.buffers.due.push_back(input);
             first
         } else {
             input
@@ -37,18 +55,18 @@ impl Steps {
 
     /// The next input.
     pub(super) fn next(&mut self) -> Option<Input> {
-        self.due.pop_front()
+        self.buffers.due.pop_front()
     }
 
     /// Removes the last input.
     pub(super) fn cancel_last(&mut self) {
-        self.due.pop_back();
+        self.buffers.due.pop_back();
     }
 
     /// Returns an empty list for the effects of the next step.
     pub(super) fn take_effects(&mut self) -> Effects {
         // A step may begin while the effects of another one are carried out.
-        std::mem::replace(&mut self.effects, Effects::with_notes())
+        std::mem::replace(&mut self.buffers.effects, Effects::with_notes())
     }
 
     /// Takes the list back for reuse. It must be empty, except for its notes.
@@ -58,7 +76,7 @@ impl Steps {
             (None, Some(notes)) => notes.clear(),
             (_, None) => {}
         }
-        self.effects = effects;
+        self.buffers.effects = effects;
     }
 
     /// Records the reasons for the algorithm's decisions from now on.

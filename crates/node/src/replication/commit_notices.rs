@@ -19,6 +19,8 @@ const FORWARDED_US: u64 = 1_000_000;
 #[derive(Debug, Default)]
 pub(crate) struct CommitNotices {
     followers: BTreeMap<NodeId, Follower>,
+    /// Set on a busy host: notices wait up to this long, even if writes do not follow each other closely.
+    pub(crate) hold_all_us: Option<u64>,
     /// When the oldest held notice is due. It may have been replaced since.
     deadline: Option<Time>,
 }
@@ -44,11 +46,13 @@ impl CommitNotices {
         };
         follower.held = None;
         if follower.round.replace((term, round)) != Some((term, round)) {
+            self.drop_unused_deadline();
             return [None, Some(message)];
         }
-        let due = follower.noticed_at.get_or_insert(now).after(HOLD_US);
+        let due = follower.noticed_at.get_or_insert(now).after(self.hold_all_us.unwrap_or(HOLD_US));
         let has_clients = follower.forwarded_at.is_some_and(|at| now.since(at) < FORWARDED_US);
-        if follower.streak < STREAK_MIN || has_clients || due <= now {
+        let is_worth_holding = follower.streak >= STREAK_MIN || self.hold_all_us.is_some();
+        if !is_worth_holding || has_clients || due <= now {
             return [None, Some(message)];
         }
         follower.held = Some(message);
@@ -65,6 +69,10 @@ impl CommitNotices {
             follower.streak = if is_close { follower.streak.saturating_add(1) } else { 0 };
         }
         follower.held = None;
+        self.drop_unused_deadline();
+    }
+
+    fn drop_unused_deadline(&mut self) {
         if self.deadline.is_some() && self.followers.values().all(|other| other.held.is_none()) {
             self.deadline = None;
         }

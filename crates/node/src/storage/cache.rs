@@ -196,16 +196,17 @@ impl EntryCache {
     #[inline]
     pub(crate) fn evict(&mut self, through: Index) {
         if self.bytes > self.bytes_max {
-            self.evict_blocks(through);
+            self.evict_down_to(self.bytes_max, through);
         }
     }
 
-    fn evict_blocks(&mut self, through: Index) {
-        if self.bytes_max == 0 && self.newest.1 <= through {
+    /// Like [`EntryCache::evict`], with another maximum size.
+    pub(crate) fn evict_down_to(&mut self, bytes_max: usize, through: Index) {
+        if bytes_max == 0 && self.newest.1 <= through {
             self.clear();
             return;
         }
-        while self.bytes > self.bytes_max
+        while self.bytes > bytes_max
             && let Some(block) = self.blocks.front()
             && last_of(block) <= through
         {

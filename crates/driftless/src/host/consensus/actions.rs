@@ -36,35 +36,42 @@ impl HostConsensus {
     pub(super) fn finish_turn(&mut self) -> Result<(), StopReason> {
         assert!(self.actions.is_empty(), "actions of the previous turn were not executed");
         let wall_clock = UNIX_EPOCH.elapsed().unwrap_or_default();
+        let mut sorted = SortedActions::default();
+        while self.core.flush_part(self.clock.now(), wall_clock, &mut self.actions) {
+            self.sort_actions(&mut sorted);
+            self.inform_application(&mut sorted);
+        }
         self.core.flush(self.clock.now(), wall_clock, &mut self.actions);
-        let actions = self.sort_actions();
+        self.sort_actions(&mut sorted);
 
         // Disk and peers first, because they work in parallel with the rest.
-        self.workers.submit_log_tasks(actions.log_tasks);
+        self.workers.submit_log_tasks(std::mem::take(&mut sorted.log_tasks));
         for link in self.links.values() {
             link.flush();
         }
-        self.workers.submit_jobs(actions.jobs);
-
-        let now = self.clock.now();
-        // A member that has just started may have further actions in this turn.
-        for started in actions.started {
-            self.add_member(started);
-        }
-        for action in actions.deferred {
-            self.execute_deferred(now, action);
-        }
+        self.workers.submit_jobs(std::mem::take(&mut sorted.jobs));
+        self.inform_application(&mut sorted);
         // Last, so that a caller finds the status that belongs to its answer.
         self.answers.flush();
-        match actions.stop {
+        match sorted.stop {
             Some(reason) => Err(reason),
             None => Ok(()),
         }
     }
 
-    /// Queues the frames in their links, and returns all other actions.
-    fn sort_actions(&mut self) -> SortedActions {
-        let mut sorted = SortedActions::default();
+    fn inform_application(&mut self, sorted: &mut SortedActions) {
+        let now = self.clock.now();
+        // A member that has just started may have further actions in this turn.
+        for started in sorted.started.drain(..) {
+            self.add_member(started);
+        }
+        for action in sorted.deferred.drain(..) {
+            self.execute_deferred(now, action);
+        }
+    }
+
+    /// Queues the frames in their links, and adds all other actions to `sorted`.
+    fn sort_actions(&mut self, sorted: &mut SortedActions) {
         for action in self.actions.drain(..) {
             match action {
                 HostAction::Log(task) => sorted.log_tasks.push(task),
@@ -87,7 +94,6 @@ impl HostConsensus {
                 action => sorted.deferred.push(action),
             }
         }
-        sorted
     }
 
     fn execute_deferred(&mut self, now: Time, action: HostAction) {

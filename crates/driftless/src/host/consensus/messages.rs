@@ -20,7 +20,7 @@ impl HostConsensus {
             HostMessage::JobDone { done, busy } => {
                 self.record_job(&done);
                 let busy_us = busy.as_micros() as u64;
-                self.core.handle(now, HostEvent::Done { done: *done, busy_us });
+                self.core.handle(now, HostEvent::Done { done, busy_us });
             }
             HostMessage::Request(call) => {
                 self.last_call += 1;

@@ -55,7 +55,7 @@ impl<M: StateMachine> Cluster<'_, M> {
         let group = self.host(process).core.group_in(done.slot());
         let has_loaded =
             matches!(done.snapshot_done(), Some(SnapshotDone::Loaded { result: Ok(Some(_)) }));
-        self.step_host(process, HostEvent::Done { done, busy_us: BUSY_US });
+        self.step_host(process, HostEvent::Done { done: Box::new(done), busy_us: BUSY_US });
         let Some(group) = group else { return Ok(()) };
         let check = self.check_machine(Replica { process, group }, has_loaded);
         self.enforce(check.map_err(|breach| breach.in_group(group)), ())
